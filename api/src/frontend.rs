@@ -22,7 +22,7 @@ use pipeline::RequestTarget;
 use tokio::time::Instant;
 use tracing::debug;
 
-use crate::legacy::{self, LegacyHead, LegacyRequest, target};
+use crate::legacy::{self, LegacyHead, LegacyRequest, path_and_query};
 use crate::metrics::RouteMetrics;
 use crate::pages;
 use crate::parse::conditional::Conditions;
@@ -59,9 +59,9 @@ impl MeteredRoute {
         mut response: Response,
         ids: &RequestIds,
         receipt: Option<u64>,
-        began: Instant,
+        started_at: Instant,
     ) -> Response {
-        let (route, status, took) = (&self.route, response.status(), began.elapsed());
+        let (route, status, took) = (&self.route, response.status(), started_at.elapsed());
         self.metrics.count(status, took);
         debug!(request_id = ids.request_id(), route = route.name, status = status.as_u16(), ?took);
         // Only public routes succeed without authentication.
@@ -99,12 +99,12 @@ impl<N: Node> RestFrontend<N> {
         request: &HeaderMap,
         html: Bytes,
     ) -> Response {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let mut response = self.render(Reply::new(StatusCode::OK, html), &self.ids(request));
         for (name, value) in pages::headers() {
             response.headers_mut().insert(name, value);
         }
-        metrics.count(StatusCode::OK, began.elapsed());
+        metrics.count(StatusCode::OK, started_at.elapsed());
         response
     }
 
@@ -130,13 +130,13 @@ where
         if let Some(head) = request.extensions_mut().remove::<LegacyHead>() {
             return Box::pin(self.serve_legacy(&metered.route, handler, request, head)).await;
         }
-        let (began, ids) = (Instant::now(), self.ids(request.headers()));
+        let (started_at, ids) = (Instant::now(), self.ids(request.headers()));
         let conditions = Conditions::parse(request.method(), request.headers());
         let CompletedRequest { result, receipt } =
             self.run(&metered.route, handler, request, &ids).await;
         let result = result.and_then(|reply| conditions?.apply(reply));
         let reply = result.unwrap_or_else(|error| error.reply(ids.request_id()));
-        metered.finish(self.render(reply, &ids), &ids, receipt, began)
+        metered.finish(self.render(reply, &ids), &ids, receipt, started_at)
     }
 
     /// Serves a route with a streamed response. Such requests are never forwarded between nodes.
@@ -146,7 +146,7 @@ where
         handler: &Handler<N, StreamedReply>,
         request: Request,
     ) -> Response {
-        let (began, ids) = (Instant::now(), self.ids(request.headers()));
+        let (started_at, ids) = (Instant::now(), self.ids(request.headers()));
         let CompletedRequest { result, receipt } =
             self.run(&metered.route, handler, request, &ids).await;
         let response = match result {
@@ -155,7 +155,7 @@ where
             }
             Err(error) => self.render(error.reply(ids.request_id()), &ids),
         };
-        metered.finish(response, &ids, receipt, began)
+        metered.finish(response, &ids, receipt, started_at)
     }
 
     /// Runs `handler` inside the gateway's admission checks.
@@ -267,7 +267,7 @@ async fn path_parameters(parts: &mut Parts) -> Result<Pairs, ApiError> {
 /// Builds a redirect to the same path and query on the node at `address`.
 fn redirect(address: &str, uri: &Uri) -> ApiError {
     let scheme = if address.contains("://") { "" } else { "https://" };
-    let location = format!("{scheme}{}{}", address.trim_end_matches('/'), target(uri));
+    let location = format!("{scheme}{}{}", address.trim_end_matches('/'), path_and_query(uri));
     HeaderValue::try_from(location).map_or_else(
         |error| {
             ApiError::internal(format!("the leader's address is not valid in a redirect: {error}"))

@@ -37,7 +37,7 @@ pub async fn serve_forwarded(router: &Router, payload: Bytes) -> Bytes {
         response.extensions_mut().remove::<LegacyOutcome>().unwrap_or_else(|| {
             let problem = wire::Problem::new(Code::NotFound)
                 .detail("the leader runs a version that does not support this request");
-            LegacyOutcome::Answered(Reply::problem(&problem, None))
+            LegacyOutcome::Response(Reply::problem(&problem, None))
         })
     } else {
         warn!("a forwarded request could not be read: the sender runs another version");
@@ -46,14 +46,14 @@ pub async fn serve_forwarded(router: &Router, payload: Bytes) -> Bytes {
     outcome::encode(&outcome)
 }
 
-pub(crate) fn to_outcome(answer: HandlerResult, request_id: &str) -> LegacyOutcome {
-    match answer {
-        Ok(reply) => LegacyOutcome::Answered(reply),
+pub(crate) fn to_outcome(response: HandlerResult, request_id: &str) -> LegacyOutcome {
+    match response {
+        Ok(reply) => LegacyOutcome::Response(reply),
         Err(ApiError::NotLeader { leader }) => {
             LegacyOutcome::Failed(AttemptError::NotLeader { leader })
         }
-        Err(ApiError::Unknown) => LegacyOutcome::Failed(AttemptError::Unknown),
-        Err(error) => LegacyOutcome::Answered(error.reply(request_id)),
+        Err(ApiError::OutcomeUnknown) => LegacyOutcome::Failed(AttemptError::Unknown),
+        Err(error) => LegacyOutcome::Response(error.reply(request_id)),
     }
 }
 
@@ -75,7 +75,7 @@ impl LegacyEncoder for LegacyRequest {
     fn encode(&self, request: &gateway::RequestMetadata, remaining: Duration) -> Bytes {
         let head = LegacyHead {
             method: self.method.as_str().to_owned(),
-            target: target(&self.uri).to_owned(),
+            target: path_and_query(&self.uri).to_owned(),
             credential: match request.credential.to_verifiable() {
                 pipeline::Credential::None
                 | pipeline::Credential::Secret { .. }
@@ -99,10 +99,10 @@ impl LegacyEncoder for LegacyRequest {
         frame(&head, &self.body)
     }
 
-    fn read(&self, answer: Bytes) -> Result<LegacyResponse, AttemptError> {
-        match outcome::decode(&answer) {
-            LegacyOutcome::Answered(reply) => {
-                Ok(LegacyResponse { is_rejection: is_rejection(&reply), response: answer })
+    fn read(&self, response: Bytes) -> Result<LegacyResponse, AttemptError> {
+        match outcome::decode(&response) {
+            LegacyOutcome::Response(reply) => {
+                Ok(LegacyResponse { is_rejection: is_rejection(&reply), response })
             }
             LegacyOutcome::Failed(failed) => Err(failed),
         }
@@ -116,7 +116,7 @@ fn is_rejection(reply: &Reply) -> bool {
 }
 
 /// Returns only the path and query. An HTTP/2 request URI also contains the scheme and host.
-pub(crate) fn target(uri: &Uri) -> &str {
+pub(crate) fn path_and_query(uri: &Uri) -> &str {
     uri.path_and_query().map_or("/", |target| target.as_str())
 }
 
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_payloads_are_refused_and_never_panic() {
+    fn corrupt_payloads_do_not_panic() {
         let payload = frame(&head(), b"body");
         for cut in 0..payload.len() - b"body".len() {
             assert!(decode_request(&payload.slice(..cut)).is_none(), "cut at {cut}");

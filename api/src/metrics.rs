@@ -38,22 +38,22 @@ pub(crate) struct RouteMetrics {
     route: &'static str,
     method: &'static str,
     /// The counter for the route's success status, which is exported even before the first request.
-    usual: (StatusCode, Counter),
+    success: (StatusCode, Counter),
     /// The latency histogram. It has many series, so it is created only on the first request.
     seconds: OnceLock<Histogram>,
 }
 
 impl RouteMetrics {
     pub(crate) fn new(route: &'static str, method: &Method, status: StatusCode) -> Self {
-        let method = word(method);
-        let usual = (status, requests(route, method, status));
-        Self { route, method, usual, seconds: OnceLock::new() }
+        let method = method_label(method);
+        let success = (status, requests(route, method, status));
+        Self { route, method, success, seconds: OnceLock::new() }
     }
 
-    pub(crate) fn count(&self, status: StatusCode, took: Duration) {
-        self.seconds.get_or_init(|| REQUEST_SECONDS.of(&[self.route])).record(took);
-        match &self.usual {
-            (usual, answers) if *usual == status => answers.inc(),
+    pub(crate) fn count(&self, status: StatusCode, elapsed: Duration) {
+        self.seconds.get_or_init(|| REQUEST_SECONDS.of(&[self.route])).record(elapsed);
+        match &self.success {
+            (success, counter) if *success == status => counter.inc(),
             _ => requests(self.route, self.method, status).inc(),
         }
     }
@@ -61,14 +61,14 @@ impl RouteMetrics {
 
 /// Counts a request that matched no route.
 pub(crate) fn count_unmatched(method: &Method, status: StatusCode) {
-    requests("unmatched", word(method), status).inc();
+    requests("unmatched", method_label(method), status).inc();
 }
 
 fn requests(route: &str, method: &str, status: StatusCode) -> Counter {
     REQUESTS.of(&[route, method, status.as_str()])
 }
 
-fn word(method: &Method) -> &'static str {
+fn method_label(method: &Method) -> &'static str {
     match *method {
         Method::GET => "GET",
         Method::HEAD => "HEAD",

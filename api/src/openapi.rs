@@ -28,7 +28,7 @@ Strongroom is a key management service. Any node of the cluster serves every req
 /// Builds the OpenAPI document for `routes`.
 pub(crate) fn document<'a>(routes: impl Iterator<Item = &'a Route>) -> Value {
     let routes: Vec<&Route> = routes.collect();
-    let schemas = Schemas::of(&routes);
+    let schemas = Schemas::for_routes(&routes);
     let mut paths = Map::new();
     for route in &routes {
         let method = route.method.as_str().to_ascii_lowercase();
@@ -36,9 +36,9 @@ pub(crate) fn document<'a>(routes: impl Iterator<Item = &'a Route>) -> Value {
             let methods = paths.entry(path).or_insert_with(|| json!({}));
             methods[&method] = operation;
         };
-        add(route.path.to_owned(), operation::of(route, &schemas, None));
+        add(route.path.to_owned(), operation::for_route(route, &schemas, None));
         if let Some(path) = route.namespaced() {
-            add(path, operation::of(route, &schemas, Some("ns")));
+            add(path, operation::for_route(route, &schemas, Some("ns")));
         }
     }
     let mut document = json!({

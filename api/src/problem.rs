@@ -40,7 +40,7 @@ pub(crate) enum ApiError {
         leader: Option<NodeId>,
     },
     /// The request may have taken effect, or may still do so.
-    Unknown,
+    OutcomeUnknown,
     /// The caller asked for a redirect to the leader, which has this API address.
     LeaderAddress {
         address: String,
@@ -73,7 +73,7 @@ impl Problem {
     pub(crate) fn unsupported_encoding() -> Self {
         let detail = "the body must not have a `Content-Encoding`";
         Self {
-            header_hint: Some(HeaderHint::NoCoding),
+            header_hint: Some(HeaderHint::IdentityEncoding),
             ..Self::with_detail(Code::UnsupportedMediaType, detail)
         }
     }
@@ -179,7 +179,7 @@ impl ApiError {
             Self::Problem(_)
             | Self::DryRun
             | Self::NotLeader { .. }
-            | Self::Unknown
+            | Self::OutcomeUnknown
             | Self::LeaderAddress { .. }
             | Self::Redirect(_)
             | Self::LegacyResponse(_) => RequestError::Other(self),
@@ -192,7 +192,7 @@ impl ApiError {
             Self::BadRequest(problem) | Self::Problem(problem) => Ok(*problem),
             Self::DryRun
             | Self::NotLeader { .. }
-            | Self::Unknown
+            | Self::OutcomeUnknown
             | Self::LeaderAddress { .. }
             | Self::Redirect(_)
             | Self::LegacyResponse(_) => Err(self),
@@ -219,7 +219,7 @@ impl ApiError {
             | Self::BadRequest(_)
             | Self::DryRun
             | Self::NotLeader { .. }
-            | Self::Unknown
+            | Self::OutcomeUnknown
             | Self::LeaderAddress { .. }
             | Self::Redirect(_)
             | Self::LegacyResponse(_) => self,
@@ -234,7 +234,7 @@ impl ApiError {
             Self::NotLeader { .. } | Self::LeaderAddress { .. } => {
                 Problem::new(Code::NoLeader).reply(request_id)
             }
-            Self::Unknown => Problem::new(Code::OutcomeUnknown).reply(request_id),
+            Self::OutcomeUnknown => Problem::new(Code::OutcomeUnknown).reply(request_id),
             Self::Redirect(location) => Reply::redirect(location),
             Self::LegacyResponse(response) => legacy::reply(&response)
                 .unwrap_or_else(|| Problem::new(Code::OutcomeUnknown).reply(request_id)),
@@ -286,7 +286,7 @@ impl From<GatewayError> for ApiError {
         match error {
             GatewayError::Service(error) => error.into(),
             GatewayError::Redirect { address } => Self::LeaderAddress { address },
-            GatewayError::NotServed => Problem::with_detail(
+            GatewayError::UnsupportedByLeader => Problem::with_detail(
                 Code::NotFound,
                 "the leader runs an older version that does not support this request: finish the \
                  upgrade",
@@ -351,7 +351,7 @@ impl From<Error> for ApiError {
     fn from(error: Error) -> Self {
         match error {
             Error::NotLeader { leader } => Self::NotLeader { leader },
-            Error::OutcomeUnknown => Self::Unknown,
+            Error::OutcomeUnknown => Self::OutcomeUnknown,
             Error::DryRun => Self::DryRun,
             error => Problem::from(error).into(),
         }
@@ -366,17 +366,17 @@ impl From<Error> for Problem {
             Error::Unauthenticated => Self::new(Code::Unauthenticated),
             Error::Forbidden => Self::new(Code::Forbidden),
             Error::Frozen => Self::with_detail(Code::Frozen, error.to_string()),
-            Error::QuotaExceeded(why) => Self::with_detail(Code::QuotaExceeded, why),
-            Error::InvalidPolicy(faults) => {
+            Error::QuotaExceeded(reason) => Self::with_detail(Code::QuotaExceeded, reason),
+            Error::InvalidPolicy(policy_errors) => {
                 let body = wire::Problem::new(Code::InvalidPolicy);
-                let body = faults.first().into_iter().fold(body, |body, (at, why)| body.detail(format!("at byte {at}: {why}")));
-                let errors = faults.into_iter().map(|(offset, message)| wire::PolicyError { offset, message });
+                let body = policy_errors.first().into_iter().fold(body, |body, (at, reason)| body.detail(format!("at byte {at}: {reason}")));
+                let errors = policy_errors.into_iter().map(|(offset, message)| wire::PolicyError { offset, message });
                 Self::from_body(wire::Problem { errors: errors.collect(), ..body })
             }
-            Error::NeedsSignatures(why) | Error::AboveCeiling(why) => Self::with_detail(Code::Forbidden, why),
-            Error::NotFound(what) => Self::with_detail(Code::NotFound, format!("{what} does not exist")),
-            Error::AlreadyExists(what) => Self::with_detail(Code::AlreadyExists, format!("{what} exists already")),
-            Error::WrongState(why) => Self::with_detail(Code::WrongState, why),
+            Error::NeedsSignatures(reason) | Error::AboveCeiling(reason) => Self::with_detail(Code::Forbidden, reason),
+            Error::NotFound(resource) => Self::with_detail(Code::NotFound, format!("{resource} does not exist")),
+            Error::AlreadyExists(resource) => Self::with_detail(Code::AlreadyExists, format!("{resource} exists already")),
+            Error::WrongState(reason) => Self::with_detail(Code::WrongState, reason),
             Error::InUse { last_used_at } => {
                 let at = crate::response::render::time(last_used_at);
                 let body = wire::Problem::new(Code::WrongState).detail(format!("{error} (last used at {at})"));
@@ -386,16 +386,16 @@ impl From<Error> for Problem {
                 Self::from_body(wire::Problem { id: Some(id), ..wire::Problem::new(Code::AlreadyDone) })
             }
             Error::RevisionMismatch => Self::new(Code::RevisionMismatch),
-            Error::Invalid(why) => Self::with_detail(Code::InvalidArgument, why),
-            Error::UnsupportedForKey(why) => Self::with_detail(Code::UnsupportedForKey, why),
+            Error::Invalid(reason) => Self::with_detail(Code::InvalidArgument, reason),
+            Error::UnsupportedForKey(reason) => Self::with_detail(Code::UnsupportedForKey, reason),
             Error::IdempotencyKeyReused => Self::new(Code::IdempotencyKeyReused),
             // Use one message for all cryptographic failures, so that it does not reveal which
             // check failed.
             Error::Cryptographic => Self::with_detail(Code::CryptographicFailure, DECRYPTION_FAILED),
             Error::TooFewSigners { .. } => Self::with_detail(Code::CryptographicFailure, error.to_string()),
-            Error::RateLimited(why) => Self::with_detail(Code::RateLimited, why),
+            Error::RateLimited(reason) => Self::with_detail(Code::RateLimited, reason),
             Error::IssuerUnavailable => Self::with_detail(Code::IssuerUnavailable, error.to_string()),
-            Error::AuditDegraded(why) => Self::with_detail(Code::AuditDegraded, why),
+            Error::AuditDegraded(reason) => Self::with_detail(Code::AuditDegraded, reason),
             Error::LimitReached | Error::BoundReached => Self::with_detail(Code::LimitReached, error.to_string()),
             Error::HsmUnavailable => Self::new(Code::HsmUnavailable),
             Error::StorageFull => Self::new(Code::StorageFull),

@@ -34,9 +34,9 @@ pub async fn post(client: &Client, path: &str, body: &Value) -> Value {
     response.unwrap_or_else(|error| panic!("{path}: {error}")).value
 }
 
-/// Runs `one` concurrently for each number below `count`, and returns the results in order.
-pub async fn run_concurrently<T>(count: usize, one: impl AsyncFn(usize) -> T) -> Vec<T> {
-    stream::iter(0..count).map(|number| one(number)).buffered(WRITERS).collect().await
+/// Runs `task` concurrently for each number below `count`, and returns the results in order.
+pub async fn run_concurrently<T>(count: usize, task: impl AsyncFn(usize) -> T) -> Vec<T> {
+    stream::iter(0..count).map(|number| task(number)).buffered(WRITERS).collect().await
 }
 
 /// Returns a string field of a JSON response.

@@ -79,13 +79,14 @@ impl Drop for BaselineServer {
 
 /// Runs the baseline server until it is killed. Prints its address and certificate to stdout first.
 pub async fn serve() {
-    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
-    let (certificate, key) = (made.cert.pem(), made.signing_key.serialize_pem());
+    let certified =
+        rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
+    let (certificate, key) = (certified.cert.pem(), certified.signing_key.serialize_pem());
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
     let address = listener.local_addr().expect("the socket is bound");
-    let hello = ServerInfo { address, ca: certificate.clone() };
-    let hello = serde_json::to_string(&hello).expect("strings are JSON");
-    writeln!(std::io::stdout(), "{hello}").expect("stdout is open");
+    let info = ServerInfo { address, ca: certificate.clone() };
+    let info = serde_json::to_string(&info).expect("strings are JSON");
+    writeln!(std::io::stdout(), "{info}").expect("stdout is open");
 
     let acceptor = TlsAcceptor::from(tls(&certificate, &key));
     let key = SecretBytes::random(Suite::XAes256Gcm.key_len()).expect("randomness");

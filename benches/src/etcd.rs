@@ -42,11 +42,12 @@ impl EtcdCluster {
     pub async fn start() -> Self {
         let program = program();
         let folder = TempDir::with_prefix("strongroom-etcd-").expect("a temporary folder");
-        let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]);
-        let made = made.expect("a certificate");
-        let ca = made.cert.pem();
+        let certified = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]);
+        let certified = certified.expect("a certificate");
+        let ca = certified.cert.pem();
         fs::write(folder.path().join("tls.crt"), &ca).expect("a file");
-        fs::write(folder.path().join("tls.key"), made.signing_key.serialize_pem()).expect("a file");
+        fs::write(folder.path().join("tls.key"), certified.signing_key.serialize_pem())
+            .expect("a file");
 
         let ports: Vec<_> = (0..NODES).map(|_| free_ports()).collect();
         let peer = |n: usize| format!("e{}=https://{}", n + 1, ports[n][1]);
@@ -106,11 +107,11 @@ impl EtcdCluster {
 
     async fn await_leader(&self) {
         let deadline = Instant::now() + START_TIMEOUT;
-        let led = |node: &EtcdNode| {
+        let has_leader = |node: &EtcdNode| {
             scrape::page(node.metrics)
                 .is_ok_and(|page| scrape::read(&page, "etcd_server_has_leader") > 0.0)
         };
-        while !self.nodes.iter().all(led) {
+        while !self.nodes.iter().all(has_leader) {
             if Instant::now() > deadline {
                 let log = fs::read_to_string(self.folder().join("e1.log")).unwrap_or_default();
                 panic!("etcd has no leader within {START_TIMEOUT:?}; the first node says:\n{log}");
@@ -123,10 +124,10 @@ impl EtcdCluster {
     pub async fn count(&self) -> u64 {
         const COUNT: u64 = 4;
         // In etcd, a range whose start and end are both a single zero byte selects all keys.
-        let all = [field(1, &[0]), field(2, &[0]), vec![9 << 3, 1]].concat();
+        let all = [encode_field(1, &[0]), encode_field(2, &[0]), vec![9 << 3, 1]].concat();
         let response = self.target().send(&grpc("/etcdserverpb.KV/Range", &all)).await;
         let message = response.get(5..).expect("a gRPC message has a prefix of five bytes");
-        number(message, COUNT).expect("a RangeResponse")
+        decode_varint_field(message, COUNT).expect("a RangeResponse")
     }
 }
 
@@ -145,7 +146,7 @@ pub fn put(prefix: &str, bytes: usize) -> Workload {
     let (prefix, value) = (prefix.to_owned(), vec![7; bytes]);
     Workload::new(move |name| {
         let key = format!("{prefix}-{name}");
-        let put = [field(1, key.as_bytes()), field(2, &value)].concat();
+        let put = [encode_field(1, key.as_bytes()), encode_field(2, &value)].concat();
         grpc("/etcdserverpb.KV/Put", &put)
     })
 }
@@ -160,7 +161,7 @@ fn grpc(path: &str, message: &[u8]) -> Request {
 }
 
 /// Encodes a length-delimited protobuf field.
-fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
+fn encode_field(number: u8, bytes: &[u8]) -> Vec<u8> {
     let mut field = vec![(number << 3) | 2];
     let mut length = bytes.len();
     while length >= 0x80 {
@@ -174,19 +175,19 @@ fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
 
 /// Decodes protobuf varint field `wanted`. Returns 0 if it is absent, or `None` if the message is
 /// malformed.
-fn number(mut message: &[u8], wanted: u64) -> Option<u64> {
-    let mut found = 0;
+fn decode_varint_field(mut message: &[u8], wanted: u64) -> Option<u64> {
+    let mut result = 0;
     while !message.is_empty() {
         let tag = varint(&mut message)?;
         let value = varint(&mut message)?;
         match tag & 7 {
-            0 if tag >> 3 == wanted => found = value,
+            0 if tag >> 3 == wanted => result = value,
             0 => {}
             2 => message = message.get(usize::try_from(value).ok()?..)?,
             _ => return None,
         }
     }
-    Some(found)
+    Some(result)
 }
 
 fn varint(message: &mut &[u8]) -> Option<u64> {
@@ -237,19 +238,19 @@ fn free_ports() -> [SocketAddr; 3] {
 
 #[cfg(test)]
 mod tests {
-    use super::{field, number};
+    use super::{decode_varint_field, encode_field};
 
     #[test]
     fn fields_use_protobuf_encoding() {
-        assert_eq!(field(1, b"ab"), b"\x0a\x02ab");
-        assert_eq!(field(2, &[7; 300])[..3], [0x12, 0xac, 0x02]);
+        assert_eq!(encode_field(1, b"ab"), b"\x0a\x02ab");
+        assert_eq!(encode_field(2, &[7; 300])[..3], [0x12, 0xac, 0x02]);
     }
 
     #[test]
-    fn a_number_is_found_behind_other_fields() {
-        let message = [field(1, b"header"), vec![3 << 3, 1, 4 << 3, 0xac, 0x02]].concat();
-        assert_eq!(number(&message, 4), Some(300));
-        assert_eq!(number(&message, 5), Some(0));
-        assert_eq!(number(&message[..message.len() - 1], 4), None);
+    fn varint_field_is_decoded_after_other_fields() {
+        let message = [encode_field(1, b"header"), vec![3 << 3, 1, 4 << 3, 0xac, 0x02]].concat();
+        assert_eq!(decode_varint_field(&message, 4), Some(300));
+        assert_eq!(decode_varint_field(&message, 5), Some(0));
+        assert_eq!(decode_varint_field(&message[..message.len() - 1], 4), None);
     }
 }

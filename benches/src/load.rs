@@ -140,21 +140,21 @@ impl LoadTarget {
         let mut connection = Connection::open(self, self.addresses[0]).await;
         let mut times = Vec::new();
         for request in requests {
-            let began = Instant::now();
+            let started_at = Instant::now();
             connection.exchange(request).await;
-            times.push(began.elapsed());
+            times.push(started_at.elapsed());
         }
         times
     }
 
-    /// Runs the workload on `connections` connections and measures it for `span`, excluding
+    /// Runs the workload on `connections` connections and measures it for `duration`, excluding
     /// handshakes and a warm-up.
     pub async fn drive(
         &self,
         load: &Workload,
-        pace: Pacing,
+        pacing: Pacing,
         connections: usize,
-        span: Duration,
+        duration: Duration,
     ) -> RoundResult {
         let mut open = Vec::new();
         for index in 0..connections {
@@ -162,13 +162,13 @@ impl LoadTarget {
             open.push(Connection::open(self, address).await);
         }
         let start = Instant::now();
-        let measured = start + span / 10..start + span / 10 + span;
+        let measured = start + duration / 10..start + duration / 10 + duration;
         let tickets = Arc::new(AtomicU64::new(0));
         let callers: Vec<_> = open
             .into_iter()
             .enumerate()
             .map(|(index, connection)| {
-                let schedule = Schedule { start, tickets: Arc::clone(&tickets), pace };
+                let schedule = Schedule { start, tickets: Arc::clone(&tickets), pace: pacing };
                 tokio::spawn(run_client(
                     connection,
                     index,
@@ -188,11 +188,11 @@ impl LoadTarget {
 
         let (mut latency_us, mut completed) = (histogram(), 0);
         for caller in callers {
-            let (seen, sent) = caller.await.expect("a client task failed");
-            latency_us.add(&seen).expect("the histograms have the same bounds");
+            let (latencies, sent) = caller.await.expect("a client task failed");
+            latency_us.add(&latencies).expect("the histograms have the same bounds");
             completed += sent;
         }
-        let (requests, seconds) = (latency_us.len(), span.as_secs_f64());
+        let (requests, seconds) = (latency_us.len(), duration.as_secs_f64());
         RoundResult { requests, completed, seconds, latency_us, server_cpu, load_cpu }
     }
 }

@@ -9,12 +9,12 @@ use std::path::Path;
 /// # Panics
 ///
 /// Panics if `/proc` cannot be read.
-pub fn resident() -> (u64, u64) {
-    resident_of(std::process::id())
+pub fn resident_mib() -> (u64, u64) {
+    process_resident_mib(std::process::id())
 }
 
 /// Returns the current and peak resident memory of `process`, in MiB.
-pub fn resident_of(process: u32) -> (u64, u64) {
+pub fn process_resident_mib(process: u32) -> (u64, u64) {
     let status =
         fs::read_to_string(format!("/proc/{process}/status")).expect("the process is running");
     let field = |name: &str| {
@@ -29,12 +29,12 @@ pub fn resident_of(process: u32) -> (u64, u64) {
 }
 
 /// Returns a directory's disk usage in bytes. Files deleted during the scan count as zero.
-pub fn on_disk(dir: &Path) -> u64 {
+pub fn disk_usage(dir: &Path) -> u64 {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     entries
         .map(|entry| match entry.metadata() {
-            Ok(found) if found.is_dir() => on_disk(&entry.path()),
-            Ok(found) => found.blocks() * 512,
+            Ok(metadata) if metadata.is_dir() => disk_usage(&entry.path()),
+            Ok(metadata) => metadata.blocks() * 512,
             Err(_) => 0,
         })
         .sum()

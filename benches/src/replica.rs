@@ -58,22 +58,22 @@ impl PeerDiscovery {
     ///
     /// Panics if the node's discovery file is malformed.
     pub async fn await_node(&self, node: u64) {
-        let card = loop {
+        let peer_info = loop {
             match fs::read(self.discovery_file(node)) {
-                Ok(card) => break card,
+                Ok(peer_info) => break peer_info,
                 Err(_) => sleep(Duration::from_millis(20)).await,
             }
         };
         let (_, spki): (String, Vec<u8>) =
-            serde_json::from_slice(&card).expect("the discovery file is valid");
+            serde_json::from_slice(&peer_info).expect("the discovery file is valid");
         self.roster.admit(node, &spki);
     }
 }
 
 impl AddressBook for PeerDiscovery {
     fn peer_address(&self, node: NodeId) -> Option<String> {
-        let card = fs::read(self.discovery_file(node.0)).ok()?;
-        serde_json::from_slice::<(String, Vec<u8>)>(&card).ok().map(|(address, _)| address)
+        let peer_info = fs::read(self.discovery_file(node.0)).ok()?;
+        serde_json::from_slice::<(String, Vec<u8>)>(&peer_info).ok().map(|(address, _)| address)
     }
 
     /// Reports no members, so that the measured startup time includes no queries to peers.
@@ -101,20 +101,21 @@ impl BenchNode {
         let peers = Peers::new(Arc::new(identity.clone()), roster, Options::default());
         let peers = peers.expect("peers");
         let addresses = Arc::new(discovery.clone());
-        let began = Instant::now();
+        let started_at = Instant::now();
         let replica = if dir.join("node.json").exists() {
             let opened = Replica::open(config, peers.clone(), addresses).await;
             opened.expect("opening succeeds").0
         } else {
             Replica::create(config, peers.clone(), addresses).await.expect("creation succeeds")
         };
-        let took = began.elapsed();
+        let elapsed = started_at.elapsed();
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
-        let card = serde_json::to_vec(&(address, identity.spki())).expect("the value serializes");
-        let aside = discovery.dir.join(format!("n{node}.aside"));
-        fs::write(&aside, card).expect("write succeeds");
-        fs::rename(aside, discovery.discovery_file(node)).expect("rename succeeds");
+        let peer_info =
+            serde_json::to_vec(&(address, identity.spki())).expect("the value serializes");
+        let temporary = discovery.dir.join(format!("n{node}.aside"));
+        fs::write(&temporary, peer_info).expect("write succeeds");
+        fs::rename(temporary, discovery.discovery_file(node)).expect("rename succeeds");
         let stop = CancellationToken::new();
         let service = Arc::new(replica.handler());
         let serving = {
@@ -122,7 +123,7 @@ impl BenchNode {
             async move { peers.serve(listener, service, stop).await }
         };
         replica.runtime().spawn(serving);
-        (Self { replica, dir, stop }, took)
+        (Self { replica, dir, stop }, elapsed)
     }
 
     pub async fn stop(self) {
@@ -133,11 +134,11 @@ impl BenchNode {
 
 /// Commits a command, asserts that it succeeded, and returns its latency.
 pub async fn commit_command(node: &BenchNode, command: Command) -> Duration {
-    let began = Instant::now();
+    let started_at = Instant::now();
     let committed =
         node.replica.propose(command, long_deadline()).await.expect("the proposal commits");
     assert!(committed.outcome.is_ok(), "{:?}", committed.outcome);
-    began.elapsed()
+    started_at.elapsed()
 }
 
 /// Returns a deadline long enough for any replica operation in the benchmarks.
@@ -222,7 +223,7 @@ pub fn begin_audit() -> [Command; 2] {
 pub fn encryptions(number: u64, key: u64, count: u64, is_counted: bool) -> Command {
     let (roles, namespace, policies, anchors, valid_until) = Default::default();
     let by = Principal::Token(TokenId(id(4, 1)));
-    let basis =
+    let read_set =
         ReadSet { key: Some(name(key)), by, roles, namespace, policies, anchors, valid_until };
     let used = VersionUse {
         key: key_id(key),
@@ -233,7 +234,7 @@ pub fn encryptions(number: u64, key: u64, count: u64, is_counted: bool) -> Comma
         bytes: 64,
         protected_bytes: 64,
     };
-    let one = |at| AuditedOperation {
+    let audited_operation = |at| AuditedOperation {
         operation: OperationId(id(5, number * count + at)),
         attribution: Attribution {
             action: Action::Encrypt,
@@ -251,7 +252,11 @@ pub fn encryptions(number: u64, key: u64, count: u64, is_counted: bool) -> Comma
         aad: None,
         again: None,
     };
-    let batch = Uses { bases: vec![basis], uses: (0..count).map(one).collect(), ..Uses::default() };
+    let batch = Uses {
+        bases: vec![read_set],
+        uses: (0..count).map(audited_operation).collect(),
+        ..Uses::default()
+    };
     Command { by: Principal::Cluster, ..client_command(number, batch.into()) }
 }
 
@@ -267,8 +272,8 @@ pub fn tick(number: u64) -> Command {
 ///
 /// Panics if the records cannot be read.
 pub fn version(records: &impl model::Records, key: u64) -> Option<u32> {
-    let found = model::view::key(records, &Namespace::default(), &name(key));
-    found.expect("read succeeds").map(|key| key.primary.0)
+    let record = model::view::key(records, &Namespace::default(), &name(key));
+    record.expect("read succeeds").map(|key| key.primary.0)
 }
 
 fn new_key(key: u64, namespace: Namespace, name: KeyName) -> CreateKey {

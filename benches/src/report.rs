@@ -55,15 +55,20 @@ impl Spread {
     /// Summarizes the ratio of a metric between two scenarios. Ratios are taken per round, so that
     /// noise common to both cancels out.
     pub fn from_ratios(
-        over: &[RoundResult],
-        under: &[RoundResult],
+        numerator: &[RoundResult],
+        denominator: &[RoundResult],
         of: impl Fn(&RoundResult) -> f64,
     ) -> Self {
-        Self::of(over.iter().zip(under).map(|(over, under)| of(over) / of(under)))
+        Self::of(
+            numerator
+                .iter()
+                .zip(denominator)
+                .map(|(numerator, denominator)| of(numerator) / of(denominator)),
+        )
     }
 
     /// Formats the values as `median (min to max)`, with `digits` decimal places.
-    pub fn show(&self, digits: usize) -> String {
+    pub fn format(&self, digits: usize) -> String {
         let Self { median, min, max } = self;
         format!("{median:.digits$} ({min:.digits$} to {max:.digits$})")
     }
@@ -97,15 +102,15 @@ pub fn rate(round: &RoundResult) -> f64 {
 
 /// Returns the server's CPU microseconds per request.
 pub fn server_cpu_us(round: &RoundResult) -> f64 {
-    each_us(round, round.server_cpu)
+    micros_per_request(round, round.server_cpu)
 }
 
 /// Returns the load generator's CPU microseconds per request.
 pub fn load_cpu_us(round: &RoundResult) -> f64 {
-    each_us(round, round.load_cpu)
+    micros_per_request(round, round.load_cpu)
 }
 
-fn each_us(round: &RoundResult, seconds: f64) -> f64 {
+fn micros_per_request(round: &RoundResult, seconds: f64) -> f64 {
     seconds * 1e6 / count(round)
 }
 
@@ -120,10 +125,10 @@ pub type ThresholdResult = (&'static str, bool);
 /// Prints whether each threshold was met. A miss fails only a full-size run, because short runs are
 /// too noisy.
 pub fn report_thresholds(thresholds: &[ThresholdResult], is_full_size: bool) -> ExitCode {
-    for (bar, holds) in thresholds {
-        println!("{}: {bar}", if *holds { "holds" } else { "MISSED" });
+    for (threshold, is_met) in thresholds {
+        println!("{}: {threshold}", if *is_met { "holds" } else { "MISSED" });
     }
-    let is_missed = is_full_size && thresholds.iter().any(|(_, holds)| !holds);
+    let is_missed = is_full_size && thresholds.iter().any(|(_, is_met)| !is_met);
     if is_missed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
@@ -136,7 +141,7 @@ pub fn table(rows: &[ResultRow]) -> String {
     for row in rows {
         let ResultRow { subject, rate, server_cpu_us, load_cpu_us, .. } = row;
         let (p50, p99, p999) = (ms(row.p50_us), ms(row.p99_us), ms(row.p999_us));
-        let (rate, server, load) = (rate.show(0), server_cpu_us.show(1), load_cpu_us.show(1));
+        let (rate, server, load) = (rate.format(0), server_cpu_us.format(1), load_cpu_us.format(1));
         writeln!(table, "| {subject} | {rate} | {server} | {load} | {p50} | {p99} | {p999} |")
             .expect("writing to a String cannot fail");
     }
@@ -159,6 +164,6 @@ mod tests {
     fn median_of_an_even_count_is_the_midpoint() {
         assert_eq!(Spread::of([4.0, 1.0, 2.0]), Spread { median: 2.0, min: 1.0, max: 4.0 });
         assert!((Spread::of([4.0, 1.0]).median - 2.5).abs() < 1e-9);
-        assert_eq!(Spread::of([0.25, 0.5, 0.75]).show(2), "0.50 (0.25 to 0.75)");
+        assert_eq!(Spread::of([0.25, 0.5, 0.75]).format(2), "0.50 (0.25 to 0.75)");
     }
 }

@@ -22,17 +22,17 @@ use serde::{Deserialize, Serialize};
 const NODE: &str = "raw";
 const IV_BYTES: usize = 12;
 
-/// Runs one benchmark phase in a child process against the HSM token in `home`, and returns its
+/// Runs one benchmark phase in a child process against the HSM token in `node_files`, and returns its
 /// stdout.
 ///
 /// # Panics
 ///
 /// Panics if the child fails.
-pub fn run_phase(home: &NodeFiles, phase: &str) -> String {
+pub fn run_phase(node_files: &NodeFiles, phase: &str) -> String {
     let mut command =
         Command::new(std::env::current_exe().expect("the executable's path is known"));
-    command.arg(phase).arg(&home.folder);
-    if let Some(token) = &home.hsm {
+    command.arg(phase).arg(&node_files.folder);
+    if let Some(token) = &node_files.hsm {
         command.arg(&token.module).arg(&token.token_label);
         command.env("SOFTHSM2_CONF", &token.softhsm2_conf);
     }
@@ -51,8 +51,8 @@ pub fn run_phase(home: &NodeFiles, phase: &str) -> String {
 /// # Panics
 ///
 /// Panics if the output is not a number.
-pub fn run_rate_phase(home: &NodeFiles, phase: &str) -> f64 {
-    let stdout = run_phase(home, phase);
+pub fn run_rate_phase(node_files: &NodeFiles, phase: &str) -> f64 {
+    let stdout = run_phase(node_files, phase);
     stdout.trim().parse().unwrap_or_else(|_| panic!("{phase}: no rate in {stdout:?}"))
 }
 
@@ -69,9 +69,9 @@ impl BenchToken {
     /// Parses the phase name and the HSM token from a child process's arguments. Returns `None` in
     /// the parent process.
     pub fn from_args() -> Option<(String, Self)> {
-        let mut words = std::env::args().skip(1);
-        let (phase, folder) = (words.next()?, words.next()?.into());
-        let pkcs11 = words.next().zip(words.next()).map(|(module, label)| (module.into(), label));
+        let mut args = std::env::args().skip(1);
+        let (phase, folder) = (args.next()?, args.next()?.into());
+        let pkcs11 = args.next().zip(args.next()).map(|(module, label)| (module.into(), label));
         Some((phase, Self { folder, pkcs11 }))
     }
 
@@ -80,8 +80,8 @@ impl BenchToken {
     /// # Panics
     ///
     /// Panics if the file cannot be written.
-    pub fn save(&self, name: &str, what: &impl Serialize) {
-        let text = serde_json::to_vec(what).expect("JSON");
+    pub fn save(&self, name: &str, value: &impl Serialize) {
+        let text = serde_json::to_vec(value).expect("JSON");
         fs::write(self.folder.join(name), text).expect("written");
     }
 
@@ -113,7 +113,7 @@ impl BenchToken {
                 serial: None,
                 pin: PinSource::File(pin),
                 pin_history_dir: self.folder.clone(),
-                refused_pin: RejectedPinPolicy::Withhold,
+                rejected_pin_policy: RejectedPinPolicy::NeverRetry,
                 accept: [].into(),
             }),
         };
@@ -135,8 +135,9 @@ impl BenchToken {
         let arguments = CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK);
         library.initialize(arguments).expect("initialised");
         let slots = library.get_slots_with_token().expect("slots");
-        let is_it = |info: cryptoki::slot::TokenInfo| info.label().trim() == label;
-        let slot = slots.into_iter().find(|slot| library.get_token_info(*slot).is_ok_and(is_it));
+        let has_label = |info: cryptoki::slot::TokenInfo| info.label().trim() == label;
+        let slot =
+            slots.into_iter().find(|slot| library.get_token_info(*slot).is_ok_and(has_label));
         let slot = slot.expect("the token is there");
         let sessions: Vec<Session> =
             (0..threads).map(|_| library.open_rw_session(slot).expect("a session")).collect();
@@ -152,11 +153,12 @@ impl BenchToken {
 ///
 /// Panics if the HSM fails.
 pub async fn put_kek(slot: &Slot, kek: KekId) -> Vec<u8> {
-    let own = slot.node_keys(NODE).await.expect("the HSM provides the node keys").enrolment_spki;
-    let made = slot.generate_kek(kek, vec![own]).await.expect("a KEK");
-    let share = made.shares[0].clone();
-    slot.import_kek(kek, share, made.canary.clone()).await.expect("the KEK is imported");
-    made.canary
+    let enrolment_key =
+        slot.node_keys(NODE).await.expect("the HSM provides the node keys").enrolment_spki;
+    let generated = slot.generate_kek(kek, vec![enrolment_key]).await.expect("a KEK");
+    let share = generated.shares[0].clone();
+    slot.import_kek(kek, share, generated.canary.clone()).await.expect("the KEK is imported");
+    generated.canary
 }
 
 /// Direct access to a PKCS#11 token with one thread per session, without the server's queueing,
@@ -183,8 +185,8 @@ impl RawToken {
     /// Panics unless exactly one object matches.
     pub fn kek(&self, kek: KekId) -> ObjectHandle {
         let template = [Attribute::Class(ObjectClass::SECRET_KEY), Attribute::Id(kek.0.to_vec())];
-        let found = self.sessions[0].find_objects(&template).expect("a search");
-        let [key] = found[..] else { panic!("{} keys of that name", found.len()) };
+        let handles = self.sessions[0].find_objects(&template).expect("a search");
+        let [key] = handles[..] else { panic!("{} keys of that name", handles.len()) };
         key
     }
 
@@ -196,7 +198,7 @@ impl RawToken {
     pub fn rate<T: Sync>(self, items: &[T], work: impl Fn(&Session, &T) + Sync) -> f64 {
         let Self { library, sessions } = self;
         let (shares, work) = (items.chunks(items.len().div_ceil(sessions.len())), &work);
-        let began = Instant::now();
+        let started_at = Instant::now();
         let sessions: Vec<Session> = std::thread::scope(|threads| {
             let workers: Vec<_> = sessions
                 .into_iter()
@@ -213,7 +215,7 @@ impl RawToken {
             workers.into_iter().map(|worker| worker.join().expect("no panic")).collect()
         });
         #[expect(clippy::cast_precision_loss, reason = "a count of blobs is far below 2^52")]
-        let rate = items.len() as f64 / began.elapsed().as_secs_f64();
+        let rate = items.len() as f64 / started_at.elapsed().as_secs_f64();
         drop(sessions);
         library.finalize().expect("finalized");
         rate

@@ -95,9 +95,9 @@ impl BadDisk {
 
     /// Waits until the fault has affected a file operation. Panics after `limit`.
     pub async fn await_hit(&self, limit: Duration) {
-        let give_up = Instant::now() + limit;
+        let deadline = Instant::now() + limit;
         while self.hits().is_empty() {
-            assert!(Instant::now() < give_up, "the fault hit nothing within {limit:?}");
+            assert!(Instant::now() < deadline, "the fault hit nothing within {limit:?}");
             sleep(Duration::from_millis(5)).await;
         }
     }

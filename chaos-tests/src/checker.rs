@@ -38,21 +38,21 @@ pub struct LinearizabilityReport {
 /// Checks the history for linearizability, spending at most `limit` on each key.
 pub fn check(history: &History, limit: Duration) -> LinearizabilityReport {
     let start = Instant::now();
-    let mut judgement = LinearizabilityReport::default();
+    let mut report = LinearizabilityReport::default();
     for (key, operations) in history.by_key() {
-        judgement.keys += 1;
-        judgement.operations += operations.len();
-        judgement.longest = judgement.longest.max(operations.len());
+        report.keys += 1;
+        report.operations += operations.len();
+        report.longest = report.longest.max(operations.len());
         match check_key(&operations, limit) {
             Verdict::Linearizable => {}
             verdict @ Verdict::Violation { .. } => {
-                judgement.violations.push((key.to_owned(), verdict));
+                report.violations.push((key.to_owned(), verdict));
             }
-            Verdict::Inconclusive => judgement.inconclusive.push(key.to_owned()),
+            Verdict::Inconclusive => report.inconclusive.push(key.to_owned()),
         }
     }
-    judgement.took = start.elapsed();
-    judgement
+    report.took = start.elapsed();
+    report
 }
 
 /// Checks one key's operations for linearizability, assuming that the key does not exist initially.

@@ -35,8 +35,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[must_use]
 pub fn enter(module: &str, test: &str) -> bool {
     let network = tool("CHAOS_ENGINE_NETWORK");
-    let here = fs::read_link("/proc/self/ns/net").expect("a process has a network");
-    if fs::read_link(&network).expect("the engine runs") == here {
+    let current_namespace = fs::read_link("/proc/self/ns/net").expect("a process has a network");
+    if fs::read_link(&network).expect("the engine runs") == current_namespace {
         return true;
     }
     let mut command = Command::new("nsenter");
@@ -52,7 +52,7 @@ pub fn try_run(command: &mut Command) -> Result<String, ProgramError> {
 
 /// Runs a program and returns its output. Panics on failure.
 pub fn run(command: &mut Command) -> String {
-    try_run(command).unwrap_or_else(|why| panic!("{why}"))
+    try_run(command).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// Returns a command for `/usr/bin/<program>`, so that Debian's version is used regardless of
@@ -99,7 +99,7 @@ impl Checkout {
     }
 
     /// Replaces the Compose file, the node configurations and the image with those of release 0.1.
-    pub fn as_released(&self, program: &Path) {
+    pub fn use_released_files(&self, program: &Path) {
         let released = self.path().join("docker/released");
         let put = |name: &str, to: &str| {
             fs::copy(released.join(name), self.path().join(to).join(name)).expect("a copy");
@@ -159,12 +159,12 @@ impl Checkout {
     }
 
     /// Waits for the Compose service named `ready` to exit successfully, and returns its log.
-    pub fn ready(&self) -> String {
+    pub fn await_ready(&self) -> String {
         let container = run(&mut self.compose(&["ps", "--quiet", "ready"]));
         let code = run(docker(&["wait"]).arg(container.trim()));
-        let said = run(&mut self.compose(&["logs", "--no-color", "--no-log-prefix", "ready"]));
-        assert_eq!(code.trim(), "0", "`ready` failed:\n{said}");
-        said
+        let output = run(&mut self.compose(&["logs", "--no-color", "--no-log-prefix", "ready"]));
+        assert_eq!(code.trim(), "0", "`ready` failed:\n{output}");
+        output
     }
 }
 
@@ -173,13 +173,16 @@ impl Drop for Checkout {
         if std::thread::panicking() {
             println!(
                 "{}",
-                try_run(&mut self.compose(&["ps"])).unwrap_or_else(|why| why.to_string())
+                try_run(&mut self.compose(&["ps"])).unwrap_or_else(|error| error.to_string())
             );
             let logs = ["logs", "--no-color", "--tail", "30"];
-            println!("{}", try_run(&mut self.compose(&logs)).unwrap_or_else(|why| why.to_string()));
+            println!(
+                "{}",
+                try_run(&mut self.compose(&logs)).unwrap_or_else(|error| error.to_string())
+            );
         }
-        if let Err(why) = try_run(&mut self.compose(&["down", "--volumes", "--timeout", "1"])) {
-            println!("{why}");
+        if let Err(error) = try_run(&mut self.compose(&["down", "--volumes", "--timeout", "1"])) {
+            println!("{error}");
         }
     }
 }
@@ -222,7 +225,7 @@ impl<'a> Containers<'a> {
     /// Waits until a node reports itself as leader, and returns its index.
     pub async fn leader(&self) -> usize {
         let client = self.client_with(Duration::from_millis(500));
-        let give_up = Instant::now() + SERVE_TIMEOUT;
+        let deadline = Instant::now() + SERVE_TIMEOUT;
         loop {
             for node in 0..NODES.len() {
                 let node_alone = client.pinned(node).with_deadline(Duration::from_millis(500));
@@ -230,7 +233,7 @@ impl<'a> Containers<'a> {
                     return node;
                 }
             }
-            assert!(Instant::now() < give_up, "no leader within {SERVE_TIMEOUT:?}");
+            assert!(Instant::now() < deadline, "no leader within {SERVE_TIMEOUT:?}");
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -238,13 +241,13 @@ impl<'a> Containers<'a> {
     /// Waits until the node serves requests and knows a leader.
     pub async fn await_serving(&self, node: usize) {
         let client = self.client().pinned(node).with_deadline(Duration::from_secs(1));
-        let give_up = Instant::now() + SERVE_TIMEOUT;
+        let deadline = Instant::now() + SERVE_TIMEOUT;
         loop {
-            let seen = client.health().await;
-            if let Ok(Health { phase: Phase::Serving, leader: Some(_), .. }) = seen {
+            let health = client.health().await;
+            if let Ok(Health { phase: Phase::Serving, leader: Some(_), .. }) = health {
                 return;
             }
-            assert!(Instant::now() < give_up, "{} is not serving: {seen:?}", NODES[node]);
+            assert!(Instant::now() < deadline, "{} is not serving: {health:?}", NODES[node]);
             sleep(POLL_INTERVAL).await;
         }
     }

@@ -66,9 +66,9 @@ const SERVE_TIMEOUT: Duration = Duration::from_mins(1);
 
 impl DevCluster {
     /// Bootstraps a new cluster instead of copying a cached one.
-    pub async fn bootstrap(plan: &ClusterOptions) -> Self {
+    pub async fn bootstrap(options: &ClusterOptions) -> Self {
         let ports = Ports::reserve();
-        Self::bootstrap_on(plan, &ports).await.with_ports(ports)
+        Self::bootstrap_on(options, &ports).await.with_ports(ports)
     }
 
     /// Keeps the ports reserved until the cluster is dropped.
@@ -77,11 +77,11 @@ impl DevCluster {
         self
     }
 
-    async fn bootstrap_on(plan: &ClusterOptions, ports: &Ports) -> Self {
+    async fn bootstrap_on(options: &ClusterOptions, ports: &Ports) -> Self {
         let binary = binary();
         let folder = TempDir::with_prefix("strongroom-chaos-").expect("a temporary folder");
-        let routes = ports.proxy_routes(plan.nodes);
-        let wire = match plan.network {
+        let routes = ports.proxy_routes(options.nodes);
+        let proxy = match options.network {
             PeerNetwork::Direct => None,
             PeerNetwork::Proxied => Some(PeerProxy::start(&routes).await.expect("free ports")),
             PeerNetwork::Recorded => {
@@ -91,20 +91,20 @@ impl DevCluster {
         let data = folder.path().join("data");
         let mut command = Command::new(&binary);
         command.arg("dev").arg("--data-dir").arg(&data);
-        command.args(["--nodes", &plan.nodes.to_string(), "--hsm", plan.hsm.as_str()]);
+        command.args(["--nodes", &options.nodes.to_string(), "--hsm", options.hsm.as_str()]);
         command.args(["--base-port", &ports.base.to_string()]);
-        command.args(["--audit-segment-leaves", &plan.segment_leaves.to_string()]);
+        command.args(["--audit-segment-leaves", &options.segment_leaves.to_string()]);
         // Pass `--minting` only for the non-default mode, so that all other tests exercise the
         // default.
-        if plan.minting == Minting::Within {
+        if options.minting == Minting::Within {
             command.args(["--minting", "within"]);
         }
-        if wire.is_some() {
+        if proxy.is_some() {
             command.args(["--peer-advertise-base-port", &ports.proxy_base().to_string()]);
         }
-        if !plan.zones.is_empty() {
-            assert_eq!(plan.zones.len(), plan.nodes, "a zone for each node");
-            command.args(["--zones", &plan.zones.join(",")]);
+        if !options.zones.is_empty() {
+            assert_eq!(options.zones.len(), options.nodes, "a zone for each node");
+            command.args(["--zones", &options.zones.join(",")]);
         }
         let dev = spawn(&mut command, &folder.path().join("dev.log"));
         let mut cluster = Self {
@@ -112,7 +112,7 @@ impl DevCluster {
             token: String::new(),
             operator_key: PathBuf::new(),
             nodes: Vec::new(),
-            proxy: wire,
+            proxy,
             ports: None,
             binary,
             dev,
@@ -128,7 +128,7 @@ impl DevCluster {
     /// Waits for `cluster.json`, which `strongroom dev` writes once the cluster is up, and loads
     /// it.
     async fn read_description(&mut self, path: &Path) {
-        let give_up = Instant::now() + START_TIMEOUT;
+        let deadline = Instant::now() + START_TIMEOUT;
         let text = loop {
             if let Ok(text) = fs::read_to_string(path) {
                 break text;
@@ -136,17 +136,17 @@ impl DevCluster {
             if let Some(status) = self.dev.try_wait().expect("the child's status is readable") {
                 panic!("`strongroom dev` ended with {status}");
             }
-            assert!(Instant::now() < give_up, "no {} within {START_TIMEOUT:?}", path.display());
+            assert!(Instant::now() < deadline, "no {} within {START_TIMEOUT:?}", path.display());
             sleep(POLL_INTERVAL).await;
         };
         let ClusterDescription { ca, token, operator_key, nodes } =
             serde_json::from_str(&text).expect("cluster.json must have the documented format");
         (self.ca, self.token, self.operator_key) = (ca, token, operator_key);
-        for (number, described) in nodes.into_iter().enumerate() {
-            if let Some(wire) = &self.proxy {
-                wire.set_process(number, described.pid);
+        for (number, description) in nodes.into_iter().enumerate() {
+            if let Some(proxy) = &self.proxy {
+                proxy.set_process(number, description.pid);
             }
-            self.nodes.push(Node::new(described));
+            self.nodes.push(Node::new(description));
         }
     }
 
@@ -197,7 +197,7 @@ impl DevCluster {
     /// Waits until one of `nodes` reports itself as leader, and returns its index.
     pub async fn leader_among(&self, nodes: &[usize]) -> usize {
         let client = self.client_with(Duration::from_millis(500));
-        let give_up = Instant::now() + SERVE_TIMEOUT;
+        let deadline = Instant::now() + SERVE_TIMEOUT;
         loop {
             for node in nodes {
                 let health = client.pinned(*node).with_deadline(Duration::from_millis(500));
@@ -205,7 +205,10 @@ impl DevCluster {
                     return *node;
                 }
             }
-            assert!(Instant::now() < give_up, "no leader among {nodes:?} within {SERVE_TIMEOUT:?}");
+            assert!(
+                Instant::now() < deadline,
+                "no leader among {nodes:?} within {SERVE_TIMEOUT:?}"
+            );
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -213,26 +216,26 @@ impl DevCluster {
     /// Waits until the node serves requests and knows a leader.
     pub async fn await_serving(&self, node: usize) {
         let client = self.direct(node).with_deadline(Duration::from_secs(1));
-        let give_up = Instant::now() + SERVE_TIMEOUT;
+        let deadline = Instant::now() + SERVE_TIMEOUT;
         loop {
-            let seen = client.health().await;
-            if let Ok(Health { phase: Phase::Serving, leader: Some(_), .. }) = seen {
+            let reported = client.health().await;
+            if let Ok(Health { phase: Phase::Serving, leader: Some(_), .. }) = reported {
                 return;
             }
             let name = &self.nodes[node].name;
-            assert!(Instant::now() < give_up, "{name} is not serving: {seen:?}");
+            assert!(Instant::now() < deadline, "{name} is not serving: {reported:?}");
             sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Transfers leadership to this node and waits until it leads.
     pub async fn make_leader(&self, node: usize) {
-        let give_up = Instant::now() + SERVE_TIMEOUT;
+        let deadline = Instant::now() + SERVE_TIMEOUT;
         while self.leader().await != node {
             let to = Some(self.nodes[node].id);
             if let Err(error) = self.client().transfer_leader(to).await {
                 let name = &self.nodes[node].name;
-                assert!(Instant::now() < give_up, "{name} does not lead: {error}");
+                assert!(Instant::now() < deadline, "{name} does not lead: {error}");
                 sleep(POLL_INTERVAL).await;
             }
         }
@@ -245,19 +248,21 @@ impl DevCluster {
     /// Waits until every running node has applied the Raft log up to the current commit index.
     pub async fn await_caught_up(&self) {
         let target = self.status().await.commit_index;
-        let give_up = Instant::now() + SERVE_TIMEOUT;
+        let deadline = Instant::now() + SERVE_TIMEOUT;
         loop {
             let status = self.status().await;
             let behind: Vec<_> = status
                 .nodes
                 .iter()
-                .filter(|seen| self.alive().iter().any(|node| self.nodes[*node].id == seen.id))
-                .filter(|seen| seen.applied_index.is_none_or(|applied| applied < target))
+                .filter(|reported| {
+                    self.alive().iter().any(|node| self.nodes[*node].id == reported.id)
+                })
+                .filter(|reported| reported.applied_index.is_none_or(|applied| applied < target))
                 .collect();
             if behind.is_empty() {
                 return;
             }
-            assert!(Instant::now() < give_up, "behind {target} for {SERVE_TIMEOUT:?}: {behind:?}");
+            assert!(Instant::now() < deadline, "behind {target} for {SERVE_TIMEOUT:?}: {behind:?}");
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -291,7 +296,7 @@ impl DevCluster {
 
     /// Starts a stopped node and waits until it serves requests.
     pub async fn restart(&mut self, node: usize) {
-        self.start_again(node).await;
+        self.respawn(node).await;
         self.await_serving(node).await;
     }
 
@@ -306,12 +311,12 @@ impl DevCluster {
 
     /// Restarts the node with login throttling off, so that bad credentials always get 401 and
     /// never 429.
-    pub async fn lift_failure_limit(&mut self, node: usize) {
+    pub async fn disable_login_throttling(&mut self, node: usize) {
         self.reconfigure(node, |config| config + "\n[access]\nfailures_max = 0\n").await;
     }
 
     /// Starts a stopped node with `strongroom server --config`, without waiting for it to serve.
-    pub async fn start_again(&mut self, node: usize) {
+    pub async fn respawn(&mut self, node: usize) {
         self.await_exit(node).await;
         let log = self.log_since_restart(node);
         let mut command = Command::new(&self.binary);
@@ -326,8 +331,8 @@ impl DevCluster {
         let target = &mut self.nodes[node];
         (target.process_id, target.alive) = (child.id(), true);
         target.child = Some(child);
-        if let Some(wire) = &self.proxy {
-            wire.set_process(node, self.nodes[node].process_id);
+        if let Some(proxy) = &self.proxy {
+            proxy.set_process(node, self.nodes[node].process_id);
         }
     }
 
@@ -343,10 +348,10 @@ impl DevCluster {
 
     /// Waits until a node has ended by itself, and returns its log since the last restart.
     pub async fn await_self_exit(&mut self, node: usize, limit: Duration) -> String {
-        let give_up = Instant::now() + limit;
+        let deadline = Instant::now() + limit;
         while self.is_running(node) {
             let name = &self.nodes[node].name;
-            assert!(Instant::now() < give_up, "{name} is still running after {limit:?}");
+            assert!(Instant::now() < deadline, "{name} is still running after {limit:?}");
             sleep(POLL_INTERVAL).await;
         }
         self.nodes[node].alive = false;
@@ -393,8 +398,8 @@ impl DevCluster {
         }
         // On SIGTERM, `strongroom dev` stops the nodes that it started.
         signal(self.dev.id(), Signal::TERM);
-        let give_up = std::time::Instant::now() + Duration::from_secs(15);
-        while std::time::Instant::now() < give_up {
+        let deadline = std::time::Instant::now() + Duration::from_secs(15);
+        while std::time::Instant::now() < deadline {
             if matches!(self.dev.try_wait(), Ok(Some(_)) | Err(_)) {
                 break;
             }

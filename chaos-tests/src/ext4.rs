@@ -57,7 +57,7 @@ impl Ext4 {
         assert!(rustix::process::geteuid().is_root(), "this test needs root, for loop devices");
         remove_leftovers();
         let folder = TempDir::with_prefix(prefix()).expect("a temporary folder");
-        let (here, aside) = (dir.to_path_buf(), folder.path().join("aside"));
+        let (mount_point, aside) = (dir.to_path_buf(), folder.path().join("aside"));
         run(Command::new("cp").arg("-a").arg(dir).arg(&aside)).expect("it can be copied");
         for entry in fs::read_dir(dir).expect("it is a directory").flatten() {
             let (path, kind) = (entry.path(), entry.file_type().expect("the file exists"));
@@ -65,14 +65,15 @@ impl Ext4 {
                 if kind.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
             removed.expect("it can be removed");
         }
-        let made = Self::make(folder, &here, mebibytes).unwrap_or_else(|why| panic!("{why}"));
+        let created =
+            Self::make(folder, &mount_point, mebibytes).unwrap_or_else(|error| panic!("{error}"));
         // Copy without holes, because the write-ahead log relies on its preallocated space.
         let mut copy = Command::new("cp");
-        run(copy.args(["-aT", "--sparse=never"]).arg(&aside).arg(&here))
+        run(copy.args(["-aT", "--sparse=never"]).arg(&aside).arg(&mount_point))
             .expect("it is copied back");
         fs::remove_dir_all(&aside).expect("it can be removed");
-        run(Command::new("sync").arg("-f").arg(&here)).expect("it can be synced");
-        made
+        run(Command::new("sync").arg("-f").arg(&mount_point)).expect("it can be synced");
+        created
     }
 
     /// Creates an image in `folder` and mounts it at `at`, which may be relative to `folder`.
@@ -82,10 +83,10 @@ impl Ext4 {
         let image = folder.path().join("image");
         let file = fs::File::create(&image).map_err(ProgramError::io("the image"))?;
         file.set_len(mebibytes << 20).map_err(ProgramError::io("the image"))?;
-        let mut made = Self { mounted_at, mounted: false, folder: Some(folder) };
+        let mut created = Self { mounted_at, mounted: false, folder: Some(folder) };
         run(Command::new("mkfs.ext4").args(["-q", "-F", "-m", "0"]).arg(&image))?;
-        made.mount()?;
-        Ok(made)
+        created.mount()?;
+        Ok(created)
     }
 
     /// Simulates a power loss of all these disks at the same moment.
@@ -93,27 +94,27 @@ impl Ext4 {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let source = include_str!("tools/power_off.c");
         let program = tools::build(source, "power_off", &[], folder.path());
-        let mut witnesses = Vec::new();
+        let mut canaries = Vec::new();
         for disk in disks {
             let path = disk.canary_path();
             let mut file = fs::File::create(&path).expect("the canary file is created");
             file.write_all("the canary file is written").expect("a witness");
-            witnesses.push(path);
+            canaries.push(path);
         }
         let off = run(Command::new(program).args(disks.iter().map(|disk| &disk.mounted_at)));
-        off.unwrap_or_else(|why| panic!("the power is still on: {why}"));
-        for witness in witnesses {
-            let written = fs::File::create(witness.with_extension("late"));
-            assert!(written.is_err(), "{} still takes writes", witness.display());
+        off.unwrap_or_else(|error| panic!("the power is still on: {error}"));
+        for canary in canaries {
+            let written = fs::File::create(canary.with_extension("late"));
+            assert!(written.is_err(), "{} still takes writes", canary.display());
         }
     }
 
     /// Remounts the file system after a power loss. No process may still be using it.
     pub fn power_on(&mut self) {
-        self.unmount().and_then(|()| self.mount()).unwrap_or_else(|why| panic!("{why}"));
+        self.unmount().and_then(|()| self.mount()).unwrap_or_else(|error| panic!("{error}"));
         // Check that the simulated power loss really discarded unsynced data.
-        let kept = fs::read(self.canary_path()).is_ok_and(|bytes| !bytes.is_empty());
-        assert!(!kept, "unsynced data survived the power loss");
+        let survived = fs::read(self.canary_path()).is_ok_and(|bytes| !bytes.is_empty());
+        assert!(!survived, "unsynced data survived the power loss");
         let _ = fs::remove_file(self.canary_path());
     }
 
@@ -125,11 +126,11 @@ impl Ext4 {
         let free = rustix::fs::statvfs(&self.mounted_at).expect("it is mounted");
         let free = free.f_bavail * free.f_frsize;
         let take = free.saturating_sub(leave << 20).to_string();
-        let made = run(Command::new("fallocate").args(["-l", &take]).arg(&ballast));
+        let created = run(Command::new("fallocate").args(["-l", &take]).arg(&ballast));
         // Filling the disk completely races with other writers. ENOSPC is fine, because the blocks
         // already allocated are kept.
-        if let Err(why) = made {
-            assert!(leave == 0 && why.to_string().contains("No space"), "{why}");
+        if let Err(error) = created {
+            assert!(leave == 0 && error.to_string().contains("No space"), "{error}");
         }
     }
 

@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_saved_history_is_read_back_as_it_was() {
+    fn a_history_round_trips_through_a_file() {
         let outcomes = [
             Outcome::Ok(ObservedResponse::Key { phase: Phase::Enabled, primary: 1 }),
             Outcome::Ok(ObservedResponse::Used { version: 3 }),

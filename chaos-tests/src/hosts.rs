@@ -31,7 +31,7 @@ impl Hosts {
     /// Starts one host per name, with `program` installed as `strongroom`.
     pub async fn start(names: &[&str], program: &Path) -> Self {
         let folder = TempDir::with_prefix("strongroom-hosts-").expect("a temporary folder");
-        let machine = Machine::start().unwrap_or_else(|why| panic!("{why}"));
+        let machine = Machine::start().unwrap_or_else(|error| panic!("{error}"));
         let path = folder.path().to_path_buf();
         let programs = path.join("programs");
         for name in ["programs", "bin", "desk"] {
@@ -72,7 +72,7 @@ impl Hosts {
              for dir in bin sbin lib lib32 lib64; do if [ -L /$dir ]; then cp -P /$dir .; fi; done",
             root = quoted_path(&root),
         );
-        self.machine.run(&script).await.unwrap_or_else(|why| panic!("{why}"));
+        self.machine.run(&script).await.unwrap_or_else(|error| panic!("{error}"));
         fs::write(root.join("etc/hosts"), addresses).expect("written");
         fs::write(root.join("etc/nsswitch.conf"), "passwd: files\ngroup: files\nhosts: files\n")
             .expect("written");
@@ -88,11 +88,11 @@ impl Hosts {
             programs = quoted_path(&self.path().join("programs")),
             name = quoted(name),
         );
-        let words: Vec<_> = self.machine.prefix().iter().map(|word| quoted(word)).collect();
+        let args: Vec<_> = self.machine.prefix().iter().map(|word| quoted(word)).collect();
         let enter = format!(
             "#!/bin/sh\nexec {} nsenter --net=/run/netns/{network} -- unshare --mount --uts sh -c {} sh \
              \"$*\"\n",
-            words.join(" "),
+            args.join(" "),
             quoted(&inside)
         );
         install(&self.path().join(name).join("enter"), &enter);

@@ -28,7 +28,7 @@ pub struct NodeFiles {
     pub data_dir: PathBuf,
     pub hsm: Option<SoftHsm>,
     /// The API, peer and admin listen addresses, in that order.
-    pub listens: [SocketAddr; 3],
+    pub listen_addresses: [SocketAddr; 3],
 }
 
 /// A server process started by a test, usually still waiting to join or bootstrap a cluster.
@@ -83,7 +83,7 @@ impl NodeFiles {
         let config = folder.join("config.toml");
         fs::write(&config, text).expect("written");
         let (name, folder) = (name.to_owned(), folder.to_owned());
-        Self { name, folder, config, data_dir, hsm, listens }
+        Self { name, folder, config, data_dir, hsm, listen_addresses: listens }
     }
 
     /// Starts the server.
@@ -96,13 +96,13 @@ impl NodeFiles {
 
     /// Starts the server and waits until it reports the `uninitialised` phase.
     pub async fn serve(self) -> JoiningNode {
-        let newcomer = self.start();
-        let give_up = Instant::now() + COMMAND_TIMEOUT;
-        while newcomer.phase().await != "uninitialised" {
-            assert!(Instant::now() < give_up, "{} does not respond", newcomer.files.name);
+        let new_node = self.start();
+        let deadline = Instant::now() + COMMAND_TIMEOUT;
+        while new_node.phase().await != "uninitialised" {
+            assert!(Instant::now() < deadline, "{} does not respond", new_node.files.name);
             sleep(POLL_INTERVAL).await;
         }
-        newcomer
+        new_node
     }
 }
 
@@ -136,11 +136,12 @@ impl JoiningNode {
     /// Hands the joined node over to `cluster`, which can then kill and restart it like its other
     /// nodes.
     pub fn add_to_cluster(mut self, cluster: &mut DevCluster, id: NodeId) {
-        let NodeFiles { name, config, data_dir, hsm, listens, .. } = self.files.clone();
+        let NodeFiles { name, config, data_dir, hsm, listen_addresses: listens, .. } =
+            self.files.clone();
         let [address, peer_address, admin_address] = listens.map(|listen| listen.to_string());
         let child = self.child.take().expect("the process runs");
         let pid = child.id();
-        let described = NodeDescription {
+        let description = NodeDescription {
             id,
             name,
             address,
@@ -151,7 +152,7 @@ impl JoiningNode {
             data_dir,
             hsm,
         };
-        cluster.nodes.push(Node::from_child(described, child));
+        cluster.nodes.push(Node::from_child(description, child));
     }
 }
 
@@ -234,12 +235,12 @@ impl SoftHsm {
 }
 
 fn initialise_token(softhsm2_conf: &Path, label: &str, pin: &str) {
-    let made = std::process::Command::new("softhsm2-util")
+    let output = std::process::Command::new("softhsm2-util")
         .args(["--init-token", "--free", "--label", label, "--pin", pin, "--so-pin", pin])
         .env("SOFTHSM2_CONF", softhsm2_conf)
         .output()
         .expect("softhsm2-util is there");
-    assert!(made.status.success(), "{}", output_text(&made));
+    assert!(output.status.success(), "{}", output_text(&output));
 }
 
 fn make_token(folder: &Path, label: &str, pin: &str) -> SoftHsm {

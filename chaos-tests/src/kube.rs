@@ -39,8 +39,8 @@ mod world;
 use self::discovery::ClusterIpService;
 use self::helm::{Chart, Part, SetStatus};
 use self::pod::{Pod, Termination};
-use self::set::Set;
-pub use self::set::Version;
+pub use self::set::KubernetesVersion;
+use self::set::SimulatedStatefulSet;
 pub use self::world::NAMESPACE;
 use self::world::{World, lock};
 use crate::machine::Machine;
@@ -52,21 +52,21 @@ const TICK: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub struct Kubernetes {
     world: Arc<World>,
-    set: Arc<Mutex<Set>>,
+    set: Arc<Mutex<SimulatedStatefulSet>>,
     controller: JoinHandle<()>,
     folder: Option<TempDir>,
 }
 
 impl Kubernetes {
     /// Starts a simulator that behaves like this Kubernetes version. Needs root.
-    pub fn start(version: Version) -> Self {
+    pub fn start(version: KubernetesVersion) -> Self {
         let folder = TempDir::with_prefix("strongroom-kube-").expect("a temporary folder");
         let path = folder.path().to_path_buf();
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("permissions are set");
-        let machine = Machine::start().unwrap_or_else(|why| panic!("{why}"));
+        let machine = Machine::start().unwrap_or_else(|error| panic!("{error}"));
         let world = Arc::new(World::new(machine, path));
         kubectl::install(&world.folder);
-        let set = Arc::new(Mutex::new(Set::default()));
+        let set = Arc::new(Mutex::new(SimulatedStatefulSet::default()));
         let controller = tokio::spawn({
             let (world, set) = (Arc::clone(&world), Arc::clone(&set));
             async move {
@@ -120,17 +120,17 @@ impl Kubernetes {
     /// What Helm prints after an install or an upgrade.
     pub async fn notes(&self, chart: &Chart, values: &Value) -> String {
         let notes = helm::render(chart, values, &self.existing_objects(), Part::Notes).await;
-        notes.unwrap_or_else(|why| panic!("{why}"))
+        notes.unwrap_or_else(|error| panic!("{error}"))
     }
 
     /// Returns the existing objects, which Helm templates can read with `lookup`.
     fn existing_objects(&self) -> Vec<Value> {
         let ready = lock(&self.set).pods.iter().filter(|pod| pod.state().ready).count();
-        let mut there: Vec<_> = lock(&self.world.objects).all().cloned().collect();
-        for set in there.iter_mut().filter(|object| object["kind"] == "StatefulSet") {
+        let mut objects: Vec<_> = lock(&self.world.objects).all().cloned().collect();
+        for set in objects.iter_mut().filter(|object| object["kind"] == "StatefulSet") {
             set["status"]["readyReplicas"] = ready.into();
         }
-        there
+        objects
     }
 
     /// Simulates `helm uninstall`. Persistent volume claims and objects with the resource policy
@@ -147,20 +147,29 @@ impl Kubernetes {
 
     /// Waits as `helm --wait` does, and returns how long it took.
     pub async fn wait(&self, limit: Duration) -> Duration {
-        let began = Instant::now();
+        let started = Instant::now();
         let world = Arc::clone(&self.world);
         self.until("helm --wait", limit, move |set| set.status(&world).is_ready()).await;
-        began.elapsed()
+        started.elapsed()
     }
 
     pub fn status(&self) -> SetStatus {
         lock(&self.set).status(&self.world)
     }
 
-    async fn until(&self, what: &str, limit: Duration, holds: impl Fn(&Set) -> bool) {
-        let give_up = Instant::now() + limit;
-        while !holds(&lock(&self.set)) {
-            assert!(Instant::now() < give_up, "{what}: not within {limit:?}: {:?}", self.status());
+    async fn until(
+        &self,
+        description: &str,
+        limit: Duration,
+        condition: impl Fn(&SimulatedStatefulSet) -> bool,
+    ) {
+        let deadline = Instant::now() + limit;
+        while !condition(&lock(&self.set)) {
+            assert!(
+                Instant::now() < deadline,
+                "{description}: not within {limit:?}: {:?}",
+                self.status()
+            );
             tokio::time::sleep(TICK).await;
         }
     }
@@ -174,9 +183,9 @@ impl Kubernetes {
     }
 
     /// Runs a command in a pod with `kubectl exec`. Fails if the pod's container is not running.
-    pub async fn exec(&self, pod: &str, words: &[&str]) -> Output {
+    pub async fn exec(&self, pod: &str, args: &[&str]) -> Output {
         let mut command = tokio::process::Command::new(self.world.folder.join("bin/kubectl"));
-        command.args(["-n", NAMESPACE, "exec", pod, "--"]).args(words);
+        command.args(["-n", NAMESPACE, "exec", pod, "--"]).args(args);
         command.stdin(Stdio::null()).kill_on_drop(true).output().await.expect("there is a shell")
     }
 
@@ -217,8 +226,8 @@ impl Kubernetes {
     /// Ordinals of the pods that are ready and not terminating.
     pub fn ready(&self) -> Vec<usize> {
         let set = lock(&self.set);
-        let seen = set.pods.iter().map(|pod| pod.observe());
-        seen.filter(|pod| pod.ready && !pod.terminating).map(|pod| pod.ordinal).collect()
+        let observed = set.pods.iter().map(|pod| pod.observe());
+        observed.filter(|pod| pod.ready && !pod.terminating).map(|pod| pod.ordinal).collect()
     }
 
     /// Whether a Service routes new connections to this pod.

@@ -31,7 +31,7 @@ pub(crate) const SERVICES: [u8; 2] = [10, 96];
 pub(crate) struct Machine {
     /// The process id of `unshare`, used to enter its namespaces through `/proc/PID/ns`.
     id: u32,
-    first: Mutex<Child>,
+    init_process: Mutex<Child>,
     /// A Tokio runtime whose sockets are created in the simulated machine's network namespace.
     network: Handle,
     stop: Option<oneshot::Sender<()>>,
@@ -48,7 +48,7 @@ impl Machine {
              echo 1 >/proc/sys/net/ipv4/ip_forward\n\
              echo started\nexec cat"
         );
-        let mut first = Command::new("unshare")
+        let mut init_process = Command::new("unshare")
             .args(["--net", "--mount", "--pid", "--fork", "--mount-proc", "sh", "-c", &script])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -56,14 +56,18 @@ impl Machine {
             .spawn()
             .map_err(failed())?;
         let mut line = String::new();
-        let output = first.stdout.take().expect("the stream is piped");
+        let output = init_process.stdout.take().expect("the stream is piped");
         BufReader::new(output).read_line(&mut line).map_err(failed())?;
         if line != "started\n" {
-            let Output { status, stderr, .. } = first.wait_with_output().map_err(failed())?;
-            let said = String::from_utf8_lossy(&stderr).trim().to_owned();
-            return Err(ProgramError::Failed { program: "unshare".into(), status, said });
+            let Output { status, stderr, .. } = init_process.wait_with_output().map_err(failed())?;
+            let printed = String::from_utf8_lossy(&stderr).trim().to_owned();
+            return Err(ProgramError::Failed {
+                program: "unshare".into(),
+                status,
+                output: printed,
+            });
         }
-        let namespace = File::open(format!("/proc/{}/ns/net", first.id()));
+        let namespace = File::open(format!("/proc/{}/ns/net", init_process.id()));
         let namespace = namespace.map_err(failed())?;
         let (stop, stopped) = oneshot::channel();
         let (sender, receiver) = mpsc::channel();
@@ -79,8 +83,8 @@ impl Machine {
         });
         let moved = receiver.recv().expect("the thread sends its handle");
         let network = moved.map_err(|error| failed()(error.into()))?;
-        let (id, first) = (first.id(), Mutex::new(first));
-        Ok(Self { id, first, network, stop: Some(stop), thread: Some(thread) })
+        let (id, init_process) = (init_process.id(), Mutex::new(init_process));
+        Ok(Self { id, init_process, network, stop: Some(stop), thread: Some(thread) })
     }
 
     /// Runs a future in the machine's network, from which the pods can be reached.
@@ -99,7 +103,7 @@ impl Machine {
     /// The command prefix that runs a program on the machine.
     pub(crate) fn prefix(&self) -> Vec<String> {
         let id = self.id;
-        let enter = |what: &str, file: &str| format!("--{what}=/proc/{id}/ns/{file}");
+        let enter = |namespace: &str, file: &str| format!("--{namespace}=/proc/{id}/ns/{file}");
         vec![
             "nsenter".into(),
             enter("net", "net"),
@@ -136,16 +140,16 @@ impl Machine {
              ip -n {network} route add {POD_SUBNET} dev eth0\n\
              ip -n {network} route add default via {HOST_ADDRESS}"
         );
-        self.run(&script).await.unwrap_or_else(|why| panic!("{why}"));
+        self.run(&script).await.unwrap_or_else(|error| panic!("{error}"));
     }
 
     /// Kills every process on the simulated machine.
     pub(crate) fn shut_down(&self) {
-        let mut first = self.first.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut init_process = self.init_process.lock().unwrap_or_else(PoisonError::into_inner);
         // Closing stdin makes the namespace's PID 1 exit, and the kernel then kills the other
         // processes.
-        drop(first.stdin.take());
-        let _ = first.wait();
+        drop(init_process.stdin.take());
+        let _ = init_process.wait();
     }
 }
 

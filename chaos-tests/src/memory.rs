@@ -35,9 +35,9 @@ struct Mapping {
 
 /// Scans a process's memory once and returns every occurrence of the patterns. The process keeps
 /// running, so data that moves during the scan may be missed.
-pub fn search(process_id: u32, wanted: &[Vec<u8>]) -> io::Result<Vec<Hit>> {
-    let longest = wanted.iter().map(Vec::len).max().unwrap_or(0);
-    let finders: Vec<_> = wanted.iter().map(Finder::new).collect();
+pub fn search(process_id: u32, patterns: &[Vec<u8>]) -> io::Result<Vec<Hit>> {
+    let longest = patterns.iter().map(Vec::len).max().unwrap_or(0);
+    let finders: Vec<_> = patterns.iter().map(Finder::new).collect();
     let memory = File::open(format!("/proc/{process_id}/mem"))?;
     let mut hits = Vec::new();
     let mut window = vec![0; WINDOW + longest];
@@ -52,10 +52,10 @@ pub fn search(process_id: u32, wanted: &[Vec<u8>]) -> io::Result<Vec<Hit>> {
             if memory.read_exact_at(window, start).is_ok() && !untouched.starts_with(window) {
                 // Windows overlap, so leave matches that start past `WINDOW` to the next iteration.
                 for (number, finder) in finders.iter().enumerate() {
-                    let found = finder.find_iter(window).take_while(|place| *place < WINDOW);
-                    hits.extend(found.map(|place| Hit {
+                    let matched = finder.find_iter(window).take_while(|offset| *offset < WINDOW);
+                    hits.extend(matched.map(|offset| Hit {
                         pattern: number,
-                        address: start + place as u64,
+                        address: start + offset as u64,
                         guarded: mapping.guarded,
                         mapping: mapping.name.clone(),
                     }));
@@ -74,7 +74,7 @@ fn mappings(process_id: u32) -> io::Result<Vec<Mapping>> {
     let mut mappings: Vec<Mapping> = Vec::new();
     for line in text.lines() {
         if let Some(flags) = line.strip_prefix("VmFlags:") {
-            let has = |flag: &str| flags.split_whitespace().any(|found| found == flag);
+            let has = |flag: &str| flags.split_whitespace().any(|matched| matched == flag);
             if let Some(mapping) = mappings.last_mut() {
                 mapping.guarded = has("lo") && has("dd");
             }
@@ -86,12 +86,12 @@ fn mappings(process_id: u32) -> io::Result<Vec<Mapping>> {
 }
 
 fn mapping(line: &str) -> Option<Mapping> {
-    let mut words = line.split_whitespace();
-    let (start, end) = words.next()?.split_once('-')?;
+    let mut args = line.split_whitespace();
+    let (start, end) = args.next()?.split_once('-')?;
     let number = |text| u64::from_str_radix(text, 16).ok();
     let (start, end) = (number(start)?, number(end)?);
-    let readable = words.next()?.starts_with('r');
-    let name = words.nth(3).unwrap_or_default().to_owned();
+    let readable = args.next()?.starts_with('r');
+    let name = args.nth(3).unwrap_or_default().to_owned();
     Some(Mapping { start, end, readable, guarded: false, name })
 }
 
@@ -127,13 +127,13 @@ impl ExitTrap {
         self.tool.wait().expect("the tool ends");
     }
 
-    fn expect_line(&mut self, word: &str) {
+    fn expect_line(&mut self, expected: &str) {
         let output = self.tool.stdout.as_mut().expect("the stream is piped");
         let mut line = String::new();
         BufReader::with_capacity(1, output)
             .read_line(&mut line)
             .expect("the helper's output is readable");
-        assert_eq!(line.trim(), word, "unexpected output from the exit trap");
+        assert_eq!(line.trim(), expected, "unexpected output from the exit trap");
     }
 }
 
@@ -146,8 +146,8 @@ mod tests {
         let planted: Vec<u8> = (0..64).map(|byte: u8| byte.wrapping_mul(37) ^ 0x5a).collect();
         // Spread the pattern over several scan windows, with one copy across a window boundary.
         let mut field = vec![0_u8; 3 * WINDOW];
-        for place in [0, WINDOW - 32, 2 * WINDOW + 7] {
-            field[place..place + 64].copy_from_slice(&planted);
+        for offset in [0, WINDOW - 32, 2 * WINDOW + 7] {
+            field[offset..offset + 64].copy_from_slice(&planted);
         }
         let absent: Vec<u8> = planted.iter().map(|byte| byte ^ 0x80).collect();
         let nearly = [&planted[..63], &[planted[63] ^ 1]].concat();

@@ -9,16 +9,16 @@ use thiserror::Error;
 #[derive(Debug, Error)]
 pub enum ProgramError {
     /// The program did not run, or a file that it needs could not be created.
-    #[error("{what}: {error}")]
-    Io { what: String, error: io::Error },
-    #[error("{program}: {status}: {said}")]
-    Failed { program: String, status: ExitStatus, said: String },
+    #[error("{subject}: {error}")]
+    Io { subject: String, error: io::Error },
+    #[error("{program}: {status}: {output}")]
+    Failed { program: String, status: ExitStatus, output: String },
 }
 
 impl ProgramError {
     /// Returns a `map_err` function that labels an I/O error with a program or file name.
-    pub(crate) fn io(what: &str) -> impl FnOnce(io::Error) -> Self {
-        move |error| Self::Io { what: what.to_owned(), error }
+    pub(crate) fn io(subject: &str) -> impl FnOnce(io::Error) -> Self {
+        move |error| Self::Io { subject: subject.to_owned(), error }
     }
 }
 
@@ -27,12 +27,16 @@ pub(crate) fn run(command: &mut Command) -> Result<String, ProgramError> {
 }
 
 /// Returns the program's stdout if it succeeded, and otherwise an error with all its output.
-pub(crate) fn succeeded(program: &str, ended: io::Result<Output>) -> Result<String, ProgramError> {
-    let Output { status, stdout, stderr } = ended.map_err(ProgramError::io(program))?;
+pub(crate) fn succeeded(program: &str, result: io::Result<Output>) -> Result<String, ProgramError> {
+    let Output { status, stdout, stderr } = result.map_err(ProgramError::io(program))?;
     let text = String::from_utf8_lossy(&stdout).into_owned();
     if status.success() {
         return Ok(text);
     }
-    let said = text + &String::from_utf8_lossy(&stderr);
-    Err(ProgramError::Failed { program: program.to_owned(), status, said: said.trim().to_owned() })
+    let output = text + &String::from_utf8_lossy(&stderr);
+    Err(ProgramError::Failed {
+        program: program.to_owned(),
+        status,
+        output: output.trim().to_owned(),
+    })
 }

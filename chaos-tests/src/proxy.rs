@@ -152,9 +152,9 @@ impl PeerProxy {
 
     /// Returns the traffic recorded so far, one entry per connection and direction.
     pub fn recordings(&self) -> Vec<Vec<u8>> {
-        let tapes =
+        let recordings =
             self.shared.recordings.as_ref().expect("the proxy must be started with recording on");
-        lock(tapes).iter().map(|tape| lock(tape).clone()).collect()
+        lock(recordings).iter().map(|recording| lock(recording).clone()).collect()
     }
 }
 
@@ -173,7 +173,7 @@ async fn serve(
     links: watch::Receiver<Links>,
     shared: Arc<Shared>,
 ) {
-    let called = listener.local_addr().expect("the listener is bound");
+    let destination = listener.local_addr().expect("the listener is bound");
     // Aborting the listener task drops this set, which closes all its connections.
     let mut connections = JoinSet::new();
     loop {
@@ -184,7 +184,7 @@ async fn serve(
         let Ok((caller, address)) = accepted else { continue };
         let from = ConnectionSource {
             address,
-            called,
+            destination,
             shared: Arc::clone(&shared),
             node: OnceLock::new(),
         };
@@ -195,19 +195,19 @@ async fn serve(
 }
 
 impl Shared {
-    /// Returns the node whose process opened the connection from `address` to `called`.
-    fn find_source_node(&self, address: SocketAddr, called: SocketAddr) -> Option<usize> {
+    /// Returns the node whose process opened the connection from `address` to `destination`.
+    fn find_source_node(&self, address: SocketAddr, destination: SocketAddr) -> Option<usize> {
         let process_ids = lock(&self.process_ids).clone();
         if process_ids.is_empty() {
             return None;
         }
-        let wanted = format!("socket:[{}]", socket_inode(address, called)?);
+        let wanted = format!("socket:[{}]", socket_inode(address, destination)?);
         process_ids.iter().find_map(|(process_id, node)| {
-            let holds =
+            let owns_socket =
                 fs::read_dir(format!("/proc/{process_id}/fd")).ok()?.flatten().any(|file| {
                     fs::read_link(file.path()).is_ok_and(|link| link.as_os_str() == wanted.as_str())
                 });
-            holds.then_some(*node)
+            owns_socket.then_some(*node)
         })
     }
 }
@@ -216,37 +216,39 @@ impl Shared {
 /// a line.
 const LOOKUP_ATTEMPTS: usize = 20;
 
-/// Finds the socket inode of the connection from `address` to `called` in `/proc/net/tcp`. Fields 2
+/// Finds the socket inode of the connection from `address` to `destination` in `/proc/net/tcp`. Fields 2
 /// and 3 are the local and remote `address:port` in hex, and field 10 is the inode. Both ends must
 /// match, because several connections can share a local port.
-fn socket_inode(address: SocketAddr, called: SocketAddr) -> Option<String> {
-    let (SocketAddr::V4(address), SocketAddr::V4(called)) = (address, called) else { return None };
+fn socket_inode(address: SocketAddr, destination: SocketAddr) -> Option<String> {
+    let (SocketAddr::V4(address), SocketAddr::V4(destination)) = (address, destination) else {
+        return None;
+    };
     let end = |end: SocketAddrV4| {
         format!("{:08X}:{:04X}", u32::from_ne_bytes(end.ip().octets()), end.port())
     };
-    let (near, far) = (end(address), end(called));
+    let (near, far) = (end(address), end(destination));
     (0..LOOKUP_ATTEMPTS).find_map(|_| {
         fs::read_to_string("/proc/net/tcp").ok()?.lines().find_map(|line| {
             let mut fields = line.split_whitespace().skip(1);
-            let there = fields.next()? == near && fields.next()? == far;
+            let is_match = fields.next()? == near && fields.next()? == far;
             let inode = fields.nth(6)?;
-            (there && inode != "0").then(|| inode.to_owned())
+            (is_match && inode != "0").then(|| inode.to_owned())
         })
     })
 }
 
 impl Shared {
     fn new_recording(&self) -> Option<Recording> {
-        let tape = Recording::default();
-        lock(self.recordings.as_ref()?).push(Arc::clone(&tape));
-        Some(tape)
+        let recording = Recording::default();
+        lock(self.recordings.as_ref()?).push(Arc::clone(&recording));
+        Some(recording)
     }
 }
 
 /// The source of a proxied connection.
 struct ConnectionSource {
     address: SocketAddr,
-    called: SocketAddr,
+    destination: SocketAddr,
     shared: Arc<Shared>,
     /// The node that opened the connection, resolved on first use. `None` if it is not a known
     /// node.
@@ -255,7 +257,7 @@ struct ConnectionSource {
 
 impl ConnectionSource {
     fn node(&self) -> Option<usize> {
-        *self.node.get_or_init(|| self.shared.find_source_node(self.address, self.called))
+        *self.node.get_or_init(|| self.shared.find_source_node(self.address, self.destination))
     }
 }
 
@@ -267,7 +269,7 @@ struct LinkWatcher {
 }
 
 impl LinkWatcher {
-    fn now(&self) -> Link {
+    fn current(&self) -> Link {
         if self.links.borrow().is_empty() {
             return Link::default();
         }
@@ -276,7 +278,7 @@ impl LinkWatcher {
     }
 
     async fn until(&mut self, state: impl Fn(Link) -> bool) {
-        while !state(self.now()) {
+        while !state(self.current()) {
             if self.links.changed().await.is_err() {
                 // The proxy was dropped, so this task is about to be aborted.
                 std::future::pending::<()>().await;
@@ -286,7 +288,7 @@ impl LinkWatcher {
 }
 
 async fn connect(caller: TcpStream, target: SocketAddr, mut link: LinkWatcher) {
-    if link.now().cut {
+    if link.current().cut {
         return;
     }
     let Ok(callee) = TcpStream::connect(target).await else { return };
@@ -297,9 +299,9 @@ async fn connect(caller: TcpStream, target: SocketAddr, mut link: LinkWatcher) {
     let (caller_reads, caller_writes) = caller.into_split();
     let (callee_reads, callee_writes) = callee.into_split();
     let requests = pump(caller_reads, callee_writes, link.clone(), |link| link.requests);
-    let answers = pump(callee_reads, caller_writes, link.clone(), |link| link.responses);
+    let responses = pump(callee_reads, caller_writes, link.clone(), |link| link.responses);
     tokio::select! {
-        ((), ()) = async { tokio::join!(requests, answers) } => {}
+        ((), ()) = async { tokio::join!(requests, responses) } => {}
         () = link.until(|link| link.cut) => {}
     }
 }
@@ -313,15 +315,15 @@ async fn pump(
     delivery: fn(Link) -> Delivery,
 ) {
     let (queue, mut due) = mpsc::channel::<(Instant, Vec<u8>)>(1024);
-    let tape = link.from.shared.new_recording();
+    let recording = link.from.shared.new_recording();
     let reading = link.clone();
     let read = async move {
         let mut buffer = vec![0; 64 * 1024];
         while let Ok(len @ 1..) = from.read(&mut buffer).await {
-            if let Some(tape) = &tape {
-                lock(tape).extend_from_slice(&buffer[..len]);
+            if let Some(recording) = &recording {
+                lock(recording).extend_from_slice(&buffer[..len]);
             }
-            let delay = match delivery(reading.now()) {
+            let delay = match delivery(reading.current()) {
                 Delivery::Delay(delay) => delay,
                 Delivery::Pass | Delivery::Hold => Duration::ZERO,
             };
@@ -358,7 +360,7 @@ mod tests {
 
     /// Starts a proxy with an echo server as node 1. The test acts as node 0, but its process id is
     /// not registered yet.
-    async fn wire() -> (PeerProxy, SocketAddr) {
+    async fn start_echo_proxy() -> (PeerProxy, SocketAddr) {
         let echo = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let listening = echo.local_addr().expect("bound");
         tokio::spawn(async move {
@@ -372,8 +374,8 @@ mod tests {
         let free = || std::net::TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr());
         let advertised = free().expect("a port");
         let unused = Route { advertised: free().expect("a port"), listening };
-        let wire = PeerProxy::start_recording(&[unused, Route { advertised, listening }]).await;
-        (wire.expect("the ports are free"), advertised)
+        let proxy = PeerProxy::start_recording(&[unused, Route { advertised, listening }]).await;
+        (proxy.expect("the ports are free"), advertised)
     }
 
     async fn ping(stream: &mut TcpStream, limit: Duration) -> Option<Duration> {
@@ -383,37 +385,37 @@ mod tests {
     }
 
     async fn read_echo(stream: &mut TcpStream, limit: Duration) -> bool {
-        let mut heard = [0; 4];
-        matches!(timeout(limit, stream.read_exact(&mut heard)).await, Ok(Ok(_)))
+        let mut response = [0; 4];
+        matches!(timeout(limit, stream.read_exact(&mut response)).await, Ok(Ok(_)))
     }
 
     #[tokio::test]
-    async fn faults_come_and_go_on_a_living_connection() {
-        let (wire, address) = wire().await;
+    async fn faults_apply_to_open_connections_and_can_be_healed() {
+        let (proxy, address) = start_echo_proxy().await;
         let mut stream = TcpStream::connect(address).await.expect("connected");
         assert!(ping(&mut stream, LONG).await.is_some());
-        assert_eq!(wire.recordings(), [b"ping", b"ping"], "there and back");
+        assert_eq!(proxy.recordings(), [b"ping", b"ping"], "there and back");
 
-        wire.set_process(0, std::process::id());
-        wire.set(0, 1, Link::slow(SHORT));
+        proxy.set_process(0, std::process::id());
+        proxy.set(0, 1, Link::slow(SHORT));
         assert!(ping(&mut stream, LONG).await.expect("a response") >= SHORT);
 
         for silence in [Link::NO_RESPONSES, Link::BLACK_HOLE] {
-            wire.set(0, 1, silence);
+            proxy.set(0, 1, silence);
             assert!(ping(&mut stream, SHORT).await.is_none());
-            wire.heal();
+            proxy.heal();
             assert!(read_echo(&mut stream, LONG).await, "withheld bytes must arrive");
         }
 
         // A fault on the reverse link does not affect this connection.
-        wire.set(1, 0, Link::CUT);
+        proxy.set(1, 0, Link::CUT);
         assert!(ping(&mut stream, LONG).await.is_some());
 
-        wire.partition(&[0], Link::CUT);
+        proxy.partition(&[0], Link::CUT);
         assert!(ping(&mut stream, LONG).await.is_none());
         let mut next = TcpStream::connect(address).await.expect("the listener is there");
         assert!(ping(&mut next, LONG).await.is_none(), "a cut link must close new connections");
-        wire.heal();
+        proxy.heal();
         let mut next = TcpStream::connect(address).await.expect("connected");
         assert!(ping(&mut next, LONG).await.is_some());
     }

@@ -18,21 +18,25 @@ pub struct ReceiptChecker<'a> {
 
 impl<'a> ReceiptChecker<'a> {
     pub fn new(history: &'a History) -> Self {
-        let (mut open, mut faults) = (BTreeMap::new(), Vec::new());
-        for one in &history.0 {
-            let is_owed = matches!(one.outcome, Outcome::Ok(_)) && one.action != Action::Describe;
-            if one.receipt.map_or(is_owed, |leaf| open.insert(leaf, one).is_some()) {
-                faults.push(format!("no receipt of its own: {one:?}"));
+        let (mut unmatched, mut faults) = (BTreeMap::new(), Vec::new());
+        for operation in &history.0 {
+            let needs_receipt =
+                matches!(operation.outcome, Outcome::Ok(_)) && operation.action != Action::Describe;
+            if operation
+                .receipt
+                .map_or(needs_receipt, |leaf| unmatched.insert(leaf, operation).is_some())
+            {
+                faults.push(format!("no receipt of its own: {operation:?}"));
             }
         }
         let mut called = 0;
-        for one in open.values() {
-            if one.returned < called {
-                faults.push(format!("recorded behind one that was called later: {one:?}"));
+        for operation in unmatched.values() {
+            if operation.returned < called {
+                faults.push(format!("recorded behind one that was called later: {operation:?}"));
             }
-            called = called.max(one.called);
+            called = called.max(operation.called);
         }
-        Self { unmatched: open, released: BTreeSet::new(), faults }
+        Self { unmatched, released: BTreeSet::new(), faults }
     }
 
     /// Checks one audit entry against the client operation that has its log index.
@@ -40,22 +44,24 @@ impl<'a> ReceiptChecker<'a> {
         if entry.effective == "released" && !self.released.insert(entry.operation.clone()) {
             self.faults.push(format!("released twice: {entry:?}"));
         }
-        if let Some(one) =
-            self.unmatched.remove(&entry.leaf).filter(|one| !is_record_of(entry, one))
+        if let Some(operation) =
+            self.unmatched.remove(&entry.leaf).filter(|operation| !is_record_of(entry, operation))
         {
-            self.faults.push(format!("{one:?} is recorded as {entry:?}"));
+            self.faults.push(format!("{operation:?} is recorded as {entry:?}"));
         }
     }
 
     /// Returns all mismatches, including operations for which no audit entry was seen.
     pub fn faults(mut self) -> Vec<String> {
-        self.faults.extend(self.unmatched.values().map(|one| format!("not in the log: {one:?}")));
+        self.faults.extend(
+            self.unmatched.values().map(|operation| format!("not in the log: {operation:?}")),
+        );
         self.faults
     }
 }
 
-fn is_record_of(entry: &AuditEntry, one: &Operation) -> bool {
-    let action = match one.action {
+fn is_record_of(entry: &AuditEntry, operation: &Operation) -> bool {
+    let action = match operation.action {
         Action::Create => "create_key",
         Action::Rotate => "rotate_key",
         Action::Enable => "enable_key",
@@ -68,11 +74,11 @@ fn is_record_of(entry: &AuditEntry, one: &Operation) -> bool {
         Action::Decrypt(_) => "decrypt",
         Action::Describe => "show_key",
     };
-    let Some(key) = entry.keys.iter().find(|key| key.name.as_ref() == Some(&one.key)) else {
+    let Some(key) = entry.keys.iter().find(|key| key.name.as_ref() == Some(&operation.key)) else {
         return false;
     };
     entry.action == action
-        && match &one.outcome {
+        && match &operation.outcome {
             Outcome::Ok(ObservedResponse::Used { version }) => {
                 entry.effective == "released" && key.version == *version
             }
@@ -100,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn each_way_in_which_a_log_can_differ_is_found() {
+    fn every_kind_of_mismatch_is_detected() {
         for (receipts, second, fault) in [
             ([Some(1), Some(2)], entry(2, "b", "released"), ""),
             ([Some(1), None], entry(2, "b", "released"), "no receipt"),
@@ -124,10 +130,10 @@ mod tests {
             let mut checked = ReceiptChecker::new(&history);
             checked.compare(&entry(1, "a", "released"));
             checked.compare(&second);
-            let found = checked.faults().concat();
+            let actual = checked.faults().concat();
             assert!(
-                found.contains(fault) && found.is_empty() == fault.is_empty(),
-                "{fault}: {found}"
+                actual.contains(fault) && actual.is_empty() == fault.is_empty(),
+                "{fault}: {actual}"
             );
         }
     }

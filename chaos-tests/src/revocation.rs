@@ -31,20 +31,21 @@ pub struct RevocationReport {
 
 /// Finds cryptographic operations that succeeded after their key was revoked.
 pub fn check(history: &History) -> RevocationReport {
-    let mut judgement = RevocationReport::default();
+    let mut report = RevocationReport::default();
     for operations in history.by_key().values() {
-        check_key(operations, &mut judgement);
+        check_key(operations, &mut report);
     }
-    judgement
+    report
 }
 
-fn check_key(operations: &[&Operation], judgement: &mut RevocationReport) {
-    let uses: Vec<_> = operations.iter().filter(|one| one.action.is_crypto_operation()).collect();
+fn check_key(operations: &[&Operation], report: &mut RevocationReport) {
+    let uses: Vec<_> =
+        operations.iter().filter(|operation| operation.action.is_crypto_operation()).collect();
     for revocation in operations {
         if !matches!(revocation.outcome, Outcome::Ok(_)) || !revokes_anything(revocation.action) {
             continue;
         }
-        judgement.revocations += 1;
+        report.revocations += 1;
         let lifts: Vec<_> = operations
             .iter()
             .filter(|lift| {
@@ -55,16 +56,16 @@ fn check_key(operations: &[&Operation], judgement: &mut RevocationReport) {
             if usage.called <= revocation.returned || !revokes(revocation.action, usage) {
                 continue;
             }
-            judgement.probes += 1;
+            report.probes += 1;
             let after = usage.called - revocation.returned;
-            judgement.earliest = Some(judgement.earliest.map_or(after, |least| least.min(after)));
+            report.earliest = Some(report.earliest.map_or(after, |least| least.min(after)));
             let excused = lifts.iter().any(|lift| {
                 // A change with an unknown outcome may take effect at any time after its call.
                 let ended = lift.outcome == Outcome::Unknown || lift.returned > revocation.called;
                 ended && lift.called < usage.returned
             });
             if matches!(usage.outcome, Outcome::Ok(_)) && !excused {
-                judgement.stale.push(StaleOperation {
+                report.stale.push(StaleOperation {
                     revocation: (*revocation).clone(),
                     usage: (**usage).clone(),
                 });

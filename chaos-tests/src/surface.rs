@@ -47,35 +47,35 @@ pub fn print(list: &SurfaceList) -> String {
 
 /// Describes each change from `released` to `current` that would break an existing caller.
 pub fn breaking_changes(released: &SurfaceList, current: &SurfaceList) -> Vec<String> {
-    let mut missed = Vec::new();
+    let mut changes = Vec::new();
     for (heading, before) in released {
         let Some(now) = current.get(heading) else {
-            missed.push(format!("{heading}: it is gone"));
+            changes.push(format!("{heading}: it is gone"));
             continue;
         };
-        let asked = !heading.starts_with(RESPONSE_PREFIX);
+        let is_request = !heading.starts_with(RESPONSE_PREFIX);
         for line in before {
-            let (name, may_lack) = strip_optional(line);
+            let (name, optional) = strip_optional(line);
             match now.iter().map(|line| strip_optional(line)).find(|(now, _)| *now == name) {
-                None => missed.push(format!("{heading}: {name} is gone")),
-                Some((_, may_lack_now)) if asked && may_lack && !may_lack_now => {
-                    missed.push(format!("{heading}: {name} may no longer be left out"));
+                None => changes.push(format!("{heading}: {name} is gone")),
+                Some((_, optional_now)) if is_request && optional && !optional_now => {
+                    changes.push(format!("{heading}: {name} may no longer be left out"));
                 }
-                Some((_, true)) if !asked && !may_lack => {
-                    missed.push(format!("{heading}: {name} is not always there any more"));
+                Some((_, true)) if !is_request && !optional => {
+                    changes.push(format!("{heading}: {name} is not always there any more"));
                 }
                 Some(_) => {}
             }
         }
         let known: BTreeSet<_> = before.iter().map(|line| strip_optional(line).0).collect();
-        let demands = now.iter().map(|line| strip_optional(line)).filter(|(_, may_lack)| !may_lack);
-        for (name, _) in demands.filter(|(name, _)| asked && is_input(name)) {
+        let demands = now.iter().map(|line| strip_optional(line)).filter(|(_, optional)| !optional);
+        for (name, _) in demands.filter(|(name, _)| is_request && is_input(name)) {
             if !known.contains(name) {
-                missed.push(format!("{heading}: {name} is asked of callers that do not know it"));
+                changes.push(format!("{heading}: {name} is asked of callers that do not know it"));
             }
         }
     }
-    missed
+    changes
 }
 
 /// Prefixes of items that callers never have to supply, so adding one is not a breaking change.
@@ -111,7 +111,7 @@ pub fn merge(released: &SurfaceList, current: &SurfaceList) -> SurfaceList {
 /// Extracts two lists from an `OpenAPI` document: routes with their parameters, and request and
 /// response schemas.
 pub fn http(document: &Value) -> (SurfaceList, SurfaceList) {
-    let (mut routes, mut taken, mut answered) =
+    let (mut routes, mut request_schemas, mut response_schemas) =
         (SurfaceList::new(), BTreeSet::new(), BTreeSet::new());
     let schemas = &document["components"]["schemas"];
     for (path, methods) in document["paths"].as_object().expect("paths") {
@@ -128,12 +128,12 @@ pub fn http(document: &Value) -> (SurfaceList, SurfaceList) {
             }
             let statuses = operation["responses"].as_object().expect("responses");
             lines.extend(statuses.keys().map(|status| format!("status {status}")));
-            collect_references(&operation["requestBody"], schemas, &mut taken);
-            collect_references(&operation["responses"], schemas, &mut answered);
+            collect_references(&operation["requestBody"], schemas, &mut request_schemas);
+            collect_references(&operation["responses"], schemas, &mut response_schemas);
         }
     }
     let mut shapes = SurfaceList::new();
-    for (names, prefix) in [(taken, "takes "), (answered, RESPONSE_PREFIX)] {
+    for (names, prefix) in [(request_schemas, "takes "), (response_schemas, RESPONSE_PREFIX)] {
         for name in names {
             let mut lines = BTreeSet::new();
             fields(&schemas[&name], schemas, false, &mut lines);
@@ -280,11 +280,11 @@ fn arguments(help: &str) -> BTreeSet<String> {
         if indent <= 6 && line.trim_start().starts_with('-') {
             let names = line.trim().split("  ").next().unwrap_or_default();
             options.push((names, line.trim().to_owned()));
-        } else if let Some((_, said)) = options.last_mut() {
-            let _ = write!(said, " {}", line.trim());
+        } else if let Some((_, help_text)) = options.last_mut() {
+            let _ = write!(help_text, " {}", line.trim());
         }
     }
-    for (names, said) in options {
+    for (names, help_text) in options {
         let long = names.split([' ', ',']).find(|name| name.starts_with("--")).unwrap_or(names);
         let takes = if names.contains('<') { " VALUE" } else { "" };
         let needed = usage.split([' ', '|', '<', '>', '[', ']']).any(|word| word == long);
@@ -294,13 +294,13 @@ fn arguments(help: &str) -> BTreeSet<String> {
         {
             lines.insert(format!("[{short}]"));
         }
-        if let Some((_, variable)) = said.split_once("[env: ") {
+        if let Some((_, variable)) = help_text.split_once("[env: ") {
             let name = variable.split(['=', ']']).next().unwrap_or_default();
             lines.insert(format!("variable {name}"));
         }
-        if let Some((_, words)) = said.split_once("[possible values: ") {
-            let words = words.split(']').next().unwrap_or_default();
-            lines.extend(words.split(", ").map(|word| format!("word {word} of {long}")));
+        if let Some((_, values)) = help_text.split_once("[possible values: ") {
+            let values = values.split(']').next().unwrap_or_default();
+            lines.extend(values.split(", ").map(|word| format!("word {word} of {long}")));
         }
     }
     lines
@@ -378,7 +378,7 @@ answers Key
 
     #[test]
     fn breaking_changes_are_reported() {
-        for (from, to, why) in [
+        for (from, to, expected) in [
             ("  name: string\n", "", "takes CreateKey: name: string is gone"),
             ("id: string", "id: integer", "answers Key: id: string is gone"),
             ("  word enabled\n", "", "answers Key: word enabled is gone"),
@@ -387,8 +387,11 @@ answers Key
             ("[aad: string]", "[aad: string]\n  new: string", "new: string is asked of callers"),
             ("takes CreateKey", "takes MakeKey", "takes CreateKey: it is gone"),
         ] {
-            let found = after(|text| text.replacen(from, to, 1));
-            assert!(found.len() == 1 && found[0].contains(why), "{from} to {to}: {found:?}");
+            let actual = after(|text| text.replacen(from, to, 1));
+            assert!(
+                actual.len() == 1 && actual[0].contains(expected),
+                "{from} to {to}: {actual:?}"
+            );
         }
     }
 
@@ -397,7 +400,7 @@ answers Key
         let help = "Usage: s [OPTIONS]\n\nOptions:\n      --all\n          As <many> as it is\n\nGlobal \
                     options:\n  -o, --output <FORMAT>\n          The form of it [env:\n          OF=] \
                     [possible values: a, b]\n";
-        let found: Vec<_> = arguments(help).into_iter().collect();
+        let actual: Vec<_> = arguments(help).into_iter().collect();
         let expected = [
             "[--all]",
             "[--output VALUE]",
@@ -406,7 +409,7 @@ answers Key
             "word a of --output",
             "word b of --output",
         ];
-        assert_eq!(found, expected);
+        assert_eq!(actual, expected);
     }
 
     #[test]

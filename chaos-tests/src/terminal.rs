@@ -10,11 +10,11 @@ use rustix::termios::{Winsize, tcsetwinsize};
 
 /// Runs a command in a terminal that is `columns` wide and returns its output.
 pub fn run_with_width(mut command: Command, columns: u16) -> String {
-    let (outside, inside) = open_pty(columns);
-    let child = command.stdout(inside).spawn().expect("the program runs");
+    let (master, slave) = open_pty(columns);
+    let child = command.stdout(slave).spawn().expect("the program runs");
     // `command` keeps the terminal's slave end open, which would prevent end-of-file.
     drop(command);
-    let (status, text) = read_until_exit(outside, child);
+    let (status, text) = read_until_exit(master, child);
     assert!(status.success(), "{status}: {text}");
     text
 }
@@ -22,31 +22,31 @@ pub fn run_with_width(mut command: Command, columns: u16) -> String {
 /// Runs an interactive command, enters `line` at its prompt, and returns the exit status and
 /// terminal output.
 pub fn run_with_input(mut command: Command, line: &str) -> (ExitStatus, String) {
-    let (mut outside, inside) = open_pty(100);
-    let end = || inside.try_clone().expect("a file descriptor");
+    let (mut master, slave) = open_pty(100);
+    let end = || slave.try_clone().expect("a file descriptor");
     let child = command.stdin(end()).stdout(end()).stderr(end()).spawn().expect("the process runs");
-    drop((command, inside));
+    drop((command, slave));
     // The terminal buffers the input until the command reads it.
-    outside.write_all(format!("{line}\n").as_bytes()).expect("the terminal accepts input");
-    read_until_exit(outside, child)
+    master.write_all(format!("{line}\n").as_bytes()).expect("the terminal accepts input");
+    read_until_exit(master, child)
 }
 
 /// Opens a pseudoterminal and returns its master and slave ends.
 fn open_pty(columns: u16) -> (File, OwnedFd) {
     let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY;
-    let outside = openpt(flags).expect("a pseudoterminal");
-    grantpt(&outside).expect("this process is the owner");
-    unlockpt(&outside).expect("this process is the owner");
-    let inside = ioctl_tiocgptpeer(&outside, flags).expect("it is unlocked");
+    let master = openpt(flags).expect("a pseudoterminal");
+    grantpt(&master).expect("this process is the owner");
+    unlockpt(&master).expect("this process is the owner");
+    let slave = ioctl_tiocgptpeer(&master, flags).expect("it is unlocked");
     let size = Winsize { ws_row: 24, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
-    tcsetwinsize(&inside, size).expect("it is a terminal");
-    (outside.into(), inside)
+    tcsetwinsize(&slave, size).expect("it is a terminal");
+    (master.into(), slave)
 }
 
-fn read_until_exit(mut outside: File, mut child: Child) -> (ExitStatus, String) {
+fn read_until_exit(mut master: File, mut child: Child) -> (ExitStatus, String) {
     let mut text = Vec::new();
     // On Linux, reading a closed pseudoterminal ends with an error instead of end-of-file.
-    let _ = outside.read_to_end(&mut text);
+    let _ = master.read_to_end(&mut text);
     let status = child.wait().expect("it is a child");
     (status, String::from_utf8(text).expect("the output is UTF-8"))
 }

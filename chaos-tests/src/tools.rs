@@ -15,7 +15,7 @@ pub(crate) fn build(source: &str, name: &str, flags: &[&str], folder: &Path) -> 
         .args([&built, &file])
         .output()
         .expect("there is a C compiler");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{name} does not build: {said}");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{name} does not build: {printed}");
     built
 }

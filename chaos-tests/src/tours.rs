@@ -62,9 +62,9 @@ impl ToolWorkspace {
         command.args(arguments).current_dir(self.folder.path());
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         let output = run_within(TOOL_TIMEOUT, &mut command).await;
-        let (program, said) = (program.as_ref().display(), output_text(&output));
-        assert!(output.status.success(), "{program} {arguments:?}: {}\n{said}", output.status);
-        said
+        let (program, printed) = (program.as_ref().display(), output_text(&output));
+        assert!(output.status.success(), "{program} {arguments:?}: {}\n{printed}", output.status);
+        printed
     }
 }
 

@@ -41,32 +41,32 @@ const ERROR_BACKOFF: Duration = Duration::from_millis(20);
 const VALUE_BYTES: Range<usize> = 1..65_537;
 
 impl Load {
-    /// Starts clients that create `amount` keys and ciphertexts through random nodes, and keep
+    /// Starts clients that create `load_size` keys and ciphertexts through random nodes, and keep
     /// decrypting until stopped. Acknowledged results are kept for later verification.
     pub fn values(
         cluster: &impl WorkloadTarget,
         clients: u32,
-        amount: LoadSize,
+        load_size: LoadSize,
         seed: u64,
     ) -> Self {
-        let begun = Arc::new(AtomicUsize::new(0));
+        let next_key = Arc::new(AtomicUsize::new(0));
         Self::start(cluster, clients, seed, move |mut caller, acknowledged, stop| {
-            let begun = Arc::clone(&begun);
+            let next_key = Arc::clone(&next_key);
             async move {
                 while !stop.load(Ordering::Relaxed) {
                     let node = caller.any_node();
                     let (keys, values) = acknowledged.size();
                     // Spread key creation evenly over the run, in proportion to the ciphertexts
                     // produced.
-                    let due = (values + 1) * amount.keys / amount.values.max(1) + 1;
-                    if keys < amount.keys && keys < due {
+                    let due = (values + 1) * load_size.keys / load_size.values.max(1) + 1;
+                    if keys < load_size.keys && keys < due {
                         // Use a new name for each attempt, because a create with an unknown outcome
                         // may have succeeded.
-                        let name = format!("key-{}", begun.fetch_add(1, Ordering::Relaxed));
+                        let name = format!("key-{}", next_key.fetch_add(1, Ordering::Relaxed));
                         if let Outcome::Ok(_) = caller.create(node, &name).await {
                             acknowledged.add_key(name);
                         }
-                    } else if values < amount.values && caller.random.percent(60) {
+                    } else if values < load_size.values && caller.random.percent(60) {
                         let keys = acknowledged.keys();
                         let key = &keys[caller.random.index(keys.len())];
                         let len = random_len(&mut caller.random);
@@ -86,22 +86,22 @@ impl Load {
     /// verification.
     pub fn changes(cluster: &impl WorkloadTarget, clients: u32, seed: u64) -> Self {
         Self::start(cluster, clients, seed, |mut caller, acknowledged, stop| async move {
-            let (mut made, mut own) = (0, Vec::new());
+            let (mut created, mut own) = (0, Vec::new());
             while !stop.load(Ordering::Relaxed) {
                 let node = caller.any_node();
-                let share = caller.random.within(0..100);
-                let changed = if share < 50 || own.is_empty() {
+                let roll = caller.random.within(0..100);
+                let changed = if roll < 50 || own.is_empty() {
                     // Use a new name for each attempt, because a create with an unknown outcome may
                     // have succeeded.
-                    made += 1;
-                    let key = format!("c{}-{made}", caller.number);
+                    created += 1;
+                    let key = format!("c{}-{created}", caller.number);
                     let outcome = caller.create(node, &key).await;
                     if let Outcome::Ok(_) = outcome {
                         acknowledged.add_key(key.clone());
                         own.push(key.clone());
                     }
                     Some((key, outcome))
-                } else if share < 70 {
+                } else if roll < 70 {
                     let key = own[caller.random.index(own.len())].clone();
                     let outcome = caller.act(node, &key, Action::Rotate).await;
                     Some((key, outcome))
@@ -131,14 +131,14 @@ impl Load {
 
     /// Starts clients that encrypt, decrypt, read and change a few shared keys. Each key is
     /// replaced before its history gets too long for the linearizability checker.
-    pub fn storm(cluster: &impl WorkloadTarget, clients: u32, keys: usize, seed: u64) -> Self {
-        let board = Arc::new(KeyPool::new(keys));
+    pub fn mixed(cluster: &impl WorkloadTarget, clients: u32, keys: usize, seed: u64) -> Self {
+        let pool = Arc::new(KeyPool::new(keys));
         Self::start(cluster, clients, seed, move |mut caller, acknowledged, stop| {
-            let board = Arc::clone(&board);
+            let pool = Arc::clone(&pool);
             async move {
                 while !stop.load(Ordering::Relaxed) {
                     let node = caller.any_node();
-                    let (key, fresh) = board.take(&mut caller.random);
+                    let (key, fresh) = pool.take(&mut caller.random);
                     if fresh {
                         if let Outcome::Ok(_) = caller.create(node, &key).await {
                             acknowledged.add_key(key.clone());
@@ -159,11 +159,11 @@ impl Load {
                     match caller.random.within(0..100) {
                         0..25 => {
                             if let (_, Some(value)) = caller.encrypt(node, &key, 64).await {
-                                board.keep(value);
+                                pool.keep(value);
                             }
                         }
                         25..70 => {
-                            if let Some(value) = board.value(&key, &mut caller.random) {
+                            if let Some(value) = pool.value(&key, &mut caller.random) {
                                 caller.decrypt(node, &value).await;
                             }
                         }

@@ -42,8 +42,8 @@ pub struct GrantFile {
 /// A syntax error in an operators file or a grant file.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
 pub enum AdmissionFileError {
-    #[error("line {line}: {why}")]
-    Line { line: usize, why: &'static str },
+    #[error("line {line}: {reason}")]
+    Line { line: usize, reason: &'static str },
     #[error("{0} is missing")]
     Missing(&'static str),
 }
@@ -66,15 +66,16 @@ impl OperatorsFile {
     pub fn parse(text: &str) -> Result<Self, AdmissionFileError> {
         let (mut threshold, mut operators) = (None, Vec::new());
         for (line, name, value) in lines(text)? {
-            let wrong = |why| AdmissionFileError::Line { line, why };
+            let line_error = |reason| AdmissionFileError::Line { line, reason };
             match name {
                 "threshold" => {
                     let number = value.parse().ok().filter(|number| *number > 0);
-                    threshold =
-                        Some(number.ok_or(wrong("the threshold must be a number of at least 1"))?);
+                    threshold = Some(
+                        number.ok_or(line_error("the threshold must be a number of at least 1"))?,
+                    );
                 }
-                "operator" => operators.push(key(value).map_err(wrong)?),
-                _ => return Err(wrong("`threshold = N` or `operator = KEY` is expected")),
+                "operator" => operators.push(key(value).map_err(line_error)?),
+                _ => return Err(line_error("`threshold = N` or `operator = KEY` is expected")),
             }
         }
         if operators.is_empty() {
@@ -99,8 +100,9 @@ impl GrantFile {
         for (line, all) in
             [("signature", &self.signatures), ("names_signature", &self.names_signatures)]
         {
-            for (by, signature) in all {
-                let _ = writeln!(text, "{line} = {} {}", hex::encode(by), hex::encode(signature));
+            for (operator, signature) in all {
+                let _ =
+                    writeln!(text, "{line} = {} {}", hex::encode(operator), hex::encode(signature));
             }
         }
         text
@@ -110,17 +112,20 @@ impl GrantFile {
     pub fn parse(text: &str) -> Result<Self, AdmissionFileError> {
         let (mut statement, mut file) = (None, Self::default());
         for (line, name, value) in lines(text)? {
-            let wrong = |why| AdmissionFileError::Line { line, why };
+            let line_error = |reason| AdmissionFileError::Line { line, reason };
             match name {
                 "statement" if value.len() <= 2 * STATEMENT_MAX => {
                     let bytes = hex::decode(value);
-                    statement = Some(bytes.map_err(|_| wrong("the statement is not hexadecimal"))?);
+                    statement =
+                        Some(bytes.map_err(|_| line_error("the statement is not hexadecimal"))?);
                 }
-                "statement" => return Err(wrong("the statement is too long")),
-                "signature" => file.signatures.push(signature(value).map_err(wrong)?),
+                "statement" => return Err(line_error("the statement is too long")),
+                "signature" => file.signatures.push(signature(value).map_err(line_error)?),
                 "name" => file.names.extend([value.to_owned()]),
-                "names_signature" => file.names_signatures.push(signature(value).map_err(wrong)?),
-                _ => return Err(wrong("`statement = ...` or `signature = ...` is expected")),
+                "names_signature" => {
+                    file.names_signatures.push(signature(value).map_err(line_error)?)
+                }
+                _ => return Err(line_error("`statement = ...` or `signature = ...` is expected")),
             }
         }
         let statement =
@@ -138,18 +143,19 @@ fn lines(text: &str) -> Result<Vec<(usize, &str, &str)>, AdmissionFileError> {
         .map(|(line, text)| {
             let (name, value) = text
                 .split_once('=')
-                .ok_or(AdmissionFileError::Line { line, why: "`name = value` is expected" })?;
+                .ok_or(AdmissionFileError::Line { line, reason: "`name = value` is expected" })?;
             Ok((line, name.trim(), value.trim()))
         })
         .collect()
 }
 
 fn signature(text: &str) -> Result<([u8; 32], Vec<u8>), &'static str> {
-    let (by, signature) = text.split_once(' ').ok_or("`signature = KEY SIGNATURE` is expected")?;
+    let (operator, signature) =
+        text.split_once(' ').ok_or("`signature = KEY SIGNATURE` is expected")?;
     let mut bytes = [0; 64];
     hex::decode_to_slice(signature.trim(), &mut bytes)
         .map_err(|_| "a signature must have 128 hexadecimal digits")?;
-    Ok((key(by)?, bytes.to_vec()))
+    Ok((key(operator)?, bytes.to_vec()))
 }
 
 fn key(text: &str) -> Result<[u8; 32], &'static str> {
@@ -184,7 +190,7 @@ mod tests {
     #[test]
     fn errors_include_the_line_number() {
         let operator = hex::encode([1; 32]);
-        for (text, why) in [
+        for (text, reason) in [
             (String::new(), "a line `operator = KEY` is missing"),
             (format!("operator = {operator}"), "the line `threshold = N` is missing"),
             ("\nthreshold = 0".into(), "line 2: the threshold must be a number of at least 1"),
@@ -194,14 +200,14 @@ mod tests {
             ),
             ("-----BEGIN PRIVATE KEY-----".into(), "line 1: `name = value` is expected"),
         ] {
-            assert_eq!(OperatorsFile::parse(&text).unwrap_err().to_string(), why, "{text}");
+            assert_eq!(OperatorsFile::parse(&text).unwrap_err().to_string(), reason, "{text}");
         }
-        for (text, why) in [
+        for (text, reason) in [
             ("signature = aa", "line 1: `signature = KEY SIGNATURE` is expected"),
             ("statement = xy", "line 1: the statement is not hexadecimal"),
             ("# nothing", "the line `statement = ...` is missing"),
         ] {
-            assert_eq!(GrantFile::parse(text).unwrap_err().to_string(), why, "{text}");
+            assert_eq!(GrantFile::parse(text).unwrap_err().to_string(), reason, "{text}");
         }
     }
 }

@@ -153,7 +153,7 @@ impl fmt::Debug for Identities {
 /// is called.
 pub struct EncryptingWriter<W: Write> {
     stream: StreamWriter<CountingWriter<W>>,
-    head: u64,
+    header_len: u64,
 }
 
 impl<W: Write> EncryptingWriter<W> {
@@ -165,12 +165,12 @@ impl<W: Write> EncryptingWriter<W> {
             .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "there is no recipient"))?;
         let stream =
             encryptor.wrap_output(CountingWriter { target, written: Arc::clone(&written) })?;
-        Ok(Self { stream, head: written.load(Ordering::Relaxed) })
+        Ok(Self { stream, header_len: written.load(Ordering::Relaxed) })
     }
 
     /// Returns the size of the encrypted file for a plaintext of `bytes` bytes.
     pub fn length(&self, bytes: u64) -> u64 {
-        self.head + bytes + bytes.div_ceil(CHUNK_LEN).max(1) * TAG_LEN
+        self.header_len + bytes + bytes.div_ceil(CHUNK_LEN).max(1) * TAG_LEN
     }
 
     /// Writes the final encrypted chunk and returns the underlying writer.
@@ -218,7 +218,7 @@ impl<W: Write> Write for CountingWriter<W> {
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     #[error("it is not an encrypted backup (age v1), or its header is damaged")]
-    NoBackup,
+    NotABackup,
     #[error("it is for other recipients: none of these identities opens it")]
     OtherRecipients,
     #[error("it cannot be read: {0}")]
@@ -233,7 +233,7 @@ impl From<DecryptError> for OpenError {
             DecryptError::Io(error) if error.kind() != io::ErrorKind::UnexpectedEof => {
                 Self::Io(error)
             }
-            _ => Self::NoBackup,
+            _ => Self::NotABackup,
         }
     }
 }
@@ -255,7 +255,7 @@ impl<R: Read> DecryptingReader<R> {
 impl<R: Read> Read for DecryptingReader<R> {
     #[expect(clippy::wildcard_enum_match_arm, reason = "other I/O errors pass through unchanged")]
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let damaged = |what: &str| io::Error::new(io::ErrorKind::InvalidData, what);
+        let damaged = |reason: &str| io::Error::new(io::ErrorKind::InvalidData, reason);
         self.0.read(buffer).map_err(|error| match error.kind() {
             io::ErrorKind::InvalidData => damaged("it was changed since it was encrypted"),
             io::ErrorKind::UnexpectedEof => damaged("it was cut off"),
@@ -300,14 +300,14 @@ mod tests {
             let file = encrypted(&to, &plaintext);
             assert_eq!(opened(&ours, &file).unwrap(), plaintext);
             assert_eq!(opened(&theirs, &file).unwrap(), plaintext);
-            let refused = opened(&Identities::generate(), &file).unwrap_err();
-            assert!(refused.contains("other recipients"), "{refused}");
+            let error = opened(&Identities::generate(), &file).unwrap_err();
+            assert!(error.contains("other recipients"), "{error}");
         }
         assert!(EncryptingWriter::start(&[], Vec::new()).is_err());
     }
 
     #[test]
-    fn a_changed_a_cut_and_a_longer_file_do_not_open() {
+    fn modified_truncated_or_extended_file_is_rejected() {
         let ours = Identities::generate();
         // With 65,536 bytes the last chunk is full, so only its final-chunk flag marks the end of
         // the file.

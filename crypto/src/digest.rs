@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sha256_is_the_one_of_fips_180() {
+    fn sha256_matches_fips_180() {
         assert_eq!(
             hex::encode(sha256(b"abc")),
             "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_do_not_run_together() {
+    fn part_boundaries_affect_the_digest() {
         assert_ne!(sha256_parts(&[b"ab", b"c"]), sha256_parts(&[b"a", b"bc"]));
         assert!(equal(b"same", b"same"));
         assert!(!equal(b"same", b"sama"));
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn every_hash_of_abc_begins_as_fips_180_and_202_say_also_in_pieces() {
+    fn one_shot_and_incremental_hashes_match_fips_vectors() {
         let known = [
             "ba7816bf8f01cfea414140de5dae2223",
             "cb00753f45a35e8bb5a03d699ac65007",

@@ -161,8 +161,9 @@ mod tests {
         for (suite, expected) in SUITES.into_iter().zip(GOLDEN) {
             let key = SecretBytes::from_zeroizing(vec![0x42; suite.key_len()].into());
             let nonce = vec![0x24; suite.nonce_len()];
-            let made = encrypt_with(header(suite), &key, &nonce, b"context", b"attack at dawn");
-            assert_eq!(hex::encode(made.unwrap()), expected, "{suite:?}");
+            let ciphertext =
+                encrypt_with(header(suite), &key, &nonce, b"context", b"attack at dawn");
+            assert_eq!(hex::encode(ciphertext.unwrap()), expected, "{suite:?}");
             let bytes = hex::decode(expected).unwrap();
             let opened = decrypt(&key, b"context", &bytes).unwrap();
             opened.expose(|plaintext| assert_eq!(plaintext, b"attack at dawn"));
@@ -179,7 +180,7 @@ mod tests {
     ];
 
     #[test]
-    fn the_suites_are_what_the_catalogue_says() {
+    fn suites_match_algorithm_metadata() {
         let mut suites = 0;
         for algorithm in model_types::Algorithm::ALL {
             let Some(number) = algorithm.material().suite else { continue };
@@ -222,7 +223,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_encrypted_opens_and_only_with_its_context(
+        fn decryption_requires_the_same_key_and_aad(
             plaintext in proptest::collection::vec(any::<u8>(), 0..2000),
             aad in proptest::collection::vec(any::<u8>(), 0..200),
             other in proptest::collection::vec(any::<u8>(), 0..200),

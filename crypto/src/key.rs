@@ -109,16 +109,16 @@ impl Key {
     pub fn sign(
         &self,
         scheme: Scheme,
-        signed: SigningInput<'_>,
+        input: SigningInput<'_>,
         context: &[u8],
         encoding: Encoding,
     ) -> Result<Vec<u8>, CryptoError> {
-        let fits = signed.is_supported(self.algorithm, scheme, context);
-        let signature = match self.expanded(fits, "sign this input with this scheme")? {
-            ParsedKey::Rsa(key) => key.sign(scheme, signed),
-            ParsedKey::Ecdsa(key) => key.sign(scheme, signed, encoding),
-            ParsedKey::Ed25519(key) => key.sign(scheme, signed, context),
-            ParsedKey::MlDsa(key) => key.sign(&self.stored, signed, context),
+        let is_supported = input.is_supported(self.algorithm, scheme, context);
+        let signature = match self.expanded(is_supported, "sign this input with this scheme")? {
+            ParsedKey::Rsa(key) => key.sign(scheme, input),
+            ParsedKey::Ecdsa(key) => key.sign(scheme, input, encoding),
+            ParsedKey::Ed25519(key) => key.sign(scheme, input, context),
+            ParsedKey::MlDsa(key) => key.sign(&self.stored, input, context),
             ParsedKey::Hmac(_)
             | ParsedKey::Agreement(_)
             | ParsedKey::MlKem(_)

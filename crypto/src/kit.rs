@@ -58,8 +58,9 @@ impl KitPrivateKey {
         threshold: u8,
         shares: u8,
     ) -> Result<Vec<KitShare>, CryptoError> {
-        let plain = !name.is_empty() && name.trim() == name && !name.contains(char::is_control);
-        if !plain || name.len() > NAME_MAX {
+        let is_valid_name =
+            !name.is_empty() && name.trim() == name && !name.contains(char::is_control);
+        if !is_valid_name || name.len() > NAME_MAX {
             return Err(CryptoError::Malformed("the kit's name"));
         }
         if shares > SHARES_MAX {

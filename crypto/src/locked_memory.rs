@@ -26,7 +26,7 @@ pub struct LockedMemory {
 /// Tracks which blocks are allocated.
 #[derive(Debug)]
 struct Blocks {
-    taken: Vec<bool>,
+    allocated: Vec<bool>,
     /// The index at which the next search for free blocks starts.
     next: usize,
 }
@@ -34,8 +34,8 @@ struct Blocks {
 /// A secret in locked memory. Dropping it zeroizes and frees its blocks.
 #[derive(Debug)]
 pub(crate) struct LockedBytes {
-    vault: Arc<LockedMemory>,
-    first: usize,
+    pool: Arc<LockedMemory>,
+    first_block: usize,
     length: usize,
 }
 
@@ -60,11 +60,11 @@ impl LockedMemory {
         let mapped =
             unsafe { mmap_anonymous(ptr::null_mut(), blocks * BLOCK_LEN, protection, flags) }?;
         let memory = NonNull::new(mapped.cast()).ok_or(io::ErrorKind::OutOfMemory)?;
-        let blocks = Blocks { taken: vec![false; blocks], next: 0 };
+        let blocks = Blocks { allocated: vec![false; blocks], next: 0 };
         // Construct the value first, so that `Drop` unmaps the memory if locking fails.
-        let vault = Self { memory, blocks: Mutex::new(blocks) };
-        vault.protect()?;
-        Ok(Arc::new(vault))
+        let pool = Self { memory, blocks: Mutex::new(blocks) };
+        pool.protect()?;
+        Ok(Arc::new(pool))
     }
 
     fn protect(&self) -> io::Result<()> {
@@ -81,16 +81,17 @@ impl LockedMemory {
 
     /// Copies `bytes` into locked memory. Returns `None` if there is no room.
     pub(crate) fn store(self: &Arc<Self>, bytes: &[u8]) -> Option<LockedBytes> {
-        let first = self.blocks().take(bytes.len().div_ceil(BLOCK_LEN).max(1))?;
-        let kept = LockedBytes { vault: Arc::clone(self), first, length: bytes.len() };
+        let first = self.blocks().allocate(bytes.len().div_ceil(BLOCK_LEN).max(1))?;
+        let locked =
+            LockedBytes { pool: Arc::clone(self), first_block: first, length: bytes.len() };
         // SAFETY: the newly allocated blocks are exclusively owned, are large enough, and cannot
         // overlap `bytes`.
-        unsafe { ptr::copy_nonoverlapping(bytes.as_ptr(), kept.start(), bytes.len()) };
-        Some(kept)
+        unsafe { ptr::copy_nonoverlapping(bytes.as_ptr(), locked.start(), bytes.len()) };
+        Some(locked)
     }
 
     fn mapping(&self) -> (*mut c_void, usize) {
-        (self.memory.as_ptr().cast(), self.blocks().taken.len() * BLOCK_LEN)
+        (self.memory.as_ptr().cast(), self.blocks().allocated.len() * BLOCK_LEN)
     }
 
     fn blocks(&self) -> MutexGuard<'_, Blocks> {
@@ -111,12 +112,12 @@ impl Drop for LockedMemory {
 
 impl Blocks {
     /// Allocates `count` contiguous blocks, searching from where the last search ended.
-    fn take(&mut self, count: usize) -> Option<usize> {
+    fn allocate(&mut self, count: usize) -> Option<usize> {
         let free = |first: &usize| {
-            self.taken.get(*first..first + count).is_some_and(|blocks| !blocks.contains(&true))
+            self.allocated.get(*first..first + count).is_some_and(|blocks| !blocks.contains(&true))
         };
-        let first = (self.next..self.taken.len()).chain(0..self.next).find(free)?;
-        self.taken[first..first + count].fill(true);
+        let first = (self.next..self.allocated.len()).chain(0..self.next).find(free)?;
+        self.allocated[first..first + count].fill(true);
         self.next = first + count;
         Some(first)
     }
@@ -125,7 +126,7 @@ impl Blocks {
 impl LockedBytes {
     fn start(&self) -> *mut u8 {
         // SAFETY: the allocator returns only block indexes within the mapping.
-        unsafe { self.vault.memory.as_ptr().add(self.first * BLOCK_LEN) }
+        unsafe { self.pool.memory.as_ptr().add(self.first_block * BLOCK_LEN) }
     }
 
     pub(crate) fn bytes(&self) -> &[u8] {
@@ -140,7 +141,7 @@ impl Drop for LockedBytes {
         // remains.
         unsafe { std::slice::from_raw_parts_mut(self.start(), self.length) }.zeroize();
         let count = self.length.div_ceil(BLOCK_LEN).max(1);
-        self.vault.blocks().taken[self.first..self.first + count].fill(false);
+        self.pool.blocks().allocated[self.first_block..self.first_block + count].fill(false);
     }
 }
 
@@ -150,18 +151,18 @@ mod tests {
 
     #[test]
     fn freed_blocks_are_zeroized_and_reused() {
-        let vault = LockedMemory::new(4).unwrap();
-        let one = vault.store(&[1; 32]).unwrap();
-        let two = vault.store(&[2; 100]).unwrap();
+        let pool = LockedMemory::new(4).unwrap();
+        let one = pool.store(&[1; 32]).unwrap();
+        let two = pool.store(&[2; 100]).unwrap();
         assert_eq!((one.bytes(), two.bytes()), (&[1; 32][..], &[2; 100][..]));
-        assert!(vault.store(&[3; 65]).is_none(), "one block is left");
-        let three = vault.store(&[3; 64]).unwrap();
-        assert!(vault.store(&[]).is_none(), "an empty secret also needs a block");
+        assert!(pool.store(&[3; 65]).is_none(), "one block is left");
+        let three = pool.store(&[3; 64]).unwrap();
+        assert!(pool.store(&[]).is_none(), "an empty secret also needs a block");
         let start = two.start();
         drop(two);
         // SAFETY: the mapping is still alive, and the freed blocks have not been reallocated.
         assert_eq!(unsafe { std::slice::from_raw_parts(start, 100) }, [0; 100]);
-        let four = vault.store(&[4; 128]).unwrap();
+        let four = pool.store(&[4; 128]).unwrap();
         assert_eq!(
             (one.bytes(), three.bytes(), four.bytes()[127]),
             (&[1; 32][..], &[3; 64][..], 4)
@@ -169,10 +170,10 @@ mod tests {
     }
 
     #[test]
-    fn it_is_locked_and_not_dumped() {
-        let vault = LockedMemory::new(1 << 14).unwrap();
-        let kept = vault.store(b"a secret").unwrap();
-        let address = kept.start().expose_provenance();
+    fn memory_is_locked_and_excluded_from_dumps() {
+        let pool = LockedMemory::new(1 << 14).unwrap();
+        let locked = pool.store(b"a secret").unwrap();
+        let address = locked.start().expose_provenance();
         let maps = std::fs::read_to_string("/proc/self/smaps").unwrap();
         let holds = |line: &str| {
             let (range, _) = line.split_once(' ')?;

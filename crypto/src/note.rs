@@ -136,15 +136,15 @@ impl Verifier {
 
     fn subtree_message(&self, time: [u8; 8], text: &str) -> Option<Vec<u8>> {
         let Checkpoint { origin, size, root } = Checkpoint::parse(text)?;
-        let counted =
+        let length_prefixed =
             |name: &str| Some([&[u8::try_from(name.len()).ok()?], name.as_bytes()].concat());
         let range = [0, size].map(u64::to_be_bytes);
         Some(
             [
                 &b"subtree/v1\n\0"[..],
-                &counted(&self.name)?,
+                &length_prefixed(&self.name)?,
                 &time,
-                &counted(&origin)?,
+                &length_prefixed(&origin)?,
                 range.as_flattened(),
                 &root,
             ]

@@ -48,9 +48,9 @@ impl SecretBytes {
     }
 
     /// Moves the secret into locked memory. Returns it unchanged as `Err` if there is no room.
-    pub fn lock_in(self, vault: &Arc<LockedMemory>) -> Result<Self, Self> {
-        match vault.store(self.bytes()) {
-            Some(kept) => Ok(Self(Memory::Locked(kept))),
+    pub fn lock_in(self, pool: &Arc<LockedMemory>) -> Result<Self, Self> {
+        match pool.store(self.bytes()) {
+            Some(locked) => Ok(Self(Memory::Locked(locked))),
             None => Err(self),
         }
     }
@@ -58,7 +58,7 @@ impl SecretBytes {
     fn bytes(&self) -> &[u8] {
         match &self.0 {
             Memory::Heap(bytes) => bytes,
-            Memory::Locked(kept) => kept.bytes(),
+            Memory::Locked(locked) => locked.bytes(),
         }
     }
 
@@ -72,8 +72,8 @@ impl SecretBytes {
 
     /// Passes the secret bytes to a closure. This is the only accessor, so searching for `expose`
     /// finds every reader.
-    pub fn expose<T>(&self, see: impl FnOnce(&[u8]) -> T) -> T {
-        see(self.bytes())
+    pub fn expose<T>(&self, read: impl FnOnce(&[u8]) -> T) -> T {
+        read(self.bytes())
     }
 
     /// Compares two secrets in constant time. Timing depends only on their lengths.
@@ -106,12 +106,12 @@ mod tests {
 
     #[test]
     fn locking_preserves_the_bytes() {
-        let vault = LockedMemory::new(1).unwrap();
+        let pool = LockedMemory::new(1).unwrap();
         let secret = SecretBytes::from_zeroizing(b"key".to_vec().into());
-        let locked = secret.lock_in(&vault).unwrap();
+        let locked = secret.lock_in(&pool).unwrap();
         assert_eq!((locked.len(), locked.expose(<[u8]>::to_vec)), (3, b"key".to_vec()));
         let other = SecretBytes::random(32).unwrap();
-        let other = other.lock_in(&vault).expect_err("it is full");
+        let other = other.lock_in(&pool).expect_err("it is full");
         assert_eq!(other.len(), 32);
     }
 

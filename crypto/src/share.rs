@@ -64,16 +64,16 @@ pub fn wrap_with(
     recipient: &[u8],
     kek: &SecretBytes,
 ) -> Result<Vec<u8>, CryptoError> {
-    let refused = || CryptoError::Malformed("the recipient's RSA key");
-    let public = PublicEncryptingKey::from_der(recipient).map_err(|_| refused())?;
+    let invalid_key = || CryptoError::Malformed("the recipient's RSA key");
+    let public = PublicEncryptingKey::from_der(recipient).map_err(|_| invalid_key())?;
     if public.key_size_bits() < BITS_MIN {
-        return Err(refused());
+        return Err(invalid_key());
     }
-    let public = OaepPublicEncryptingKey::new(public).map_err(|_| refused())?;
+    let public = OaepPublicEncryptingKey::new(public).map_err(|_| invalid_key())?;
     let mut buffer = vec![0; public.ciphertext_size()];
     let ciphertext = kek
         .expose(|kek| public.encrypt(algorithm(hash), kek, &mut buffer, None))
-        .map_err(|_| refused())?;
+        .map_err(|_| invalid_key())?;
     Ok(assemble(hash, ciphertext))
 }
 
@@ -149,8 +149,8 @@ mod tests {
     fn a_share_opens_with_its_key_and_with_no_other() {
         let (ours, theirs) = (PrivateKey::generate().unwrap(), PrivateKey::generate().unwrap());
         let kek = SecretBytes::random(32).unwrap();
-        let better = wrap_with(OaepHash::Sha256, ours.public(), &kek).unwrap();
-        assert!(ours.open(&better).unwrap().ct_eq(&kek));
+        let sha256_share = wrap_with(OaepHash::Sha256, ours.public(), &kek).unwrap();
+        assert!(ours.open(&sha256_share).unwrap().ct_eq(&kek));
         let share = wrap(ours.public(), &kek).unwrap();
         assert!(ours.open(&share).unwrap().ct_eq(&kek));
         assert!(theirs.open(&share).is_err());
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_key_is_not_wrapped_to() {
+    fn rsa_2048_recipient_is_rejected() {
         let small = PrivateDecryptingKey::generate(KeySize::Rsa2048).unwrap().public_key();
         let small: PublicKeyX509Der<'_> = small.as_der().unwrap();
         let kek = SecretBytes::random(32).unwrap();

@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_statement_needs_its_label_its_operators_and_every_byte() {
+    fn verification_checks_label_signers_and_integrity() {
         let (one, two) = (OperatorKey::generate().unwrap(), OperatorKey::generate().unwrap());
         let operators = [one.public(), two.public()];
         let mut signed = SignedStatement::new(TOMBSTONES, b"what is gone".to_vec());
@@ -144,8 +144,8 @@ mod tests {
             again.verify("kit", &operators, 1),
             Err(SignedStatementError::Label { .. })
         ));
-        let stranger = [OperatorKey::generate().unwrap().public()];
-        assert!(again.verify(TOMBSTONES, &stranger, 1).is_err());
+        let unknown_operators = [OperatorKey::generate().unwrap().public()];
+        assert!(again.verify(TOMBSTONES, &unknown_operators, 1).is_err());
         signed.sign(&two);
         assert!(signed.verify(TOMBSTONES, &operators, 2).is_ok());
 

@@ -81,9 +81,10 @@ impl StreamHeader {
             .ok()
             .filter(|length| *length <= WRAPPED_MAX)
             .ok_or(StreamError::TooLong("its wrapped data key"))?;
-        let (mut wrapped_key, mut salt, mut first) = (vec![0; length], [0; SALT_LEN], [0; 32]);
-        let kept = if format == FORMAT_REWRAPPED { first.len() } else { 0 };
-        for part in [&mut wrapped_key[..], &mut salt, &mut first[..kept]] {
+        let (mut wrapped_key, mut salt, mut original_digest) =
+            (vec![0; length], [0; SALT_LEN], [0; 32]);
+        let digest_len = if format == FORMAT_REWRAPPED { original_digest.len() } else { 0 };
+        for part in [&mut wrapped_key[..], &mut salt, &mut original_digest[..digest_len]] {
             if read_full(source, part)? < part.len() {
                 return Err(StreamError::Truncated);
             }
@@ -91,7 +92,7 @@ impl StreamHeader {
         if format == FORMAT {
             Self::new(&wrapped_key, &salt)
         } else {
-            Ok(Self { wrapped_key, salt, original_header_digest: first })
+            Ok(Self { wrapped_key, salt, original_header_digest: original_digest })
         }
     }
 
@@ -103,7 +104,7 @@ impl StreamHeader {
     /// Returns whether the data key has been rewrapped since the file was encrypted.
     pub fn was_rewrapped(&self) -> bool {
         Self::new(&self.wrapped_key, &self.salt)
-            .is_ok_and(|unmoved| unmoved.original_header_digest != self.original_header_digest)
+            .is_ok_and(|original| original.original_header_digest != self.original_header_digest)
     }
 
     /// Encodes a replacement header with a rewrapped copy of the same data key. The chunks stay
@@ -114,8 +115,12 @@ impl StreamHeader {
     }
 
     fn new(wrapped_key: &[u8], salt: &[u8; SALT_LEN]) -> Result<Self, StreamError> {
-        let first = sha256(&encoded(FORMAT, wrapped_key, salt)?);
-        Ok(Self { wrapped_key: wrapped_key.to_vec(), salt: *salt, original_header_digest: first })
+        let original_digest = sha256(&encoded(FORMAT, wrapped_key, salt)?);
+        Ok(Self {
+            wrapped_key: wrapped_key.to_vec(),
+            salt: *salt,
+            original_header_digest: original_digest,
+        })
     }
 
     fn key(&self, data_key: &SecretBytes) -> LessSafeKey {
@@ -294,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn files_of_every_awkward_size_come_back() {
+    fn sizes_around_chunk_boundaries_round_trip() {
         for size in
             [0, 1, CHUNK_LEN - 1, CHUNK_LEN, CHUNK_LEN + 1, 2 * CHUNK_LEN, 3 * CHUNK_LEN + 5]
         {

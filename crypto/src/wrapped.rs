@@ -92,7 +92,7 @@ pub struct ParsedBlob {
 pub fn aad(suite: WrapSuite, kek: KekRef, context: &WrapContext) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(96);
     bytes.extend_from_slice(b"strongroom.wrap.v1\0");
-    bytes.extend_from_slice(&head(suite, kek));
+    bytes.extend_from_slice(&encode_header(suite, kek));
     for id in [&context.lineage, &context.key] {
         bytes.extend_from_slice(&16u16.to_be_bytes());
         bytes.extend_from_slice(id);
@@ -121,7 +121,7 @@ pub fn assemble(
         max: u16::MAX.into(),
     })?;
     let mut blob = Vec::with_capacity(HEADER_LEN + 1 + iv.len() + 2 + ciphertext.len());
-    blob.extend_from_slice(&head(suite, kek));
+    blob.extend_from_slice(&encode_header(suite, kek));
     blob.push(u8::try_from(iv.len()).expect("an IV of 12 or 16 bytes"));
     blob.extend_from_slice(iv);
     blob.extend_from_slice(&length.to_be_bytes());
@@ -170,13 +170,13 @@ fn parts(blob: &[u8]) -> Option<ParsedBlob> {
     let (iv, rest) = rest.split_at_checked(usize::from(*iv_length))?;
     let (length, ciphertext) = rest.split_first_chunk()?;
     let sealed = GcmCiphertext { iv: iv.to_vec(), ciphertext: ciphertext.to_vec() };
-    let sound = start == head(suite, kek)
+    let is_valid = start == encode_header(suite, kek)
         && ciphertext.len() == usize::from(u16::from_be_bytes(*length))
         && suite.fits(&sealed);
-    sound.then_some(ParsedBlob { suite, kek, sealed })
+    is_valid.then_some(ParsedBlob { suite, kek, sealed })
 }
 
-fn head(suite: WrapSuite, kek: KekRef) -> [u8; HEADER_LEN] {
+fn encode_header(suite: WrapSuite, kek: KekRef) -> [u8; HEADER_LEN] {
     let mut head = [0; HEADER_LEN];
     head[..2].copy_from_slice(MAGIC);
     head[2] = FORMAT;
@@ -229,16 +229,16 @@ mod tests {
     }
 
     #[test]
-    fn a_blob_of_another_shape_never_reaches_an_hsm() {
+    fn malformed_blob_is_rejected() {
         let blob = assemble(WrapSuite::HostIv, KEK, &sealed(12, 18)).unwrap();
         for length in 0..blob.len() {
             assert!(parse(&blob[..length], &CONTEXT).is_err(), "cut to {length}");
         }
         assert!(parse(&[&blob[..], &[0]].concat(), &CONTEXT).is_err(), "one byte more");
-        for (offset, what) in [(0, "magic"), (2, "format"), (3, "suite"), (24, "iv_len")] {
+        for (offset, field) in [(0, "magic"), (2, "format"), (3, "suite"), (24, "iv_len")] {
             let mut bad = blob.clone();
             bad[offset] ^= 1;
-            assert!(parse(&bad, &CONTEXT).is_err(), "{what}");
+            assert!(parse(&bad, &CONTEXT).is_err(), "{field}");
         }
         assert!(parse(&blob, &WrapContext { length: 3, ..CONTEXT }).is_err(), "another key length");
         for (suite, iv, ciphertext) in [

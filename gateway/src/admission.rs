@@ -250,7 +250,7 @@ where
         }
         let LegacyMetadata { credential, id, operation, deadline } = metadata;
         let metadata = RequestMetadata {
-            routing: Routing::Here,
+            routing: Routing::LocalOnly,
             ..RequestMetadata::new(credential, id, operation, deadline)
         };
         catch_panic(pin!(handler(AdmittedRequest::unchecked(action, metadata)))).await

@@ -85,7 +85,7 @@ impl<N> std::fmt::Debug for Dispatcher<N> {
 
 /// The result of one attempt to have the leader serve a request.
 enum AttemptOutcome {
-    Answered(Result<(), GatewayError>),
+    Completed(Result<(), GatewayError>),
     Retry(AttemptError),
 }
 
@@ -164,7 +164,10 @@ impl<N: Node> Dispatcher<N> {
         request: &RequestMetadata,
         typed: &A,
     ) -> RequestContext {
-        RequestContext { attributes: typed.about(), ..request.context(A::ACTION, self.node.id()) }
+        RequestContext {
+            attributes: typed.attributes(),
+            ..request.context(A::ACTION, self.node.id())
+        }
     }
 
     async fn route(
@@ -176,11 +179,11 @@ impl<N: Node> Dispatcher<N> {
         if request.stale && !self.may_serve_stale(context.action) {
             return Err(NO_LEADER.into());
         }
-        if request.stale || request.routing == Routing::Here {
+        if request.stale || request.routing == Routing::LocalOnly {
             return Ok(typed.serve(context).await?);
         }
         self.send_to_leader(request, context, typed).await?;
-        if matches!(typed.kind(), RequestKind::Change | RequestKind::Once)
+        if matches!(typed.kind(), RequestKind::Change | RequestKind::NonIdempotent)
             && context.progress.leaf.is_none()
             && self.node.is_audited()
             && context.action.right().is_some()
@@ -229,7 +232,7 @@ impl<N: Node> Dispatcher<N> {
     /// operators need it most when the node is partitioned.
     pub(crate) fn may_serve_stale(&self, action: Action) -> bool {
         let is_current =
-            || self.node.leader_contact_age().is_some_and(|ago| ago < self.options.stale_max);
+            || self.node.leader_contact_age().is_some_and(|age| age < self.options.stale_max);
         !self.node.was_removed() && (action == Action::ShowCluster || is_current())
     }
 
@@ -247,7 +250,7 @@ impl<N: Node> Dispatcher<N> {
         let mut retry = LeaderRetry::new(typed.kind(), request.dry_run, self.options.leader_wait);
         let mut target = leader(&mut watch);
         loop {
-            let began = Instant::now();
+            let started_at = Instant::now();
             let outcome = match target {
                 None => AttemptOutcome::Retry(AttemptError::NoLeader),
                 Some(to) if to == local_id => {
@@ -268,42 +271,46 @@ impl<N: Node> Dispatcher<N> {
                 }
                 Some(to) => self.forward(to, request, context, typed, &watch).await,
             };
-            let failed = match outcome {
+            let failure = match outcome {
                 // This attempt was rejected, but an earlier one may have taken effect.
-                AttemptOutcome::Answered(Err(error))
+                AttemptOutcome::Completed(Err(error))
                     if retry.may_have_happened() && error.implies_no_effect() =>
                 {
                     return Err(Error::OutcomeUnknown.into());
                 }
-                AttemptOutcome::Answered(response) => return response,
-                AttemptOutcome::Retry(failed) => failed,
+                AttemptOutcome::Completed(response) => return response,
+                AttemptOutcome::Retry(failure) => failure,
             };
             context.progress.leaf = None;
             context.attempt =
-                context.attempt.saturating_add((failed == AttemptError::Unknown).into());
-            let was_cut_off = typed.kind() == RequestKind::Use
+                context.attempt.saturating_add((failure == AttemptError::Unknown).into());
+            let was_partitioned = typed.kind() == RequestKind::CryptoOperation
                 && watch.borrow().is_none()
-                && began.elapsed() > self.options.leader_wait;
-            if was_cut_off
-                || matches!(failed, AttemptError::NotLeader { .. } | AttemptError::NotSent)
+                && started_at.elapsed() > self.options.leader_wait;
+            if was_partitioned
+                || matches!(failure, AttemptError::NotLeader { .. } | AttemptError::NotSent)
             {
                 // A partitioned leader is slow to fail, so count the attempt against the wait
                 // budget.
-                retry.record_wait(began.elapsed());
+                retry.record_wait(started_at.elapsed());
             }
-            target = match retry.next(target, failed, Instant::now() >= request.deadline) {
+            target = match retry.next(target, failure, Instant::now() >= request.deadline) {
                 RetryStep::Try(node) => Some(node),
-                RetryStep::GiveUp(error) => return Err(error.into()),
+                RetryStep::Fail(error) => return Err(error.into()),
                 RetryStep::Wait(wait) => {
-                    let began = Instant::now();
+                    let started_at = Instant::now();
                     // Wake as soon as the leader changes. A closed channel means that the node is
                     // shutting down.
                     if let Ok(Err(_)) = timeout(wait, watch.changed()).await {
-                        let lost = retry.may_have_happened();
-                        let error = if lost { Error::OutcomeUnknown } else { Error::ShuttingDown };
+                        let is_outcome_unknown = retry.may_have_happened();
+                        let error = if is_outcome_unknown {
+                            Error::OutcomeUnknown
+                        } else {
+                            Error::ShuttingDown
+                        };
                         return Err(error.into());
                     }
-                    retry.record_wait(began.elapsed());
+                    retry.record_wait(started_at.elapsed());
                     leader(&mut watch)
                 }
             };
@@ -325,7 +332,7 @@ impl<N: Node> Dispatcher<N> {
             Some(Err(_)) | None => AttemptOutcome::Retry(AttemptError::Unknown),
         };
         let attempt = match &outcome {
-            AttemptOutcome::Answered(_) => Attempt::Answered,
+            AttemptOutcome::Completed(_) => Attempt::Answered,
             AttemptOutcome::Retry(AttemptError::NoLeader | AttemptError::NotLeader { .. }) => {
                 Attempt::NotLeader
             }
@@ -350,7 +357,9 @@ impl<N: Node> Dispatcher<N> {
                 Ok(response) => {
                     return match typed.read(&response, &mut context.progress.leaf) {
                         Ok(Some(response)) => classify(response),
-                        Ok(None) => AttemptOutcome::Answered(Err(GatewayError::NotServed)),
+                        Ok(None) => {
+                            AttemptOutcome::Completed(Err(GatewayError::UnsupportedByLeader))
+                        }
                         Err(_) => AttemptOutcome::Retry(AttemptError::Unknown),
                     };
                 }
@@ -360,15 +369,15 @@ impl<N: Node> Dispatcher<N> {
             }
         }
         let Some(legacy) = &request.legacy else {
-            return AttemptOutcome::Answered(Err(GatewayError::NotServed));
+            return AttemptOutcome::Completed(Err(GatewayError::UnsupportedByLeader));
         };
         let payload = legacy.encode(request, envelope::remaining(request.deadline, Instant::now()));
         match self.forwarder.forward(to, ForwardFormat::Legacy, payload, request.deadline).await {
             Ok(response) => match legacy.read(response) {
                 Ok(response) => {
-                    AttemptOutcome::Answered(Err(GatewayError::LegacyResponse(response)))
+                    AttemptOutcome::Completed(Err(GatewayError::LegacyResponse(response)))
                 }
-                Err(failed) => AttemptOutcome::Retry(failed),
+                Err(failure) => AttemptOutcome::Retry(failure),
             },
             // The node was upgraded in the meantime and no longer accepts the legacy format.
             Err(ForwardError::UnknownFormat) => {
@@ -382,7 +391,7 @@ impl<N: Node> Dispatcher<N> {
 
     fn is_legacy(&self, node: NodeId) -> bool {
         let legacy = self.legacy.lock().unwrap_or_else(PoisonError::into_inner);
-        legacy.get(&node).is_some_and(|found| found.elapsed() < LEGACY_RECHECK_INTERVAL)
+        legacy.get(&node).is_some_and(|detected_at| detected_at.elapsed() < LEGACY_RECHECK_INTERVAL)
     }
 
     fn set_legacy(&self, node: NodeId, is_legacy: bool) {
@@ -402,7 +411,7 @@ impl GatewayError {
             Self::Service(Error::AlreadyDone { .. } | Error::DryRun) => false,
             Self::Service(_)
             | Self::Redirect { .. }
-            | Self::NotServed
+            | Self::UnsupportedByLeader
             | Self::TooManyFailures
             | Self::MissingCredential
             | Self::Body(_) => true,
@@ -417,7 +426,7 @@ fn classify(response: Result<(), Error>) -> AttemptOutcome {
             AttemptOutcome::Retry(AttemptError::NotLeader { leader })
         }
         Err(Error::OutcomeUnknown) => AttemptOutcome::Retry(AttemptError::Unknown),
-        response => AttemptOutcome::Answered(response.map_err(GatewayError::Service)),
+        response => AttemptOutcome::Completed(response.map_err(GatewayError::Service)),
     }
 }
 
@@ -433,16 +442,16 @@ async fn unless_leader_changes<T>(
     at: NodeId,
     kind: RequestKind,
 ) -> Option<T> {
-    if kind == RequestKind::Once {
+    if kind == RequestKind::NonIdempotent {
         return Some(attempt.await);
     }
     let mut watch = watch.clone();
-    let moved = async {
+    let leader_changed = async {
         // React only to changes: the attempt may follow a leader hint that is newer than this
         // node's view.
         while watch.changed().await.is_ok() {
             if watch.borrow_and_update().is_some_and(|(_, leader)| leader != at) {
-                if kind == RequestKind::Use {
+                if kind == RequestKind::CryptoOperation {
                     tokio::time::sleep(HANDOVER_GRACE).await;
                 }
                 return;
@@ -454,6 +463,6 @@ async fn unless_leader_changes<T>(
     tokio::select! {
         biased;
         done = attempt => Some(done),
-        () = moved => None,
+        () = leader_changed => None,
     }
 }

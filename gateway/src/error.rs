@@ -14,7 +14,7 @@ pub enum GatewayError {
     /// address.
     Redirect { address: String },
     /// The leader runs an older release that does not support this request.
-    NotServed,
+    UnsupportedByLeader,
     /// The credential was rejected, and its source address has too many failed logins.
     TooManyFailures,
     /// A leader running release 0.1 returned an already rendered HTTP response, which may be a

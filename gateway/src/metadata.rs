@@ -39,7 +39,7 @@ pub enum Routing {
     /// Return the leader's address, so that the caller can connect to it directly.
     Redirect,
     /// Serve the request on this node or fail, because it was already forwarded once.
-    Here,
+    LocalOnly,
 }
 
 /// The caller, ids, deadline and options of a request.
@@ -104,7 +104,7 @@ impl RequestMetadata {
         }
     }
 
-    pub(crate) fn context(&self, action: Action, edge: NodeId) -> RequestContext {
+    pub(crate) fn context(&self, action: Action, gateway_node: NodeId) -> RequestContext {
         RequestContext {
             action,
             attributes: RequestAttributes::default(),
@@ -120,7 +120,7 @@ impl RequestMetadata {
             idempotency: self.idempotency.clone(),
             stale: self.stale,
             origin: RequestOrigin {
-                gateway_node: edge,
+                gateway_node,
                 source: self.source,
                 is_forwarded: self.is_forwarded,
             },

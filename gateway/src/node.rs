@@ -26,11 +26,11 @@ pub enum RequestKind {
     Read,
     /// A cryptographic operation. It is safe to retry; the retry's audit record refers to the
     /// earlier attempt.
-    Use,
+    CryptoOperation,
     /// A state change. It is safe to retry, because its operation id makes it apply only once.
     Change,
     /// A request that is not idempotent. It is not retried once it may have started.
-    Once,
+    NonIdempotent,
 }
 
 impl RequestKind {
@@ -40,8 +40,8 @@ impl RequestKind {
             // sent.
             Self::Local if action == Action::MakeBackup => AuditKind::Change,
             Self::Public | Self::Local | Self::Read => AuditKind::Read,
-            Self::Use => AuditKind::Operation,
-            Self::Change | Self::Once => AuditKind::Change,
+            Self::CryptoOperation => AuditKind::Operation,
+            Self::Change | Self::NonIdempotent => AuditKind::Change,
         }
     }
 }
@@ -93,7 +93,7 @@ pub trait TypedRequest<N>: DeserializeOwned + Serialize + Send + Sync {
     type Response: DeserializeOwned + Serialize + Send;
 
     /// The request's resource, and the other attributes that access policies evaluate.
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::default()
     }
 
@@ -147,7 +147,7 @@ pub trait Node: Clone + Send + Sync + 'static {
     fn barrier(&self) -> ResponseFuture<'_, u64>;
 
     /// Waits until the local state machine has applied the log up to `index`.
-    fn applied(&self, index: u64, until: Instant) -> ResponseFuture<'_, ()>;
+    fn wait_applied(&self, index: u64, until: Instant) -> ResponseFuture<'_, ()>;
 
     /// The version of the state format that the cluster uses, according to the local state.
     fn state_format(&self) -> Result<u16, Error>;

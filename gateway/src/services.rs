@@ -95,10 +95,10 @@ impl Node for Services {
         record: &'a Record,
         context: &'a mut RequestContext,
     ) -> ResponseFuture<'a, u64> {
-        let Record { action, about, ending } = record;
+        let Record { action, about: attributes, ending } = record;
         // The audit record describes the caller's original request.
         context.action = *action;
-        context.attributes = about.clone();
+        context.attributes = attributes.clone();
         let kind = registry::kind(*action).audit_kind(*action);
         Box::pin(async move {
             match self.recorder.record_remote(context, kind, ending).await {
@@ -118,7 +118,7 @@ impl Node for Services {
         Box::pin(self.local.barrier())
     }
 
-    fn applied(&self, index: u64, until: Instant) -> ResponseFuture<'_, ()> {
+    fn wait_applied(&self, index: u64, until: Instant) -> ResponseFuture<'_, ()> {
         Box::pin(self.local.wait_applied(index, until))
     }
 

@@ -46,7 +46,7 @@ pub fn admitted_request(action: Action) -> AdmittedRequest {
 #[derive(Clone, Debug)]
 pub struct MockNode {
     id: NodeId,
-    seams: Environment,
+    environment: Environment,
     cluster: Arc<MockCluster>,
 }
 
@@ -57,9 +57,9 @@ pub struct MockCluster {
     faults: Mutex<BTreeMap<NodeId, Fault>>,
     legacy: OnceLock<LegacyHandler>,
     /// The executed requests in order, each with the node that executed it.
-    done: Mutex<Vec<(NodeId, RequestContext)>>,
+    executed: Mutex<Vec<(NodeId, RequestContext)>>,
     /// The time since the last leader contact, which all nodes report.
-    led_ago: Mutex<Option<Duration>>,
+    leader_contact_age: Mutex<Option<Duration>>,
     /// The nodes that have not replicated [`TOKEN`] yet.
     lagging: Mutex<BTreeSet<NodeId>>,
     barriers: AtomicUsize,
@@ -69,7 +69,7 @@ pub struct MockCluster {
 
 impl std::fmt::Debug for MockCluster {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("MockCluster").field("executed", &self.done()).finish_non_exhaustive()
+        f.debug_struct("MockCluster").field("executed", &self.executed()).finish_non_exhaustive()
     }
 }
 
@@ -94,8 +94,8 @@ impl MockCluster {
             dispatchers: OnceLock::new(),
             faults: Mutex::default(),
             legacy: OnceLock::new(),
-            done: Mutex::default(),
-            led_ago: Mutex::new(Some(Duration::ZERO)),
+            executed: Mutex::default(),
+            leader_contact_age: Mutex::new(Some(Duration::ZERO)),
             lagging: Mutex::default(),
             barriers: AtomicUsize::new(0),
             audit_log: Mutex::default(),
@@ -103,12 +103,12 @@ impl MockCluster {
         });
         let options = GatewayOptions { leader_wait: LEADER_WAIT, ..GatewayOptions::default() };
         let dispatchers = (1..=3).map(|id| {
-            let member = MockNode {
+            let node = MockNode {
                 id: NodeId(id),
-                seams: Environment::system(),
+                environment: Environment::system(),
                 cluster: Arc::clone(&cluster),
             };
-            (NodeId(id), Dispatcher::new(member.clone(), Arc::new(member), options))
+            (NodeId(id), Dispatcher::new(node.clone(), Arc::new(node), options))
         });
         assert!(cluster.dispatchers.set(dispatchers.collect()).is_ok(), "dispatchers already set");
         cluster
@@ -139,7 +139,7 @@ impl MockCluster {
     }
 
     /// Makes a node the leader in a new term.
-    pub fn lead(&self, leader: u64) {
+    pub fn set_leader(&self, leader: u64) {
         self.leader.send_modify(|now| *now = Some((now.map_or(1, |(t, _)| t) + 1, NodeId(leader))));
     }
 
@@ -149,8 +149,8 @@ impl MockCluster {
     }
 
     /// Sets the time since the nodes last had contact with a leader.
-    pub fn set_leader_contact_age(&self, ago: Option<Duration>) {
-        *self.led_ago.lock().unwrap() = ago;
+    pub fn set_leader_contact_age(&self, age: Option<Duration>) {
+        *self.leader_contact_age.lock().unwrap() = age;
     }
 
     /// Makes a node reject [`TOKEN`] until it has caught up with the leader.
@@ -181,19 +181,24 @@ impl MockCluster {
     /// Sets the request handler for nodes that have [`Fault::Legacy`].
     pub fn set_legacy_handler(
         &self,
-        program: impl Fn(NodeId, Bytes) -> ForwardFuture<'static> + Send + Sync + 'static,
+        handler: impl Fn(NodeId, Bytes) -> ForwardFuture<'static> + Send + Sync + 'static,
     ) {
-        assert!(self.legacy.set(Box::new(program)).is_ok(), "a legacy handler is already set");
+        assert!(self.legacy.set(Box::new(handler)).is_ok(), "a legacy handler is already set");
     }
 
     /// The node and operation id of each executed request, in order.
-    pub fn done(&self) -> Vec<(NodeId, OperationId)> {
-        self.done.lock().unwrap().iter().map(|(node, what)| (*node, what.operation)).collect()
+    pub fn executed(&self) -> Vec<(NodeId, OperationId)> {
+        self.executed
+            .lock()
+            .unwrap()
+            .iter()
+            .map(|(node, context)| (*node, context.operation))
+            .collect()
     }
 
     /// The context of the most recently executed request.
-    pub fn last(&self) -> Option<RequestContext> {
-        self.done.lock().unwrap().last().map(|(_, context)| context.clone())
+    pub fn last_context(&self) -> Option<RequestContext> {
+        self.executed.lock().unwrap().last().map(|(_, context)| context.clone())
     }
 }
 
@@ -220,7 +225,7 @@ impl Node for MockNode {
     }
 
     fn environment(&self) -> &Environment {
-        &self.seams
+        &self.environment
     }
 
     fn knows_from(&self, credential: &pipeline::Credential, _: Option<IpAddr>) -> bool {
@@ -236,7 +241,7 @@ impl Node for MockNode {
         })
     }
 
-    fn applied(&self, _: u64, _: Instant) -> ResponseFuture<'_, ()> {
+    fn wait_applied(&self, _: u64, _: Instant) -> ResponseFuture<'_, ()> {
         self.cluster.lagging.lock().unwrap().remove(&self.id);
         Box::pin(ready(Ok(())))
     }
@@ -271,7 +276,7 @@ impl Node for MockNode {
     }
 
     fn leader_contact_age(&self) -> Option<Duration> {
-        *self.cluster.led_ago.lock().unwrap()
+        *self.cluster.leader_contact_age.lock().unwrap()
     }
 
     fn knows(&self, credential: &pipeline::Credential) -> bool {
@@ -305,14 +310,14 @@ impl Forwarder for MockNode {
     fn forward(
         &self,
         to: NodeId,
-        form: ForwardFormat,
+        encoding: ForwardFormat,
         request: Bytes,
         _: Instant,
     ) -> ForwardFuture<'_> {
         Box::pin(async move {
             let fault = self.cluster.faults.lock().unwrap().get(&to).copied();
             let dispatcher = self.cluster.dispatcher(to.0);
-            match (fault, form) {
+            match (fault, encoding) {
                 (None, ForwardFormat::Typed) => {
                     Ok(serve_forwarded(dispatcher.node(), self.id, request).await)
                 }
@@ -323,7 +328,7 @@ impl Forwarder for MockNode {
                 }
                 (Some(Fault::Paused), _) => std::future::pending().await,
                 (Some(Fault::Legacy), ForwardFormat::Legacy) => match self.cluster.legacy.get() {
-                    Some(program) => program(to, request).await,
+                    Some(handler) => handler(to, request).await,
                     None => Err(ForwardError::NotSent),
                 },
                 (Some(Fault::Legacy), ForwardFormat::Typed) | (None, ForwardFormat::Legacy) => {
@@ -359,10 +364,10 @@ macro_rules! mock_requests {
 
 mock_requests! {
     Change: RotateKey Change = |node, context| ready(act(node, context));
-    Use: Sign Use = |node, context| ready(act(node, context));
+    Use: Sign CryptoOperation = |node, context| ready(act(node, context));
     Read: ListKeys Read = |node, context| ready(act(node, context));
     Status: ShowCluster Read = |node, context| ready(act(node, context));
-    Once: TransferLeader Once = |node, context| ready(act(node, context));
+    Once: TransferLeader NonIdempotent = |node, context| ready(act(node, context));
     RevokeOwnToken: RevokeToken Change = |node, context| ready(revoke_own_token(node, context));
     MakeSecret: CreateToken Change = |node, context| ready(make_secret(node, context));
     CutOff: ShowKey Read = |_node, _context| cut_off();
@@ -388,7 +393,7 @@ impl TypedRequest<MockNode> for Authenticate {
 /// The mock's encryption returns the bytes `ciphertext` for every item.
 impl TypedRequest<MockNode> for Encrypt {
     const ACTION: Action = Action::Encrypt;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
     fn serve<'a>(
@@ -415,33 +420,33 @@ impl TypedRequest<MockNode> for Encrypt {
 }
 
 /// Records the request as executed if the node is the leader and the credential is valid.
-fn act(member: &MockNode, context: &RequestContext) -> Result<NodeId, Error> {
-    if member.cluster.leader.borrow().is_none_or(|(_, leader)| leader != member.id) {
+fn act(node: &MockNode, context: &RequestContext) -> Result<NodeId, Error> {
+    if node.cluster.leader.borrow().is_none_or(|(_, leader)| leader != node.id) {
         return Err(Error::NotLeader { leader: None });
     }
-    if !member.knows(&context.credential) {
+    if !node.knows(&context.credential) {
         return Err(Error::Unauthenticated);
     }
     if context.dry_run {
         return Err(Error::DryRun);
     }
-    member.cluster.done.lock().unwrap().push((member.id, context.clone()));
-    Ok(member.id)
+    node.cluster.executed.lock().unwrap().push((node.id, context.clone()));
+    Ok(node.id)
 }
 
 /// Simulates revoking the caller's own token, so that a retry fails authentication.
-fn revoke_own_token(member: &MockNode, context: &RequestContext) -> Result<NodeId, Error> {
-    repeated(member, context, Error::Unauthenticated)
+fn revoke_own_token(node: &MockNode, context: &RequestContext) -> Result<NodeId, Error> {
+    repeated(node, context, Error::Unauthenticated)
 }
 
-fn make_secret(member: &MockNode, context: &RequestContext) -> Result<NodeId, Error> {
-    repeated(member, context, Error::AlreadyDone { id: "7f".into() })
+fn make_secret(node: &MockNode, context: &RequestContext) -> Result<NodeId, Error> {
+    repeated(node, context, Error::AlreadyDone { id: "7f".into() })
 }
 
-fn repeated(member: &MockNode, context: &RequestContext, error: Error) -> Result<NodeId, Error> {
-    let mut done = member.cluster.done.lock().unwrap();
-    done.push((member.id, context.clone()));
-    if done.len() == 1 { Ok(member.id) } else { Err(error) }
+fn repeated(node: &MockNode, context: &RequestContext, error: Error) -> Result<NodeId, Error> {
+    let mut executed = node.cluster.executed.lock().unwrap();
+    executed.push((node.id, context.clone()));
+    if executed.len() == 1 { Ok(node.id) } else { Err(error) }
 }
 
 /// Simulates a leader without a quorum, which fails with `NotLeader` after a delay.
@@ -450,7 +455,7 @@ async fn cut_off() -> Result<NodeId, Error> {
     Err(Error::NotLeader { leader: None })
 }
 
-fn panicked(member: &MockNode, context: &RequestContext) -> Result<NodeId, Error> {
-    act(member, context)?;
+fn panicked(node: &MockNode, context: &RequestContext) -> Result<NodeId, Error> {
+    act(node, context)?;
     panic!("injected panic in a request handler")
 }

@@ -85,7 +85,7 @@ impl Command {
             Self::Init(init) => block_on(init::run(init)),
             Self::Join(join) => block_on(join::run(join)),
             Self::Recover(recover) => recover::run(recover),
-            Self::RecoverAccess(wanted) => block_on(recover_access::run(wanted)),
+            Self::RecoverAccess(options) => block_on(recover_access::run(options)),
             Self::Restore(restore) => restore::run(restore),
             Self::Drain(drain) => block_on(drain::run(drain)),
             Self::Health(health) => block_on(health::run(health)),

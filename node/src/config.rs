@@ -26,7 +26,9 @@ use files::FileErrorKind;
 use key_service::CacheOptions;
 use model::{FORMAT, FORMAT_OLDEST};
 use reader::ConfigReader;
-use values::{InvalidValue, address, bytes, duration, host_name, name_and_address, path, word};
+use values::{
+    InvalidValue, address, bytes, duration, host_name, identifier, name_and_address, path,
+};
 
 pub(crate) use backup::BackupConfig;
 pub(crate) use bootstrap::BootstrapConfig;
@@ -136,26 +138,28 @@ impl From<ConfigError> for String {
 
 impl Config {
     pub(crate) fn read(file: &Path) -> Result<Self, ConfigError> {
-        let wrong = |reasons| ConfigError { file: file.to_path_buf(), reasons };
-        let text = files::read_text(file)
-            .map_err(|unread| wrong(vec![(0, format!("cannot be read: {}", unread.kind))]))?;
-        let mut config = Self::parse(&text, file).map_err(wrong)?;
+        let to_error = |reasons| ConfigError { file: file.to_path_buf(), reasons };
+        let text = files::read_text(file).map_err(|read_error| {
+            to_error(vec![(0, format!("cannot be read: {}", read_error.kind))])
+        })?;
+        let mut config = Self::parse(&text, file).map_err(to_error)?;
         if let (None, Some(zone_file)) = (&config.zone, &config.zone_file) {
-            config.zone = zone(zone_file).map_err(|why| wrong(vec![(0, why.to_string())]))?;
+            config.zone =
+                zone(zone_file).map_err(|reason| to_error(vec![(0, reason.to_string())]))?;
         }
         Ok(config)
     }
 
     /// Logs warnings about settings that are valid but suspicious.
     pub(crate) fn warn(&self) {
-        for (key, read_as) in self.long_spans() {
+        for (key, read_as) in self.suspicious_durations() {
             tracing::warn!(
                 key,
                 read_as,
                 "this duration is unusually long: `M` is read as months, minutes are `m`"
             );
         }
-        if self.api_proxies.trusts_everybody() {
+        if self.api_proxies.trusts_all_addresses() {
             tracing::warn!(
                 "`trusted_proxies` in [api] has every address: each caller can choose the source that \
                  policies and the audit log see"
@@ -178,7 +182,7 @@ impl Config {
     }
 
     /// Returns the keys of suspiciously long durations, with their parsed values.
-    fn long_spans(&self) -> Vec<(&'static str, String)> {
+    fn suspicious_durations(&self) -> Vec<(&'static str, String)> {
         let interval = self.backup.as_ref().map(|backup| ("backup.interval", backup.interval));
         let spans = [
             ("api.idle_timeout", self.api_idle_timeout),
@@ -199,8 +203,8 @@ impl Config {
         let mut root = reader.root();
 
         let mut node = reader.section(&mut root, "node", true);
-        let name = reader.required(&mut node, "name", word);
-        let zone = reader.optional(&mut node, "zone", word);
+        let name = reader.required(&mut node, "name", identifier);
+        let zone = reader.optional(&mut node, "zone", identifier);
         let zone_file = reader.optional(&mut node, "zone_file", path);
         let data_dir = reader.required(&mut node, "data_dir", path);
         let newest = FORMAT.to_string();
@@ -242,14 +246,14 @@ impl Config {
         let mut section = reader.section(&mut root, "cache", false);
         let cache = CacheOptions {
             keys: reader.defaulted(&mut section, "keys", "10000", |text| {
-                let few = |keys: &usize| *keys <= CACHE_KEYS_MAX;
+                let is_in_range = |keys: &usize| *keys <= CACHE_KEYS_MAX;
                 let reason = || format!("must be from 0 to {CACHE_KEYS_MAX}").into();
-                text.parse().ok().filter(few).ok_or_else(reason)
+                text.parse().ok().filter(is_in_range).ok_or_else(reason)
             }),
             age: reader.defaulted(&mut section, "age", "5m", |text| {
-                let short = |age: &Duration| *age <= CACHE_AGE_MAX;
+                let is_short_enough = |age: &Duration| *age <= CACHE_AGE_MAX;
                 let reason = "must be a duration up to \"24h\", such as \"5m\"";
-                duration(text).ok().filter(short).ok_or_else(|| reason.into())
+                duration(text).ok().filter(is_short_enough).ok_or_else(|| reason.into())
             }),
         };
         reader.finish(section);
@@ -276,9 +280,9 @@ impl Config {
                 .ok_or("must be a size of at least 256MiB, such as \"1GiB\"".into())
         });
         let scrub_interval = reader.defaulted(&mut section, "scrub_interval", "24h", |text| {
-            let slow = |interval: &Duration| *interval >= SCRUB_MIN;
+            let is_long_enough = |interval: &Duration| *interval >= SCRUB_MIN;
             let reason = "must be a duration of at least \"1m\", such as \"24h\"";
-            duration(text).ok().filter(slow).ok_or_else(|| reason.into())
+            duration(text).ok().filter(is_long_enough).ok_or_else(|| reason.into())
         });
         reader.finish(section);
         let proxy = outbound_proxy::read(&mut reader, &mut root);
@@ -299,7 +303,7 @@ impl Config {
         if !reasons.is_empty() {
             return Err(reasons);
         }
-        let whole = || {
+        let build = || {
             Some(Self {
                 file: file.to_path_buf(),
                 name: name?,
@@ -337,18 +341,19 @@ impl Config {
                 log,
             })
         };
-        Ok(whole().expect("every missing value was reported as an error"))
+        Ok(build().expect("every missing value was reported as an error"))
     }
 }
 
 /// Reads the zone from a file that an orchestrator writes. A missing or empty file means no zone.
 fn zone(file: &Path) -> Result<Option<String>, InvalidValue> {
-    let wrong = |why: &dyn fmt::Display| format!("node.zone_file {}: {why}", file.display()).into();
-    match files::read_text(file).map_err(|unread| unread.kind) {
+    let to_error =
+        |reason: &dyn fmt::Display| format!("node.zone_file {}: {reason}", file.display()).into();
+    match files::read_text(file).map_err(|read_error| read_error.kind) {
         Ok(text) if text.trim().is_empty() => Ok(None),
-        Ok(text) => word(text.trim()).map(Some).map_err(|why| wrong(&why)),
+        Ok(text) => identifier(text.trim()).map(Some).map_err(|reason| to_error(&reason)),
         Err(FileErrorKind::Io(error)) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-        Err(why) => Err(wrong(&why)),
+        Err(reason) => Err(to_error(&reason)),
     }
 }
 

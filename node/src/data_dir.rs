@@ -43,7 +43,7 @@ impl DataDir {
         let ours = [FILE, "LOCK"].iter().any(|file| path.join(file).exists());
         let mut entries = fs::read_dir(path).map_err(io(path))?;
         if !ours && entries.any(|entry| entry.is_ok_and(|entry| !is_harmless(&entry.file_name()))) {
-            return Err(DataDirError::NotOurs(path.to_path_buf()));
+            return Err(DataDirError::NotADataDir(path.to_path_buf()));
         }
         // This fails on a volume that belongs to another user, as with `fsGroup` in Kubernetes.
         if fs::set_permissions(path, Permissions::from_mode(PRIVATE_MODE)).is_err()
@@ -89,7 +89,7 @@ impl DataDir {
         fs::read_dir(&self.path).map_or(true, |entries| entries.flatten().any(former))
     }
 
-    /// Marks the start of a bootstrap or join. If the node crashes before [`DataDir::finish`], its
+    /// Marks the start of a bootstrap or join. If the node crashes before [`DataDir::mark_finished`], its
     /// partial data is discarded.
     pub(crate) fn mark_unfinished(&self) -> Result<(), DataDirError> {
         let path = self.path.join(UNFINISHED);
@@ -104,20 +104,20 @@ impl DataDir {
     /// member.
     pub(crate) fn clear_unfinished(&self) -> Result<(), DataDirError> {
         if !self.path.join(UNFINISHED).exists() || self.path.join(FILE).exists() {
-            return self.finish();
+            return self.mark_finished();
         }
-        let made = format!("{REPLICA}-");
+        let prefix = format!("{REPLICA}-");
         for entry in fs::read_dir(&self.path).into_iter().flatten().flatten() {
             let name = entry.file_name();
-            if name == REPLICA || name.to_string_lossy().starts_with(&made) {
+            if name == REPLICA || name.to_string_lossy().starts_with(&prefix) {
                 let path = entry.path();
                 fs::remove_dir_all(&path).map_err(|source| DataDirError::Io { path, source })?;
             }
         }
-        self.finish()
+        self.mark_finished()
     }
 
-    pub(crate) fn finish(&self) -> Result<(), DataDirError> {
+    pub(crate) fn mark_finished(&self) -> Result<(), DataDirError> {
         remove(&self.path.join(UNFINISHED))
     }
 
@@ -155,7 +155,7 @@ impl DataDir {
     }
 
     /// Deletes the data of the node's previous membership, once it has rejoined.
-    pub(crate) fn forget_former(&self) -> Result<(), DataDirError> {
+    pub(crate) fn delete_former_data(&self) -> Result<(), DataDirError> {
         let path = self.path.join(FORMER);
         match fs::remove_dir_all(&path) {
             Err(source) if source.kind() != std::io::ErrorKind::NotFound => {
@@ -166,26 +166,30 @@ impl DataDir {
     }
 
     /// Saves a copy of the current `node.json` for inspection.
-    pub(crate) fn keep_node_file(&self, local: &LocalMembership) -> Result<(), DataDirError> {
-        self.keep_node_file_as(&local.cluster.to_string())
+    pub(crate) fn back_up_node_file(&self, local: &LocalMembership) -> Result<(), DataDirError> {
+        self.back_up_node_file_as(&local.cluster.to_string())
     }
 
-    fn keep_node_file_as(&self, what: &str) -> Result<(), DataDirError> {
-        let kept = self.path.join(format!("{FILE}.before-{what}"));
-        let copied = fs::copy(self.path.join(FILE), &kept).map(drop);
-        copied.map_err(|source| DataDirError::Io { path: kept, source })
+    fn back_up_node_file_as(&self, suffix: &str) -> Result<(), DataDirError> {
+        let saved_path = self.path.join(format!("{FILE}.before-{suffix}"));
+        let copied = fs::copy(self.path.join(FILE), &saved_path).map(drop);
+        copied.map_err(|source| DataDirError::Io { path: saved_path, source })
     }
 
     /// Renames a replica directory that `node.json` no longer refers to. Nothing is deleted.
     pub(crate) fn retire_replica(&self, local: &LocalMembership) -> Result<PathBuf, DataDirError> {
-        self.put_aside(local, &local.cluster.to_string())
+        self.rename_replica(local, &local.cluster.to_string())
     }
 
-    fn put_aside(&self, local: &LocalMembership, what: &str) -> Result<PathBuf, DataDirError> {
-        let kept = self.path.join(format!("{REPLICA}.before-{what}"));
-        match fs::rename(self.replica(local), &kept) {
-            Ok(()) => Ok(kept),
-            Err(source) => Err(DataDirError::Io { path: kept, source }),
+    fn rename_replica(
+        &self,
+        local: &LocalMembership,
+        suffix: &str,
+    ) -> Result<PathBuf, DataDirError> {
+        let saved_path = self.path.join(format!("{REPLICA}.before-{suffix}"));
+        match fs::rename(self.replica(local), &saved_path) {
+            Ok(()) => Ok(saved_path),
+            Err(source) => Err(DataDirError::Io { path: saved_path, source }),
         }
     }
 
@@ -196,10 +200,10 @@ impl DataDir {
         before: &LocalMembership,
         now: &LocalMembership,
     ) -> Result<PathBuf, DataDirError> {
-        let was = format!("node-{}", before.node);
-        self.keep_node_file_as(&was)?;
+        let suffix = format!("node-{}", before.node);
+        self.back_up_node_file_as(&suffix)?;
         self.write(now)?;
-        match self.put_aside(before, &was) {
+        match self.rename_replica(before, &suffix) {
             // The old replica may itself have been lost.
             Err(DataDirError::Io { path, source })
                 if source.kind() == std::io::ErrorKind::NotFound =>
@@ -211,8 +215,8 @@ impl DataDir {
     }
 
     /// Returns an unused name for a new replica directory.
-    pub(crate) fn free_replica(&self, node: NodeId) -> String {
-        let numbered = (2..).map(|again| format!("{REPLICA}-{node}-{again}"));
+    pub(crate) fn unused_replica_name(&self, node: NodeId) -> String {
+        let numbered = (2..).map(|attempt| format!("{REPLICA}-{node}-{attempt}"));
         let mut names = [REPLICA.into(), format!("{REPLICA}-{node}")].into_iter().chain(numbered);
         names
             .find(|name| !self.path.join(name).exists())
@@ -298,10 +302,10 @@ mod tests {
     fn node_file_round_trips_and_foreign_directories_are_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("data");
-        let held = DataDir::lock(&path).unwrap();
+        let data_dir = DataDir::lock(&path).unwrap();
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o700);
         assert!(matches!(DataDir::lock(&path), Err(DataDirError::InUse(_))));
-        assert!(held.read("n1").unwrap().is_none());
+        assert!(data_dir.read("n1").unwrap().is_none());
         let local = LocalMembership {
             node: NodeId(3),
             name: "n1".into(),
@@ -315,22 +319,22 @@ mod tests {
             seeds: Vec::new(),
             replica: "replica-3".into(),
         };
-        held.write(&local).unwrap();
-        let read = held.read("n1").unwrap().unwrap();
+        data_dir.write(&local).unwrap();
+        let read = data_dir.read("n1").unwrap().unwrap();
         assert_eq!((read.node, read.cluster), (local.node, local.cluster));
         assert_eq!(read.pinned, local.pinned);
-        assert_eq!(held.replica(&read), path.join("replica-3"));
-        assert!(matches!(held.read("n2"), Err(DataDirError::Foreign { .. })));
+        assert_eq!(data_dir.replica(&read), path.join("replica-3"));
+        assert!(matches!(data_dir.read("n2"), Err(DataDirError::Foreign { .. })));
         let file = path.join(FILE);
         let newer = fs::read_to_string(&file).unwrap().replace("\"format\": 1", "\"format\": 99");
         fs::write(file, newer.replace("\"seeds\"", "\"seedlings\"")).unwrap();
-        let why = held.read("n1").unwrap_err().to_string();
-        assert!(why.contains("has format 99, this program reads format 1"), "{why}");
+        let reason = data_dir.read("n1").unwrap_err().to_string();
+        assert!(reason.contains("has format 99, this program reads format 1"), "{reason}");
 
         let other = dir.path().join("home");
         fs::create_dir(&other).unwrap();
         fs::write(other.join("thesis.tex"), "x").unwrap();
-        assert!(matches!(DataDir::lock(&other), Err(DataDirError::NotOurs(_))));
+        assert!(matches!(DataDir::lock(&other), Err(DataDirError::NotADataDir(_))));
         assert_eq!(
             fs::read_dir(&other).unwrap().count(),
             1,

@@ -13,19 +13,19 @@ pub(crate) fn restart() -> io::Error {
 
 /// Re-executes this process with the variables set. Returns only if they are already set, or on
 /// failure.
-pub(crate) fn apply(wanted: &BTreeMap<String, String>) -> io::Result<()> {
-    let set = wanted.iter().all(|(name, value)| {
+pub(crate) fn apply(variables: &BTreeMap<String, String>) -> io::Result<()> {
+    let set = variables.iter().all(|(name, value)| {
         std::env::var_os(name).is_some_and(|present| present == std::ffi::OsStr::new(value))
     });
     if set {
         return Ok(());
     }
-    Err(execute(wanted))
+    Err(execute(variables))
 }
 
 fn execute(variables: &BTreeMap<String, String>) -> io::Error {
-    let mut typed = std::env::args_os();
-    let name = typed.next().unwrap_or_else(|| "strongroom".into());
+    let mut args = std::env::args_os();
+    let name = args.next().unwrap_or_else(|| "strongroom".into());
     let program = match std::env::current_exe() {
         Ok(program) if program.exists() => program,
         // The executable was replaced on disk. Re-execute the running version, to avoid an
@@ -33,7 +33,7 @@ fn execute(variables: &BTreeMap<String, String>) -> io::Error {
         Ok(_) => "/proc/self/exe".into(),
         Err(error) => return error,
     };
-    Command::new(program).arg0(name).args(typed).envs(variables).exec()
+    Command::new(program).arg0(name).args(args).envs(variables).exec()
 }
 
 #[cfg(test)]

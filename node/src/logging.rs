@@ -57,9 +57,9 @@ pub(crate) fn start(log: &LogConfig) -> Result<(), LoggingError> {
     };
     let buffer = NonBlockingBuilder::default().lossy(true).buffered_lines_limit(QUEUED_LINES_MAX);
     let (writer, guard) = buffer.thread_name("log").finish(output);
-    if let Some(word) = misspelt(&log.level) {
+    if let Some(directive) = find_misspelt_level(&log.level) {
         print_stderr(format_args!(
-            "warning: log.level: {word:?} is not a level, so only a module of that name is logged"
+            "warning: log.level: {directive:?} is not a level, so only a module of that name is logged"
         ));
     }
     let (filter, level) = reload::Layer::new(filter(&log.level)?);
@@ -90,7 +90,7 @@ pub(crate) fn level() -> String {
 }
 
 pub(crate) fn set_level(level: &str) -> Result<(), LoggingError> {
-    if misspelt(level).is_some() {
+    if find_misspelt_level(level).is_some() {
         return Err(LoggingError::Level);
     }
     let filter = filter(level)?;
@@ -168,7 +168,7 @@ pub(crate) fn write_error() -> Option<String> {
 
 /// Finds a directive that is neither a level nor `module=level`. It is probably a misspelt level,
 /// which would silence all logging.
-fn misspelt(level: &str) -> Option<&str> {
+fn find_misspelt_level(level: &str) -> Option<&str> {
     let mut parts = level.split(',').map(str::trim).filter(|part| !part.is_empty());
     parts.find(|part| !part.contains(['=', '[']) && part.parse::<LevelFilter>().is_err())
 }
@@ -202,7 +202,7 @@ impl LogFile {
     fn reopen(&self) -> Result<(), LoggingError> {
         let fresh = OpenFile::at(&self.path);
         let mut open = self.open();
-        *open = fresh.inspect_err(|why| open.reopen_error = Some(why.to_string()))?;
+        *open = fresh.inspect_err(|reason| open.reopen_error = Some(reason.to_string()))?;
         Ok(())
     }
 
@@ -266,17 +266,17 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_was_moved_away_is_left_at_the_next_reopening() {
+    fn reopen_switches_away_from_a_rotated_file() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, aside) = (dir.path().join("log"), dir.path().join("log.1"));
+        let (path, rotated) = (dir.path().join("log"), dir.path().join("log.1"));
         let mut log = LogFile::at(&path).unwrap();
         log.write_all(b"1").unwrap();
-        std::fs::rename(&path, &aside).unwrap();
+        std::fs::rename(&path, &rotated).unwrap();
         log.write_all(b"2").unwrap();
         log.reopen().unwrap();
         log.write_all(b"3").unwrap();
         let read = |path| std::fs::read_to_string(path).unwrap();
-        assert_eq!((read(&aside), read(&path)), ("12".into(), "3".into()));
+        assert_eq!((read(&rotated), read(&path)), ("12".into(), "3".into()));
         let missing = LogFile::at(&dir.path().join("none/log")).err().unwrap().to_string();
         assert!(missing.starts_with("log.file ") && missing.contains("none/log"), "{missing}");
     }
@@ -307,13 +307,13 @@ mod tests {
     fn levels_are_checked() {
         assert!(filter("info,raft_store=debug").is_ok() && filter("openraft=debug").is_ok());
         assert!(filter("info,=,x=loud").is_err());
-        for (level, word) in [
+        for (level, directive) in [
             ("inof", Some("inof")),
             ("INFO, raft_store=debug", None),
             ("off", None),
             ("warn,x", Some("x")),
         ] {
-            assert_eq!(misspelt(level), word, "{level}");
+            assert_eq!(find_misspelt_level(level), directive, "{level}");
         }
     }
 }

@@ -81,13 +81,13 @@ mod tests {
 
     /// Clap normally validates a command's definition only when that command runs.
     #[test]
-    fn the_arguments_of_every_command_fit_together() {
+    fn every_command_definition_is_valid() {
         program().debug_assert();
     }
 
     /// Lists every command with its full name, such as `strongroom key create`.
-    fn commands(command: &clap::Command, before: &str) -> Vec<(String, clap::Command)> {
-        let path = format!("{before}{}", command.get_name());
+    fn commands(command: &clap::Command, prefix: &str) -> Vec<(String, clap::Command)> {
+        let path = format!("{prefix}{}", command.get_name());
         let inner = command.get_subcommands();
         let inner = inner.flat_map(|inner| commands(inner, &format!("{path} ")));
         [(path.clone(), command.clone())].into_iter().chain(inner.collect::<Vec<_>>()).collect()
@@ -110,14 +110,16 @@ mod tests {
     }
 
     #[test]
-    fn every_command_and_every_argument_has_a_text() {
-        let mut bare = Vec::new();
+    fn every_command_and_argument_has_help_text() {
+        let mut undocumented = Vec::new();
         for (path, command) in commands(&program(), "") {
-            bare.extend(command.get_about().is_none().then(|| path.clone()));
-            let silent = command.get_arguments().filter(|argument| argument.get_help().is_none());
-            bare.extend(silent.map(|argument| format!("{path} {}", argument.get_id())));
+            undocumented.extend(command.get_about().is_none().then(|| path.clone()));
+            let without_help =
+                command.get_arguments().filter(|argument| argument.get_help().is_none());
+            undocumented
+                .extend(without_help.map(|argument| format!("{path} {}", argument.get_id())));
         }
-        assert_eq!(bare, Vec::<String>::new());
+        assert_eq!(undocumented, Vec::<String>::new());
     }
 
     #[test]
@@ -130,9 +132,9 @@ mod tests {
                     example.starts_with(&path),
                     "the example `{example}` must start with `{path}`"
                 );
-                let typed = example.split_whitespace();
-                let typed = typed.take_while(|word| !["<", ">", "|"].contains(word));
-                if let Err(error) = program().try_get_matches_from(typed) {
+                let args = example.split_whitespace();
+                let args = args.take_while(|word| !["<", ">", "|"].contains(word));
+                if let Err(error) = program().try_get_matches_from(args) {
                     panic!("{example}: {error}");
                 }
                 examples += 1;
@@ -143,8 +145,8 @@ mod tests {
 
     #[test]
     fn a_usage_shows_what_is_missing_and_not_what_is_given() {
-        let typed = ["strongroom", "--addr", "n1:8443", "key", "create"];
-        let error = cli::with_plain_usage(program()).try_get_matches_from(typed).unwrap_err();
+        let args = ["strongroom", "--addr", "n1:8443", "key", "create"];
+        let error = cli::with_plain_usage(program()).try_get_matches_from(args).unwrap_err();
         let message = error.to_string();
         assert!(message.contains("Usage: strongroom key create [OPTIONS] <NAME>"), "{message}");
     }

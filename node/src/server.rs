@@ -45,7 +45,7 @@ use membership::wait_for_membership;
 use node::StartMode;
 use open::{OpenedNode, open};
 use serve::{StopReason, serve, wait_for_stop};
-use signals::{end_on_signals, reload_on_hangup, watch_log};
+use signals::{reload_on_hangup, shut_down_on_signals, watch_log};
 
 /// The time limit for a graceful shutdown after a panic.
 const PANIC_DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
@@ -58,14 +58,14 @@ pub(crate) async fn run(
     panicked: watch::Receiver<Option<String>>,
 ) -> ExitCode {
     let stop = CancellationToken::new();
-    tokio::spawn(end_on_panic(panicked.clone(), stop.clone()));
+    tokio::spawn(shut_down_on_panic(panicked.clone(), stop.clone()));
     let mut future = Box::pin(run_node(config, sysexits, &stop, &panicked));
     let result = panics::contain_future(future.as_mut()).await;
     let result = result.unwrap_or_else(|panicked| Err(ServerError::Panicked(panicked.0)));
     let unhandled = panicked.borrow().clone();
     let failure = match result {
         Ok(StopReason::Requested) => match unhandled {
-            Some(what) => ServerError::Panicked(what),
+            Some(message) => ServerError::Panicked(message),
             None => return ExitCode::SUCCESS,
         },
         Ok(StopReason::RemovedPermanently(why)) => ServerError::Removed(why),
@@ -80,7 +80,10 @@ pub(crate) async fn run(
     sysexits.code(failure.exit_kind())
 }
 
-async fn end_on_panic(mut panicked: watch::Receiver<Option<String>>, stop: CancellationToken) {
+async fn shut_down_on_panic(
+    mut panicked: watch::Receiver<Option<String>>,
+    stop: CancellationToken,
+) {
     if panicked.wait_for(Option::is_some).await.is_ok() {
         stop.cancel();
     }
@@ -92,7 +95,7 @@ async fn run_node(
     stop: &CancellationToken,
     panicked: &watch::Receiver<Option<String>>,
 ) -> Result<StopReason, ServerError> {
-    end_on_signals(stop)?;
+    shut_down_on_signals(stop)?;
     let Some(opened) = open(config, stop).await? else { return Ok(StopReason::Requested) };
     let slot = opened.node.slot.clone();
     let result = Box::pin(serve_as_member(opened, sysexits, stop, panicked)).await;
@@ -108,25 +111,25 @@ async fn serve_as_member(
     stop: &CancellationToken,
     panicked: &watch::Receiver<Option<String>>,
 ) -> Result<StopReason, ServerError> {
-    let OpenedNode { node, local, api, peers, requests: mut asked } = opened;
+    let OpenedNode { node, local, api, peers, requests: mut requests } = opened;
     reload_on_hangup(node.config.clone(), node.certificate.clone(), node.warnings.clone())?;
     tokio::spawn(watch_log(node.warnings.clone(), stop.clone()));
-    let begin = match local {
+    let start_mode = match local {
         Some(local) => Some(StartMode::Resume(local)),
-        None => wait_for_membership(&node, (&api, &peers), &mut asked, stop).await?,
+        None => wait_for_membership(&node, (&api, &peers), &mut requests, stop).await?,
     };
-    let Some(begin) = begin else { return Ok(StopReason::Requested) };
-    let member = assemble(&node, begin, peers).await?;
+    let Some(start_mode) = start_mode else { return Ok(StopReason::Requested) };
+    let member = assemble(&node, start_mode, peers).await?;
     let running = serve(&node, &member, api)?;
     let stopped = {
-        let future = pin!(wait_for_stop(&node, &member, asked, sysexits, stop));
+        let future = pin!(wait_for_stop(&node, &member, requests, sysexits, stop));
         match panics::contain_future(future).await {
             // After a fatal replica error, skip the drain and stop as if crashed.
             Ok(ended) => Ok(ended?),
             Err(panicked) => Err(ServerError::Panicked(panicked.0)),
         }
     };
-    let local = member.local.clone();
+    let local = member.local_membership.clone();
     let draining = drain(node.slot.clone(), member, running);
     if stopped.is_err() || panicked.borrow().is_some() {
         // Bound the drain, which could wait forever for the task that panicked.

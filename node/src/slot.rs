@@ -25,7 +25,7 @@ pub(crate) enum SlotError {
 impl SlotError {
     /// Returns whether the error requires a different PIN or operator intervention.
     pub(crate) fn is_about_pin(&self) -> bool {
-        matches!(self, Self::Open(error) if error.is_about_pin())
+        matches!(self, Self::Open(error) if error.is_pin_error())
     }
 
     pub(crate) fn is_about_pin_file(&self) -> bool {
@@ -36,14 +36,14 @@ impl SlotError {
 /// Opens the HSM slot with a single login attempt, and loads the node's keys, generating them if
 /// missing.
 pub(crate) async fn open(config: &Config) -> Result<(Slot, NodeKeys), SlotError> {
-    open_with(config, RejectedPinPolicy::Withhold).await
+    open_with(config, RejectedPinPolicy::NeverRetry).await
 }
 
 pub(crate) async fn open_with(
     config: &Config,
-    refused_pin: RejectedPinPolicy,
+    pin_policy: RejectedPinPolicy,
 ) -> Result<(Slot, NodeKeys), SlotError> {
-    let slot = log_in(config, refused_pin).await?;
+    let slot = log_in(config, pin_policy).await?;
     match slot.node_keys(&config.name).await {
         Ok(keys) => Ok((slot, keys)),
         Err(error) => {
@@ -60,17 +60,17 @@ pub(crate) async fn with<T, E: From<SlotError>>(
     work: impl AsyncFnOnce(&Slot, &NodeKeys) -> Result<T, E>,
 ) -> Result<(NodeKeys, T), E> {
     let (slot, keys) = open(config).await?;
-    let done = work(&slot, &keys).await;
+    let result = work(&slot, &keys).await;
     slot.close().await;
-    Ok((keys, done?))
+    Ok((keys, result?))
 }
 
 /// Opens the HSM slot with a single login attempt, without creating any keys.
 pub(crate) async fn log_in(
     config: &Config,
-    refused_pin: RejectedPinPolicy,
+    pin_policy: RejectedPinPolicy,
 ) -> Result<Slot, SlotError> {
-    let (token, remark) = token(config, refused_pin)?;
+    let (token, remark) = token(config, pin_policy)?;
     let options = hsm::PoolOptions {
         workers: config.hsm.workers,
         deadline: config.hsm.deadline,
@@ -93,23 +93,24 @@ pub(crate) fn kind(config: &Config) -> HsmKind {
 /// Returns the configured token's settings, and an optional warning to show in `status`.
 pub(crate) fn token(
     config: &Config,
-    refused_pin: RejectedPinPolicy,
+    pin_policy: RejectedPinPolicy,
 ) -> Result<(TokenConfig, Option<&'static str>), OpenError> {
     Ok(match config.hsm.token.clone() {
         Token::Embedded { path, pin_file, own_pin_file } => {
-            let TokenPin { pin, own } = pin::resolve(&path, &pin_file, own_pin_file.as_deref())?;
+            let TokenPin { pin, is_generated: own } =
+                pin::resolve(&path, &pin_file, own_pin_file.as_deref())?;
             let remark = own.then_some("ITS PIN IS IN THE SAME VOLUME");
             (TokenConfig::Embedded { path, pin }, remark)
         }
         Token::Pkcs11 { module, token_label, serial, pin, accept } => {
-            let tries = config.data_dir.clone();
+            let pin_history_dir = config.data_dir.clone();
             let token = Pkcs11Config {
                 module,
                 token_label,
                 serial,
                 pin,
-                pin_history_dir: tries,
-                refused_pin,
+                pin_history_dir,
+                rejected_pin_policy: pin_policy,
                 accept,
             };
             (TokenConfig::Pkcs11(token), None)

@@ -49,9 +49,9 @@ impl fmt::Debug for ApiCertificate {
 impl ApiCertificate {
     /// Generates a self-signed certificate, used for health checks until the node belongs to a
     /// cluster.
-    pub(crate) fn provisional(name: &str) -> Result<Self, CertificateError> {
-        let made = rcgen::generate_simple_self_signed([name.to_owned()])?;
-        let key = certified(&made.cert.pem(), &made.signing_key.serialize_pem())?;
+    pub(crate) fn self_signed(name: &str) -> Result<Self, CertificateError> {
+        let generated = rcgen::generate_simple_self_signed([name.to_owned()])?;
+        let key = certified(&generated.cert.pem(), &generated.signing_key.serialize_pem())?;
         Ok(Self(Arc::new(RwLock::new(Arc::new(key)))))
     }
 
@@ -93,12 +93,12 @@ impl ApiCertificate {
             ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
         // Use separate session caches: a client that resumed an older session would never be asked
         // for its certificate.
-        let [plain, asking] = [
+        let [plain, with_client_auth] = [
             builder.clone().with_no_client_auth(),
             builder.with_client_cert_verifier(Arc::new(possession)),
         ]
         .map(|builder| builder.with_cert_resolver(Arc::new(self.clone())));
-        Ok(move || if wants_certificates() { asking.clone() } else { plain.clone() })
+        Ok(move || if wants_certificates() { with_client_auth.clone() } else { plain.clone() })
     }
 
     /// Returns the current leaf certificate in DER.
@@ -141,8 +141,9 @@ fn expiry(chain: &[CertificateDer<'_>]) -> Option<(u64, u64)> {
 
 fn read(certificate: &Path, key: &Path) -> Result<CertifiedKey, CertificateError> {
     let chain = files::pem::certificates(&files::read(certificate)?);
-    let chain = chain.map_err(|why| why.with_path(certificate))?;
-    let private = files::pem::private_key(&files::read(key)?).map_err(|why| why.with_path(key))?;
+    let chain = chain.map_err(|error| error.with_path(certificate))?;
+    let private =
+        files::pem::private_key(&files::read(key)?).map_err(|error| error.with_path(key))?;
     certified(&chain, &private).map_err(|source| CertificateError::Pair {
         certificate: certificate.to_path_buf(),
         key: key.to_path_buf(),

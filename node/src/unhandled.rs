@@ -14,13 +14,13 @@ const SUPERVISED_THREADS: [&str; 2] = ["hsm-worker", "sled-io-"];
 
 /// Installs the panic hook, and returns a receiver for the first unhandled panic's message.
 pub(crate) fn watch() -> watch::Receiver<Option<String>> {
-    let (unhandled, seen) = watch::channel(None);
+    let (unhandled, receiver) = watch::channel(None);
     std::panic::set_hook(Box::new(move |panic| {
         let thread = thread::current();
         let thread = thread.name().unwrap_or("unnamed");
         let handled =
             panics::is_contained() || SUPERVISED_THREADS.iter().any(|it| thread.starts_with(it));
-        let what = described(panic);
+        let what = describe_panic(panic);
         PANICS[if handled { Handled::Yes } else { Handled::No }].inc();
         error!(what, thread, handled, "the program panicked: please report it");
         if !handled {
@@ -31,12 +31,14 @@ pub(crate) fn watch() -> watch::Receiver<Option<String>> {
             });
         }
     }));
-    seen
+    receiver
 }
 
-fn described(panic: &PanicHookInfo<'_>) -> String {
+fn describe_panic(panic: &PanicHookInfo<'_>) -> String {
     let message = panic.payload_as_str().unwrap_or("nothing");
-    panic.location().map_or_else(|| message.to_owned(), |place| format!("{message} ({place})"))
+    panic
+        .location()
+        .map_or_else(|| message.to_owned(), |location| format!("{message} ({location})"))
 }
 
 #[cfg(test)]
@@ -47,17 +49,17 @@ mod tests {
     #[test]
     fn first_unhandled_panic_is_reported() {
         let before = std::panic::take_hook();
-        let seen = watch();
+        let receiver = watch();
         let contained = panics::contain(|| panic!("contained"));
-        assert!(contained.is_err() && seen.borrow().is_none());
+        assert!(contained.is_err() && receiver.borrow().is_none());
         let worker = thread::Builder::new().name("hsm-worker".into()).spawn(|| panic!("a worker"));
-        assert!(worker.unwrap().join().is_err() && seen.borrow().is_none());
+        assert!(worker.unwrap().join().is_err() && receiver.borrow().is_none());
         for message in ["first", "second"] {
             let task =
                 thread::Builder::new().name("task".into()).spawn(move || panic!("{message}"));
             assert!(task.unwrap().join().is_err());
         }
-        let reported = seen.borrow().clone().unwrap();
+        let reported = receiver.borrow().clone().unwrap();
         std::panic::set_hook(before);
         assert!(reported.starts_with("first (node/src/unhandled.rs:"), "{reported}");
     }

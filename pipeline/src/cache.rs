@@ -46,8 +46,8 @@ impl AuthorizationCache {
         principal: &Principal,
         Account { revision, .. }: Account,
     ) -> Result<Arc<DirectRoles>, StateReadError> {
-        if let Some((_, known)) = self.bound_roles.get(principal).filter(|it| it.0 == revision) {
-            return Ok(known);
+        if let Some((_, cached)) = self.bound_roles.get(principal).filter(|it| it.0 == revision) {
+            return Ok(cached);
         }
         let bindings = view::bindings_of(records, &RoleHolder::Principal(principal.clone()))?;
         let bound_roles = bindings.into_iter().map(|it| (it.scope, it.role)).collect();
@@ -59,10 +59,10 @@ impl AuthorizationCache {
         records: &impl Records,
         issuer: &Issuer,
     ) -> Result<Arc<IssuerBody>, StateReadError> {
-        if let Some((_, known)) =
+        if let Some((_, cached)) =
             self.issuers.get(&issuer.name).filter(|it| it.0 == issuer.revision)
         {
-            return Ok(known);
+            return Ok(cached);
         }
         let body = Arc::new(view::issuer_body(records, issuer)?);
         Ok(self.issuers.put(issuer.name.clone(), (issuer.revision, body)).1)
@@ -77,12 +77,12 @@ impl AuthorizationCache {
         revision: Revision,
     ) -> Result<Arc<Rules>, StateReadError> {
         let before = match self.rules.get(scope) {
-            Some(known) if known.revision() == revision => return Ok(known),
+            Some(cached) if cached.revision() == revision => return Ok(cached),
             before => before,
         };
-        let known = before.as_ref().map_or(&[][..], |it| it.policies());
+        let cached = before.as_ref().map_or(&[][..], |it| it.policies());
         let parsed = |(id, stored): (Name, model::Policy)| {
-            let same = known.iter().find(|it| *it.id() == id && it.text() == stored.text);
+            let same = cached.iter().find(|it| *it.id() == id && it.text() == stored.text);
             same.cloned()
                 .unwrap_or_else(|| Arc::new(Policy::parse(scope.clone(), id, &stored.text)))
         };

@@ -97,8 +97,8 @@ pub enum Error {
 }
 
 impl From<model::StateReadError> for Error {
-    fn from(broken: model::StateReadError) -> Self {
-        Self::Internal(broken.to_string())
+    fn from(error: model::StateReadError) -> Self {
+        Self::Internal(error.to_string())
     }
 }
 
@@ -133,19 +133,25 @@ impl From<EntropyError> for Error {
 impl From<Reject> for Error {
     fn from(reject: Reject) -> Self {
         match reject {
-            Reject::AlreadyExists(what) => Self::AlreadyExists(ErrorMessage::parse_entity(what)),
-            Reject::NotFound(what) => Self::NotFound(ErrorMessage::parse_entity(what)),
+            Reject::AlreadyExists(entity) => {
+                Self::AlreadyExists(ErrorMessage::parse_entity(entity))
+            }
+            Reject::NotFound(entity) => Self::NotFound(ErrorMessage::parse_entity(entity)),
             Reject::RevisionMismatch { .. } => Self::RevisionMismatch,
             Reject::WrongKeyState { state } => Self::wrong_key_state(state),
-            Reject::WrongState(why) => Self::WrongState(ErrorMessage::parse_version_state(why)),
-            Reject::Invalid(why) => Self::Invalid(why.into()),
+            Reject::WrongState(message) => {
+                Self::WrongState(ErrorMessage::parse_version_state(message))
+            }
+            Reject::Invalid(message) => Self::Invalid(message.into()),
             Reject::IdempotencyKeyReused => Self::IdempotencyKeyReused,
             Reject::AlreadyDone { id } => Self::AlreadyDone { id: id.to_string() },
             Reject::TooManyIdempotencyKeys => Self::RateLimited(reject.to_string().into()),
             Reject::OtherMaterial => Self::Cryptographic,
-            Reject::UnsupportedForKey(why) => Self::UnsupportedForKey(why),
+            Reject::UnsupportedForKey(message) => Self::UnsupportedForKey(message),
             Reject::Superseded(_) => Self::Superseded,
-            Reject::QuotaExceeded(why) => Self::QuotaExceeded(ErrorMessage::parse_quota(why)),
+            Reject::QuotaExceeded(message) => {
+                Self::QuotaExceeded(ErrorMessage::parse_quota(message))
+            }
             Reject::JoinRefused => Self::Forbidden,
             Reject::Revoked => Self::Unauthenticated,
             Reject::NeedsFormat { .. } => Self::WrongState(reject.to_string().into()),

@@ -32,11 +32,11 @@ impl Default for LogTime {
 
 impl LogTime {
     /// Asks for the replicated clock to be advanced, and waits for the next attempt to finish.
-    pub async fn request_update(&self, until: Instant) -> Result<ClockUpdate, Error> {
-        let mut kept = self.last_update.subscribe();
+    pub async fn request_update(&self, deadline: Instant) -> Result<ClockUpdate, Error> {
+        let mut updates = self.last_update.subscribe();
         self.behind.notify_one();
-        match timeout_at(until, kept.changed()).await {
-            Ok(Ok(())) => kept.borrow().clone(),
+        match timeout_at(deadline, updates.changed()).await {
+            Ok(Ok(())) => updates.borrow().clone(),
             // No task is advancing the clock: this node is shutting down or is no longer the
             // leader.
             Ok(Err(_)) | Err(_) => Err(Error::NotLeader { leader: None }),
@@ -63,16 +63,16 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn one_update_serves_all_waiting_proposers() {
         let time = LogTime::default();
-        let until = Instant::now() + Duration::from_secs(1);
-        let keeper = async {
+        let deadline = Instant::now() + Duration::from_secs(1);
+        let updater = async {
             time.update_requested().await;
             time.report(Err(Error::ShuttingDown));
         };
         let (one, other, ()) =
-            tokio::join!(time.request_update(until), time.request_update(until), keeper);
+            tokio::join!(time.request_update(deadline), time.request_update(deadline), updater);
         assert_eq!((one, other), (Err(Error::ShuttingDown), Err(Error::ShuttingDown)));
         assert_eq!(
-            time.request_update(until).await,
+            time.request_update(deadline).await,
             Err(Error::NotLeader { leader: None }),
             "the request must fail when no task advances the clock"
         );

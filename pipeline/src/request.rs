@@ -46,14 +46,14 @@ pub enum RequestTarget {
 }
 
 impl From<RequestTarget> for RequestAttributes {
-    fn from(place: RequestTarget) -> Self {
-        Self { place, ..Self::default() }
+    fn from(target: RequestTarget) -> Self {
+        Self { place: target, ..Self::default() }
     }
 }
 
 impl From<&RequestTarget> for RequestAttributes {
-    fn from(place: &RequestTarget) -> Self {
-        place.clone().into()
+    fn from(target: &RequestTarget) -> Self {
+        target.clone().into()
     }
 }
 

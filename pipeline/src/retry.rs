@@ -144,12 +144,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_lease_ends_when_it_is_dropped_or_expires() {
-        let (lock, began) = (Arc::new(RwLock::new(())), Instant::now());
+        let (lock, started) = (Arc::new(RwLock::new(())), Instant::now());
         drop(RulesLease::new(Arc::clone(&lock).write_owned().await));
         let slow = RulesLease::new(Arc::clone(&lock).write_owned().await);
-        assert_eq!(began.elapsed(), Duration::ZERO);
+        assert_eq!(started.elapsed(), Duration::ZERO);
         drop(lock.write().await);
-        assert_eq!(began.elapsed(), LEASE_DURATION);
+        assert_eq!(started.elapsed(), LEASE_DURATION);
         assert!(slow.0.is_closed());
     }
 

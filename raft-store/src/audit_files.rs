@@ -20,9 +20,9 @@ impl AuditFiles {
     /// Returns the range of audit leaves that a replica should store. Pruned leaves are retained
     /// until their whole segment is pruned.
     pub fn retained_range(&self) -> Range<u64> {
-        let found =
+        let result =
             self.0.read(|view| view::audit_log(view).ok()?.zip(view::audit_head(view).ok()?));
-        found.map_or(0..0, |(log, head)| {
+        result.map_or(0..0, |(log, head)| {
             log.kept_from.max(self.segment_of(log.minimum).start)..head.tree.size()
         })
     }
@@ -35,8 +35,8 @@ impl AuditFiles {
     /// Reads and verifies one audit leaf.
     pub fn leaf(&self, index: u64) -> Result<Vec<u8>, LeafError> {
         let batch = self.read_batch(index)?;
-        let found = batch.leaves().find(|(at, _)| *at == index);
-        found.map(|(_, leaf)| leaf.to_vec()).ok_or(LeafError::Missing(index))
+        let result = batch.leaves().find(|(at, _)| *at == index);
+        result.map(|(_, leaf)| leaf.to_vec()).ok_or(LeafError::Missing(index))
     }
 
     /// Returns a double-ended iterator over batches that cover exactly the leaves in `range`.
@@ -46,10 +46,10 @@ impl AuditFiles {
     }
 
     /// Splits a range of leaf indexes at segment boundaries, newest part first.
-    pub fn segments(&self, mut left: Range<u64>) -> impl Iterator<Item = Range<u64>> {
+    pub fn segments(&self, mut remaining: Range<u64>) -> impl Iterator<Item = Range<u64>> {
         std::iter::from_fn(move || {
-            let start = self.segment_of(left.clone().next_back()?).start.max(left.start);
-            Some(start..std::mem::replace(&mut left.end, start))
+            let start = self.segment_of(remaining.clone().next_back()?).start.max(remaining.start);
+            Some(start..std::mem::replace(&mut remaining.end, start))
         })
     }
 
@@ -62,21 +62,21 @@ impl AuditFiles {
         if known.is_some() || subtree.level >= segment.level {
             return known.ok_or(LeafError::Missing(last));
         }
-        let within =
+        let local_subtree =
             Subtree { index: subtree.index % (1 << (segment.level - subtree.level)), ..subtree };
         // If the leaf is missing, use the first batch after the gap: each batch stores the hashes
         // of the subtrees to its left.
         let hole =
             self.holes(last..segment.leaves().end).into_iter().find(|hole| hole.contains(&last));
-        let held = hole.map_or(last, |hole| hole.end.min(segment.leaves().end - 1));
-        let batch = self.read_batch(held)?;
-        let (mut found, mut tree) = (batch.before.hash_of(within), batch.before.clone());
+        let stored_leaf = hole.map_or(last, |hole| hole.end.min(segment.leaves().end - 1));
+        let batch = self.read_batch(stored_leaf)?;
+        let (mut result, mut tree) = (batch.before.hash_of(local_subtree), batch.before.clone());
         for (_, leaf) in batch.leaves().take_while(|(index, _)| *index <= last) {
             tree.push_with_callback(leaf, |completed, hash| {
-                found = found.or((completed == within).then_some(*hash));
+                result = result.or((completed == local_subtree).then_some(*hash));
             });
         }
-        found.ok_or(LeafError::Missing(last))
+        result.ok_or(LeafError::Missing(last))
     }
 
     /// Returns the parts of `range` that are known to be missing on this node, in ascending order.
@@ -91,18 +91,18 @@ impl AuditFiles {
             self.0
                 .leaves()
                 .fill(batch, &|subtree| self.root(subtree))
-                .map_err(|why| self.fatal_on_sync_error(why))?;
+                .map_err(|leaf_error| self.fatal_on_sync_error(leaf_error))?;
         }
         self.0.leaves().sync_files().map_err(|error| self.fatal_on_sync_error(error.into()))
     }
 
     /// Treats a failed fsync as fatal. The same fsync covers this node's own newest leaves, and a
     /// retry would falsely report success.
-    fn fatal_on_sync_error(&self, why: LeafError) -> LeafError {
-        if matches!(&why, LeafError::Io(error) if error.kind() == io::ErrorKind::Other) {
-            self.0.fatal().raise(why.to_string());
+    fn fatal_on_sync_error(&self, leaf_error: LeafError) -> LeafError {
+        if matches!(&leaf_error, LeafError::Io(error) if error.kind() == io::ErrorKind::Other) {
+            self.0.fatal().raise(leaf_error.to_string());
         }
-        why
+        leaf_error
     }
 
     /// Returns the index of the first leaf in the oldest segment file.

@@ -142,15 +142,15 @@ pub fn test_restore<T>(
     disk.rename(&received, &temporary)?;
     let snapshot = snapshots.add(&snapshots.verify(&temporary).map_err(explain_truncation)?)?;
     let generations = Generations::new(disk, state, quarantine, CACHE_BYTES, key)?;
-    let made = generations.create_from_snapshot(&snapshot)?;
-    let (current, expected) = (made.current(), made.meta.clone());
-    drop(made);
+    let generation = generations.create_from_snapshot(&snapshot)?;
+    let (current, expected) = (generation.current(), generation.meta.clone());
+    drop(generation);
     let loaded = generations.open(&current, &snapshots).map_err(io::Error::other)?;
     if loaded.meta != expected {
         return Err(io::Error::other("the restored state reads back differently"));
     }
-    let seen = read_fn(&View::new(&loaded));
-    Ok((BackupSummary::new(origin, loaded.meta.applied, &loaded.meta), seen))
+    let result = read_fn(&View::new(&loaded));
+    Ok((BackupSummary::new(origin, loaded.meta.applied, &loaded.meta), result))
 }
 
 /// An open snapshot file, ready to be copied into a backup. It was verified when it was built, and
@@ -198,15 +198,15 @@ impl<W: Write> Read for Tee<'_, W> {
 }
 
 impl BackupSummary {
-    fn new(origin: SnapshotOrigin, last: Option<LogId>, sums: &StateMeta) -> Self {
+    fn new(origin: SnapshotOrigin, last: Option<LogId>, totals: &StateMeta) -> Self {
         Self {
             cluster: origin.cluster,
             lineage: origin.lineage,
             index: index_of(last.as_ref()),
             term: term_of(last.as_ref()),
-            records: sums.records,
-            bytes: sums.bytes,
-            digest: sums.digest.to_hex(),
+            records: totals.records,
+            bytes: totals.bytes,
+            digest: totals.digest.to_hex(),
         }
     }
 }

@@ -25,7 +25,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 pub(crate) use quorum::VoterDisks;
 pub use state::{AuditCapacity, DiskStatus, StorageState};
 
-use crate::metrics::STORAGE_REFUSED;
+use crate::metrics::STORAGE_REJECTIONS;
 
 /// Estimated write amplification: each command byte goes to the log, to sled more than once, and to
 /// a snapshot.
@@ -39,7 +39,7 @@ pub trait FreeSpace: Debug + Send + Sync {
     fn free_bytes(&self, dir: &Path) -> io::Result<u64>;
 
     fn total_bytes(&self, dir: &Path) -> io::Result<u64> {
-        file_system(dir).map(|found| found.f_blocks.saturating_mul(found.f_frsize))
+        file_system(dir).map(|stats| stats.f_blocks.saturating_mul(stats.f_frsize))
     }
 }
 
@@ -49,12 +49,12 @@ pub struct DiskSpace;
 
 impl FreeSpace for DiskSpace {
     fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
-        let found = file_system(dir)?;
+        let stats = file_system(dir)?;
         // Some file systems have no limit on inodes and report a count of 0.
-        if found.f_files > 0 && found.f_favail < INODES_MIN {
+        if stats.f_files > 0 && stats.f_favail < INODES_MIN {
             return Ok(0);
         }
-        Ok(found.f_bavail.saturating_mul(found.f_frsize))
+        Ok(stats.f_bavail.saturating_mul(stats.f_frsize))
     }
 }
 
@@ -101,20 +101,24 @@ impl DiskBudget {
     /// Returns the disk space available to the audit log, excluding space needed for the next
     /// snapshot.
     pub(crate) fn audit_capacity(&self, snapshot_bytes: u64) -> io::Result<AuditCapacity> {
-        let (dir, held) =
+        let (dir, snapshot_reserve) =
             self.audit_disk.as_ref().map_or((&self.dir, snapshot_bytes), |dir| (dir, 0));
         let (free, total) = (self.space.free_bytes(dir)?, self.space.total_bytes(dir)?);
-        Ok(AuditCapacity { free: free.saturating_sub(held), total, reserve: self.reserve })
+        Ok(AuditCapacity {
+            free: free.saturating_sub(snapshot_reserve),
+            total,
+            reserve: self.reserve,
+        })
     }
 
     /// Whether this node and a quorum have disk space for the audit records of cryptographic
     /// operations. These may use a quarter of the reserve; the rest is for revocations and
     /// membership changes.
     pub(crate) fn has_space_for_operations(&self) -> bool {
-        let has_room = |disk: &DiskStatus| {
+        let has_space = |disk: &DiskStatus| {
             disk.state == StorageState::Ok || disk.free_bytes >= operations_threshold(self.reserve)
         };
-        has_room(&self.storage()) && self.voters().is_quorum(has_room)
+        has_space(&self.storage()) && self.voters().is_quorum(has_space)
     }
 
     /// Returns how many more bytes can be written before cryptographic operations are rejected for
@@ -172,9 +176,9 @@ impl DiskBudget {
     /// the bytes to the budget.
     pub(crate) fn admit_change(&self, may_use_reserve: bool, bytes: u64) -> bool {
         let needed = if may_use_reserve { StorageState::Low } else { StorageState::Ok };
-        let state = self.storage().state.min(self.voters().quorum());
+        let state = self.storage().state.min(self.voters().quorum_state());
         if state < needed {
-            STORAGE_REFUSED.inc();
+            STORAGE_REJECTIONS.inc();
             return false;
         }
         self.spent.fetch_add(bytes, Ordering::Relaxed);
@@ -217,7 +221,7 @@ fn file_system(mut dir: &Path) -> io::Result<rustix::fs::StatVfs> {
     loop {
         match (rustix::fs::statvfs(dir), dir.parent()) {
             (Err(rustix::io::Errno::NOENT), Some(parent)) => dir = parent,
-            (found, _) => return Ok(found?),
+            (stats, _) => return Ok(stats?),
         }
     }
 }
@@ -280,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_is_refused_before_it_is_measured() {
+    fn write_burst_is_rejected_before_the_next_measurement() {
         let space = Arc::new(FixedSpace(AtomicU64::new(10_000)));
         let budget =
             DiskBudget::new(Path::new("/"), space.clone(), 8_000).expect("free space is measured");

@@ -17,8 +17,8 @@ pub enum OpenError {
     NotEmpty(PathBuf),
     #[error("{} holds no replica", .0.display())]
     Absent(PathBuf),
-    #[error("{} belongs to another replica: {what}", dir.display())]
-    WrongReplica { dir: PathBuf, what: String },
+    #[error("{} belongs to another replica: {detail}", dir.display())]
+    WrongReplica { dir: PathBuf, detail: String },
     #[error(transparent)]
     Log(#[from] wal::OpenError),
     /// The state has a newer format than this release supports. The data is untouched, and a newer
@@ -29,24 +29,24 @@ pub enum OpenError {
     NewerFile { file: PathBuf, found: u32, supported: u32 },
     /// The disk looks intact, but a vote or log entries that this node once stored are missing.
     #[error(
-        "this node has lost a vote or an acknowledged log entry, according to {knows}: {what}. \
+        "this node has lost a vote or an acknowledged log entry, according to {reporter}: {detail}. \
          The log was restored from an older copy, or its end is corrupt, so this node must not \
          take part in Raft. Either restore the undamaged disk, or remove this member and let it \
          rejoin with an empty data directory under a new id"
     )]
-    RolledBack { knows: String, what: String },
+    RolledBack { reporter: String, detail: String },
     /// The state machine's data is corrupt or missing, and this node cannot rebuild it.
     #[error(
-        "the state cannot be rebuilt on this node: {why}. The log and the vote are intact. \
+        "the state cannot be rebuilt on this node: {reason}. The log and the vote are intact. \
          Remove this member and let it rejoin with an empty data directory under a new id"
     )]
-    NoState { why: String },
+    NoState { reason: String },
     /// The state was corrupted twice within an hour, which suggests a faulty disk or faulty memory.
     #[error(
-        "the state was damaged twice within an hour: {why}. Check this machine's disk and \
+        "the state was damaged twice within an hour: {reason}. Check this machine's disk and \
          memory, then empty {} or replace this member", quarantine.display()
     )]
-    RepeatedCorruption { why: String, quarantine: PathBuf },
+    RepeatedCorruption { reason: String, quarantine: PathBuf },
     #[error(
         "the disk is full: {} has {free} bytes free, at least {needed} are needed to start. Nothing \
          was changed. Free some space and start again", dir.display()

@@ -36,7 +36,7 @@ telemetry::metrics! {
     /// entries.
     FENCED_MEMBERS: Counter = "strongroom_fenced_members_total";
     /// Raft messages from other members that were rejected as invalid.
-    INCREDIBLE_MESSAGES: Counter = "strongroom_raft_incredible_messages_total";
+    INVALID_MESSAGES: Counter = "strongroom_raft_incredible_messages_total";
 
     /// Syncs of the log to disk.
     WAL_SYNCS: Counter = "strongroom_wal_syncs_total";
@@ -66,7 +66,7 @@ telemetry::metrics! {
     /// Snapshots received from other members.
     SNAPSHOT_INSTALLS: Counter = "strongroom_snapshot_installs_total";
     /// Snapshots dropped because the disk was full.
-    SNAPSHOT_GIVEN_UP: Counter = "strongroom_snapshot_given_up_total";
+    SNAPSHOT_ABORTS: Counter = "strongroom_snapshot_given_up_total";
     /// Damaged snapshots on this disk, which were moved to the quarantine.
     SNAPSHOT_DAMAGED: Counter = "strongroom_snapshot_damaged_total";
 
@@ -75,7 +75,7 @@ telemetry::metrics! {
     /// 1 for the current state of the disk: `ok`, `low`, `full`.
     STORAGE_STATE: StaticVec<StorageState, Gauge> = "strongroom_storage_state";
     /// Changes rejected for lack of disk space on this node or on too many voters.
-    STORAGE_REFUSED: Counter = "strongroom_storage_refused_total";
+    STORAGE_REJECTIONS: Counter = "strongroom_storage_refused_total";
 
     /// 1 for the way the state was recovered at the last startup: `created`, `whole`,
     /// `from_snapshot`, `from_log`, `from_peer`.

@@ -164,8 +164,8 @@ fn check_log_covers_state(
     if applied <= last_log_index || installed() {
         return Ok(());
     }
-    let what = format!("entry {applied} was applied, and the log ends at {last_log_index}");
-    Err(OpenError::RolledBack { knows: "its own state".into(), what })
+    let description = format!("entry {applied} was applied, and the log ends at {last_log_index}");
+    Err(OpenError::RolledBack { reporter: "its own state".into(), detail: description })
 }
 
 fn open_store(
@@ -177,15 +177,17 @@ fn open_store(
 ) -> Result<Arc<StateStore>, OpenError> {
     View::new(&loaded).check_format(config.format_max).map_err(|error| match error {
         FormatCheckError::Newer(newer) => OpenError::Format { dir: config.dir.clone(), newer },
-        FormatCheckError::Broken(broken) => OpenError::NoState { why: broken.to_string() },
+        FormatCheckError::Unreadable(read_error) => {
+            OpenError::NoState { reason: read_error.to_string() }
+        }
     })?;
     // Sync the state now, because the log may later be purged up to its index.
     let synced = generations.sync(loaded.number, &loaded.tree);
     synced.map_err(OpenError::io(generations.path(loaded.number)))?;
     // If a snapshot is newer than the state, openraft installs it at startup.
     let is_behind = snapshots.newest().is_some_and(|file| file.index() > loaded.meta.index());
-    let surplus = if is_behind { ExtraLeaves::Keep } else { ExtraLeaves::Truncate };
-    let leaves = LeafStore::open(config, &View::new(&loaded), surplus)
+    let extra_leaves = if is_behind { ExtraLeaves::Keep } else { ExtraLeaves::Truncate };
+    let leaves = LeafStore::open(config, &View::new(&loaded), extra_leaves)
         .map_err(OpenError::io(config.audit_dir()))?;
     let store = StateStore::new(generations, loaded, leaves, fatal.clone());
     let store = store.map_err(OpenError::io(&config.dir))?;

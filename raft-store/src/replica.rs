@@ -135,7 +135,7 @@ impl Replica {
             voters: membership
                 .get_joint_config()
                 .iter()
-                .map(|half| half.iter().copied().map(NodeId).collect())
+                .map(|voter_set| voter_set.iter().copied().map(NodeId).collect())
                 .collect(),
             learners: membership.learner_ids().map(NodeId).collect(),
             replication,

@@ -37,7 +37,7 @@ use crate::storage::scrub::{Scrubber, scrub_leaves};
 /// peers make during their own startup.
 pub struct RecoveredReplica {
     config: Config,
-    others: RecoveryClient,
+    client: RecoveryClient,
     opened: OpenStorage,
     handler: RaftHandler,
     fatal: FatalSignal,
@@ -116,31 +116,31 @@ impl RecoveredReplica {
     /// starts Raft.
     pub fn start(self) -> BoxFuture<'static, Result<(Replica, RecoveryReport), OpenError>> {
         Box::pin(async move {
-            let Self { config, others, opened, handler, fatal, runtime } = self;
+            let Self { config, client, opened, handler, fatal, runtime } = self;
             let OpenStorage { lock, log, store, snapshots, mut report } = opened;
             let durable = DurableState::new(log.clone(), Arc::clone(&store));
             let budget = Arc::clone(&handler.budget);
-            let RecoveryClient { peers, addresses, .. } = others.clone();
+            let RecoveryClient { peers, addresses, .. } = client.clone();
             // Query the peers on Raft's runtime, because connections stay on the runtime that
             // opened them.
-            let (fence_state, asked) = (Arc::clone(&handler.fence_state), others.clone());
-            let compare = async move { recovery::compare(&fence_state, &asked).await };
+            let (fence_state, query_client) = (Arc::clone(&handler.fence_state), client.clone());
+            let compare = async move { recovery::compare(&fence_state, &query_client).await };
             let compared = runtime.handle().spawn(compare).await;
             report.compared_with =
                 compared.map_err(|error| OpenError::Raft(error.to_string()))??;
-            report.doubted_by = handler.fence_state.current().map(|doubt| doubt.by);
+            report.doubted_by = handler.fence_state.current().map(|fence_reason| fence_reason.by);
             publish(&report);
 
-            let weight = Arc::new(LogSize::default());
+            let log_size = Arc::new(LogSize::default());
             let snapshot = snapshots.newest().map_or(0, |file| file.index());
             let since = log.entry_sizes(snapshot + 1..=store.meta().index());
-            weight.add(since.iter().map(|(_, bytes)| *bytes as u64).sum());
+            log_size.add(since.iter().map(|(_, bytes)| *bytes as u64).sum());
 
             let machine = StateMachine::new(
                 Arc::clone(&store),
                 Arc::clone(&snapshots),
                 Some(log.clone()),
-                Arc::clone(&weight),
+                Arc::clone(&log_size),
                 Arc::clone(&budget),
                 config.format_max,
             );
@@ -177,15 +177,15 @@ impl RecoveredReplica {
                 shutting_down: runtime.shutting_down(),
             };
             runtime.handle().spawn(leader_watch.run());
-            let inquiry = ResyncTask {
+            let resync = ResyncTask {
                 raft: raft.clone(),
                 fence_state: Arc::clone(&handler.fence_state),
                 durable,
-                others,
+                client,
                 snapshots: Arc::clone(&snapshots),
                 fatal: fatal.clone(),
             };
-            runtime.handle().spawn(inquiry.run());
+            runtime.handle().spawn(resync.run());
             let (invalid_messages, contact) =
                 (Arc::clone(&handler.invalid_messages), Arc::clone(&handler.contact));
             runtime.handle().spawn(invalid_messages.close_term_gaps(
@@ -201,15 +201,15 @@ impl RecoveredReplica {
                 lease: config.election_max,
             };
             runtime.handle().spawn(heartbeats.run());
-            let changing = Arc::default();
+            let membership_lock = Arc::default();
             let housekeeping = Housekeeping {
                 raft: raft.clone(),
                 store: Arc::clone(&store),
                 snapshots: Arc::clone(&snapshots),
-                log_size: weight,
+                log_size,
                 budget: Arc::clone(&budget),
                 network,
-                membership_lock: Arc::clone(&changing),
+                membership_lock: Arc::clone(&membership_lock),
                 snapshot_log_bytes: config.snapshot_log_bytes,
                 interval: config.housekeeping,
             };
@@ -237,7 +237,7 @@ impl RecoveredReplica {
                 election_time,
                 transfer_lock: Arc::default(),
                 proposal_lock: Arc::default(),
-                membership_lock: changing,
+                membership_lock,
                 fatal,
                 recovery: report.clone(),
                 runtime,
@@ -255,8 +255,8 @@ impl RecoveredReplica {
     ) -> Result<Self, OpenError> {
         let fatal = FatalSignal::new();
         let runtime = RaftRuntime::start().map_err(OpenError::io(&config.dir))?;
-        let others = RecoveryClient { own_id: config.node, peers, addresses };
-        let fetcher = SnapshotFetcher { others: others.clone(), runtime: runtime.handle() };
+        let client = RecoveryClient { own_id: config.node, peers, addresses };
+        let fetcher = SnapshotFetcher { client: client.clone(), runtime: runtime.handle() };
         let (config, opened) = {
             let fatal = fatal.clone();
             let recovered = tokio::task::spawn_blocking(move || {
@@ -290,7 +290,7 @@ impl RecoveredReplica {
             fatal: fatal.clone(),
             withdrawn: Arc::default(),
         };
-        Ok(Self { config, others, opened, handler, fatal, runtime })
+        Ok(Self { config, client, opened, handler, fatal, runtime })
     }
 }
 

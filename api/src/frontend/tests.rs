@@ -32,9 +32,9 @@ pub(crate) fn call() -> RestRequest {
 }
 
 #[test]
-fn a_target_names_no_server() {
+fn the_target_omits_scheme_and_host() {
     for uri in ["/v1/keys?page_size=1", "https://n2:8443/v1/keys?page_size=1"] {
-        assert_eq!(target(&uri.parse().unwrap()), "/v1/keys?page_size=1", "{uri}");
+        assert_eq!(path_and_query(&uri.parse().unwrap()), "/v1/keys?page_size=1", "{uri}");
     }
 }
 
@@ -46,7 +46,7 @@ async fn change(dispatcher: Dispatcher<MockNode>, call: RestRequest) -> HandlerR
     served_by(dispatcher.dispatch(&call.request, &Change {}).await?)
 }
 
-async fn make_use(dispatcher: Dispatcher<MockNode>, call: RestRequest) -> HandlerResult {
+async fn crypto_operation(dispatcher: Dispatcher<MockNode>, call: RestRequest) -> HandlerResult {
     served_by(dispatcher.dispatch(&call.request, &Use {}).await?)
 }
 
@@ -83,11 +83,11 @@ fn nodes(leader: u64) -> Arc<TestNodes> {
     let cluster = MockCluster::new(Some(leader));
     let routers: BTreeMap<u64, Router> =
         (1..=3).map(|id| (id, router(cluster.gateway(id)))).collect();
-    let older = routers.clone();
+    let legacy_routers = routers.clone();
     cluster.set_legacy_handler(move |to, request| {
-        let travels = String::from_utf8_lossy(&request).contains(TOKEN);
-        assert!(!travels, "a legacy node must get the token's hash, not the token");
-        let router = older[&to.0].clone();
+        let contains_token = String::from_utf8_lossy(&request).contains(TOKEN);
+        assert!(!contains_token, "a legacy node must get the token's hash, not the token");
+        let router = legacy_routers[&to.0].clone();
         Box::pin(async move { Ok(serve_forwarded(&router, request).await) })
     });
     Arc::new(TestNodes { cluster, routers })
@@ -96,7 +96,7 @@ fn nodes(leader: u64) -> Arc<TestNodes> {
 fn router(gateway: Gateway<MockNode>) -> Router {
     RouteTable::default()
         .on(post("/v1/keys/{name}/rotate", Action::RotateKey, "A change"), change)
-        .on(post("/v1/use", Action::Encrypt, "An operation"), make_use)
+        .on(post("/v1/use", Action::Encrypt, "An operation"), crypto_operation)
         .on(get("/v1/read", Action::ListKeys, "A read"), read)
         .on(post("/v1/echo", Action::CreateKey, "An echo"), echo)
         .on(get("/v1/stale", Action::ShowKey, "A read that may be stale"), whoami)
@@ -166,7 +166,7 @@ async fn any_node_serves_any_call() {
         let response = nodes.call(node, "POST /v1/use?dry_run=true").await;
         assert_eq!(response.body, serde_json::json!({ "dry_run": true }));
     }
-    assert_eq!(nodes.cluster.done().len(), 9);
+    assert_eq!(nodes.cluster.executed().len(), 9);
 }
 
 #[tokio::test]
@@ -185,11 +185,11 @@ async fn legacy_nodes_send_and_receive_forwarded_requests() {
         response.is(503, "no_leader") && response.headers.contains_key("retry-after"),
         "{response:?}"
     );
-    assert_eq!(nodes.cluster.done().len(), 1);
+    assert_eq!(nodes.cluster.executed().len(), 1);
 }
 
 #[tokio::test]
-async fn only_known_callers_learn_what_is_wrong_with_their_request() {
+async fn only_authenticated_callers_get_validation_errors() {
     let nodes = nodes(2);
     for node in 1..=3 {
         for call in ["POST /v1/use?dryrun=true", "POST /v1/namespaces/_system/keys/a/rotate"] {
@@ -209,11 +209,11 @@ async fn only_known_callers_learn_what_is_wrong_with_their_request() {
             assert!(response.is(status, code), "{response:?}");
         }
     }
-    assert!(nodes.cluster.done().is_empty());
+    assert!(nodes.cluster.executed().is_empty());
 }
 
 #[tokio::test]
-async fn a_caller_may_ask_to_be_sent_to_the_leader() {
+async fn no_forward_header_redirects_to_the_leader() {
     let nodes = nodes(2);
     let with = |target| {
         let mut request = request(target);
@@ -253,8 +253,8 @@ async fn responses_mark_authenticated_connections() {
                 headers.insert("if-none-match", HeaderValue::from_static(etag));
             }
             let response = nodes.routers[&node].clone().oneshot(request).await.unwrap();
-            let found = response.extensions().get::<AuthenticatedMarker>().is_some();
-            assert_eq!(found, is_known, "{call} by {token}: {}", response.status());
+            let is_marked = response.extensions().get::<AuthenticatedMarker>().is_some();
+            assert_eq!(is_marked, is_known, "{call} by {token}: {}", response.status());
         }
     }
 }
@@ -279,7 +279,7 @@ async fn unroutable_and_anonymous_requests_are_rejected() {
     assert!(
         response.is(401, "unauthenticated") && response.headers["www-authenticate"] == "Bearer"
     );
-    assert!(nodes.cluster.done().is_empty());
+    assert!(nodes.cluster.executed().is_empty());
 }
 
 #[tokio::test]
@@ -292,19 +292,19 @@ async fn unauthenticated_bodies_share_a_memory_budget() {
         headers.insert("content-length", HeaderValue::from(wire::BODY_MAX));
         request
     };
-    let mut held = tokio::task::JoinSet::new();
+    let mut uploads = tokio::task::JoinSet::new();
     for _ in 0..=UNAUTHENTICATED_BODY_BUDGET / wire::BODY_MAX {
         let (nodes, request) = (Arc::clone(&nodes), unauthenticated());
-        held.spawn(async move { nodes.send(1, request).await });
+        uploads.spawn(async move { nodes.send(1, request).await });
     }
-    let response = held.join_next().await.unwrap().unwrap();
+    let response = uploads.join_next().await.unwrap().unwrap();
     assert!(response.is(429, "rate_limited"), "{response:?}");
     assert_eq!(
         nodes.call(1, CHANGE).await.status,
         200,
         "authenticated callers must still be served"
     );
-    held.shutdown().await;
+    uploads.shutdown().await;
 }
 
 /// A body that never arrives.
@@ -323,7 +323,7 @@ impl hyper::body::Body for StalledBody {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_body_that_does_not_arrive_may_be_sent_again() {
+async fn a_stalled_body_returns_408() {
     let response = nodes(2).send(2, request("POST /v1/echo").map(|_| Body::new(StalledBody))).await;
     assert!(response.is(408, "malformed"), "{response:?}");
 }

@@ -31,8 +31,8 @@ pub(crate) async fn health(dispatcher: Dispatcher<Services>, _: RestRequest) -> 
     Ok(unavailable_unless(dispatcher.is_ready(), Reply::json(&to_response(dispatcher.health()))?))
 }
 
-fn unavailable_unless(holds: bool, reply: Reply) -> Reply {
-    if holds {
+fn unavailable_unless(is_available: bool, reply: Reply) -> Reply {
+    if is_available {
         return reply;
     }
     Reply { retry_after: Some(1), ..reply.status(StatusCode::SERVICE_UNAVAILABLE) }

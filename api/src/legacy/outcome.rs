@@ -11,7 +11,7 @@ use crate::response::reply::Reply;
 
 #[derive(Clone, Debug)]
 pub(crate) enum LegacyOutcome {
-    Answered(Reply),
+    Response(Reply),
     Failed(AttemptError),
 }
 
@@ -33,7 +33,7 @@ pub(super) enum ResponseHead {
 
 pub(crate) fn encode(outcome: &LegacyOutcome) -> Bytes {
     match outcome {
-        LegacyOutcome::Answered(reply) => {
+        LegacyOutcome::Response(reply) => {
             let head = ResponseHead::Answered {
                 status: reply.status.as_u16(),
                 is_problem: reply.is_problem,
@@ -65,7 +65,7 @@ pub(crate) fn decode(payload: &Bytes) -> LegacyOutcome {
                 return LegacyOutcome::Failed(AttemptError::Unknown);
             };
             let location = None;
-            LegacyOutcome::Answered(Reply {
+            LegacyOutcome::Response(Reply {
                 max_age: None,
                 header_hint: None,
                 status,
@@ -103,7 +103,7 @@ pub(crate) fn unframe<T: for<'de> Deserialize<'de>>(payload: &Bytes) -> Option<(
 /// Extracts the HTTP reply from the response of a leader that runs release 0.1.
 pub(crate) fn reply(legacy: &LegacyResponse) -> Option<Reply> {
     match decode(&legacy.response) {
-        LegacyOutcome::Answered(reply) => Some(reply),
+        LegacyOutcome::Response(reply) => Some(reply),
         LegacyOutcome::Failed(_) => None,
     }
 }
@@ -115,7 +115,7 @@ mod tests {
     #[test]
     fn outcomes_round_trip() {
         let reply = Reply { index: Some(4), replayed: true, ..Reply::dry_run() }.with_revision(2);
-        let LegacyOutcome::Answered(decoded) = decode(&encode(&LegacyOutcome::Answered(reply)))
+        let LegacyOutcome::Response(decoded) = decode(&encode(&LegacyOutcome::Response(reply)))
         else {
             panic!("expected a response")
         };
@@ -134,7 +134,7 @@ mod tests {
         ] {
             match decode(&encode(&LegacyOutcome::Failed(failed))) {
                 LegacyOutcome::Failed(decoded) => assert_eq!(decoded, expected),
-                LegacyOutcome::Answered(_) => panic!("{failed:?} must not decode as a response"),
+                LegacyOutcome::Response(_) => panic!("{failed:?} must not decode as a response"),
             }
         }
         for broken in [&b""[..], &[9], &[0, 1]] {

@@ -11,18 +11,18 @@ const PROBLEM: &str = "Problem";
 const DRY_RUN: &str = "DryRun";
 
 /// The batch and dry-run wrapper schemas that a route needs.
-pub(super) fn named(route: &Route) -> Vec<(String, Value)> {
+pub(super) fn wrapper_schemas(route: &Route) -> Vec<(String, Value)> {
     let mut schemas = Vec::new();
-    if let Some(shape) = &route.request
-        && shape.batch == Batch::Items
+    if let Some(body_schema) = &route.request
+        && body_schema.batch == Batch::Items
     {
-        let one = (shape.name)();
-        let batch = format!("{one}Batch");
+        let item_name = (body_schema.name)();
+        let batch = format!("{item_name}Batch");
         schemas.push((
-            request(shape),
+            request(body_schema),
             json!({
                 "description": "One item, or a batch of them.",
-                "anyOf": [schema_ref(&one), schema_ref(&batch)],
+                "anyOf": [schema_ref(&item_name), schema_ref(&batch)],
             }),
         ));
         schemas.push((
@@ -31,17 +31,17 @@ pub(super) fn named(route: &Route) -> Vec<(String, Value)> {
                 "description": "A batch of items. The response has their results in the same order.",
                 "type": "object",
                 "required": ["batch"],
-                "properties": {"batch": list(&schema_ref(&one), 1)},
+                "properties": {"batch": list(&schema_ref(&item_name), 1)},
                 "additionalProperties": false,
             }),
         ));
     }
-    let Some(shape) = &route.response else { return schemas };
-    let one = (shape.name)();
-    let mut forms = vec![schema_ref(&one)];
-    if shape.batch == Batch::Results {
-        let (results, result) = (format!("{one}Results"), format!("{one}Result"));
-        forms.push(schema_ref(&results));
+    let Some(body_schema) = &route.response else { return schemas };
+    let item_name = (body_schema.name)();
+    let mut alternatives = vec![schema_ref(&item_name)];
+    if body_schema.batch == Batch::Results {
+        let (results, result) = (format!("{item_name}Results"), format!("{item_name}Result"));
+        alternatives.push(schema_ref(&results));
         schemas.push((
             results,
             json!({
@@ -53,7 +53,7 @@ pub(super) fn named(route: &Route) -> Vec<(String, Value)> {
         ));
         schemas.push((result, json!({
             "description": "The result of one item of a batch, or the problem that it failed with.",
-            "anyOf": [schema_ref(&one), schema_ref("FailedItem")],
+            "anyOf": [schema_ref(&item_name), schema_ref("FailedItem")],
         })));
         schemas.push((
             "FailedItem".into(),
@@ -66,14 +66,14 @@ pub(super) fn named(route: &Route) -> Vec<(String, Value)> {
         ));
     }
     if shares_status_with_dry_run(route) {
-        forms.insert(0, schema_ref(DRY_RUN));
+        alternatives.insert(0, schema_ref(DRY_RUN));
     }
-    if forms.len() > 1 {
+    if alternatives.len() > 1 {
         schemas.push((
-            response(route, shape),
+            response(route, body_schema),
             json!({
                 "description": "The result of the operation, or of a dry run.",
-                "anyOf": forms,
+                "anyOf": alternatives,
             }),
         ));
     }
@@ -81,21 +81,21 @@ pub(super) fn named(route: &Route) -> Vec<(String, Value)> {
 }
 
 /// The schema name of a request body.
-pub(super) fn request(shape: &BodySchema) -> String {
-    let one = (shape.name)();
-    match shape.batch {
-        Batch::Items => format!("{one}Input"),
-        Batch::No | Batch::Results => one,
+pub(super) fn request(body_schema: &BodySchema) -> String {
+    let item_name = (body_schema.name)();
+    match body_schema.batch {
+        Batch::Items => format!("{item_name}Input"),
+        Batch::No | Batch::Results => item_name,
     }
 }
 
 /// The schema name of a response body.
-pub(super) fn response(route: &Route, shape: &BodySchema) -> String {
-    let one = (shape.name)();
-    if shape.batch == Batch::Results || shares_status_with_dry_run(route) {
-        format!("{one}Answer")
+pub(super) fn response(route: &Route, body_schema: &BodySchema) -> String {
+    let item_name = (body_schema.name)();
+    if body_schema.batch == Batch::Results || shares_status_with_dry_run(route) {
+        format!("{item_name}Answer")
     } else {
-        one
+        item_name
     }
 }
 

@@ -142,7 +142,7 @@ fn for_other_field(schema: &str, field: &str) -> Option<Value> {
 
 /// Builds an example for a schema. Optional fields are included only if they have their own
 /// example.
-pub(super) fn of(schema: &Value, schemas: &BTreeMap<String, Value>) -> Value {
+pub(super) fn for_schema(schema: &Value, schemas: &BTreeMap<String, Value>) -> Value {
     if let Some(example) = schema["examples"].get(0) {
         return example.clone();
     }
@@ -151,20 +151,20 @@ pub(super) fn of(schema: &Value, schemas: &BTreeMap<String, Value>) -> Value {
             "Time" => json!("2027-01-31T12:00:00.000Z"),
             "Span" => json!("24h"),
             "Bytes64" | "SecretBase64" => json!("aGVsbG8="),
-            _ => schemas.get(name).map_or(Value::Null, |schema| of(schema, schemas)),
+            _ => schemas.get(name).map_or(Value::Null, |schema| for_schema(schema, schemas)),
         };
     }
     for keyword in ["anyOf", "oneOf"] {
         if let Some(forms) = schema[keyword].as_array() {
             let form = forms.iter().find(|form| form["type"] != "null" && !is_dry_run(form));
-            return form.map_or(Value::Null, |form| of(form, schemas));
+            return form.map_or(Value::Null, |form| for_schema(form, schemas));
         }
     }
-    if let Some(word) = schema["enum"].get(0) {
-        return word.clone();
+    if let Some(value) = schema["enum"].get(0) {
+        return value.clone();
     }
     match kind(schema) {
-        "array" => json!([of(&schema["items"], schemas)]),
+        "array" => json!([for_schema(&schema["items"], schemas)]),
         "boolean" => json!(false),
         "integer" => json!(schema["minimum"].as_u64().unwrap_or_default().max(1)),
         "string" => json!("text"),
@@ -175,7 +175,7 @@ pub(super) fn of(schema: &Value, schemas: &BTreeMap<String, Value>) -> Value {
 /// The JSON type of a schema, ignoring `null` if the schema is nullable.
 fn kind(schema: &Value) -> &str {
     let mut types = schema["type"].as_array().into_iter().flatten().map(text);
-    types.find(|of| *of != "null").unwrap_or_else(|| text(&schema["type"]))
+    types.find(|type_name| *type_name != "null").unwrap_or_else(|| text(&schema["type"]))
 }
 
 fn is_dry_run(form: &Value) -> bool {
@@ -185,7 +185,7 @@ fn is_dry_run(form: &Value) -> bool {
 fn object(schema: &Value, schemas: &BTreeMap<String, Value>) -> Value {
     let mut fields = Map::new();
     for part in schema["allOf"].as_array().into_iter().flatten() {
-        if let Value::Object(more) = of(part, schemas) {
+        if let Value::Object(more) = for_schema(part, schemas) {
             fields.extend(more);
         }
     }
@@ -193,7 +193,7 @@ fn object(schema: &Value, schemas: &BTreeMap<String, Value>) -> Value {
     for (name, value) in schema["properties"].as_object().into_iter().flatten() {
         let is_required = required.is_some_and(|required| required.iter().any(|it| it == name));
         if is_required || value.get("examples").is_some() {
-            fields.insert(name.clone(), of(value, schemas));
+            fields.insert(name.clone(), for_schema(value, schemas));
         }
     }
     fields.into()

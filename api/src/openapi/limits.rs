@@ -31,7 +31,7 @@ const SPAN: &str = "^(([0-9]{1,8} ?(s|m|h|d|w|mo|y|(sec|second|min|minute|hr|hou
 const PLAIN_NAME: &str = "^[a-z0-9][a-z0-9-]{0,62}$";
 const ID: &str = "^[0-9a-f]{32}$";
 /// The maximum length of an issuer's lists, such as its audiences and scopes.
-const ISSUER_WORDS_MAX: usize = 16;
+const ISSUER_LIST_MAX: usize = 16;
 
 /// The constraints that apply to a named schema as a whole.
 pub(super) fn for_schema(name: &str) -> Option<Value> {
@@ -180,7 +180,7 @@ fn for_access_field(schema: &str, field: &str) -> Option<Value> {
             json!({"pattern": format!("^(spiffe://)?[a-z0-9._-]{{1,{SUBJECT_NAME_MAX}}}$")})
         }
         ("PutIssuer", "audiences") | ("IssuerMfa", _) | ("IssuerLogin", "scopes") => {
-            list(ISSUER_WORDS_MAX, line(1, SUBJECT_NAME_MAX))
+            list(ISSUER_LIST_MAX, line(1, SUBJECT_NAME_MAX))
         }
         ("IssuerSubject" | "IssuerGroups", "claim")
         | ("IssuerLogin", "client_id")
@@ -245,7 +245,7 @@ fn one_of(first: &str, second: &str) -> Value {
 
 /// Restricts a field to some values of its enum, without changing the field's type.
 fn only<T: Serialize>(all: &[T], is_allowed: impl Fn(&T) -> bool) -> Value {
-    json!({"not": {"enum": all.iter().filter(|word| !is_allowed(word)).collect::<Vec<_>>()}})
+    json!({"not": {"enum": all.iter().filter(|value| !is_allowed(value)).collect::<Vec<_>>()}})
 }
 
 fn number(max_value: i64) -> Value {
@@ -254,7 +254,9 @@ fn number(max_value: i64) -> Value {
 
 /// Whether the `{id}` parameter of `path` is a numeric node id.
 fn has_node_id(path: &str) -> bool {
-    ["nodes", "joins", "exposures"].iter().any(|of| path.contains(&format!("/{of}/{{id}}")))
+    ["nodes", "joins", "exposures"]
+        .iter()
+        .any(|segment| path.contains(&format!("/{segment}/{{id}}")))
 }
 
 fn key_name() -> Value {

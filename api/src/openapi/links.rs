@@ -51,16 +51,16 @@ const LINKS: &[(Action, LinkSource, &[Action])] = &[
 
 /// The links of a route's response. They keep the scope: `put_policy_at_key` links to
 /// `show_policy_at_key`.
-pub(super) fn of(route: &Route) -> Option<Value> {
-    let (_, takes, next) = LINKS.iter().find(|(from, ..)| *from == route.action)?;
-    let ending = route.name.strip_prefix(route.action.as_str())?;
-    let links = next.iter().map(|next| format!("{next}{ending}"));
-    let links = links.map(|next| (next.clone(), link(route, *takes, &next)));
+pub(super) fn for_route(route: &Route) -> Option<Value> {
+    let (_, source, next) = LINKS.iter().find(|(from, ..)| *from == route.action)?;
+    let suffix = route.name.strip_prefix(route.action.as_str())?;
+    let links = next.iter().map(|next| format!("{next}{suffix}"));
+    let links = links.map(|next| (next.clone(), link(route, *source, &next)));
     Some(links.collect::<Map<_, _>>().into())
 }
 
-fn link(route: &Route, takes: LinkSource, next: &str) -> Value {
-    match takes {
+fn link(route: &Route, source: LinkSource, next: &str) -> Value {
+    match source {
         Field(field, parameter) => {
             let mut parameters = json!({parameter: format!("$response.body#/{field}")});
             // Pass on the key or machine that owns the returned resource.

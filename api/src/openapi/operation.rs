@@ -18,7 +18,7 @@ const HEALTH_PROBES: [Action; 3] = [Action::Ready, Action::Settled, Action::Heal
 
 /// Builds the operation for a route or, if `namespace` names a path parameter, for its namespaced
 /// variant.
-pub(super) fn of(route: &Route, schemas: &Schemas, namespace: Option<&str>) -> Value {
+pub(super) fn for_route(route: &Route, schemas: &Schemas, namespace: Option<&str>) -> Value {
     let id = if namespace.is_some() {
         format!("{}_in_namespace", route.name)
     } else {
@@ -44,9 +44,9 @@ pub(super) fn of(route: &Route, schemas: &Schemas, namespace: Option<&str>) -> V
         "parameters": parameters,
         "responses": responses(route, schemas, namespace.is_none()),
     });
-    if let Some(shape) = &route.request {
+    if let Some(body_schema) = &route.request {
         let media_type = if route.method == Method::PATCH { MERGE_PATCH } else { JSON };
-        let schema = schema_ref(&bodies::request(shape));
+        let schema = schema_ref(&bodies::request(body_schema));
         let example = schemas.example(&schema);
         operation["requestBody"] = json!({
             "required": route.request_required,
@@ -68,9 +68,9 @@ pub(super) fn of(route: &Route, schemas: &Schemas, namespace: Option<&str>) -> V
 /// The operation's description: the permission that it needs, and its body size limit.
 fn description(route: &Route) -> String {
     let roles: Vec<String> = roles(route).map(|role| format!("`{role}`")).collect();
-    let is_of_cluster = route.action.right().is_some_and(Right::is_cluster_scoped)
+    let is_cluster_scoped = route.action.right().is_some_and(Right::is_cluster_scoped)
         || route.path.starts_with("/v1/cluster/");
-    let scope = if is_of_cluster { " at cluster scope" } else { "" };
+    let scope = if is_cluster_scoped { " at cluster scope" } else { "" };
     let permission = match (route.action.right(), &roles[..]) {
         (None, _) if route.action.is_public() => "Needs no token.".to_owned(),
         (None, _) => "Needs a credential, and no role.".to_owned(),
@@ -130,13 +130,16 @@ fn headers(route: &Route) -> &'static [(&'static str, &'static str)] {
             "If-None-Match",
             "The `ETag` of your cached response. If it is still current, the status is 304.",
         )],
-        RequestKind::Change | RequestKind::Once => &[IDEMPOTENCY_KEY, IF_MATCH],
-        RequestKind::Public | RequestKind::Local | RequestKind::Read | RequestKind::Use => &[],
+        RequestKind::Change | RequestKind::NonIdempotent => &[IDEMPOTENCY_KEY, IF_MATCH],
+        RequestKind::Public
+        | RequestKind::Local
+        | RequestKind::Read
+        | RequestKind::CryptoOperation => &[],
     }
 }
 
 fn in_path(path: &str, name: &str) -> Value {
-    let (describe, example) = match name {
+    let (description, example) = match name {
         "name" => ("The name of the key", json!("payments")),
         "ns" => ("The namespace", json!("default")),
         "policy" => ("The id of the policy", json!("billing-decrypts")),
@@ -149,7 +152,7 @@ fn in_path(path: &str, name: &str) -> Value {
     };
     let schema = limits::for_parameter(path, name);
     let mut parameter = json!({
-        "name": name, "in": "path", "required": true, "description": describe, "schema": schema,
+        "name": name, "in": "path", "required": true, "description": description, "schema": schema,
     });
     if !example.is_null() {
         parameter["example"] = example;
@@ -162,7 +165,7 @@ fn in_query(path: &str, parameter: &Parameter) -> Value {
         ["true", "false"] => json!({"type": "boolean"}),
         [] if parameter.name == "algorithm" => schema_ref("Algorithm"),
         [] => limits::for_parameter(path, parameter.name),
-        words => json!({"type": "string", "enum": words}),
+        values => json!({"type": "string", "enum": values}),
     };
     json!({
         "name": parameter.name, "in": "query", "description": parameter.description, "schema": schema,
@@ -175,32 +178,32 @@ fn responses(route: &Route, schemas: &Schemas, has_links: bool) -> Value {
         let example = schemas.example(&schema);
         json!({JSON: {"schema": schema, "example": example}})
     };
-    let mut done = json!({"description": "Success"});
-    if let Some(shape) = &route.response {
-        done["content"] = content(&bodies::response(route, shape));
+    let mut success = json!({"description": "Success"});
+    if let Some(body_schema) = &route.response {
+        success["content"] = content(&bodies::response(route, body_schema));
     } else if route.stream == Some(wire::JSON_LINES) {
         // Describe JSON Lines in text only, because client generators reject this media type.
-        done["description"] = json!("`application/jsonl`: one `AuditEntry` per line");
+        success["description"] = json!("`application/jsonl`: one `AuditEntry` per line");
     } else if let Some(media_type) = route.stream {
         let binary = json!({"type": "string", "format": "binary"});
         let schema = if media_type == JSON { json!({"type": "object"}) } else { binary };
-        done["content"] = json!({media_type: {"schema": schema}});
+        success["content"] = json!({media_type: {"schema": schema}});
     }
-    if has_links && let Some(links) = links::of(route) {
-        done["links"] = links;
+    if has_links && let Some(links) = links::for_route(route) {
+        success["links"] = links;
     }
     let mut responses = Map::new();
     if HEALTH_PROBES.contains(&route.action) {
-        let mut no = done.clone();
-        no["description"] = json!("The node is not ready");
-        responses.insert("503".into(), no);
+        let mut unavailable = success.clone();
+        unavailable["description"] = json!("The node is not ready");
+        responses.insert("503".into(), unavailable);
     }
     if route.method == Method::PUT {
-        let mut created = done.clone();
+        let mut created = success.clone();
         created["description"] = json!("Created");
         responses.insert("201".into(), created);
     }
-    responses.insert(route.status.as_str().to_owned(), done);
+    responses.insert(route.status.as_str().to_owned(), success);
     if route.takes_dry_run() && route.status != axum::http::StatusCode::OK {
         let dry = json!({"description": "Dry run: the request would succeed", "content": content("DryRun")});
         responses.insert("2XX".into(), dry);

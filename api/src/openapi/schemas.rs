@@ -12,13 +12,14 @@ use crate::routes::route::{Batch, BodySchema, Route};
 pub(super) struct Schemas(BTreeMap<String, Value>);
 
 impl Schemas {
-    pub(super) fn of(routes: &[&Route]) -> Self {
-        let requests = named(routes.iter().filter_map(|route| route.request.as_ref()));
-        let mut responses = named(routes.iter().filter_map(|route| route.response.as_ref()));
-        for shape in
+    pub(super) fn for_routes(routes: &[&Route]) -> Self {
+        let requests = collect_schemas(routes.iter().filter_map(|route| route.request.as_ref()));
+        let mut responses =
+            collect_schemas(routes.iter().filter_map(|route| route.response.as_ref()));
+        for body_schema in
             [BodySchema::of::<wire::Problem>(Batch::No), BodySchema::of::<wire::DryRun>(Batch::No)]
         {
-            responses.extend(named([&shape].into_iter()));
+            responses.extend(collect_schemas([&body_schema].into_iter()));
         }
         let names: BTreeSet<String> = requests.keys().cloned().collect();
         let mut schemas: BTreeMap<_, _> = responses.into_iter().chain(requests).collect();
@@ -26,13 +27,13 @@ impl Schemas {
             finish(name, schema, names.contains(name));
         }
         for route in routes {
-            schemas.extend(bodies::named(route));
+            schemas.extend(bodies::wrapper_schemas(route));
         }
         Self(schemas)
     }
 
     pub(super) fn example(&self, schema: &Value) -> Value {
-        examples::of(schema, &self.0)
+        examples::for_schema(schema, &self.0)
     }
 
     pub(super) fn into_json(self) -> Value {
@@ -41,9 +42,11 @@ impl Schemas {
 }
 
 /// The schemas of these bodies and of all types that they refer to.
-fn named<'a>(shapes: impl Iterator<Item = &'a BodySchema>) -> BTreeMap<String, Value> {
+fn collect_schemas<'a>(
+    body_schemas: impl Iterator<Item = &'a BodySchema>,
+) -> BTreeMap<String, Value> {
     let mut schemas = Vec::new();
-    shapes.for_each(|shape| (shape.collect)(&mut schemas));
+    body_schemas.for_each(|body_schema| (body_schema.collect)(&mut schemas));
     let json = |schema| serde_json::to_value(schema).expect("a schema is plain data");
     schemas.into_iter().map(|(name, schema)| (name, json(schema))).collect()
 }
@@ -55,7 +58,7 @@ fn finish(name: &str, schema: &mut Value, is_request: bool) {
     for part in parts(schema) {
         for (field, value) in part {
             if !is_request && !required.contains(field) {
-                never_null(value);
+                remove_null(value);
             }
             raise_description(value);
             extend(value, limits::for_field(name, field));
@@ -69,28 +72,29 @@ fn finish(name: &str, schema: &mut Value, is_request: bool) {
 /// The property maps of an object schema and of its `allOf` parts.
 fn parts(schema: &mut Value) -> Vec<&mut Map<String, Value>> {
     let Value::Object(fields) = schema else { return Vec::new() };
-    let mut found = Vec::new();
+    let mut maps = Vec::new();
     for (keyword, value) in fields {
         match (keyword.as_str(), value) {
-            ("properties", Value::Object(properties)) => found.push(properties),
-            ("allOf", Value::Array(all)) => found.extend(all.iter_mut().flat_map(parts)),
+            ("properties", Value::Object(properties)) => maps.push(properties),
+            ("allOf", Value::Array(all)) => maps.extend(all.iter_mut().flat_map(parts)),
             _ => {}
         }
     }
-    found
+    maps
 }
 
 /// Removes `null` from the type of a response field, because responses omit absent values.
-fn never_null(value: &mut Value) {
+fn remove_null(value: &mut Value) {
     if let Some(types) = value["type"].as_array() {
-        let left: Vec<_> = types.iter().filter(|of| *of != "null").cloned().collect();
-        if let [only] = &left[..] {
+        let non_null: Vec<_> =
+            types.iter().filter(|type_name| *type_name != "null").cloned().collect();
+        if let [only] = &non_null[..] {
             value["type"] = only.clone();
         }
     }
     let parts = value["oneOf"].as_array().cloned().unwrap_or_default();
-    let left: Vec<_> = parts.iter().filter(|part| part["type"] != "null").collect();
-    if let ([only], Value::Object(fields)) = (&left[..], &mut *value) {
+    let non_null: Vec<_> = parts.iter().filter(|part| part["type"] != "null").collect();
+    if let ([only], Value::Object(fields)) = (&non_null[..], &mut *value) {
         fields.remove("oneOf");
         extend(value, Some((*only).clone()));
     }

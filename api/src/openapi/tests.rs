@@ -90,11 +90,11 @@ fn operations(document: &Value) -> BTreeSet<String> {
 }
 
 #[test]
-fn the_document_is_the_contract() {
+fn the_document_lists_exactly_the_public_operations() {
     let document = parsed();
     assert_eq!(document["openapi"], "3.1.0");
-    let words: Vec<&str> = CONTRACT.split_whitespace().collect();
-    let mut expected: BTreeSet<String> = words.chunks(2).map(|call| call.join(" ")).collect();
+    let values: Vec<&str> = CONTRACT.split_whitespace().collect();
+    let mut expected: BTreeSet<String> = values.chunks(2).map(|call| call.join(" ")).collect();
     let begins =
         |call: &str| NAMESPACED.split_whitespace().any(|it| call.contains(&format!("/v1/{it}")));
     let namespaced =
@@ -106,7 +106,7 @@ fn the_document_is_the_contract() {
 }
 
 #[test]
-fn every_route_of_the_router_is_in_it() {
+fn every_route_is_documented() {
     let document = parsed();
     let operations = operations(&document);
     for route in crate::routes::table().routes {
@@ -116,7 +116,7 @@ fn every_route_of_the_router_is_in_it() {
 }
 
 #[test]
-fn every_reference_leads_somewhere_and_ids_are_unique() {
+fn references_resolve_and_operation_ids_are_unique() {
     let document = parsed();
     let (mut references, mut ids) = (Vec::new(), Vec::new());
     walk(&document, &mut references, &mut ids);
@@ -172,27 +172,27 @@ fn walk(value: &Value, references: &mut Vec<String>, ids: &mut Vec<String>) {
 }
 
 /// Visits every JSON object in the document, with its path.
-fn visit(value: &Value, path: &str, see: &mut impl FnMut(&str, &Map<String, Value>)) {
+fn visit(value: &Value, path: &str, visitor: &mut impl FnMut(&str, &Map<String, Value>)) {
     if let Value::Object(fields) = value {
-        see(path, fields);
-        fields.iter().for_each(|(name, value)| visit(value, &format!("{path}/{name}"), see));
+        visitor(path, fields);
+        fields.iter().for_each(|(name, value)| visit(value, &format!("{path}/{name}"), visitor));
     }
     for (at, value) in value.as_array().into_iter().flatten().enumerate() {
-        visit(value, &format!("{path}/{at}"), see);
+        visit(value, &format!("{path}/{at}"), visitor);
     }
 }
 
 #[test]
 fn enums_list_the_api_values() {
     let document = parsed();
-    let words = |name: &str| {
-        let words = document["components"]["schemas"][name]["enum"].as_array().unwrap();
-        words.iter().map(|word| text(word).to_owned()).collect::<Vec<_>>()
+    let values = |name: &str| {
+        let values = document["components"]["schemas"][name]["enum"].as_array().unwrap();
+        values.iter().map(|value| text(value).to_owned()).collect::<Vec<_>>()
     };
-    let all = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
-    assert_eq!(words("TokenRole"), all(&["officer", "user", "auditor", "operator", "admin"]));
+    let all = |values: &[&str]| values.iter().map(|value| (*value).to_owned()).collect::<Vec<_>>();
+    assert_eq!(values("TokenRole"), all(&["officer", "user", "auditor", "operator", "admin"]));
     assert_eq!(
-        words("KeyState"),
+        values("KeyState"),
         all(&[
             "enabled",
             "disabled",
@@ -205,10 +205,10 @@ fn enums_list_the_api_values() {
             "compromised"
         ])
     );
-    assert_eq!(words("Code"), Code::ALL.iter().map(ToString::to_string).collect::<Vec<_>>());
+    assert_eq!(values("Code"), Code::ALL.iter().map(ToString::to_string).collect::<Vec<_>>());
     let algorithms =
         model_types::Algorithm::ALL.iter().map(ToString::to_string).collect::<Vec<_>>();
-    assert_eq!(words("Algorithm"), algorithms);
+    assert_eq!(values("Algorithm"), algorithms);
 }
 
 /// Client generators invent names for unnamed schemas, and those names change between releases.
@@ -275,7 +275,7 @@ fn descriptions_contain_no_rust_syntax() {
 }
 
 #[test]
-fn every_operation_says_who_may_call_it() {
+fn every_operation_documents_its_permissions() {
     let document = parsed();
     for (path, item) in document["paths"].as_object().unwrap() {
         for operation in item.as_object().unwrap().values() {
@@ -334,8 +334,8 @@ fn access_examples_deserialize() {
     }
     fn both<A: serde::de::DeserializeOwned, B: serde::de::DeserializeOwned>(operation: &Value) {
         read::<A>(&operation["requestBody"]["content"]);
-        let answers = &operation["responses"];
-        read::<B>(&answers.get("201").unwrap_or(&answers["200"])["content"]);
+        let responses = &operation["responses"];
+        read::<B>(&responses.get("201").unwrap_or(&responses["200"])["content"]);
     }
     let paths = &parsed()["paths"];
     both::<wire::Login, wire::Session>(&paths["/v1/auth/login"]["post"]);

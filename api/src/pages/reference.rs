@@ -90,9 +90,9 @@ fn render_operation(path: &str, method: &str, operation: &Value) -> String {
     let parameters = operation["parameters"].as_array().into_iter().flatten();
     let rows: String = parameters
         .map(|parameter| {
-            let place = string_at(parameter, "/in");
+            let location = string_at(parameter, "/in");
             let description = string_at(parameter, "/description");
-            row(string_at(parameter, "/name"), place, &parameter["schema"], description)
+            row(string_at(parameter, "/name"), location, &parameter["schema"], description)
         })
         .collect();
     html += &table("Parameter", "In", &rows);
@@ -182,10 +182,11 @@ fn kind(schema: &Value) -> String {
 
 fn limits(schema: &Value) -> String {
     let mut limits = Vec::new();
-    if let Some(words) = schema["enum"].as_array() {
-        let words =
-            words.iter().map(|word| word.as_str().map_or_else(|| word.to_string(), str::to_owned));
-        limits.push(words.collect::<Vec<_>>().join(", "));
+    if let Some(values) = schema["enum"].as_array() {
+        let values = values
+            .iter()
+            .map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+        limits.push(values.collect::<Vec<_>>().join(", "));
     }
     for (keyword, label) in [
         ("minimum", "from"),

@@ -53,8 +53,9 @@ async fn pages_load_nothing_and_run_nothing() {
         assert!(response.headers().contains_key(wire::header::REQUEST_ID));
         for loaded in ["<script", "<link", "<img", "src=", "@import", "url(", " style=", " on"] {
             let in_tags = page.split('<').skip(1).filter_map(|tag| tag.split_once('>'));
-            let found = in_tags.map(|(tag, _)| format!("<{tag}")).find(|tag| tag.contains(loaded));
-            assert_eq!(found, None, "{path} has {loaded}");
+            let offending_tag =
+                in_tags.map(|(tag, _)| format!("<{tag}")).find(|tag| tag.contains(loaded));
+            assert_eq!(offending_tag, None, "{path} has {loaded}");
         }
     }
 }

@@ -38,10 +38,10 @@ impl<U> BatchItems<U> {
         call: &RestRequest,
         convert: impl FnMut(T, &str) -> Result<U, ApiError>,
     ) -> Result<Self, ApiError> {
-        Self::of(call.items()?, call.request.dry_run, convert)
+        Self::from_input(call.items()?, call.request.dry_run, convert)
     }
 
-    fn of<T>(
+    fn from_input<T>(
         input: Input<Result<T, Malformed>>,
         dry_run: bool,
         mut convert: impl FnMut(T, &str) -> Result<U, ApiError>,
@@ -137,8 +137,8 @@ mod tests {
     use crate::problem::status_and_detail;
 
     fn items(batch: Vec<Result<u8, Malformed>>) -> Result<BatchItems<u8>, ApiError> {
-        BatchItems::of(Input::Batch { batch }, false, |item, at| match item {
-            0 => Err(ApiError::invalid(format!("`{at}x` is 0"))),
+        BatchItems::from_input(Input::Batch { batch }, false, |item, prefix| match item {
+            0 => Err(ApiError::invalid(format!("`{prefix}x` is 0"))),
             item => Ok(item),
         })
     }
@@ -161,9 +161,9 @@ mod tests {
             ResponseForm::One.response(vec![Err::<u8, _>(Error::Cryptographic)], |it| it, &call);
         assert!(matches!(one, Err(ApiError::Problem(_))));
 
-        let unread = || Err(Malformed("`batch[3].x`: expected base64".into()));
+        let malformed = || Err(Malformed("`batch[3].x`: expected base64".into()));
         let BatchItems { items, form } =
-            items(vec![Ok(0), Ok(5), Ok(6), unread(), Ok(7), unread()]).unwrap();
+            items(vec![Ok(0), Ok(5), Ok(6), malformed(), Ok(7), malformed()]).unwrap();
         assert_eq!(items, [5, 6, 7]);
         let results = vec![Ok(5), Err(Error::Cryptographic), Ok(7)];
         let response =
@@ -181,14 +181,14 @@ mod tests {
     #[test]
     fn a_dry_run_fails_on_its_first_invalid_item() {
         let dry_run =
-            |batch| BatchItems::<u8>::of(Input::Batch { batch }, true, |item, _| Ok(item));
+            |batch| BatchItems::<u8>::from_input(Input::Batch { batch }, true, |item, _| Ok(item));
         assert_eq!(dry_run(vec![Ok(1), Ok(2)]).unwrap().items, [1, 2]);
         let rejected = dry_run(vec![Ok(1), Err(Malformed("not base64".into()))]).err().unwrap();
         assert_eq!(status_and_detail(rejected), (400, "not base64".into()));
     }
 
     #[test]
-    fn a_batch_without_a_good_item_is_refused_as_a_whole() {
+    fn a_batch_without_a_valid_item_is_rejected() {
         let rejected = items(vec![Ok(0), Err(Malformed("no".into()))]).err().unwrap();
         assert_eq!(status_and_detail(rejected), (422, "`batch[0].x` is 0".into()));
     }

@@ -116,7 +116,7 @@ impl EntityTags {
             if value.as_bytes().trim_ascii() == b"*" {
                 return Ok(Some(Self::Any));
             }
-            tags.extend(list(value.as_bytes()).ok_or_else(wrong)?);
+            tags.extend(parse_etag_list(value.as_bytes()).ok_or_else(wrong)?);
         }
         if tags.is_empty() { Err(wrong()) } else { Ok(Some(Self::List(tags))) }
     }
@@ -136,7 +136,7 @@ fn title(name: &HeaderName) -> &'static str {
 }
 
 /// Parses an ETag list such as `"1", W/"2"`. Empty elements are allowed.
-fn list(mut text: &[u8]) -> Option<Vec<EntityTag>> {
+fn parse_etag_list(mut text: &[u8]) -> Option<Vec<EntityTag>> {
     let mut tags = Vec::new();
     loop {
         text = text.trim_ascii_start();
@@ -220,14 +220,14 @@ mod tests {
         let none = Precondition::default;
         assert_eq!(for_change(&any, &change).unwrap(), Precondition::never());
         assert_eq!(for_change(&any, &create).unwrap(), none(), "a new resource has no ETag yet");
-        let seen = headers(&IF_NONE_MATCH, &["W/\"17\""]);
+        let weak_etag = headers(&IF_NONE_MATCH, &["W/\"17\""]);
         let others = Precondition { any_of: None, none_of: vec![Revision(17)] };
-        assert_eq!(for_change(&seen, &change).unwrap(), others);
-        assert_eq!(for_change(&seen, &encrypt).unwrap(), none(), "encryption has no ETag");
+        assert_eq!(for_change(&weak_etag, &change).unwrap(), others);
+        assert_eq!(for_change(&weak_etag, &encrypt).unwrap(), none(), "encryption has no ETag");
     }
 
     #[test]
-    fn a_put_may_be_meant_to_create_only_or_to_replace_only() {
+    fn put_supports_create_only_and_replace_only() {
         let route = put("/v1/policies/{policy}", Action::PutPolicy, "X");
         for (name, value, creates, replaces) in [
             (IF_NONE_MATCH, "*", true, false),

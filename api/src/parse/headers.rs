@@ -126,8 +126,8 @@ mod tests {
             assert_eq!(status_and_detail(bearer(bad).unwrap_err()).0, 401, "{bad}");
         }
         let chain = [b"der".to_vec()];
-        let shown = Credential::Certificates(chain.to_vec());
-        assert_eq!(credential(None, &chain).unwrap(), shown);
+        let certificate = Credential::Certificates(chain.to_vec());
+        assert_eq!(credential(None, &chain).unwrap(), certificate);
         assert_eq!(credential(None, &[]).unwrap(), Credential::None);
         // With an `Authorization` header, even an invalid one, the client certificate is never
         // used.
@@ -139,8 +139,8 @@ mod tests {
     }
 
     #[test]
-    fn a_header_with_two_values_is_refused() {
-        let of = |values: &[&'static str]| {
+    fn a_header_with_two_values_is_rejected() {
+        let parse = |values: &[&'static str]| {
             let headers: HeaderMap =
                 values.iter().map(|value| (AUTHORIZATION, header(value))).collect();
             match unique_header(&headers, &AUTHORIZATION) {
@@ -148,9 +148,9 @@ mod tests {
                 Err(error) => Err(status_and_detail(error)),
             }
         };
-        assert_eq!(of(&[]).unwrap(), None);
-        assert_eq!(of(&["Bearer a", "Bearer a"]).unwrap(), Some(header("Bearer a")));
-        let (status, detail) = of(&["Bearer a", "Bearer b"]).unwrap_err();
+        assert_eq!(parse(&[]).unwrap(), None);
+        assert_eq!(parse(&["Bearer a", "Bearer a"]).unwrap(), Some(header("Bearer a")));
+        let (status, detail) = parse(&["Bearer a", "Bearer b"]).unwrap_err();
         assert!(status == 400 && detail.contains("`authorization`"), "{detail}");
     }
 

@@ -74,7 +74,7 @@ impl RestRequest {
     /// Parses a path parameter as the name of an issuer, a machine or a policy.
     pub(crate) fn path_name(&self, segment: &str) -> Result<Name, ApiError> {
         Name::new(self.segment(segment))
-            .map_err(|why| ApiError::invalid(format!("`{segment}` in the path {why}")))
+            .map_err(|reason| ApiError::invalid(format!("`{segment}` in the path {reason}")))
     }
 
     /// The scope (cluster, namespace or key) of the bindings or policies that the path refers to.
@@ -86,7 +86,7 @@ impl RestRequest {
         }
     }
 
-    pub(crate) fn names_namespace(&self) -> bool {
+    pub(crate) fn has_namespace(&self) -> bool {
         find(&self.path, "ns").is_some()
     }
 
@@ -194,10 +194,10 @@ fn parse_query(route: &Route, query: Option<&str>) -> Result<Pairs, ApiError> {
         if pairs[..at].iter().any(|(earlier, _)| earlier == name) {
             return Err(ApiError::malformed(format!("query parameter `{name}` appears twice")));
         }
-        let words = parameter.values;
-        if !words.is_empty() && !words.contains(&value.as_str()) {
-            let words = words.join(", ");
-            return Err(ApiError::malformed(format!("`{name}`: expected one of {words}")));
+        let values = parameter.values;
+        if !values.is_empty() && !values.contains(&value.as_str()) {
+            let values = values.join(", ");
+            return Err(ApiError::malformed(format!("`{name}`: expected one of {values}")));
         }
     }
     Ok(pairs)
@@ -228,7 +228,7 @@ mod tests {
     use crate::routes::route::{self, Parameter};
 
     #[test]
-    fn a_body_that_may_be_absent() {
+    fn an_empty_body_rejects_unknown_fields() {
         assert!(body::parse::<EmptyBody>(b"{}").is_ok());
         let (status, detail) =
             status_and_detail(body::parse::<EmptyBody>(b"{\"x\":1}").err().unwrap().into());
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn query_parameters_are_known_or_refused_by_name() {
+    fn invalid_query_parameters_are_rejected_by_name() {
         const WORD: Parameter =
             Parameter { name: "word", values: &["a", "b"], description: "a or b" };
         let route = route::get("/v1/x", Action::ListKeys, "X").query(&[WORD]);
@@ -272,14 +272,14 @@ mod tests {
         let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
         let route = route::post("/v1/keys/{name}/x", Action::RotateKey, "X");
         let name = vec![pair("name", "a")];
-        let spelt = vec![pair("ns", "default"), pair("name", "a")];
-        let of = |path: &Pairs, body: &[u8]| fingerprint(&route, path, &vec![], body);
-        assert_eq!(of(&name, b"{}"), of(&spelt, b"{}"));
-        assert_ne!(of(&name, b"{}"), of(&name, b"{ }"));
-        assert_ne!(of(&name, b"{}"), of(&vec![pair("name", "b")], b"{}"));
+        let namespaced = vec![pair("ns", "default"), pair("name", "a")];
+        let hash = |path: &Pairs, body: &[u8]| fingerprint(&route, path, &vec![], body);
+        assert_eq!(hash(&name, b"{}"), hash(&namespaced, b"{}"));
+        assert_ne!(hash(&name, b"{}"), hash(&name, b"{ }"));
+        assert_ne!(hash(&name, b"{}"), hash(&vec![pair("name", "b")], b"{}"));
         let route = route::post("/v1/tokens", Action::CreateToken, "X");
-        let of = |path: &Pairs| fingerprint(&route, path, &vec![], b"{}");
-        assert_ne!(of(&vec![]), of(&vec![pair("ns", "default")]));
+        let hash = |path: &Pairs| fingerprint(&route, path, &vec![], b"{}");
+        assert_ne!(hash(&vec![]), hash(&vec![pair("ns", "default")]));
     }
 
     #[test]

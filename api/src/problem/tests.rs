@@ -30,10 +30,10 @@ fn every_error_maps_to_a_status_and_code() {
         (Error::OutcomeUnknown, 504, Code::OutcomeUnknown),
     ];
     for (error, status, code) in table {
-        let shown = format!("{error:?}");
+        let case = format!("{error:?}");
         let reply = ApiError::from(error).reply("r-1");
-        assert_eq!(reply.status.as_u16(), status, "{shown}");
-        assert_eq!(reply.retry_after.is_some(), matches!(status, 429 | 503), "{shown}");
+        assert_eq!(reply.status.as_u16(), status, "{case}");
+        assert_eq!(reply.retry_after.is_some(), matches!(status, 429 | 503), "{case}");
         let body: serde_json::Value = serde_json::from_slice(&reply.body).unwrap();
         assert_eq!(body["code"], code.as_str());
         assert_eq!(body["status"], status);
@@ -49,7 +49,7 @@ fn routing_errors_stay_typed_for_legacy_forwarding() {
         ApiError::from(Error::NotLeader { leader }),
         ApiError::NotLeader { leader: Some(NodeId(2)) }
     ));
-    assert!(matches!(ApiError::from(Error::OutcomeUnknown), ApiError::Unknown));
+    assert!(matches!(ApiError::from(Error::OutcomeUnknown), ApiError::OutcomeUnknown));
     assert!(matches!(ApiError::from(Error::DryRun), ApiError::DryRun));
 }
 
@@ -92,9 +92,9 @@ fn already_done_includes_the_created_id() {
 
 #[test]
 fn a_denial_with_a_reason_keeps_its_message() {
-    let above = ApiError::from(Error::AboveCeiling("you do not hold `user`".into()));
+    let escalation = ApiError::from(Error::AboveCeiling("you do not hold `user`".into()));
     assert_eq!(
-        status_and_detail(above.for_action(Action::CreateToken)),
+        status_and_detail(escalation.for_action(Action::CreateToken)),
         (403, "you do not hold `user`".to_owned())
     );
 }

@@ -8,9 +8,9 @@ use model_types::{Label, State};
 use wire::Patch;
 
 pub(crate) fn key(
-    KeyDetails { key, usage: used, transitions, material_expires_at, remains: kept }: KeyDetails,
+    KeyDetails { key, usage: counters, transitions, material_expires_at, remains: residual_copies }: KeyDetails,
 ) -> wire::Key {
-    let (life, length) = (&key.life, |span: model_types::Span| wire::Span(span.0));
+    let (life, length) = (&key.lifecycle, |span: model_types::Span| wire::Span(span.0));
     let transition = |it: Transition| wire::Transition {
         state: key_state(it.state),
         at: time(it.at),
@@ -49,11 +49,11 @@ pub(crate) fn key(
         material_expires_at: material_expires_at.map(time),
         compromised: compromise(&life.phase),
         limits: limits(life.limits),
-        limits_left: limits(used.remaining(life.limits)),
+        limits_left: limits(counters.remaining(life.limits)),
         destruction_unused_for: life.destruction_unused_for.map(length),
-        usage: usage(used),
+        usage: usage(counters),
         transitions: transitions.into_iter().map(transition).collect(),
-        remains: kept.as_ref().map(remains),
+        remains: residual_copies.as_ref().map(remains),
         revision: key.revision.0,
         name: key.name.into(),
         description: key.description,
@@ -71,7 +71,7 @@ pub(crate) fn remains(remains: &model::ResidualCopies) -> wire::Remains {
 }
 
 pub(crate) fn version(
-    VersionDetails { version, usage: used, exposed_at }: &VersionDetails,
+    VersionDetails { version, usage: counters, exposed_at }: &VersionDetails,
 ) -> wire::Version {
     wire::Version {
         version: version.version.0,
@@ -82,8 +82,8 @@ pub(crate) fn version(
         exposed_at: exposed_at.map(time),
         material_expires_at: version.material_expires_at().map(time),
         compromised: compromise(&version.phase),
-        usage: usage(*used),
-        last_used_at: used.last.map(time),
+        usage: usage(*counters),
+        last_used_at: counters.last.map(time),
     }
 }
 

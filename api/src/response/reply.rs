@@ -44,7 +44,7 @@ impl StreamedReply {
 pub(crate) enum HeaderHint {
     /// Sends `Accept-Encoding: identity`, to show that the 415 is about compression, not the media
     /// type.
-    NoCoding,
+    IdentityEncoding,
     /// Sends `WWW-Authenticate`, to show that the 429 replaces a 401.
     Credential,
 }
@@ -165,7 +165,7 @@ impl Reply {
         if let Some(seconds) = self.retry_after {
             headers.insert(RETRY_AFTER, HeaderValue::from(seconds));
         }
-        if self.header_hint == Some(HeaderHint::NoCoding) {
+        if self.header_hint == Some(HeaderHint::IdentityEncoding) {
             headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
         }
         if self.status == StatusCode::UNAUTHORIZED

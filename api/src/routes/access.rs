@@ -22,7 +22,7 @@ pub(super) fn access_routes(table: RouteTable<Services>) -> RouteTable<Services>
         .on(post("/v1/tokens/{id}/renew", Action::RenewToken, "Extend the lifetime of a token")
             .may_take::<wire::RenewToken>().returns::<wire::Token>(), tokens::renew)
         .on(get("/v1/cluster/nodes/{id}/tokens", Action::ListSeenTokens, "List the tokens that were used since a node joined")
-            .returns::<wire::Tokens>(), tokens::seen)
+            .returns::<wire::Tokens>(), tokens::list_seen_by_node)
         .on(post("/v1/auth/login", Action::Login, "Exchange a JWT, a certificate or the secret of a machine for a session")
             .takes::<wire::Login>().returns::<wire::Session>(), auth::log_in)
         .on(post("/v1/auth/logout", Action::Logout, "End the current session"), auth::log_out)

@@ -180,7 +180,9 @@ impl Route {
         let common: &'static [Parameter] = match self.kind {
             RequestKind::Public | RequestKind::Local => &[],
             RequestKind::Read => &[CONSISTENCY],
-            RequestKind::Use | RequestKind::Change | RequestKind::Once => &[DRY_RUN],
+            RequestKind::CryptoOperation | RequestKind::Change | RequestKind::NonIdempotent => {
+                &[DRY_RUN]
+            }
         };
         self.query.iter().chain(common)
     }
@@ -194,10 +196,11 @@ impl Route {
     /// Whether the route changes state, so that `If-Match` and `Idempotency-Key` apply.
     pub(crate) fn changes(&self) -> bool {
         match self.kind {
-            RequestKind::Change | RequestKind::Once => true,
-            RequestKind::Public | RequestKind::Local | RequestKind::Read | RequestKind::Use => {
-                false
-            }
+            RequestKind::Change | RequestKind::NonIdempotent => true,
+            RequestKind::Public
+            | RequestKind::Local
+            | RequestKind::Read
+            | RequestKind::CryptoOperation => false,
         }
     }
 

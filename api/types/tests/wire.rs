@@ -126,10 +126,10 @@ fn one_item_or_a_batch() {
         round_trip::<Input<Encrypt>>(&json!({"batch": [{"plaintext": "aGk="}, {"plaintext": ""}]}));
     assert!(matches!(many, Input::Batch { batch } if batch.len() == 2));
     let problem = wire::Problem::new(wire::Code::CryptographicFailure);
-    let answer = round_trip::<Answer<wire::Plaintext>>(&json!({"results": [
+    let response = round_trip::<Answer<wire::Plaintext>>(&json!({"results": [
         {"plaintext": "aGk=", "key": "a", "version": 1}, {"problem": problem},
     ]}));
-    let Answer::Batch { results } = answer else { panic!("expected a batch") };
+    let Answer::Batch { results } = response else { panic!("expected a batch") };
     assert!(matches!(results[1], Outcome::Failed { .. }));
     assert!(matches!(
         round_trip(&json!({"plaintext": "aGk=", "key": "a", "version": 1})),
@@ -164,8 +164,12 @@ fn errors_name_the_problem() {
 }
 
 #[test]
-fn plaintexts_are_not_shown() {
+fn debug_output_hides_plaintexts() {
     let request: Encrypt = serde_json::from_str(r#"{"plaintext":"aGVsbG8="}"#).unwrap();
-    let shown = format!("{request:?}");
-    assert!(!shown.contains("hello") && !shown.contains("aGVs") && !shown.contains("104"));
+    let debug_output = format!("{request:?}");
+    assert!(
+        !debug_output.contains("hello")
+            && !debug_output.contains("aGVs")
+            && !debug_output.contains("104")
+    );
 }

@@ -41,14 +41,16 @@ enum AadCondition {
 #[tokio::main]
 async fn main() -> ExitCode {
     let principals = env_or("BENCH_PRINCIPALS", TEAMS);
-    let (by_label, _) = cost("source and label, one node", 1, principals, AadCondition::Any).await;
-    let (by_aad, plain) = cost("aad, three nodes", 3, principals, AadCondition::TeamPrefix).await;
+    let (by_label, _) =
+        measure_policy_cost("source and label, one node", 1, principals, AadCondition::Any).await;
+    let (by_aad, roles_only) =
+        measure_policy_cost("aad, three nodes", 3, principals, AadCondition::TeamPrefix).await;
     let thresholds: [ThresholdResult; 3] = [
         ("policies on source and label: 0.95 by CPU second", by_label >= 0.95),
         ("policies on aad: 0.8 by CPU second", by_aad >= 0.8),
         (
             "the medians of two kinds of 401 are within 5 %",
-            auth_timing_difference(plain).await <= 0.05,
+            auth_timing_difference(roles_only).await <= 0.05,
         ),
     ];
     report_thresholds(&thresholds, principals >= PRINCIPALS_FULL)
@@ -56,7 +58,7 @@ async fn main() -> ExitCode {
 
 /// Returns the ratio of requests per CPU second with policies to that with roles only, and the
 /// roles-only cluster for reuse.
-async fn cost(
+async fn measure_policy_cost(
     name: &str,
     nodes: usize,
     principals: usize,
@@ -67,15 +69,15 @@ async fn cost(
         BenchCluster::start(nodes, principals, &["user"])
     );
     with.grant_permissions(aad).await;
-    with.assert_that_policies_decide(aad).await;
+    with.assert_policies_enforced(aad).await;
 
     let sides = [&with, &without].map(|side| (target(&side.cluster), side.load(aad)));
-    let span = Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.2));
+    let duration = Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.2));
     let mut measured = [Vec::new(), Vec::new()];
     for round in 0..env_or("BENCH_ROUNDS", 1_usize) {
         for side in [round % 2, 1 - round % 2] {
             let (target, load) = &sides[side];
-            measured[side].push(target.drive(load, Pacing::Closed, 64, span).await);
+            measured[side].push(target.drive(load, Pacing::Closed, 64, duration).await);
         }
     }
     for (side, rounds) in ["policies", "roles alone"].into_iter().zip(&measured) {
@@ -89,9 +91,9 @@ async fn cost(
     let by_cpu = Spread::from_ratios(roles, policies, server_cpu_us);
     println!(
         "FIGURE {name}: ratio by rate = {}",
-        Spread::from_ratios(policies, roles, rate).show(3)
+        Spread::from_ratios(policies, roles, rate).format(3)
     );
-    println!("FIGURE {name}: ratio by CPU second = {}", by_cpu.show(3));
+    println!("FIGURE {name}: ratio by CPU second = {}", by_cpu.format(3));
     (by_cpu.median, without)
 }
 
@@ -106,12 +108,12 @@ impl BenchCluster {
         }
         let retired = json!({"name": "retired", "labels": {"team": "t0", "stage": "retired"}});
         post(&admin, "/v1/keys", &retired).await;
-        let made = run_concurrently(principals, async |number| {
+        let responses = run_concurrently(principals, async |number| {
             post(&admin, "/v1/tokens", &json!({"name": format!("p{number}"), "roles": roles})).await
         })
         .await;
         let [ids, tokens] =
-            ["id", "token"].map(|it| made.iter().map(|one| string_field(one, it)).collect());
+            ["id", "token"].map(|it| responses.iter().map(|one| string_field(one, it)).collect());
         Self { cluster, admin, ids, tokens }
     }
 
@@ -161,7 +163,7 @@ impl BenchCluster {
 
     /// Asserts that each policy condition can deny a request, and that the audit record names the
     /// permitting policy.
-    async fn assert_that_policies_decide(&self, aad: AadCondition) {
+    async fn assert_policies_enforced(&self, aad: AadCondition) {
         let first = self.admin.with_token(&self.tokens[0]).expect("the token is well formed");
         let encrypt = async |key: &str, aad: &str| {
             let request =
@@ -222,12 +224,13 @@ async fn auth_timing_difference(mut side: BenchCluster) -> f64 {
     side.cluster.await_caught_up().await;
     let (leader, unauthenticated) =
         (side.cluster.leader().await, target(&side.cluster).unauthenticated());
-    let at_leader = difference("leader", &unauthenticated.only(leader), &side.tokens[0]).await;
+    let at_leader =
+        timing_difference_on("leader", &unauthenticated.only(leader), &side.tokens[0]).await;
     let follower = unauthenticated.only((leader + 1) % side.cluster.nodes.len());
-    at_leader.max(difference("follower", &follower, &side.tokens[0]).await)
+    at_leader.max(timing_difference_on("follower", &follower, &side.tokens[0]).await)
 }
 
-async fn difference(name: &str, node: &LoadTarget, token: &str) -> f64 {
+async fn timing_difference_on(name: &str, node: &LoadTarget, token: &str) -> f64 {
     let [prefix, id, secret] = token.split('.').collect::<Vec<_>>()[..] else {
         panic!("a token has three parts");
     };

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use benches::access::{admin, issuer, post, run_concurrently, string_field};
 use benches::cluster::env_or;
-use benches::memory::resident_of;
+use benches::memory::process_resident_mib;
 use benches::report::{Spread, report_thresholds};
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::issuer::Signer;
@@ -33,39 +33,42 @@ async fn main() -> ExitCode {
     let providers = [issuer(&client, ISSUERS[0]).await, issuer(&client, ISSUERS[1]).await];
     let signers = providers.each_ref().map(|(_, signer)| signer);
 
-    let began = Instant::now();
+    let started_at = Instant::now();
     create_keys(&client, keys).await;
-    println!("FIGURE {keys} keys are created in = {:.1?}", began.elapsed());
-    let began = Instant::now();
+    println!("FIGURE {keys} keys are created in = {:.1?}", started_at.elapsed());
+    let started_at = Instant::now();
     let credentials =
         run_concurrently(principals, async |number| principal(&client, number, signers).await)
             .await;
-    println!("FIGURE {principals} principals get their role and log in = {:.1?}", began.elapsed());
-    let (_, filling_mib) = resident_of(cluster.nodes[0].process_id);
+    println!(
+        "FIGURE {principals} principals get their role and log in = {:.1?}",
+        started_at.elapsed()
+    );
+    let (_, filling_mib) = process_resident_mib(cluster.nodes[0].process_id);
 
     cluster.kill(0);
     cluster.await_exit(0).await;
-    let began = Instant::now();
+    let started_at = Instant::now();
     cluster.restart(0).await;
     let client = admin(&cluster).await;
     assert_eq!(encrypt(&client, &credentials[0][0], 0).await, 200);
-    let start = began.elapsed();
+    let start = started_at.elapsed();
     println!("FIGURE from the start after a kill to the first encryption = {start:.2?}");
-    let (started_mib, _) = resident_of(cluster.nodes[0].process_id);
+    let (started_mib, _) = process_resident_mib(cluster.nodes[0].process_id);
 
-    let began = Instant::now();
+    let started_at = Instant::now();
     run_concurrently(principals, async |number| {
         for credential in &credentials[number] {
             assert_eq!(encrypt(&client, credential, number).await, 200, "principal {number}");
         }
     })
     .await;
-    println!("FIGURE every credential encrypts once, in = {:.1?}", began.elapsed());
+    println!("FIGURE every credential encrypts once, in = {:.1?}", started_at.elapsed());
     for credential in credentials.iter().step_by(NAMESPACES.len()).take(10).flatten() {
         assert_eq!(encrypt(&client, credential, 1).await, 403, "another namespace");
     }
     let slowest = slowest_list(&client, principals, keys).await;
-    let (used_mib, peak_mib) = resident_of(cluster.nodes[0].process_id);
+    let (used_mib, peak_mib) = process_resident_mib(cluster.nodes[0].process_id);
     let peak_mib = peak_mib.max(filling_mib);
     println!(
         "FIGURE resident MiB after the start, after uses and lists = {started_mib}, {used_mib}"
@@ -143,13 +146,13 @@ async fn encrypt(client: &Client, credential: &str, key: usize) -> u16 {
 /// Returns the latency of the slowest list endpoint in milliseconds, as the median of five calls.
 /// Also checks the length of each list.
 async fn slowest_list(client: &Client, principals: usize, keys: usize) -> f64 {
-    let began = Instant::now();
+    let started_at = Instant::now();
     let ordered = Request::get(path(0, "keys?order_by=created"));
     while let Err(error) = client.call::<Value>(ordered.clone()).await {
-        assert!(began.elapsed() < Duration::from_mins(1), "no index: {error}");
+        assert!(started_at.elapsed() < Duration::from_mins(1), "no index: {error}");
         sleep(Duration::from_millis(20)).await;
     }
-    println!("FIGURE the first ordered list of keys = {:.2?}", began.elapsed());
+    println!("FIGURE the first ordered list of keys = {:.2?}", started_at.elapsed());
 
     let in_first = |all: usize, is_one: fn(usize) -> bool| {
         (0..all).step_by(NAMESPACES.len()).filter(|number| is_one(*number)).count()
@@ -176,14 +179,14 @@ async fn slowest_list(client: &Client, principals: usize, keys: usize) -> f64 {
     for (path, field, count) in lists {
         let mut times = Vec::new();
         for _ in 0..5 {
-            let began = Instant::now();
+            let started_at = Instant::now();
             let page = client.call::<Value>(Request::get(&path).query("page_size", PAGE)).await;
-            times.push(1e3 * began.elapsed().as_secs_f64());
+            times.push(1e3 * started_at.elapsed().as_secs_f64());
             let page = page.unwrap_or_else(|error| panic!("{path}: {error}")).value;
             assert_eq!(page[field].as_array().map(Vec::len), Some(count.min(PAGE)), "{path}");
         }
         let ms = Spread::of(times);
-        println!("FIGURE `{path}`, a page of {}: ms = {}", count.min(PAGE), ms.show(1));
+        println!("FIGURE `{path}`, a page of {}: ms = {}", count.min(PAGE), ms.format(1));
         slowest = slowest.max(ms.median);
     }
     slowest

@@ -26,13 +26,13 @@ const SYNC_US_MAX: f64 = 500.0;
 #[tokio::main]
 async fn main() -> ExitCode {
     let audited = start(binary()).await;
-    let mut thresholds = Vec::from(cost_of_records(&audited).await);
-    thresholds.push(cost_of_a_dead_webhook().await);
+    let mut thresholds = Vec::from(measure_audit_cost(&audited).await);
+    thresholds.push(measure_dead_webhook_cost().await);
     thresholds.push(flood(&audited).await);
     report_thresholds(&thresholds, true)
 }
 
-async fn cost_of_records(audited: &DevCluster) -> [ThresholdResult; 4] {
+async fn measure_audit_cost(audited: &DevCluster) -> [ThresholdResult; 4] {
     let program = std::env::var_os("STRONGROOM_UNAUDITED")
         .expect("STRONGROOM_UNAUDITED must be set: run `cargo xtask measure audit-cost`");
     let unaudited = start(program.into()).await;
@@ -75,7 +75,7 @@ async fn cost_of_records(audited: &DevCluster) -> [ThresholdResult; 4] {
 
 /// Measures the slowdown from two dead audit webhooks: one never responds, and the other refuses
 /// connections.
-async fn cost_of_a_dead_webhook() -> ThresholdResult {
+async fn measure_dead_webhook_cost() -> ThresholdResult {
     // Start two fresh clusters, so that the webhooks are the only difference.
     let (with, without) = (start(binary()).await, start(binary()).await);
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -87,8 +87,8 @@ async fn cost_of_a_dead_webhook() -> ThresholdResult {
             .post_json("/v1/audit/sinks", &json!({"kind": "webhook", "options": options}))
             .await;
     }
-    let rounds =
-        Duration::from_secs(env_or("BENCH_OUTAGE_SECONDS", 1)).as_millis() / span().as_millis();
+    let rounds = Duration::from_secs(env_or("BENCH_OUTAGE_SECONDS", 1)).as_millis()
+        / round_duration().as_millis();
     let cost =
         compare("dead webhooks", &[target(&with), target(&without)], Pacing::Closed, 64, rounds)
             .await;
@@ -130,15 +130,18 @@ struct Comparison {
 async fn compare(
     name: &str,
     pair: &[LoadTarget; 2],
-    pace: Pacing,
+    pacing: Pacing,
     connections: usize,
     rounds: u128,
 ) -> Comparison {
     let mut measured = [Vec::new(), Vec::new()];
     for round in 0..rounds {
         for side in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
-            measured[side]
-                .push(pair[side].drive(&encrypt(&pair[side]), pace, connections, span()).await);
+            measured[side].push(
+                pair[side]
+                    .drive(&encrypt(&pair[side]), pacing, connections, round_duration())
+                    .await,
+            );
         }
         eprint!("\r{name}: round {} of {rounds} ", round + 1);
     }
@@ -160,9 +163,9 @@ async fn compare(
     );
     let added =
         Spread::of(with.iter().zip(without).map(|(with, without)| p50(with) - p50(without)));
-    println!("FIGURE {name}: ratio by rate = {}", by_rate.show(3));
-    println!("FIGURE {name}: ratio by CPU second = {}", by_cpu.show(3));
-    println!("FIGURE {name}: added p50, us = {}", added.show(0));
+    println!("FIGURE {name}: ratio by rate = {}", by_rate.format(3));
+    println!("FIGURE {name}: ratio by CPU second = {}", by_cpu.format(3));
+    println!("FIGURE {name}: added p50, us = {}", added.format(0));
     Comparison { by_rate: by_rate.median, by_cpu: by_cpu.median, added_us: added.median }
 }
 
@@ -178,6 +181,6 @@ fn encrypt(target: &LoadTarget) -> Workload {
     Workload::same(target, "/v1/keys/bench/encrypt", &json!({"plaintext": Bytes64(vec![7; 64])}))
 }
 
-fn span() -> Duration {
+fn round_duration() -> Duration {
     Duration::from_secs_f64(env_or("BENCH_SECONDS", 1.0))
 }

@@ -57,10 +57,10 @@ async fn main() -> ExitCode {
     }
     node.stop().await;
     let share = Spread::of(shares);
-    println!("FIGURE counting: CPU us a use and node = {}", Spread::of(costs).show(2));
+    println!("FIGURE counting: CPU us a use and node = {}", Spread::of(costs).format(2));
     println!(
         "FIGURE counting: % of encrypt on three nodes (bar {THRESHOLD_PERCENT}) = {}",
-        share.show(1)
+        share.format(1)
     );
     if share.median <= THRESHOLD_PERCENT { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
@@ -76,12 +76,12 @@ async fn cpu_us_per_operation(
     };
     let (batches, spent) =
         (env_or("BENCH_BATCHES", 100_u32), || cpu::seconds(&[std::process::id()]));
-    let (before, began) = (counted(), spent());
+    let (before, started_at) = (counted(), spent());
     for number in numbers.take(batches as usize) {
         commit_command(node, encryptions(number, KEY, OPERATIONS_PER_BATCH.into(), is_counted))
             .await;
     }
-    let us = 1e6 * (spent() - began) / f64::from(batches * OPERATIONS_PER_BATCH);
+    let us = 1e6 * (spent() - started_at) / f64::from(batches * OPERATIONS_PER_BATCH);
     assert_eq!(
         counted() - before,
         u64::from(batches * OPERATIONS_PER_BATCH) * u64::from(is_counted)

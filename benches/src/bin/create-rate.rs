@@ -41,13 +41,13 @@ const ETCD_SYNCS: &[&str] = &[
 
 #[tokio::main]
 async fn main() {
-    let span = Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.5));
+    let duration = Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.5));
     let (rounds, connections) = (env_or("BENCH_ROUNDS", 1), env_or("BENCH_CONNECTIONS", 64));
     let bytes = env_or("BENCH_BYTES", 512);
 
     let hsm = Hsm::from_environment();
-    let plan = ClusterOptions { nodes: 3, hsm, ..ClusterOptions::default() };
-    let (ours, etcd) = (DevCluster::start(&plan).await, EtcdCluster::start().await);
+    let options = ClusterOptions { nodes: 3, hsm, ..ClusterOptions::default() };
+    let (ours, etcd) = (DevCluster::start(&options).await, EtcdCluster::start().await);
     let (leader, etcd_leader) = (ours.leader().await, etcd.leader().expect("etcd has a leader"));
     let device = |folder| fs::metadata(folder).expect("the path exists").dev();
     assert_eq!(
@@ -58,10 +58,11 @@ async fn main() {
 
     let (our_target, etcd_target) = (cluster::target(&ours), etcd.target());
     let creating = |target: LoadTarget| {
-        let made = target.clone();
+        let load_target = target.clone();
         (
             target,
-            Box::new(move |prefix: &str| create(&made, prefix)) as Box<dyn Fn(&str) -> Workload>,
+            Box::new(move |prefix: &str| create(&load_target, prefix))
+                as Box<dyn Fn(&str) -> Workload>,
         )
     };
     let putting = |target: LoadTarget| {
@@ -76,16 +77,16 @@ async fn main() {
         (OURS_HTTP1, creating(our_target.only(leader))),
     ];
 
-    let mut seen: BTreeMap<&str, Vec<RoundResult>> = BTreeMap::new();
+    let mut results: BTreeMap<&str, Vec<RoundResult>> = BTreeMap::new();
     let mut syncs: BTreeMap<&str, f64> = BTreeMap::new();
     let before =
         [all_syncs(&cluster::metrics(&ours), OUR_SYNCS), all_syncs(&etcd.metrics(), ETCD_SYNCS)];
     for number in 0..rounds {
         for (at, (subject, (target, load))) in subjects.iter().enumerate() {
             let load = load(&format!("round{number}-{at}"));
-            let round = target.drive(&load, Pacing::Closed, connections, span).await;
+            let round = target.drive(&load, Pacing::Closed, connections, duration).await;
             eprintln!("round {number}: {subject}: {:.0} requests/s", rate(&round));
-            seen.entry(subject).or_default().push(round);
+            results.entry(subject).or_default().push(round);
         }
     }
     syncs.insert("create", all_syncs(&cluster::metrics(&ours), OUR_SYNCS) - before[0]);
@@ -97,12 +98,12 @@ async fn main() {
         "etcd's leader changed, so the rounds are not comparable"
     );
 
-    let answered = |kind: &str| {
-        let rounds = seen.iter().filter(|(subject, _)| subject.starts_with(kind));
+    let completed = |kind: &str| {
+        let rounds = results.iter().filter(|(subject, _)| subject.starts_with(kind));
         rounds.flat_map(|(_, rounds)| rounds).map(|round| round.completed).sum::<u64>()
     };
-    let (keys, puts) = (answered("create"), answered("etcd put"));
-    check(&ours, leader, keys).await;
+    let (keys, puts) = (completed("create"), completed("etcd put"));
+    verify_created_keys(&ours, leader, keys).await;
     assert_eq!(etcd.count().await, puts, "etcd's key count differs from the acknowledged puts");
 
     println!(
@@ -114,7 +115,7 @@ async fn main() {
         "FIGURE clients = {connections}, one TLS 1.3 connection each, HTTP/2 to the leader \
          unless stated otherwise"
     );
-    show(&seen, &subjects.map(|(subject, _)| subject));
+    print_results(&results, &subjects.map(|(subject, _)| subject));
     for (kind, count) in [("create", keys), ("etcd put", puts)] {
         #[expect(clippy::cast_precision_loss, reason = "a count of requests is far below 2^52")]
         let each = syncs[kind] / count as f64;
@@ -127,21 +128,21 @@ async fn main() {
     println!("FIGURE keys tried with another leader = {SAMPLED_KEYS}, all decrypt");
 }
 
-fn show(seen: &BTreeMap<&str, Vec<RoundResult>>, subjects: &[&str]) {
+fn print_results(results: &BTreeMap<&str, Vec<RoundResult>>, subjects: &[&str]) {
     let rows: Vec<_> =
-        subjects.iter().map(|subject| ResultRow::new(subject, &seen[subject])).collect();
+        subjects.iter().map(|subject| ResultRow::new(subject, &results[subject])).collect();
     println!("{}", table(&rows));
     println!("{}", serde_json::to_string(&rows).expect("rows are JSON"));
     for row in &rows {
         let ResultRow { subject, rate, server_cpu_us, load_cpu_us, p50_us, p99_us, .. } = row;
-        println!("FIGURE {subject}: requests/s = {}", rate.show(0));
-        println!("FIGURE {subject}: server CPU us/request = {}", server_cpu_us.show(1));
-        println!("FIGURE {subject}: load CPU us/request = {}", load_cpu_us.show(1));
+        println!("FIGURE {subject}: requests/s = {}", rate.format(0));
+        println!("FIGURE {subject}: server CPU us/request = {}", server_cpu_us.format(1));
+        println!("FIGURE {subject}: load CPU us/request = {}", load_cpu_us.format(1));
         println!("FIGURE {subject}: p50, p99 = {p50_us} us, {p99_us} us");
     }
     for (ours, theirs) in [(OURS, ETCD), (OURS_SPREAD, ETCD_SPREAD), (OURS_HTTP1, ETCD)] {
         let ratio = |of: fn(&RoundResult) -> f64| {
-            Spread::from_ratios(&seen[ours], &seen[theirs], of).show(3)
+            Spread::from_ratios(&results[ours], &results[theirs], of).format(3)
         };
         println!("FIGURE {ours}: requests/s, ratio to etcd = {}", ratio(rate));
         println!("FIGURE {ours}: server CPU a request, ratio to etcd = {}", ratio(server_cpu_us));
@@ -151,7 +152,7 @@ fn show(seen: &BTreeMap<&str, Vec<RoundResult>>, subjects: &[&str]) {
 
 /// Asserts that all acknowledged keys exist, and that a sample of them works under a different
 /// leader.
-async fn check(cluster: &DevCluster, leader: usize, acknowledged: u64) {
+async fn verify_created_keys(cluster: &DevCluster, leader: usize, acknowledged: u64) {
     let keys = cluster.client().all_keys(&ListKeys::default()).await.expect("a list");
     assert_eq!(
         keys.len() as u64,
@@ -169,9 +170,9 @@ async fn check(cluster: &DevCluster, leader: usize, acknowledged: u64) {
         };
         let Ciphertext { ciphertext, .. } =
             client.encrypt(&key.name, &item).await.expect("encryption succeeds");
-        let back = Decrypt { ciphertext, aad: aad(), ..Decrypt::default() };
+        let decrypt_request = Decrypt { ciphertext, aad: aad(), ..Decrypt::default() };
         let Plaintext { plaintext, .. } =
-            client.decrypt(&key.name, &back).await.expect("decryption succeeds");
+            client.decrypt(&key.name, &decrypt_request).await.expect("decryption succeeds");
         plaintext.expose(|plaintext| assert_eq!(plaintext, vec![7; 64], "wrong plaintext"));
     }
 }

@@ -19,10 +19,10 @@ use wire::{Bytes64, Ciphertext, CreateKey, Decrypt, Encrypt, Key, Plaintext, Sec
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const SERVE: &str = "bare";
-const NAME: &str = "bench";
+const BASELINE_ARG: &str = "bare";
+const KEY_NAME: &str = "bench";
 
-struct Sizes {
+struct BenchParams {
     seconds: f64,
     rounds: u32,
     connections: usize,
@@ -32,19 +32,19 @@ struct Sizes {
 
 #[tokio::main]
 async fn main() {
-    if std::env::args().nth(1).as_deref() == Some(SERVE) {
+    if std::env::args().nth(1).as_deref() == Some(BASELINE_ARG) {
         return bare::serve().await;
     }
-    let sizes = Sizes {
+    let sizes = BenchParams {
         seconds: env_or("BENCH_SECONDS", 0.5),
         rounds: env_or("BENCH_ROUNDS", 1),
         connections: env_or("BENCH_CONNECTIONS", 64),
         bytes: env_or("BENCH_BYTES", 64),
         open_rate: env_or("BENCH_OPEN_RATE", 500),
     };
-    let bare = BaselineServer::start(SERVE);
-    let one = DevCluster::start(&plan(1)).await;
-    let three = DevCluster::start(&plan(3)).await;
+    let bare = BaselineServer::start(BASELINE_ARG);
+    let one = DevCluster::start(&cluster_options(1)).await;
+    let three = DevCluster::start(&cluster_options(3)).await;
     let leader = three.leader().await;
     let three_any = target(&three);
     let three_leader = three_any.only(leader);
@@ -60,7 +60,7 @@ async fn main() {
         // Create the key once per cluster. The leader-only target shares the three-node cluster,
         // and the baseline needs no key.
         if !matches!(*name, "bare" | "three nodes, via the leader") {
-            let key = CreateKey { name: NAME.to_owned(), ..CreateKey::default() };
+            let key = CreateKey { name: KEY_NAME.to_owned(), ..CreateKey::default() };
             let _: Key = target.post_json("/v1/keys", &key).await;
         }
         let (encrypt, decrypt) = crypto_workloads(target, sizes.bytes).await;
@@ -76,13 +76,13 @@ async fn main() {
 
     let mut rounds: BTreeMap<String, Vec<RoundResult>> = BTreeMap::new();
     for number in 0..sizes.rounds {
-        for (subject, target, load, pace) in &plan {
+        for (subject, target, load, pacing) in &plan {
             let load = match load {
                 Workload::New(_) => create(target, &format!("round{number}")),
                 Workload::Same(_) | Workload::Each(_) => load.clone(),
             };
-            let span = Duration::from_secs_f64(sizes.seconds);
-            let round = target.drive(&load, *pace, sizes.connections, span).await;
+            let duration = Duration::from_secs_f64(sizes.seconds);
+            let round = target.drive(&load, *pacing, sizes.connections, duration).await;
             eprintln!("round {number}: {subject}: {:.0} requests/s", rate(&round));
             rounds.entry(subject.clone()).or_default().push(round);
         }
@@ -92,10 +92,10 @@ async fn main() {
         leader,
         "the leader changed, so the rounds are not comparable"
     );
-    show(&rounds, &plan.iter().map(|(subject, ..)| subject.as_str()).collect::<Vec<_>>());
+    print_results(&rounds, &plan.iter().map(|(subject, ..)| subject.as_str()).collect::<Vec<_>>());
 }
 
-fn show(rounds: &BTreeMap<String, Vec<RoundResult>>, subjects: &[&str]) {
+fn print_results(rounds: &BTreeMap<String, Vec<RoundResult>>, subjects: &[&str]) {
     let mut rows: Vec<_> =
         subjects.iter().map(|subject| ResultRow::new(subject, &rounds[*subject])).collect();
     // Group the rows by workload, in the order of measurement.
@@ -108,17 +108,17 @@ fn show(rounds: &BTreeMap<String, Vec<RoundResult>>, subjects: &[&str]) {
     println!("{}", serde_json::to_string(&rows).expect("rows are JSON"));
     for row in &rows {
         let ResultRow { subject, rate, server_cpu_us, p50_us, p99_us, .. } = row;
-        println!("FIGURE {subject}: requests/s = {}", rate.show(0));
-        println!("FIGURE {subject}: server CPU us/request = {}", server_cpu_us.show(1));
+        println!("FIGURE {subject}: requests/s = {}", rate.format(0));
+        println!("FIGURE {subject}: server CPU us/request = {}", server_cpu_us.format(1));
         println!("FIGURE {subject}: p50, p99 = {p50_us} us, {p99_us} us");
     }
     for kind in ["encrypt", "decrypt"] {
-        let under = &rounds[&format!("{kind}, bare")];
+        let denominator = &rounds[&format!("{kind}, bare")];
         for subject in ["one node", "three nodes", "three nodes, via the leader"] {
-            let over = &rounds[&format!("{kind}, {subject}")];
-            let ratio = Spread::from_ratios(over, under, rate).show(3);
+            let numerator = &rounds[&format!("{kind}, {subject}")];
+            let ratio = Spread::from_ratios(numerator, denominator, rate).format(3);
             println!("FIGURE {kind}, {subject}: requests/s, ratio to bare = {ratio}");
-            let ratio = Spread::from_ratios(under, over, server_cpu_us).show(3);
+            let ratio = Spread::from_ratios(denominator, numerator, server_cpu_us).format(3);
             println!("FIGURE {kind}, {subject}: requests a CPU second, ratio to bare = {ratio}");
         }
     }
@@ -127,19 +127,19 @@ fn show(rounds: &BTreeMap<String, Vec<RoundResult>>, subjects: &[&str]) {
 /// Builds the encrypt and decrypt workloads, after checking one round trip.
 async fn crypto_workloads(target: &LoadTarget, bytes: usize) -> (Workload, Workload) {
     let (encrypt, decrypt) =
-        (format!("/v1/keys/{NAME}/encrypt"), format!("/v1/keys/{NAME}/decrypt"));
+        (format!("/v1/keys/{KEY_NAME}/encrypt"), format!("/v1/keys/{KEY_NAME}/decrypt"));
     let item = Encrypt {
         plaintext: SecretBase64::from(vec![7; bytes]),
         aad: Bytes64::default(),
         ..Encrypt::default()
     };
     let Ciphertext { ciphertext, .. } = target.post_json(&encrypt, &item).await;
-    let back = Decrypt { ciphertext, aad: Bytes64::default(), ..Decrypt::default() };
-    let Plaintext { plaintext, .. } = target.post_json(&decrypt, &back).await;
+    let decrypt_request = Decrypt { ciphertext, aad: Bytes64::default(), ..Decrypt::default() };
+    let Plaintext { plaintext, .. } = target.post_json(&decrypt, &decrypt_request).await;
     plaintext.expose(|plaintext| assert_eq!(plaintext, vec![7; bytes], "wrong plaintext"));
-    (Workload::same(target, &encrypt, &item), Workload::same(target, &decrypt, &back))
+    (Workload::same(target, &encrypt, &item), Workload::same(target, &decrypt, &decrypt_request))
 }
 
-fn plan(nodes: usize) -> ClusterOptions {
+fn cluster_options(nodes: usize) -> ClusterOptions {
     ClusterOptions { nodes, hsm: Hsm::Embedded, ..ClusterOptions::default() }
 }

@@ -19,7 +19,7 @@ use wire::{BATCH_MAX, Bytes64};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const SERVE: &str = "bare";
+const BASELINE_ARG: &str = "bare";
 /// For each signature algorithm, the minimum requests per CPU second as a fraction of the baseline
 /// server's.
 const SIGN_RATIOS_MIN: [f64; 3] = [0.4, 0.8, 0.7];
@@ -27,17 +27,17 @@ const BATCH_SPEEDUP_MIN: f64 = 8.0;
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    if std::env::args().nth(1).as_deref() == Some(SERVE) {
+    if std::env::args().nth(1).as_deref() == Some(BASELINE_ARG) {
         bare::serve().await;
     }
     let (bare, cluster) = (
-        BaselineServer::start(SERVE),
+        BaselineServer::start(BASELINE_ARG),
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await,
     );
     let (bare, node) =
         (LoadTarget::new(vec![bare.address], vec![bare.process()], "", &bare.ca), target(&cluster));
-    let (bytes, mut holds) = (Bytes64(vec![7; 64]), true);
-    for (algorithm, bar) in SIGNING_ALGORITHMS.into_iter().zip(SIGN_RATIOS_MIN) {
+    let (bytes, mut is_met) = (Bytes64(vec![7; 64]), true);
+    for (algorithm, threshold) in SIGNING_ALGORITHMS.into_iter().zip(SIGN_RATIOS_MIN) {
         let _: Value =
             node.post_json("/v1/keys", &json!({"name": algorithm, "algorithm": algorithm})).await;
         let load = |target| {
@@ -54,10 +54,10 @@ async fn main() -> ExitCode {
         .await;
         let ratio = Spread::from_ratios(&theirs, &ours, server_cpu_us);
         println!(
-            "FIGURE sign, {algorithm}: requests a CPU second, ratio to bare (bar {bar}) = {}",
-            ratio.show(3)
+            "FIGURE sign, {algorithm}: requests a CPU second, ratio to bare (bar {threshold}) = {}",
+            ratio.format(3)
         );
-        holds &= ratio.median >= bar;
+        is_met &= ratio.median >= threshold;
     }
     let _: Value = node.post_json("/v1/keys", &json!({"name": "k"})).await;
     let (item, load) = (json!({"plaintext": bytes}), |body: &Value| {
@@ -74,27 +74,27 @@ async fn main() -> ExitCode {
         Spread::of(batches.iter().zip(&singles).map(|(many, one)| items * rate(many) / rate(one)));
     println!(
         "FIGURE encrypt: items/s in batches, ratio to single calls (bar {BATCH_SPEEDUP_MIN}) = {}",
-        ratio.show(1)
+        ratio.format(1)
     );
-    if holds && ratio.median >= BATCH_SPEEDUP_MIN { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if is_met && ratio.median >= BATCH_SPEEDUP_MIN { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 async fn measure_alternating(
-    what: &str,
+    label: &str,
     pair: [(&str, &LoadTarget, Workload); 2],
 ) -> [Vec<RoundResult>; 2] {
-    let (span, mut measured) =
+    let (duration, mut measured) =
         (Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.5)), [Vec::new(), Vec::new()]);
     for round in 0..env_or("BENCH_ROUNDS", 1_usize) {
         for side in [round % 2, 1 - round % 2] {
             let (_, target, load) = &pair[side];
-            measured[side].push(target.drive(load, Pacing::Closed, 64, span).await);
+            measured[side].push(target.drive(load, Pacing::Closed, 64, duration).await);
         }
     }
     for ((name, ..), rounds) in pair.iter().zip(&measured) {
         let ResultRow { rate, server_cpu_us, .. } = ResultRow::new(name, rounds);
         println!(
-            "FIGURE {what}, {name}: requests/s, CPU us/request = {:.0}, {:.1}",
+            "FIGURE {label}, {name}: requests/s, CPU us/request = {:.0}, {:.1}",
             rate.median, server_cpu_us.median
         );
     }

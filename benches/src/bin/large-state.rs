@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use benches::cluster::env_or;
-use benches::memory::{on_disk, resident};
+use benches::memory::{disk_usage, resident_mib};
 use benches::replica::{
     BenchNode, PeerDiscovery, begin_audit, commit_command, create_key, initialise, long_deadline,
     now, rotate_key, tick, version,
@@ -31,22 +31,22 @@ const WRITERS: u64 = 256;
 const PHASE: &str = "phase";
 
 #[derive(Clone)]
-struct Sizes {
+struct BenchParams {
     keys: u64,
     rotations: u64,
     rate: u32,
-    pairs: u64,
+    pair_count: u64,
     idle: u64,
 }
 
 type Figures = BTreeMap<String, f64>;
 
 fn main() -> ExitCode {
-    let sizes = Sizes {
+    let sizes = BenchParams {
         keys: env_or("LARGE_KEYS", 4_000),
         rotations: env_or("LARGE_ROTATIONS", 4_000),
         rate: env_or("LARGE_RATE", 500),
-        pairs: env_or("LARGE_PAIRS", 1),
+        pair_count: env_or("LARGE_PAIRS", 1),
         idle: env_or("LARGE_IDLE_SECONDS", 15),
     };
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -60,15 +60,15 @@ fn main() -> ExitCode {
     orchestrate(&sizes)
 }
 
-fn orchestrate(sizes: &Sizes) -> ExitCode {
-    let kept = std::env::var_os("LARGE_DIR").map(PathBuf::from);
+fn orchestrate(sizes: &BenchParams) -> ExitCode {
+    let configured_dir = std::env::var_os("LARGE_DIR").map(PathBuf::from);
     let temporary = tempfile::tempdir().expect("a directory");
-    let dir = kept.as_deref().unwrap_or(temporary.path());
+    let dir = configured_dir.as_deref().unwrap_or(temporary.path());
     std::fs::create_dir_all(dir).expect("a directory");
     let mut figures = Figures::new();
     for phases in [&["fill"][..], &["open"], &["pairs"], &["lead", "learn"], &["rotate"]] {
-        for left in ["n1.card", "n2.card", "digest"] {
-            let _ = std::fs::remove_file(dir.join(left));
+        for leftover in ["n1.card", "n2.card", "digest"] {
+            let _ = std::fs::remove_file(dir.join(leftover));
         }
         let children: Vec<_> = phases.iter().map(|phase| PhaseProcess::start(phase, dir)).collect();
         for child in children {
@@ -103,10 +103,10 @@ impl PhaseProcess {
     }
 }
 
-fn check_thresholds(sizes: &Sizes, figures: &Figures) -> ExitCode {
+fn check_thresholds(sizes: &BenchParams, figures: &Figures) -> ExitCode {
     let peak = figures.iter().filter(|(name, _)| name.ends_with("_peak_mib"));
     let peak = peak.map(|(_, mib)| *mib).fold(0.0, f64::max);
-    figure("peak_mib", peak);
+    print_figure("peak_mib", peak);
     let thresholds = [
         ("open_seconds", 30.0),
         ("peak_mib", 600.0),
@@ -116,37 +116,37 @@ fn check_thresholds(sizes: &Sizes, figures: &Figures) -> ExitCode {
         ("disk_to_live_after_rotations", 4.0),
     ];
     let mut missed = 0;
-    for (name, bar) in thresholds {
+    for (name, threshold) in thresholds {
         let value = if name == "peak_mib" { peak } else { figures[name] };
-        let verdict = if value <= bar { "holds" } else { "MISSED" };
-        println!("{verdict}: {name} = {value:.2}, at most {bar}");
-        missed += u32::from(value > bar);
+        let verdict = if value <= threshold { "holds" } else { "MISSED" };
+        println!("{verdict}: {name} = {value:.2}, at most {threshold}");
+        missed += u32::from(value > threshold);
     }
     if missed > 0 && sizes.keys >= 1_000_000 { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
-fn figure(name: &str, value: f64) {
+fn print_figure(name: &str, value: f64) {
     println!("FIGURE {name} = {value:.3}");
 }
 
-async fn run(phase: &str, dir: &Path, sizes: Sizes) {
+async fn run(phase: &str, dir: &Path, sizes: BenchParams) {
     let discovery = PeerDiscovery::at(dir);
     match phase {
         "fill" => fill(&discovery, &sizes).await,
         "open" => open(&discovery, &sizes).await,
-        "pairs" => pairs(&discovery, &sizes).await,
-        "lead" => lead(&discovery, &sizes).await,
-        "learn" => learn(&discovery, dir, &sizes).await,
+        "pairs" => measure_snapshot_latency(&discovery, &sizes).await,
+        "lead" => run_leader(&discovery, &sizes).await,
+        "learn" => run_learner(&discovery, dir, &sizes).await,
         "rotate" => rotate(&discovery, &sizes).await,
         other => panic!("there is no phase {other}"),
     }
-    let (_, peak) = resident();
-    figure(&format!("{phase}_peak_mib"), to_f64(peak));
+    let (_, peak) = resident_mib();
+    print_figure(&format!("{phase}_peak_mib"), to_f64(peak));
 }
 
 /// Scales down the segment size and snapshot threshold for small runs, so that they roll segments
 /// and build snapshots as often as large ones.
-fn adjust(sizes: &Sizes) -> impl FnOnce(&mut Config) + use<> {
+fn scale_config(sizes: &BenchParams) -> impl FnOnce(&mut Config) + use<> {
     let keys = sizes.keys;
     move |config| {
         config.segment_bytes = (keys * 128).clamp(64 << 10, config.segment_bytes);
@@ -166,10 +166,10 @@ fn next(numbers: &AtomicU64) -> u64 {
 
 async fn reopen(
     discovery: &PeerDiscovery,
-    sizes: &Sizes,
+    sizes: &BenchParams,
     phase: u64,
 ) -> (Arc<BenchNode>, AtomicU64, Duration) {
-    let (node, took) = BenchNode::start(discovery, 1, adjust(sizes)).await;
+    let (node, elapsed) = BenchNode::start(discovery, 1, scale_config(sizes)).await;
     let deadline = long_deadline();
     while node.replica.barrier(deadline).await.is_err() {
         assert!(Instant::now() < deadline, "the replica did not become leader");
@@ -177,7 +177,7 @@ async fn reopen(
     }
     let numbers = numbers(phase);
     commit_command(&node, tick(next(&numbers))).await;
-    (Arc::new(node), numbers, took)
+    (Arc::new(node), numbers, elapsed)
 }
 
 async fn close(node: Arc<BenchNode>) {
@@ -187,11 +187,11 @@ async fn close(node: Arc<BenchNode>) {
 /// Commits `count` commands from `WRITERS` concurrent tasks, and returns the elapsed time.
 async fn commit_concurrently(
     node: &Arc<BenchNode>,
-    what: &'static str,
+    label: &'static str,
     count: u64,
     command: impl Fn(u64) -> model::Command + Send + Sync + 'static,
 ) -> Duration {
-    let began = Instant::now();
+    let started_at = Instant::now();
     let command = Arc::new(command);
     let finished = Arc::new(AtomicU64::new(0));
     let mut writers = JoinSet::new();
@@ -203,68 +203,69 @@ async fn commit_concurrently(
                 commit_command(&node, command(number)).await;
                 let finished = finished.fetch_add(1, Ordering::Relaxed) + 1;
                 if finished.is_multiple_of((count / 10).max(1)) {
-                    let (resident, _) = resident();
-                    let disk = on_disk(&node.dir) >> 20;
+                    let (resident, _) = resident_mib();
+                    let disk = disk_usage(&node.dir) >> 20;
                     let status = node.replica.status();
                     let (live, snapshot) = (status.state_bytes >> 20, status.snapshot_index);
-                    let seconds = began.elapsed().as_secs_f64();
+                    let seconds = started_at.elapsed().as_secs_f64();
                     println!(
-                        "{what}: {finished} of {count} after {seconds:.1} s, {resident} MiB resident, \
+                        "{label}: {finished} of {count} after {seconds:.1} s, {resident} MiB resident, \
                          {disk} MiB on disk, {live} MiB live, snapshot at {snapshot}"
                     );
                 }
             }
         });
     }
-    while let Some(ended) = writers.join_next().await {
-        ended.expect("the writer task succeeds");
+    while let Some(joined) = writers.join_next().await {
+        joined.expect("the writer task succeeds");
     }
-    began.elapsed()
+    started_at.elapsed()
 }
 
-async fn fill(discovery: &PeerDiscovery, sizes: &Sizes) {
-    let (node, _) = BenchNode::start(discovery, 1, adjust(sizes)).await;
+async fn fill(discovery: &PeerDiscovery, sizes: &BenchParams) {
+    let (node, _) = BenchNode::start(discovery, 1, scale_config(sizes)).await;
     node.replica.initialise().await.expect("the cluster bootstraps");
     for command in [initialise()].into_iter().chain(begin_audit()) {
         commit_command(&node, command).await;
     }
     let node = Arc::new(node);
-    let took = commit_concurrently(&node, "create", sizes.keys, |key| create_key(key, key)).await;
+    let elapsed =
+        commit_concurrently(&node, "create", sizes.keys, |key| create_key(key, key)).await;
     let status = node.replica.status();
-    figure("fill_seconds", took.as_secs_f64());
-    figure("fill_creates_per_second", to_f64(sizes.keys) / took.as_secs_f64());
-    figure("state_records", to_f64(status.state_records));
-    figure("state_mib", to_f64(status.state_bytes) / 1_048_576.0);
-    figure("fill_disk_to_live", disk_to_live(&node));
+    print_figure("fill_seconds", elapsed.as_secs_f64());
+    print_figure("fill_creates_per_second", to_f64(sizes.keys) / elapsed.as_secs_f64());
+    print_figure("state_records", to_f64(status.state_records));
+    print_figure("state_mib", to_f64(status.state_bytes) / 1_048_576.0);
+    print_figure("fill_disk_to_live", disk_to_live(&node));
     close(node).await;
 }
 
-async fn open(discovery: &PeerDiscovery, sizes: &Sizes) {
-    let (node, numbers, took) = reopen(discovery, sizes, 1).await;
-    figure("open_seconds", took.as_secs_f64());
-    let (now_mib, peak_mib) = resident();
-    figure("opened_mib", to_f64(now_mib));
-    figure("opening_peak_mib", to_f64(peak_mib));
+async fn open(discovery: &PeerDiscovery, sizes: &BenchParams) {
+    let (node, numbers, elapsed) = reopen(discovery, sizes, 1).await;
+    print_figure("open_seconds", elapsed.as_secs_f64());
+    let (now_mib, peak_mib) = resident_mib();
+    print_figure("opened_mib", to_f64(now_mib));
+    print_figure("opening_peak_mib", to_f64(peak_mib));
     let reads = sizes.keys.min(20_000);
-    let began = Instant::now();
+    let started_at = Instant::now();
     for number in 0..reads {
         let key = number.wrapping_mul(7919) % sizes.keys;
-        let found = node.replica.read(|view| version(view, key));
-        assert!(found.is_some(), "the key {key} is gone");
+        let primary = node.replica.read(|view| version(view, key));
+        assert!(primary.is_some(), "the key {key} is gone");
     }
-    figure("read_key_us", began.elapsed().as_secs_f64() * 1e6 / to_f64(reads));
+    print_figure("read_key_us", started_at.elapsed().as_secs_f64() * 1e6 / to_f64(reads));
     commit_command(&node, create_key(next(&numbers), sizes.keys + next(&numbers))).await;
-    let began = Instant::now();
+    let started_at = Instant::now();
     node.replica.snapshot(long_deadline()).await.expect("a snapshot");
-    figure("snapshot_build_seconds", began.elapsed().as_secs_f64());
-    let (now_mib, _) = resident();
-    figure("after_snapshot_mib", to_f64(now_mib));
-    figure("after_snapshot_disk_to_live", disk_to_live(&node));
+    print_figure("snapshot_build_seconds", started_at.elapsed().as_secs_f64());
+    let (now_mib, _) = resident_mib();
+    print_figure("after_snapshot_mib", to_f64(now_mib));
+    print_figure("after_snapshot_disk_to_live", disk_to_live(&node));
     close(node).await;
 }
 
 /// Measures key creation latency at a fixed rate, alternately with and without a snapshot build.
-async fn pairs(discovery: &PeerDiscovery, sizes: &Sizes) {
+async fn measure_snapshot_latency(discovery: &PeerDiscovery, sizes: &BenchParams) {
     let (node, numbers, _) = reopen(discovery, sizes, 2).await;
     let numbers = Arc::new(numbers);
     // Warm up the caches, which are cold after startup.
@@ -272,14 +273,14 @@ async fn pairs(discovery: &PeerDiscovery, sizes: &Sizes) {
     let mut p99 = [Vec::new(), Vec::new()];
     let mut p50 = [Vec::new(), Vec::new()];
     let mut seconds = Vec::new();
-    for pair in 0..sizes.pairs {
-        let began = Instant::now();
+    for pair in 0..sizes.pair_count {
+        let started_at = Instant::now();
         let building = async { node.replica.snapshot(long_deadline()).await.expect("a snapshot") };
         let with = load(&node, &numbers, sizes.rate, building).await;
-        let took = began.elapsed().max(Duration::from_secs(1));
-        seconds.push(took.as_secs_f64());
+        let elapsed = started_at.elapsed().max(Duration::from_secs(1));
+        seconds.push(elapsed.as_secs_f64());
         sleep(Duration::from_secs(1)).await;
-        let without = load(&node, &numbers, sizes.rate, sleep(took)).await;
+        let without = load(&node, &numbers, sizes.rate, sleep(elapsed)).await;
         for (side, latency) in [without, with].iter().enumerate() {
             p50[side].push(to_f64(latency.value_at_quantile(0.5)));
             p99[side].push(to_f64(latency.value_at_quantile(0.99)));
@@ -288,7 +289,7 @@ async fn pairs(discovery: &PeerDiscovery, sizes: &Sizes) {
             "pair {pair}: p99 {} us without, {} us with a snapshot of {:.1} s",
             p99[0].last().expect("a latency was just recorded"),
             p99[1].last().expect("a latency was just recorded"),
-            took.as_secs_f64()
+            elapsed.as_secs_f64()
         );
         sleep(Duration::from_secs(1)).await;
     }
@@ -299,12 +300,12 @@ async fn pairs(discovery: &PeerDiscovery, sizes: &Sizes) {
         ("p50_with_us", &p50[1]),
         ("p99_with_us", &p99[1]),
     ] {
-        figure(name, Spread::of(values.iter().copied()).median);
+        print_figure(name, Spread::of(values.iter().copied()).median);
     }
-    figure("snapshot_under_load_seconds", Spread::of(seconds).median);
-    figure("p99_ratio_median", ratios.median);
-    figure("p99_ratio_min", ratios.min);
-    figure("p99_ratio_max", ratios.max);
+    print_figure("snapshot_under_load_seconds", Spread::of(seconds).median);
+    print_figure("p99_ratio_median", ratios.median);
+    print_figure("p99_ratio_min", ratios.min);
+    print_figure("p99_ratio_max", ratios.max);
     close(node).await;
 }
 
@@ -334,31 +335,31 @@ async fn load(
                     due.elapsed()
                 });
             }
-            Some(ended) = creates.join_next(), if !creates.is_empty() => {
-                record(&mut latency, ended.expect("the key creation task succeeds"));
+            Some(joined) = creates.join_next(), if !creates.is_empty() => {
+                record(&mut latency, joined.expect("the key creation task succeeds"));
             }
         }
     }
-    while let Some(ended) = creates.join_next().await {
-        record(&mut latency, ended.expect("the key creation task succeeds"));
+    while let Some(joined) = creates.join_next().await {
+        record(&mut latency, joined.expect("the key creation task succeeds"));
     }
     latency
 }
 
-fn record(latency: &mut Histogram<u64>, took: Duration) {
-    let us = u64::try_from(took.as_micros()).expect("the latency fits in u64");
+fn record(latency: &mut Histogram<u64>, elapsed: Duration) {
+    let us = u64::try_from(elapsed.as_micros()).expect("the latency fits in u64");
     latency.record(us).expect("the histogram resizes automatically");
 }
 
-async fn lead(discovery: &PeerDiscovery, sizes: &Sizes) {
+async fn run_leader(discovery: &PeerDiscovery, sizes: &BenchParams) {
     let (node, numbers, _) = reopen(discovery, sizes, 3).await;
     discovery.await_node(2).await;
     let index = node.replica.status().applied_index;
-    let began = Instant::now();
+    let started_at = Instant::now();
     let learner = NodeId(2);
     node.replica.add_learner(learner, long_deadline()).await.expect("the learner is added");
     await_match(&node, learner, index).await;
-    figure("snapshot_install_seconds", began.elapsed().as_secs_f64());
+    print_figure("snapshot_install_seconds", started_at.elapsed().as_secs_f64());
     commit_command(&node, tick(next(&numbers))).await;
     let last = node.replica.status().applied_index;
     await_match(&node, learner, last).await;
@@ -380,8 +381,8 @@ async fn await_match(leader: &BenchNode, member: NodeId, index: u64) {
     }
 }
 
-async fn learn(discovery: &PeerDiscovery, dir: &Path, sizes: &Sizes) {
-    let (node, _) = BenchNode::start(discovery, 2, adjust(sizes)).await;
+async fn run_learner(discovery: &PeerDiscovery, dir: &Path, sizes: &BenchParams) {
+    let (node, _) = BenchNode::start(discovery, 2, scale_config(sizes)).await;
     discovery.await_node(1).await;
     let deadline = long_deadline();
     loop {
@@ -397,21 +398,21 @@ async fn learn(discovery: &PeerDiscovery, dir: &Path, sizes: &Sizes) {
     node.stop().await;
 }
 
-async fn rotate(discovery: &PeerDiscovery, sizes: &Sizes) {
+async fn rotate(discovery: &PeerDiscovery, sizes: &BenchParams) {
     let (node, numbers, _) = reopen(discovery, sizes, 4).await;
     let keys = sizes.keys;
     // Stride through the keys, so that no key is rotated by two writers at once. One of them would
     // be rejected.
     let stride = (7919..8000).find(|stride| !keys.is_multiple_of(*stride));
     let stride = stride.expect("some stride does not divide the key count");
-    let took = commit_concurrently(&node, "rotate", sizes.rotations, move |number| {
+    let elapsed = commit_concurrently(&node, "rotate", sizes.rotations, move |number| {
         let from = u32::try_from(number / keys + 1).expect("the version fits in u32");
         rotate_key(next(&numbers), number.wrapping_mul(stride) % keys, from)
     })
     .await;
-    figure("rotate_seconds", took.as_secs_f64());
-    figure("rotations_per_second", to_f64(sizes.rotations) / took.as_secs_f64());
-    figure("disk_to_live_at_the_end", disk_to_live(&node));
+    print_figure("rotate_seconds", elapsed.as_secs_f64());
+    print_figure("rotations_per_second", to_f64(sizes.rotations) / elapsed.as_secs_f64());
+    print_figure("disk_to_live_at_the_end", disk_to_live(&node));
     let idle = Instant::now();
     let mut small_after = None;
     while idle.elapsed() < Duration::from_secs(sizes.idle) {
@@ -431,15 +432,15 @@ async fn rotate(discovery: &PeerDiscovery, sizes: &Sizes) {
         status.state_bytes >> 20
     );
     for part in ["log", "state", "snapshots", "audit", "quarantine"] {
-        println!("{part}: {} MiB", on_disk(&node.dir.join(part)) >> 20);
+        println!("{part}: {} MiB", disk_usage(&node.dir.join(part)) >> 20);
     }
-    figure("disk_to_live_after_rotations", disk_to_live(&node));
-    figure("small_after_seconds", small_after.unwrap_or(f64::INFINITY));
+    print_figure("disk_to_live_after_rotations", disk_to_live(&node));
+    print_figure("small_after_seconds", small_after.unwrap_or(f64::INFINITY));
     close(node).await;
 }
 
 fn disk_to_live(node: &BenchNode) -> f64 {
-    to_f64(on_disk(&node.dir)) / to_f64(node.replica.status().state_bytes)
+    to_f64(disk_usage(&node.dir)) / to_f64(node.replica.status().state_bytes)
 }
 
 #[expect(clippy::cast_precision_loss, reason = "these counts are far below 2^52")]

@@ -25,8 +25,8 @@ const WORKERS: usize = 4;
 /// Wrapped keys per rewrap call, chosen so that the HSM is the only bottleneck.
 const KEYS_PER_CALL: usize = 64;
 const CONCURRENT_CALLS: usize = 8;
-const OLD: KekId = KekId([1; 16]);
-const NEW: KekId = KekId([2; 16]);
+const OLD_KEK: KekId = KekId([1; 16]);
+const NEW_KEK: KekId = KekId([2; 16]);
 const ROTATION_TIMEOUT: Duration = Duration::from_mins(10);
 
 #[tokio::main]
@@ -40,29 +40,29 @@ async fn main() {
         }
         return;
     }
-    for (word, kind) in [("embedded", Hsm::Embedded), ("SoftHSM", Hsm::SoftHsm)] {
-        let plan = ClusterOptions { nodes: 1, hsm: kind, ..ClusterOptions::default() };
-        let cluster = DevCluster::start(&plan).await;
+    for (hsm_name, kind) in [("embedded", Hsm::Embedded), ("SoftHSM", Hsm::SoftHsm)] {
+        let options = ClusterOptions { nodes: 1, hsm: kind, ..ClusterOptions::default() };
+        let cluster = DevCluster::start(&options).await;
         create(&cluster, keys).await;
-        let off = SettingsPatch { rewrap_rate: Patch::Set(0), ..SettingsPatch::default() };
-        cluster.client().update_settings(&off).await.expect("the limit is off");
-        let home = NodeFiles::create(&cluster.folder().join("raw"), "raw", kind);
-        run_phase(&home, "prepare");
-        let (mut raws, mut ours) = (Vec::new(), Vec::new());
+        let unlimited = SettingsPatch { rewrap_rate: Patch::Set(0), ..SettingsPatch::default() };
+        cluster.client().update_settings(&unlimited).await.expect("the limit is off");
+        let node_files = NodeFiles::create(&cluster.folder().join("raw"), "raw", kind);
+        run_phase(&node_files, "prepare");
+        let (mut raw_rates, mut ours) = (Vec::new(), Vec::new());
         for round in 1..=rounds {
-            raws.push(run_rate_phase(&home, "raw"));
+            raw_rates.push(run_rate_phase(&node_files, "raw"));
             ours.push(rotate(&cluster).await);
             println!(
-                "{word}, round {round} of {rounds}: raw {:.0}/s, re-wrapped {:.0}/s",
-                raws[round - 1],
+                "{hsm_name}, round {round} of {rounds}: raw {:.0}/s, re-wrapped {:.0}/s",
+                raw_rates[round - 1],
                 ours[round - 1]
             );
         }
-        raws.push(run_rate_phase(&home, "raw"));
-        let [raw, ours] = [raws, ours].map(|rates| Spread::of(rates).median);
-        println!("FIGURE {word}: decrypt and encrypt, raw = {raw:.0}/s");
-        println!("FIGURE {word}: re-wrapped = {ours:.0}/s");
-        println!("FIGURE {word}: of raw = {:.2}", ours / raw);
+        raw_rates.push(run_rate_phase(&node_files, "raw"));
+        let [raw, ours] = [raw_rates, ours].map(|rates| Spread::of(rates).median);
+        println!("FIGURE {hsm_name}: decrypt and encrypt, raw = {raw:.0}/s");
+        println!("FIGURE {hsm_name}: re-wrapped = {ours:.0}/s");
+        println!("FIGURE {hsm_name}: of raw = {:.2}", ours / raw);
     }
 }
 
@@ -105,12 +105,12 @@ async fn rotate(cluster: &DevCluster) -> f64 {
         let now = Instant::now();
         assert!(now < deadline, "the rewrap timed out: {kek:?}");
         if kek.epoch > before && kek.rewrapped > 0 {
-            let (began, had) = *first.get_or_insert((now, kek.rewrapped));
+            let (started_at, initial_count) = *first.get_or_insert((now, kek.rewrapped));
             if kek.rewrapped == kek.total {
-                let moved = kek.total - had;
+                let moved = kek.total - initial_count;
                 assert!(moved * 2 > kek.total, "too few keys to measure a rate: {}", kek.total);
                 await_retirement(cluster).await;
-                return float(moved) / (now - began).as_secs_f64();
+                return float(moved) / (now - started_at).as_secs_f64();
             }
         }
         sleep(Duration::from_millis(5)).await;
@@ -122,9 +122,9 @@ async fn await_retirement(cluster: &DevCluster) {
     let deadline = Instant::now() + ROTATION_TIMEOUT;
     loop {
         let outgoing = cluster.status().await.kek.outgoing;
-        let over =
+        let is_retired =
             outgoing.iter().all(|one| one.state == KekState::Retired && one.held_by.is_empty());
-        if over {
+        if is_retired {
             return;
         }
         assert!(Instant::now() < deadline, "the old KEK was not retired in time: {outgoing:?}");
@@ -136,11 +136,11 @@ async fn await_retirement(cluster: &DevCluster) {
 /// baseline process.
 async fn prepare(token: &BenchToken) {
     let slot = token.slot(1).await;
-    for kek in [OLD, NEW] {
+    for kek in [OLD_KEK, NEW_KEK] {
         put_kek(&slot, kek).await;
     }
     let (key, aad) = (SecretBytes::from_zeroizing(vec![9; 32].into()), vec![7; 120]);
-    let sealed = slot.wrap(OLD, key, aad.clone()).await.expect("the key is wrapped");
+    let sealed = slot.wrap(OLD_KEK, key, aad.clone()).await.expect("the key is wrapped");
     slot.close().await;
     token.save("blob", &WrappedBlob { sealed: sealed.to_bytes(), aad });
 }
@@ -149,7 +149,7 @@ async fn prepare(token: &BenchToken) {
 async fn measure_raw(token: &BenchToken, keys: usize) -> f64 {
     let blob: WrappedBlob = token.load("blob");
     let Some(bare) = token.log_in(WORKERS) else { return embedded_rate(token, blob, keys).await };
-    let (old, new) = (bare.kek(OLD), bare.kek(NEW));
+    let (old, new) = (bare.kek(OLD_KEK), bare.kek(NEW_KEK));
     let numbers: Vec<u64> = (0..keys as u64).collect();
     bare.rate(&numbers, |session, number| {
         let key = open(session, old, &blob);
@@ -164,20 +164,20 @@ async fn embedded_rate(
 ) -> f64 {
     let slot = token.slot(WORKERS).await;
     let sealed = GcmCiphertext::from_bytes(32, &sealed).expect("a blob");
-    let blobs = vec![RewrapRequest { sealed, aad: aad.clone(), aad_after: aad }; KEYS_PER_CALL];
+    let blobs = vec![RewrapRequest { sealed, aad: aad.clone(), new_aad: aad }; KEYS_PER_CALL];
     let calls = keys.div_ceil(KEYS_PER_CALL);
-    let (began, next) = (Instant::now(), Arc::new(AtomicUsize::new(0)));
+    let (started_at, next) = (Instant::now(), Arc::new(AtomicUsize::new(0)));
     let mut tasks = JoinSet::new();
     for _ in 0..CONCURRENT_CALLS {
         let (slot, blobs, next) = (slot.clone(), blobs.clone(), Arc::clone(&next));
         tasks.spawn(async move {
             while next.fetch_add(1, Ordering::Relaxed) < calls {
-                slot.rewrap(OLD, NEW, blobs.clone()).await.expect("the token works");
+                slot.rewrap(OLD_KEK, NEW_KEK, blobs.clone()).await.expect("the token works");
             }
         });
     }
     tasks.join_all().await;
-    let rate = float((calls * KEYS_PER_CALL) as u64) / began.elapsed().as_secs_f64();
+    let rate = float((calls * KEYS_PER_CALL) as u64) / started_at.elapsed().as_secs_f64();
     slot.close().await;
     rate
 }

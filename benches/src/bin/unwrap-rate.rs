@@ -38,21 +38,21 @@ async fn main() {
         return;
     }
     let folder = tempfile::tempdir().expect("a folder");
-    let home = NodeFiles::create(folder.path(), "raw", Hsm::SoftHsm);
-    run_phase(&home, "prepare");
-    let (mut raws, mut ours, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
+    let node_files = NodeFiles::create(folder.path(), "raw", Hsm::SoftHsm);
+    run_phase(&node_files, "prepare");
+    let (mut raw_rates, mut ours, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
     for round in 1..=env_or("UNWRAP_ROUNDS", 1) {
-        let raw = run_rate_phase(&home, "raw");
-        let service_rate = run_rate_phase(&home, "key-service");
+        let raw = run_rate_phase(&node_files, "raw");
+        let service_rate = run_rate_phase(&node_files, "key-service");
         println!("round {round}: raw {raw:.0}/s, key service {service_rate:.0}/s");
-        raws.push(raw);
+        raw_rates.push(raw);
         ours.push(service_rate);
         ratios.push(service_rate / raw);
     }
     let ratio = Spread::of(ratios.into_iter());
     println!("FIGURE keys = {keys}");
     println!("FIGURE workers = {workers}");
-    println!("FIGURE C_Decrypt, raw = {:.0}/s", Spread::of(raws.into_iter()).median);
+    println!("FIGURE C_Decrypt, raw = {:.0}/s", Spread::of(raw_rates.into_iter()).median);
     println!(
         "FIGURE cold unwraps in the key service = {:.0}/s",
         Spread::of(ours.into_iter()).median
@@ -61,7 +61,7 @@ async fn main() {
     println!("FIGURE of raw = {median:.2} ({min:.2} to {max:.2})");
 }
 
-fn bound(key: usize) -> KeyBinding {
+fn key_binding(key: usize) -> KeyBinding {
     let mut id = [0; 16];
     id[..8].copy_from_slice(&(key as u64).to_be_bytes());
     KeyBinding {
@@ -87,18 +87,19 @@ async fn prepare(token: &BenchToken, keys: u64) {
         made_by: NodeId(1),
         made_at: Time(0),
     };
-    let (mut kept, mut blobs) = (Vec::new(), Vec::new());
+    let (mut wrapped_keys, mut blobs) = (Vec::new(), Vec::new());
     for key in 0..usize::try_from(keys).expect("the count fits in usize") {
         let secret = SecretBytes::random(32).expect("randomness");
-        let one = wrapping::wrap(&slot, &epoch, &bound(key), secret).await.expect("wrapped");
-        let place = bound(key).aad_fields(32);
-        let parsed = wrapped::parse(&one.blob, &place).expect("the wrapped key parses");
-        let aad = wrapped::aad(parsed.suite, parsed.kek, &place);
+        let material =
+            wrapping::wrap(&slot, &epoch, &key_binding(key), secret).await.expect("wrapped");
+        let aad_fields = key_binding(key).aad_fields(32);
+        let parsed = wrapped::parse(&material.blob, &aad_fields).expect("the wrapped key parses");
+        let aad = wrapped::aad(parsed.suite, parsed.kek, &aad_fields);
         blobs.push(WrappedBlob { sealed: parsed.sealed.to_bytes(), aad });
-        kept.push(one.blob);
+        wrapped_keys.push(material.blob);
     }
     slot.close().await;
-    token.save("wrapped", &kept);
+    token.save("wrapped", &wrapped_keys);
     token.save("blobs", &blobs);
 }
 
@@ -116,23 +117,24 @@ async fn measure_unwrap(token: &BenchToken, workers: usize) {
         wrapped.into_iter().map(|blob| WrappedMaterial { epoch: Epoch(1), blob }).collect(),
     );
     let next = Arc::new(AtomicUsize::new(0));
-    let began = Instant::now();
+    let started_at = Instant::now();
     let mut callers = JoinSet::new();
     for _ in 0..CALLERS {
         let (slot, wrapped, next) = (slot.clone(), Arc::clone(&wrapped), Arc::clone(&next));
         callers.spawn(async move {
             loop {
                 let key = next.fetch_add(1, Ordering::Relaxed);
-                let Some(one) = wrapped.get(key) else { return };
-                let opened =
-                    wrapping::unwrap(&slot, &bound(key), one).await.expect("the key unwraps");
+                let Some(material) = wrapped.get(key) else { return };
+                let opened = wrapping::unwrap(&slot, &key_binding(key), material)
+                    .await
+                    .expect("the key unwraps");
                 assert_eq!(opened.len(), 32);
             }
         });
     }
     callers.join_all().await;
     #[expect(clippy::cast_precision_loss, reason = "a count of keys is far below 2^52")]
-    let rate = wrapped.len() as f64 / began.elapsed().as_secs_f64();
+    let rate = wrapped.len() as f64 / started_at.elapsed().as_secs_f64();
     slot.close().await;
     println!("{rate}");
 }

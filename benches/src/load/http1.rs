@@ -21,7 +21,10 @@ impl Connection {
     }
 
     pub(super) async fn exchange(&mut self, request: &Request) -> Vec<u8> {
-        self.stream.write_all(&bytes(request)).await.expect("the connection is kept alive");
+        self.stream
+            .write_all(&encode_request(request))
+            .await
+            .expect("the connection is kept alive");
         self.stream.flush().await.expect("the connection is kept alive");
         self.response.clear();
         let body = loop {
@@ -30,22 +33,23 @@ impl Connection {
                 read.expect("the connection is kept alive") > 0,
                 "the server closed the connection"
             );
-            if let Some(body) = body(&self.response).filter(|body| self.response.len() >= body.end)
+            if let Some(body) =
+                body_range(&self.response).filter(|body| self.response.len() >= body.end)
             {
                 break body;
             }
         };
-        let good = self.response.starts_with(if self.expects_401 {
+        let is_expected = self.response.starts_with(if self.expects_401 {
             b"HTTP/1.1 401"
         } else {
             b"HTTP/1.1 20"
         });
-        assert!(good, "unexpected response: {}", String::from_utf8_lossy(&self.response));
+        assert!(is_expected, "unexpected response: {}", String::from_utf8_lossy(&self.response));
         self.response[body].to_vec()
     }
 }
 
-fn bytes(request: &Request) -> Vec<u8> {
+fn encode_request(request: &Request) -> Vec<u8> {
     let Request { path, headers, body } = request;
     let mut head = format!("POST {path} HTTP/1.1\r\nhost: 127.0.0.1\r\n");
     for (name, value) in headers {
@@ -59,7 +63,7 @@ fn bytes(request: &Request) -> Vec<u8> {
 }
 
 /// Returns the byte range of the response body, or `None` until all headers have arrived.
-fn body(response: &[u8]) -> Option<Range<usize>> {
+fn body_range(response: &[u8]) -> Option<Range<usize>> {
     const LENGTH: &[u8] = b"\r\ncontent-length: ";
     let start = find(response, b"\r\n\r\n")? + 4;
     let head = &response[..start];
@@ -69,17 +73,20 @@ fn body(response: &[u8]) -> Option<Range<usize>> {
     Some(start..start + length)
 }
 
-fn find(bytes: &[u8], what: &[u8]) -> Option<usize> {
-    bytes.windows(what.len()).position(|window| window == what)
+fn find(bytes: &[u8], needle: &[u8]) -> Option<usize> {
+    bytes.windows(needle.len()).position(|window| window == needle)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::body;
+    use super::body_range;
 
     #[test]
     fn body_range_is_parsed_from_headers() {
-        assert_eq!(body(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n"), None);
-        assert_eq!(body(b"HTTP/1.1 200 OK\r\ncontent-length: 12\r\nx: y\r\n\r\n{"), Some(45..57));
+        assert_eq!(body_range(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n"), None);
+        assert_eq!(
+            body_range(b"HTTP/1.1 200 OK\r\ncontent-length: 12\r\nx: y\r\n\r\n{"),
+            Some(45..57)
+        );
     }
 }

@@ -36,9 +36,9 @@ impl Connection {
         let body = body.to_bytes().to_vec();
         // gRPC puts its status in the trailers, or in the headers if the response has no body.
         let status = trailers.get("grpc-status").or(head.headers.get("grpc-status"));
-        let good = head.status.is_success() && status.is_none_or(|status| status == "0");
+        let is_expected = head.status.is_success() && status.is_none_or(|status| status == "0");
         assert!(
-            good,
+            is_expected,
             "unexpected response: {head:?}, {trailers:?}, {}",
             String::from_utf8_lossy(&body)
         );

@@ -63,21 +63,22 @@ pub(crate) fn jwt(bytes: &[u8]) -> bool {
         mfa_amr: ["otp".into()].into(),
         mfa_acr: ["gold".into()].into(),
     };
-    let twin = |text: &[u8]| Jwt::parse(text).ok()?.malleated();
+    let malleated = |text: &[u8]| Jwt::parse(text).ok()?.malleated();
     let verify = |text: &[u8]| {
         Jwt::parse(text)?.verify(&rules, &JwtOptions::default(), &KEYS, &patterns(), NOW)
     };
-    let shown = verify(bytes);
-    if let Some(other) = twin(bytes) {
-        assert_eq!((&verify(&other), twin(&other).as_deref()), (&shown, Some(bytes)));
+    let original = verify(bytes);
+    if let Some(other) = malleated(bytes) {
+        assert_eq!((&verify(&other), malleated(&other).as_deref()), (&original, Some(bytes)));
     }
 
     let signed = [br#"{"alg":"EdDSA"}"#, bytes].map(|it| URL_SAFE_NO_PAD.encode(it)).join(".");
-    let anew = format!("{signed}.{}", URL_SAFE_NO_PAD.encode(SIGNER.sign(signed.as_bytes())));
-    let accepted = [shown, verify(anew.as_bytes())].into_iter().flatten().inspect(|(it, _)| {
-        assert_valid_identity(it);
-        identity::service_account(it.clone()).iter().for_each(assert_valid_identity);
-    });
+    let re_signed = format!("{signed}.{}", URL_SAFE_NO_PAD.encode(SIGNER.sign(signed.as_bytes())));
+    let accepted =
+        [original, verify(re_signed.as_bytes())].into_iter().flatten().inspect(|(it, _)| {
+            assert_valid_identity(it);
+            identity::service_account(it.clone()).iter().for_each(assert_valid_identity);
+        });
     accepted.count() > 0
 }
 
@@ -97,11 +98,11 @@ pub(crate) fn jwks(bytes: &[u8]) -> bool {
 /// Verifies the input as a chain of concatenated DER certificates, once for each certificate field
 /// that can supply the subject.
 pub(crate) fn client_chain(bytes: &[u8]) -> bool {
-    let shown = split_certificates(bytes);
-    let _ = identity::check_root(&shown[0]);
-    let twin = identity::malleated_certificate(&shown[0]);
-    let with_leaf = |leaf| [&[leaf], &shown[1..]].concat();
-    let (twin, anew) = (twin.map(with_leaf), re_sign(&shown[0]).map(with_leaf));
+    let original = split_certificates(bytes);
+    let _ = identity::check_root(&original[0]);
+    let malleated = identity::malleated_certificate(&original[0]);
+    let with_leaf = |leaf| [&[leaf], &original[1..]].concat();
+    let (malleated, re_signed) = (malleated.map(with_leaf), re_sign(&original[0]).map(with_leaf));
 
     let sources = SubjectSource::ALL.iter().map(|source| (*source, None));
     let accepted =
@@ -114,11 +115,11 @@ pub(crate) fn client_chain(bytes: &[u8]) -> bool {
                     .ok()
                     .inspect(assert_valid_identity)
             };
-            let identity = verify(&shown);
-            if let (Some(twin), Some(_)) = (&twin, &identity) {
-                assert_eq!(verify(twin), identity);
+            let identity = verify(&original);
+            if let (Some(malleated), Some(_)) = (&malleated, &identity) {
+                assert_eq!(verify(malleated), identity);
             }
-            identity.is_some() | anew.as_deref().and_then(verify).is_some()
+            identity.is_some() | re_signed.as_deref().and_then(verify).is_some()
         });
     accepted.count() > 0
 }

@@ -22,9 +22,9 @@ pub(crate) fn der(bytes: &[u8]) -> bool {
     let keys = keys.inspect(|key| {
         key.public().expect("an imported key can be used");
         let exported = key.export(KeyFormat::Pkcs8).expect("an imported key can be exported");
-        let again =
+        let reparsed =
             Key::import(key.algorithm(), &exported).expect("an exported key can be imported");
-        assert!(again.stored().ct_eq(key.stored()));
+        assert!(reparsed.stored().ct_eq(key.stored()));
     });
     (keys.count() > 0) | Chain::parse_der(bytes).inspect(assert_pem_round_trip).is_ok()
 }

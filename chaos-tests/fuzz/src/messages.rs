@@ -17,22 +17,22 @@ const PLAINTEXT: &[u8] = b"the only plaintext of the seeds.";
 pub(crate) fn ciphertext(mut bytes: &[u8]) -> bool {
     let key = |length| secret(&vec![7; length]);
     if let Ok(header) = Header::parse(bytes) {
-        let opened = crypto::decrypt(&key(header.suite.key_len()), b"", bytes);
-        return opened.inspect(|it| it.expose(|it| assert_eq!(it, PLAINTEXT))).is_ok();
+        let decrypted = crypto::decrypt(&key(header.suite.key_len()), b"", bytes);
+        return decrypted.inspect(|it| it.expose(|it| assert_eq!(it, PLAINTEXT))).is_ok();
     }
     let Ok(header) = StreamHeader::read(&mut bytes) else { return false };
-    let mut opened = Vec::new();
-    let is_whole = stream::decrypt(&header, &key(32), &mut bytes, &mut opened, |_| {}).is_ok();
-    assert_eq!(opened, if is_whole { PLAINTEXT } else { b"" });
-    is_whole
+    let mut decrypted = Vec::new();
+    let is_valid = stream::decrypt(&header, &key(32), &mut bytes, &mut decrypted, |_| {}).is_ok();
+    assert_eq!(decrypted, if is_valid { PLAINTEXT } else { b"" });
+    is_valid
 }
 
 /// Parses the input as a wrapped key, in the format stored in the replicated state.
 pub(crate) fn wrapped_blob(bytes: &[u8]) -> bool {
     let Ok((blob, length, _public_key)) = wrapped::split(bytes) else { return false };
     let (lineage, key, version, purpose, algorithm, flags) = Default::default();
-    let place = WrapContext { lineage, key, version, purpose, algorithm, length, flags };
-    let parsed = wrapped::parse(blob, &place);
+    let context = WrapContext { lineage, key, version, purpose, algorithm, length, flags };
+    let parsed = wrapped::parse(blob, &context);
     assert_eq!(wrapped::kek_of(bytes).ok(), parsed.as_ref().ok().map(|it| it.kek));
     let Ok(ParsedBlob { suite, kek, sealed }) = parsed else { return false };
     assert_eq!(wrapped::assemble(suite, kek, &sealed).as_deref(), Ok(blob));
@@ -52,6 +52,6 @@ pub(crate) fn import_blob(bytes: &[u8]) -> bool {
     let [key, scheme, blob @ ..] = bytes else { return false };
     let (key, scheme) = (usize::from(*key), usize::from(*scheme));
     let (Some(key), Some(scheme)) = (KEYS.get(key), Scheme::ALL.get(scheme)) else { return false };
-    let opened = key.unwrap(*scheme, b"", blob).or_else(|_| seal::open(key, b"", blob));
-    opened.inspect(|it| it.expose(|it| assert_eq!(it, PLAINTEXT))).is_ok()
+    let decrypted = key.unwrap(*scheme, b"", blob).or_else(|_| seal::open(key, b"", blob));
+    decrypted.inspect(|it| it.expose(|it| assert_eq!(it, PLAINTEXT))).is_ok()
 }

@@ -52,8 +52,8 @@ pub(crate) fn leaf(bytes: &[u8]) -> bool {
 pub(crate) fn share(bytes: &[u8]) -> bool {
     let read = |text: &str| {
         let Ok(share) = KitShare::parse(text) else { return false };
-        let again = KitShare::parse(&share.to_text()).expect("a serialized share parses");
-        assert_eq!((again.label(), again.index()), (share.label(), share.index()));
+        let reparsed = KitShare::parse(&share.to_text()).expect("a serialized share parses");
+        assert_eq!((reparsed.label(), reparsed.index()), (share.label(), share.index()));
         drop(crypto::kit::KitPrivateKey::combine(&[share]));
         true
     };

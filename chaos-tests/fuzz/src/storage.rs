@@ -30,8 +30,8 @@ pub(crate) fn snapshot(bytes: &[u8]) -> bool {
         head[5..].copy_from_slice(&checksum.to_le_bytes());
         at += 9 + length;
     }
-    let is_whole = |file: &[u8]| raft_store::backup::inspect(file).is_ok();
-    is_whole(bytes) | is_whole(&file)
+    let is_valid = |file: &[u8]| raft_store::backup::inspect(file).is_ok();
+    is_valid(bytes) | is_valid(&file)
 }
 
 /// Opens the input as a write-ahead log: the first `SLOT_USED` bytes become the tail marker, and
@@ -41,7 +41,7 @@ pub(crate) fn log_record(bytes: &[u8]) -> bool {
     let (mut slot, mut segment) = (slot.to_vec(), segment.to_vec());
     slot.resize(SLOT_BYTES, 0);
     segment.resize(SEGMENT_BYTES, 0);
-    let as_it_is = opens(&slot, &segment);
+    let opens_unchanged = opens(&slot, &segment);
 
     for header in [&mut slot[..], &mut segment[..128]] {
         header[12..16].fill(0);
@@ -53,12 +53,12 @@ pub(crate) fn log_record(bytes: &[u8]) -> bool {
         && let Some(record) = segment.get_mut(at..at + (40 + length).next_multiple_of(8))
         && record[8] != 0
     {
-        let place = [&salt[..], &(at as u64).to_le_bytes(), &record[..4]].concat();
-        let checksum = crc32c_append(crc32c(&place), &record[8..]);
+        let checksum_prefix = [&salt[..], &(at as u64).to_le_bytes(), &record[..4]].concat();
+        let checksum = crc32c_append(crc32c(&checksum_prefix), &record[8..]);
         record[4..8].copy_from_slice(&checksum.to_le_bytes());
         at += record.len();
     }
-    as_it_is | opens(&slot, &segment)
+    opens_unchanged | opens(&slot, &segment)
 }
 
 /// Returns whether the log opens. If it does, every entry that recovery reported must be readable.

@@ -23,7 +23,7 @@ fn seed(target: &str, name: &str) -> Vec<u8> {
 }
 
 #[test]
-fn each_target_accepts_its_good_seeds_and_refuses_the_others() {
+fn each_target_accepts_only_its_good_seeds() {
     assert_eq!(names(""), TARGETS.iter().map(|(target, _)| *target).collect::<Vec<_>>());
     for (target, read) in TARGETS {
         assert!(names(target).iter().any(|name| name.starts_with("good-")), "{target}");
@@ -49,7 +49,7 @@ fn mutated_seeds_do_not_panic() {
             }
             bytes
         });
-        let refused = changed.filter(|bytes| !read(bytes)).count();
-        assert!(refused > 0, "{target} accepts everything");
+        let rejected = changed.filter(|bytes| !read(bytes)).count();
+        assert!(rejected > 0, "{target} accepts everything");
     }
 }

@@ -37,11 +37,11 @@ impl Events {
         kind.push(Event::End);
         let last = kind.len() - 1;
         let (mut call, mut r#return) = (vec![0; count], vec![0; count]);
-        for (place, event) in kind.iter().enumerate() {
+        for (index, event) in kind.iter().enumerate() {
             match *event {
                 Event::End => {}
-                Event::Call(entry) => call[entry] = place,
-                Event::Return(entry) => r#return[entry] = place,
+                Event::Call(entry) => call[entry] = index,
+                Event::Return(entry) => r#return[entry] = index,
             }
         }
         Self {

@@ -23,9 +23,9 @@ impl KeyModel {
     /// disabled.
     pub(super) fn step(&self, action: Action, outcome: Option<&Outcome>) -> Vec<Self> {
         use Phase::{Absent, Destroyed, DestructionScheduled, Disabled, Enabled};
-        let answer = match outcome {
+        let response = match outcome {
             None => None,
-            Some(Outcome::Ok(answer)) => Some(answer),
+            Some(Outcome::Ok(response)) => Some(response),
             Some(Outcome::Refused(code)) => {
                 return if self.may_reject(action, code) { vec![self.clone()] } else { Vec::new() };
             }
@@ -58,19 +58,19 @@ impl KeyModel {
             }
             Action::DisableVersion(version) if self.has_version(version) && self.is_live() => {
                 let mut key = self.clone();
-                if let Err(place) = key.disabled_versions.binary_search(&version) {
-                    key.disabled_versions.insert(place, version);
+                if let Err(index) = key.disabled_versions.binary_search(&version) {
+                    key.disabled_versions.insert(index, version);
                 }
                 after.push(key);
             }
             Action::Encrypt => {
                 let used = ObservedResponse::Used { version: self.latest };
-                if self.permits(self.latest) && answer == Some(&used) {
+                if self.permits(self.latest) && response == Some(&used) {
                     return vec![self.clone()];
                 }
             }
             Action::Decrypt(version) => {
-                if self.permits(version) && answer == Some(&ObservedResponse::Used { version }) {
+                if self.permits(version) && response == Some(&ObservedResponse::Used { version }) {
                     return vec![self.clone()];
                 }
             }
@@ -91,7 +91,7 @@ impl KeyModel {
             | Action::DisableVersion(_)
             | Action::Describe => {}
         }
-        after.retain(|key| match answer {
+        after.retain(|key| match response {
             None | Some(ObservedResponse::Done) => true,
             Some(ObservedResponse::Key { phase, primary }) => {
                 key.phase == *phase && key.latest == *primary

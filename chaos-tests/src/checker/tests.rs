@@ -18,7 +18,7 @@ fn used(version: u32) -> Outcome {
     Outcome::Ok(ObservedResponse::Used { version })
 }
 
-fn refused(code: &str) -> Outcome {
+fn rejected(code: &str) -> Outcome {
     Outcome::Refused(code.into())
 }
 
@@ -41,9 +41,9 @@ fn history_of(lines: &[(Nanos, Nanos, Action, Outcome)]) -> History {
 }
 
 fn is_legal(history: &History) -> bool {
-    let judgement = check(history, LIMIT);
-    assert_eq!(judgement.inconclusive, [""; 0]);
-    judgement.violations.is_empty()
+    let report = check(history, LIMIT);
+    assert_eq!(report.inconclusive, [""; 0]);
+    report.violations.is_empty()
 }
 
 #[test]
@@ -51,29 +51,29 @@ fn a_legal_key_lifecycle_passes() {
     use Action::*;
     use Phase::*;
     assert!(is_legal(&history_of(&[
-        (0, 1, Describe, refused("not_found")),
+        (0, 1, Describe, rejected("not_found")),
         (2, 3, Create, ok(Enabled, 1)),
-        (4, 5, Create, refused("already_exists")),
+        (4, 5, Create, rejected("already_exists")),
         (6, 7, Encrypt, used(1)),
         (8, 9, Rotate, ok(Enabled, 2)),
         (10, 11, Decrypt(1), used(1)),
         (12, 13, DisableVersion(1), Outcome::Ok(ObservedResponse::Done)),
-        (14, 15, Decrypt(1), refused("wrong_state")),
+        (14, 15, Decrypt(1), rejected("wrong_state")),
         (16, 17, Encrypt, used(2)),
         (18, 19, Disable, ok(Disabled, 2)),
-        (20, 21, Encrypt, refused("wrong_state")),
+        (20, 21, Encrypt, rejected("wrong_state")),
         (22, 23, ScheduleDestruction, ok(DestructionScheduled, 2)),
         (24, 25, CancelDestruction, ok(Disabled, 2)),
         (26, 27, Enable, ok(Enabled, 2)),
-        (28, 29, Decrypt(2), refused("no_leader")),
+        (28, 29, Decrypt(2), rejected("no_leader")),
         (30, 31, ScheduleDestruction, ok(DestructionScheduled, 2)),
         (32, 33, Describe, ok(Destroyed, 2)),
-        (34, 35, CancelDestruction, refused("wrong_state")),
+        (34, 35, CancelDestruction, rejected("wrong_state")),
     ])));
 }
 
 #[test]
-fn an_unknown_change_may_have_happened_or_not_or_late() {
+fn a_write_with_unknown_outcome_may_apply_late_or_never() {
     use Action::*;
     use Phase::*;
     for (seen_at_once, seen_later) in
@@ -95,7 +95,7 @@ fn planted_violations_are_caught() {
     let create = (0, 1, Create, ok(Enabled, 1));
     let disable = (2, 3, Disable, ok(Disabled, 1));
     let cases = [
-        ("a lost key", vec![create.clone(), (2, 3, Describe, refused("not_found"))]),
+        ("a lost key", vec![create.clone(), (2, 3, Describe, rejected("not_found"))]),
         ("a stale read", vec![create.clone(), disable.clone(), (4, 5, Describe, ok(Enabled, 1))]),
         (
             "a decrypt after a disable",
@@ -103,7 +103,7 @@ fn planted_violations_are_caught() {
         ),
         (
             "an encrypt rejected without reason",
-            vec![create.clone(), (2, 3, Encrypt, refused("wrong_state"))],
+            vec![create.clone(), (2, 3, Encrypt, rejected("wrong_state"))],
         ),
         (
             "one version number twice",
@@ -125,7 +125,7 @@ fn planted_violations_are_caught() {
         ("a second creation", vec![create.clone(), (2, 3, Create, ok(Enabled, 1))]),
         (
             "a good ciphertext that does not open",
-            vec![create.clone(), (2, 3, Decrypt(1), refused("cryptographic_failure"))],
+            vec![create.clone(), (2, 3, Decrypt(1), rejected("cryptographic_failure"))],
         ),
         (
             "other bytes than were encrypted",
@@ -170,10 +170,10 @@ fn revocation_checker_flags_only_unexplained_operations() {
     assert_eq!(stale(&[disable.clone(), (3, 9, Decrypt(1), used(1))]), 0);
     // A concurrent enable explains the successful decrypt, even if its outcome is unknown. A
     // rejected enable does not.
-    for excuse in [ok(Enabled, 1), Outcome::Unknown] {
-        assert_eq!(stale(&[disable.clone(), after.clone(), (5, 6, Enable, excuse)]), 0);
+    for enable_outcome in [ok(Enabled, 1), Outcome::Unknown] {
+        assert_eq!(stale(&[disable.clone(), after.clone(), (5, 6, Enable, enable_outcome)]), 0);
     }
-    assert_eq!(stale(&[disable.clone(), after.clone(), (5, 6, Enable, refused("no_leader"))]), 1);
+    assert_eq!(stale(&[disable.clone(), after.clone(), (5, 6, Enable, rejected("no_leader"))]), 1);
     // An enable that ends before the disable or starts after the decrypt does not explain the
     // decrypt's success.
     assert_eq!(stale(&[disable.clone(), after.clone(), (0, 1, Enable, ok(Enabled, 1))]), 1);
@@ -188,11 +188,11 @@ fn revocation_checker_flags_only_unexplained_operations() {
 fn legal_concurrent_histories_pass_both_checkers() {
     for seed in 0..200 {
         let history = Simulation::new(seed).run(16, 200);
-        let judgement = check(&history, LIMIT);
-        assert!(judgement.violations.is_empty(), "seed {seed}: {judgement}");
-        assert_eq!(judgement.inconclusive, [""; 0], "seed {seed}");
-        let rule = revocation::check(&history);
-        assert!(rule.stale.is_empty(), "seed {seed}: {rule}");
+        let report = check(&history, LIMIT);
+        assert!(report.violations.is_empty(), "seed {seed}: {report}");
+        assert_eq!(report.inconclusive, [""; 0], "seed {seed}");
+        let revocations = revocation::check(&history);
+        assert!(revocations.stale.is_empty(), "seed {seed}: {revocations}");
     }
 }
 
@@ -200,7 +200,7 @@ fn legal_concurrent_histories_pass_both_checkers() {
 /// only a third must be caught. Whatever the revocation checker flags, the linearizability checker
 /// must flag too.
 #[test]
-fn faults_planted_in_histories_of_many_clients_are_caught() {
+fn violations_in_concurrent_histories_are_caught() {
     let (mut planted, mut caught) = (0, 0);
     for seed in 0..100 {
         let mut history = Simulation::new(seed).run(4, 200);
@@ -208,19 +208,19 @@ fn faults_planted_in_histories_of_many_clients_are_caught() {
             .filter(|n| {
                 let operation = &history.0[*n];
                 matches!(operation.action, Action::Decrypt(_))
-                    && operation.outcome == refused("wrong_state")
+                    && operation.outcome == rejected("wrong_state")
             })
             .collect();
         let Some(victim) = denied.get(denied.len() / 2) else { continue };
         let Action::Decrypt(version) = history.0[*victim].action else { continue };
         history.0[*victim].outcome = used(version);
         planted += 1;
-        let judgement = check(&history, LIMIT);
-        assert_eq!(judgement.inconclusive, [""; 0], "seed {seed}");
-        caught += usize::from(!judgement.violations.is_empty());
+        let report = check(&history, LIMIT);
+        assert_eq!(report.inconclusive, [""; 0], "seed {seed}");
+        caught += usize::from(!report.violations.is_empty());
         if !revocation::check(&history).stale.is_empty() {
             assert!(
-                !judgement.violations.is_empty(),
+                !report.violations.is_empty(),
                 "seed {seed}: only the revocation checker objects"
             );
         }
@@ -235,8 +235,8 @@ fn a_search_that_is_too_long_is_inconclusive() {
     lines.extend((0..40).map(|_| (2, 100, Action::Rotate, Outcome::Unknown)));
     lines.extend((0..20).map(|_| (2, 100, Action::Disable, Outcome::Unknown)));
     lines.push((101, 102, Action::Describe, ok(Phase::Enabled, 99)));
-    let judgement = check(&history_of(&lines), Duration::ZERO);
-    assert_eq!((judgement.inconclusive.len(), judgement.violations.len()), (1, 0));
+    let report = check(&history_of(&lines), Duration::ZERO);
+    assert_eq!((report.inconclusive.len(), report.violations.len()), (1, 0));
 }
 
 /// Simulates concurrent clients of a correct key. Each call takes effect atomically between its
@@ -273,8 +273,8 @@ impl Simulation {
         let mut history = History::default();
         for (_, client, action, called, returned, lost) in planned {
             let never = lost && self.random.percent(50);
-            let answer = if never { Outcome::Unknown } else { self.apply(action) };
-            let outcome = if lost { Outcome::Unknown } else { answer };
+            let response = if never { Outcome::Unknown } else { self.apply(action) };
+            let outcome = if lost { Outcome::Unknown } else { response };
             let client = u32::try_from(client).expect("few clients");
             let key = "k".to_owned();
             history.0.push(Operation {
@@ -312,16 +312,16 @@ impl Simulation {
     /// two do not share bugs.
     fn apply(&mut self, action: Action) -> Outcome {
         let alive = matches!(self.phase, Phase::Enabled | Phase::Disabled);
-        let wrong = || refused("wrong_state");
+        let wrong = || rejected("wrong_state");
         if action == Action::Create {
             if self.phase != Phase::Absent {
-                return refused("already_exists");
+                return rejected("already_exists");
             }
             (self.phase, self.latest) = (Phase::Enabled, 1);
             return ok(Phase::Enabled, 1);
         }
         if self.phase == Phase::Absent {
-            return refused("not_found");
+            return rejected("not_found");
         }
         match action {
             Action::Encrypt | Action::Decrypt(_) => {
@@ -330,7 +330,7 @@ impl Simulation {
                 // A real client cannot hold a ciphertext for a future key version, so return an
                 // error that the checker ignores.
                 if version > self.latest {
-                    return refused("no_leader");
+                    return rejected("no_leader");
                 }
                 if self.phase != Phase::Enabled || self.disabled.contains(&version) {
                     return wrong();
@@ -339,7 +339,7 @@ impl Simulation {
             }
             Action::EnableVersion(version) | Action::DisableVersion(version) => {
                 if version > self.latest {
-                    return refused("not_found");
+                    return rejected("not_found");
                 }
                 if !alive {
                     return wrong();

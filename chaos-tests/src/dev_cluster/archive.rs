@@ -25,7 +25,7 @@ impl ClusterArchive {
         fs::create_dir(&data).expect("an empty folder");
         let mut tar = Command::new("tar");
         tar.args(["--extract", "--strip-components=1", "--file"]).arg(&self.archive);
-        run(tar.arg("--directory").arg(&data)).unwrap_or_else(|why| panic!("{why}"));
+        run(tar.arg("--directory").arg(&data)).unwrap_or_else(|error| panic!("{error}"));
         replace_in_text_files(&data, ROOT, &data.display().to_string());
         data
     }
@@ -39,12 +39,12 @@ pub fn pack(data: &Path, archive: &Path) {
     // unpacking.
     let mut find = Command::new("find");
     find.arg(data).args(["-name", "*.wal", "-exec", "fallocate", "--dig-holes", "{}", ";"]);
-    run(&mut find).unwrap_or_else(|why| panic!("{why}"));
+    run(&mut find).unwrap_or_else(|error| panic!("{error}"));
     let mut tar = Command::new("tar");
     tar.args(["--create", "--auto-compress", "--sparse", "--sort=name", "--owner=0", "--group=0"]);
     tar.args(["--exclude=server.log", "--exclude=admin.sock", "--exclude=LOCK", "--file"]);
     tar.arg(archive).arg("--directory").arg(data.join("..")).arg("data");
-    run(tar.env("XZ_OPT", "-9e")).unwrap_or_else(|why| panic!("{why}"));
+    run(tar.env("XZ_OPT", "-9e")).unwrap_or_else(|error| panic!("{error}"));
 }
 
 /// Replaces `from` with `to` in the text files of the top two directory levels. Deeper files never

@@ -62,31 +62,31 @@ pub struct Node {
 }
 
 impl Node {
-    pub(super) fn new(described: NodeDescription) -> Self {
+    pub(super) fn new(description: NodeDescription) -> Self {
         let bare = |address: String| {
             address.trim_start_matches("https://").trim_end_matches('/').to_owned()
         };
         Self {
-            id: described.id,
-            name: described.name,
-            address: bare(described.address),
-            peer_address: bare(described.peer_address),
-            admin_address: bare(described.admin_address),
-            config: described.config,
-            data_dir: described.data_dir,
-            hsm: described.hsm,
+            id: description.id,
+            name: description.name,
+            address: bare(description.address),
+            peer_address: bare(description.peer_address),
+            admin_address: bare(description.admin_address),
+            config: description.config,
+            data_dir: description.data_dir,
+            hsm: description.hsm,
             environment: Vec::new(),
             open_files: None,
             arguments: Vec::new(),
-            process_id: described.pid,
+            process_id: description.pid,
             child: None,
             alive: true,
         }
     }
 
     /// Wraps a node process that the test spawned itself.
-    pub(crate) fn from_child(described: NodeDescription, child: Child) -> Self {
-        Self { child: Some(child), ..Self::new(described) }
+    pub(crate) fn from_child(description: NodeDescription, child: Child) -> Self {
+        Self { child: Some(child), ..Self::new(description) }
     }
 
     /// Returns the exit code, if the test spawned the node's process and it has exited.
@@ -94,9 +94,9 @@ impl Node {
         self.child.as_mut()?.try_wait().ok()??.code()
     }
 
-    pub(super) fn signal(&self, what: Signal) {
+    pub(super) fn signal(&self, kind: Signal) {
         assert!(self.alive, "{} has ended already", self.name);
-        signal(self.process_id, what);
+        signal(self.process_id, kind);
     }
 
     /// Whether the process id still belongs to this node.
@@ -117,9 +117,9 @@ impl Node {
     fn is_gone(&self) -> bool {
         let status = fs::read_to_string(format!("/proc/{}/status", self.process_id));
         let Ok(status) = status else { return true };
-        let of = |name: &str| status.lines().find_map(|line| line.strip_prefix(name));
-        if of("State:\t").is_some_and(|state| state.starts_with(['Z', 'X'])) {
-            return of("Threads:\t") == Some("1");
+        let field = |name: &str| status.lines().find_map(|line| line.strip_prefix(name));
+        if field("State:\t").is_some_and(|state| state.starts_with(['Z', 'X'])) {
+            return field("Threads:\t") == Some("1");
         }
         let line = fs::read(format!("/proc/{}/cmdline", self.process_id)).unwrap_or_default();
         !line.is_empty() && !self.owns_process_id()
@@ -131,9 +131,9 @@ impl Node {
             child.wait().expect("a child can be awaited");
             return;
         }
-        let give_up = Instant::now() + EXIT_TIMEOUT;
+        let deadline = Instant::now() + EXIT_TIMEOUT;
         while !self.is_gone() {
-            assert!(Instant::now() < give_up, "{} did not exit", self.name);
+            assert!(Instant::now() < deadline, "{} did not exit", self.name);
             sleep(POLL_INTERVAL).await;
         }
     }

@@ -66,8 +66,8 @@ fn reserve(range: Range<u16>, size: u16, next: &AtomicU16) -> (u16, TcpListener)
         let is_free = (first..last).all(|port| TcpListener::bind(local(port)).is_ok());
         is_free.then_some((first, reservation))
     };
-    let found = (0..blocks).find_map(try_next_block);
-    found.unwrap_or_else(|| panic!("no block of {size} ports is free in {range:?}"))
+    let block = (0..blocks).find_map(try_next_block);
+    block.unwrap_or_else(|| panic!("no block of {size} ports is free in {range:?}"))
 }
 
 fn local(port: u16) -> SocketAddr {

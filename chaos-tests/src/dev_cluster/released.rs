@@ -70,12 +70,12 @@ impl DevCluster {
     }
 
     /// Resumes an archived cluster with `strongroom dev`. The nodes in `without` have their
-    /// configuration moved aside, and stay down until [`DevCluster::bring_back`].
+    /// configuration moved aside, and stay down until [`DevCluster::start_excluded_node`].
     pub async fn reopen(program: &Path, stored: &ClusterArchive, without: &[usize]) -> Self {
         let folder = TempDir::with_prefix("strongroom-chaos-").expect("a temporary folder");
         let data = stored.unpack(folder.path());
-        let of_node = |node: &usize| data.join(format!("n{}/config.toml", node + 1));
-        for config in without.iter().map(of_node) {
+        let config_path = |node: &usize| data.join(format!("n{}/config.toml", node + 1));
+        for config in without.iter().map(config_path) {
             fs::copy(&config, config.with_extension("aside")).expect("a copy");
             fs::write(config, "").expect("written");
         }
@@ -84,13 +84,13 @@ impl DevCluster {
         let written = || fs::metadata(&description).and_then(|file| file.modified());
         let before = written().expect("the archive contains cluster.json");
         let mut cluster = Self::run(program, folder, stored.nodes, stored.base_port, hsm);
-        let give_up = Instant::now() + START_TIMEOUT;
+        let deadline = Instant::now() + START_TIMEOUT;
         // Wait for `cluster.json` to be rewritten, because the archived copy has stale process ids.
         while written().is_ok_and(|now: SystemTime| now == before) {
             let ended = cluster.dev.try_wait().expect("the child's status is readable");
             assert!(ended.is_none(), "`strongroom dev` ended with {ended:?}");
             assert!(
-                Instant::now() < give_up,
+                Instant::now() < deadline,
                 "the cluster is not resumed within {START_TIMEOUT:?}"
             );
             sleep(POLL_INTERVAL).await;
@@ -107,7 +107,7 @@ impl DevCluster {
     }
 
     /// Starts a node that was kept down when the cluster was resumed from its archive.
-    pub async fn bring_back(&mut self, node: usize) {
+    pub async fn start_excluded_node(&mut self, node: usize) {
         let config = &self.nodes[node].config;
         fs::rename(config.with_extension("aside"), config)
             .expect("the configuration was moved aside");

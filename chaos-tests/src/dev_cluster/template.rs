@@ -11,32 +11,32 @@ use super::{ClusterArchive, ClusterOptions, DevCluster, Hsm, PeerNetwork, Ports,
 
 impl DevCluster {
     /// Starts a cluster without keys, which may be a copy of one that another test has bootstrapped.
-    pub async fn start(plan: &ClusterOptions) -> Self {
+    pub async fn start(options: &ClusterOptions) -> Self {
         let ports = Ports::reserve();
-        match archive_for(plan, &ports) {
-            Some(archive) => start_copy(plan, ports, archive).await,
-            None => Self::bootstrap_on(plan, &ports).await.with_ports(ports),
+        match archive_for(options, &ports) {
+            Some(archive) => start_copy(options, ports, archive).await,
+            None => Self::bootstrap_on(options, &ports).await.with_ports(ports),
         }
     }
 }
 
 /// Returns the path of the cached cluster template for these options, or `None` if they are too
 /// unusual to be worth caching.
-fn archive_for(plan: &ClusterOptions, ports: &Ports) -> Option<PathBuf> {
+fn archive_for(options: &ClusterOptions, ports: &Ports) -> Option<PathBuf> {
     let folder = PathBuf::from(std::env::var_os("CHAOS_TEMPLATES")?);
-    let ClusterOptions { nodes, hsm, zones, network: wire, segment_leaves, minting } = plan;
+    let ClusterOptions { nodes, hsm, zones, network: proxy, segment_leaves, minting } = options;
     let is_common = *hsm == Hsm::Embedded
         && zones.is_empty()
-        && *wire == PeerNetwork::Direct
+        && *proxy == PeerNetwork::Direct
         && *segment_leaves == ClusterOptions::default().segment_leaves;
     is_common.then(|| folder.join(format!("{nodes}-{minting}-{}.tar", ports.base)))
 }
 
 /// Starts a cluster from the template archive, creating the archive if needed. Each archive belongs
 /// to one port block, so reserving `ports` excludes concurrent writers.
-async fn start_copy(plan: &ClusterOptions, ports: Ports, archive: PathBuf) -> DevCluster {
+async fn start_copy(options: &ClusterOptions, ports: Ports, archive: PathBuf) -> DevCluster {
     if !archive.exists() {
-        let mut original = DevCluster::bootstrap_on(plan, &ports).await;
+        let mut original = DevCluster::bootstrap_on(options, &ports).await;
         original.await_caught_up().await;
         original.stop_gracefully();
         fs::create_dir_all(archive.parent().expect("the path has a parent")).expect("a folder");
@@ -44,7 +44,7 @@ async fn start_copy(plan: &ClusterOptions, ports: Ports, archive: PathBuf) -> De
         pack(&original.data(), &partial);
         fs::rename(partial, &archive).expect("renamed");
     }
-    let stored = ClusterArchive { archive, nodes: plan.nodes, base_port: ports.base };
+    let stored = ClusterArchive { archive, nodes: options.nodes, base_port: ports.base };
     let cluster = DevCluster::reopen(&binary(), &stored, &[]).await.with_ports(ports);
     // Make node 0 the leader, as it is in a freshly bootstrapped cluster.
     cluster.make_leader(0).await;

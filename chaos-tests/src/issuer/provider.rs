@@ -109,12 +109,12 @@ impl Provider {
 
     /// Returns how many times the JWKS was fetched.
     pub fn fetches(&self) -> usize {
-        lock(&self.state).requests.iter().filter(|asked| asked.path == KEYS).count()
+        lock(&self.state).requests.iter().filter(|request| request.path == KEYS).count()
     }
 
     /// Returns the `TokenReview` requests received so far.
     pub fn reviews(&self) -> Vec<ReceivedRequest> {
-        self.requests().into_iter().filter(|asked| asked.path == REVIEWS).collect()
+        self.requests().into_iter().filter(|request| request.path == REVIEWS).collect()
     }
 
     /// Returns all requests received so far.
@@ -164,8 +164,8 @@ async fn exchange(
     state: &Mutex<State>,
 ) -> io::Result<()> {
     let mut stream = BufReader::new(stream);
-    let asked = read(&mut stream).await?;
-    let (mut status, body, fault) = lock(state).respond(asked);
+    let request = read(&mut stream).await?;
+    let (mut status, body, fault) = lock(state).respond(request);
     let mut body = body.to_string();
     match &fault {
         ProviderFault::None | ProviderFault::Slow => {}
@@ -212,23 +212,24 @@ async fn read(stream: &mut BufReader<impl AsyncRead + Unpin>) -> io::Result<Rece
 }
 
 impl State {
-    fn respond(&mut self, asked: ReceivedRequest) -> (String, Value, ProviderFault) {
-        let (status, body) = match asked.path.as_str() {
+    fn respond(&mut self, request: ReceivedRequest) -> (String, Value, ProviderFault) {
+        let (status, body) = match request.path.as_str() {
             DISCOVERY => {
                 ("200 OK", json!({ "issuer": self.url, "jwks_uri": format!("{}{KEYS}", self.url) }))
             }
             KEYS => ("200 OK", json!({ "keys": self.keys })),
             REVIEWS => {
-                let token = asked.body["spec"]["token"].as_str().unwrap_or_default();
+                let token = request.body["spec"]["token"].as_str().unwrap_or_default();
                 let unknown = json!({ "user": {}, "error": "invalid bearer token" });
-                let mut review = asked.body.clone();
+                let mut review = request.body.clone();
                 review["status"] = self.reviews.get(token).cloned().unwrap_or(unknown);
                 ("201 Created", review)
             }
             _ => ("404 Not Found", json!({})),
         };
-        let fault = if asked.path == DISCOVERY { ProviderFault::None } else { self.fault.clone() };
-        self.requests.push(asked);
+        let fault =
+            if request.path == DISCOVERY { ProviderFault::None } else { self.fault.clone() };
+        self.requests.push(request);
         (status.to_owned(), body, fault)
     }
 }

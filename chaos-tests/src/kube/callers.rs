@@ -35,7 +35,7 @@ pub struct ServiceEndpoint {
 /// A set of concurrent clients that create keys, encrypt and decrypt.
 #[derive(Debug)]
 pub struct ServiceWorkload {
-    access: ServiceEndpoint,
+    endpoint: ServiceEndpoint,
     shared: Arc<Shared>,
     stop: Arc<AtomicBool>,
     tasks: Vec<JoinHandle<()>>,
@@ -75,13 +75,18 @@ impl ServiceEndpoint {
 }
 
 impl ServiceWorkload {
-    pub fn start(access: &ServiceEndpoint, callers: u32, seed: u64) -> Self {
+    pub fn start(endpoint: &ServiceEndpoint, callers: u32, seed: u64) -> Self {
         let (shared, stop) = (Arc::new(Shared::default()), Arc::new(AtomicBool::new(false)));
         let tasks = (0..callers).map(|number| {
             let (shared, stop) = (Arc::clone(&shared), Arc::clone(&stop));
             let random = Random::new(seed ^ (u64::from(number) << 40));
-            let mut caller =
-                Caller { number, client: access.client().pinned(0), shared, random, made: 0 };
+            let mut caller = Caller {
+                number,
+                client: endpoint.client().pinned(0),
+                shared,
+                random,
+                keys_created: 0,
+            };
             tokio::spawn(async move {
                 while !stop.load(Ordering::Relaxed) {
                     caller.work().await;
@@ -90,7 +95,7 @@ impl ServiceWorkload {
             })
         });
         let tasks = tasks.collect();
-        Self { access: access.clone(), shared, stop, tasks }
+        Self { endpoint: endpoint.clone(), shared, stop, tasks }
     }
 
     /// How many operations have ended so far.
@@ -102,7 +107,11 @@ impl ServiceWorkload {
     pub fn failed(&self) -> Vec<String> {
         let since = self.shared.since.load(Ordering::Relaxed);
         let failed = lock(&self.shared.failed);
-        failed.iter().filter(|(begun, _)| *begun >= since).map(|(_, what)| what.clone()).collect()
+        failed
+            .iter()
+            .filter(|(begun, _)| *begun >= since)
+            .map(|(_, description)| description.clone())
+            .collect()
     }
 
     /// Ignores all failures until now.
@@ -134,16 +143,17 @@ impl ServiceWorkload {
         let (keys, values) = (Arc::new(keys), Arc::new(values));
         let mut readers = JoinSet::new();
         for first in 0..READERS {
-            let (client, keys, values) = (self.access.client(), keys.clone(), values.clone());
+            let (client, keys, values) = (self.endpoint.client(), keys.clone(), values.clone());
             readers.spawn(async move {
                 let mut lost = 0;
                 for key in keys.iter().skip(first).step_by(READERS) {
                     lost += usize::from(client.key(key).await.is_err());
                 }
                 for value in values.iter().skip(first).step_by(READERS) {
-                    let opened = client.decrypt(&value.key, &value.request()).await;
-                    let good = opened
-                        .is_ok_and(|opened| opened.plaintext.expose(|it| it == value.plaintext));
+                    let decrypted = client.decrypt(&value.key, &value.request()).await;
+                    let good = decrypted.is_ok_and(|decrypted| {
+                        decrypted.plaintext.expose(|it| it == value.plaintext)
+                    });
                     lost += usize::from(!good);
                 }
                 lost
@@ -201,16 +211,16 @@ impl Request {
                     aad: Vec::new().into(),
                     ..Encrypt::default()
                 };
-                let made = client.encrypt(key, &body).await?;
-                let (version, Bytes64(ciphertext)) = (made.version, made.ciphertext);
+                let encrypted = client.encrypt(key, &body).await?;
+                let (version, Bytes64(ciphertext)) = (encrypted.version, encrypted.ciphertext);
                 let (key, plaintext) = (key.clone(), plaintext.clone());
                 lock(&shared.values).push(EncryptedValue { key, version, plaintext, ciphertext });
                 Ok(ObservedResponse::Used { version })
             }
             Self::Decrypt(value) => {
-                let opened = client.decrypt(&value.key, &value.request()).await?;
-                Ok(if opened.plaintext.expose(|bytes| bytes == value.plaintext) {
-                    ObservedResponse::Used { version: opened.version }
+                let decrypted = client.decrypt(&value.key, &value.request()).await?;
+                Ok(if decrypted.plaintext.expose(|bytes| bytes == value.plaintext) {
+                    ObservedResponse::Used { version: decrypted.version }
                 } else {
                     ObservedResponse::Wrong("other bytes than were encrypted".into())
                 })
@@ -224,17 +234,17 @@ struct Caller {
     client: Client,
     shared: Arc<Shared>,
     random: Random,
-    made: usize,
+    keys_created: usize,
 }
 
 impl Caller {
     fn next(&mut self) -> Request {
         let (keys, values) = (lock(&self.shared.keys), lock(&self.shared.values));
-        let share = self.random.within(0..100);
-        if share < 10 || keys.is_empty() {
-            self.made += 1;
-            Request::Create(format!("k{}-{}", self.number, self.made))
-        } else if share < 50 || values.is_empty() {
+        let roll = self.random.within(0..100);
+        if roll < 10 || keys.is_empty() {
+            self.keys_created += 1;
+            Request::Create(format!("k{}-{}", self.number, self.keys_created))
+        } else if roll < 50 || values.is_empty() {
             let key = keys[self.random.index(keys.len())].clone();
             Request::Encrypt { key, plaintext: self.random.bytes(64) }
         } else {
@@ -263,14 +273,15 @@ impl Caller {
             sleep(RETRY_DELAY).await;
             result = request.send(&client, shared).await;
             if let Err(second) = &result {
-                let (at, what) = (shared.recorder.now() / 1_000_000, request.action());
+                let (at, description) = (shared.recorder.now() / 1_000_000, request.action());
                 let key = request.key();
-                let what = format!("{at} ms: {what:?} of {key}: {first}; then: {second}");
-                lock(&shared.failed).push((called, what));
+                let description =
+                    format!("{at} ms: {description:?} of {key}: {first}; then: {second}");
+                lock(&shared.failed).push((called, description));
             }
         }
         let outcome = match result {
-            Ok(answer) => Outcome::Ok(answer),
+            Ok(response) => Outcome::Ok(response),
             Err(error) if unknown || !error.is_definite() => Outcome::Unknown,
             Err(error) => {
                 let code = error.code().map_or("unreachable", |code| code.as_str());

@@ -77,16 +77,19 @@ impl ContainerConfig {
         );
         for Mount { source, target, read_only } in &self.mounts {
             let target = quoted(target.trim_start_matches('/'));
-            let how = if *read_only { "-o ro " } else { "" };
+            let mount_options = if *read_only { "-o ro " } else { "" };
             let source = quoted_path(source);
-            let _ = writeln!(script, "mkdir -p {target}\nmount --bind {how}{source} {target}");
+            let _ = writeln!(
+                script,
+                "mkdir -p {target}\nmount --bind {mount_options}{source} {target}"
+            );
         }
         if self.user.read_only_root_filesystem {
             script += "mount -o remount,bind,ro etc\nmount -o remount,ro $root\n";
         }
-        let words: Vec<_> = self.argv.iter().map(|word| quoted(word)).collect();
-        let (confined, words) = (self.confined(), words.join(" "));
-        script + &format!("hostname {}\nexec chroot . {confined} {words}\n", quoted(&self.pod))
+        let args: Vec<_> = self.argv.iter().map(|word| quoted(word)).collect();
+        let (confined, args) = (self.confinement_prefix(), args.join(" "));
+        script + &format!("hostname {}\nexec chroot . {confined} {args}\n", quoted(&self.pod))
     }
 
     fn programs(&self) -> String {
@@ -102,7 +105,7 @@ impl ContainerConfig {
     }
 
     /// The command prefix that sets the container's user, variables and capabilities.
-    fn confined(&self) -> String {
+    fn confinement_prefix(&self) -> String {
         let SecurityContext { run_as_user, run_as_group, fs_group, .. } = self.user;
         let (user, group) = (run_as_user.unwrap_or(0), run_as_group.unwrap_or(0));
         let groups = fs_group.map_or("--clear-groups".into(), |group| format!("--groups={group}"));
@@ -119,52 +122,54 @@ impl ContainerConfig {
 
 impl Container {
     /// Starts the container and waits until its PID 1 has exec'd the command or exited.
-    pub(super) async fn start(machine: &Machine, plan: &ContainerConfig) -> Self {
-        let log = File::options().create(true).append(true).open(&plan.log).expect("a log file");
+    pub(super) async fn start(machine: &Machine, config: &ContainerConfig) -> Self {
+        let log = File::options().create(true).append(true).open(&config.log).expect("a log file");
         let errors = log.try_clone().expect("a file can be opened twice");
         let prefix = machine.prefix();
         let mut child = Command::new(&prefix[0])
             .args(&prefix[1..])
             .arg("nsenter")
-            .arg(format!("--net=/run/netns/{}", plan.network))
+            .arg(format!("--net=/run/netns/{}", config.network))
             .args(["--", "unshare", "--mount", "--uts", "--ipc", "--pid", "--fork"])
-            .args(["sh", "-c", &plan.script()])
+            .args(["sh", "-c", &config.script()])
             .stdin(Stdio::null())
             .stdout(log)
             .stderr(errors)
             .spawn()
             .expect("nsenter is there");
         let parent = child.id().expect("it was not awaited");
-        let give_up = Instant::now() + Duration::from_secs(30);
-        let first = loop {
+        let deadline = Instant::now() + Duration::from_secs(30);
+        let init_pid = loop {
             // The container's PID 1 is a grandchild: `nsenter` and `unshare` each fork once to
             // enter a PID namespace.
-            let first = descendant(parent, 2);
-            if let Some(first) = first.filter(|first| is_program(*first, &plan.argv[0])) {
-                break first;
+            let init_pid = descendant(parent, 2);
+            if let Some(init_pid) =
+                init_pid.filter(|init_pid| is_program(*init_pid, &config.argv[0]))
+            {
+                break init_pid;
             }
             if let Ok(Some(_)) = child.try_wait() {
                 break 0;
             }
-            assert!(Instant::now() < give_up, "{} does not start: {plan:?}", plan.pod);
+            assert!(Instant::now() < deadline, "{} does not start: {config:?}", config.pod);
             sleep(Duration::from_millis(5)).await;
         };
         let script = format!(
-            "#!/bin/sh\nexec nsenter --target {first} --mount --uts --ipc --net --pid --root --wd -- \
+            "#!/bin/sh\nexec nsenter --target {init_pid} --mount --uts --ipc --net --pid --root --wd -- \
              {} \"$@\"\n",
-            plan.confined()
+            config.confinement_prefix()
         );
-        fs::write(&plan.exec, script).expect("written");
-        fs::set_permissions(&plan.exec, fs::Permissions::from_mode(0o755))
+        fs::write(&config.exec, script).expect("written");
+        fs::set_permissions(&config.exec, fs::Permissions::from_mode(0o755))
             .expect("permissions are set");
-        Self { child, init_pid: first, exec: plan.exec.clone() }
+        Self { child, init_pid, exec: config.exec.clone() }
     }
 
     pub(super) fn signal(&self, signal: Signal) {
-        let first = i32::try_from(self.init_pid).ok().and_then(Pid::from_raw);
-        if let Some(first) = first.filter(|_| self.child.id().is_some()) {
+        let init_pid = i32::try_from(self.init_pid).ok().and_then(Pid::from_raw);
+        if let Some(init_pid) = init_pid.filter(|_| self.child.id().is_some()) {
             // Ignore errors, because the process may already have exited.
-            let _ = kill_process(first, signal);
+            let _ = kill_process(init_pid, signal);
         }
     }
 
@@ -174,9 +179,9 @@ impl Container {
     }
 
     /// Returns a command that runs inside the container, as a lifecycle hook does.
-    pub(super) fn command(&self, words: &[String]) -> Command {
+    pub(super) fn command(&self, args: &[String]) -> Command {
         let mut command = Command::new(&self.exec);
-        command.args(words).stdin(Stdio::null());
+        command.args(args).stdin(Stdio::null());
         command
     }
 }

@@ -54,14 +54,14 @@ pub enum Step {
 }
 
 /// Runs one reconciliation pass and returns the pods to create and delete.
-pub fn sync(wanted: &DesiredState, pods: &[ObservedPod], rules: RolloutRules) -> Vec<Step> {
+pub fn sync(desired: &DesiredState, pods: &[ObservedPod], rules: RolloutRules) -> Vec<Step> {
     let mut steps = Vec::new();
     // Create all missing pods at once, as the `Parallel` policy does. For the rest of this pass
     // they count as not ready.
-    let replicas: Vec<ObservedPod> = (0..wanted.replicas)
+    let replicas: Vec<ObservedPod> = (0..desired.replicas)
         .map(|ordinal| {
             pods.iter().find(|pod| pod.ordinal == ordinal).copied().unwrap_or_else(|| {
-                let revision = revision_of_new(wanted, ordinal);
+                let revision = revision_of_new(desired, ordinal);
                 steps.push(Step::Create { ordinal, revision });
                 ObservedPod { ordinal, revision, ready: false, terminating: false }
             })
@@ -69,19 +69,23 @@ pub fn sync(wanted: &DesiredState, pods: &[ObservedPod], rules: RolloutRules) ->
         .collect();
     // Delete all pods beyond the replica count at once, like Kubernetes' `processCondemned`.
     let mut condemned: Vec<&ObservedPod> =
-        pods.iter().filter(|pod| pod.ordinal >= wanted.replicas && !pod.terminating).collect();
+        pods.iter().filter(|pod| pod.ordinal >= desired.replicas && !pod.terminating).collect();
     condemned.sort_by_key(|pod| std::cmp::Reverse(pod.ordinal));
     steps.extend(condemned.into_iter().map(|pod| Step::Delete { ordinal: pod.ordinal }));
 
-    let UpdateStrategy::Rolling { partition, unavailable_max } = wanted.update else {
+    let UpdateStrategy::Rolling { partition, unavailable_max } = desired.update else {
         return steps;
     };
-    let due = replicas.iter().skip(partition).rev();
+    let candidates = replicas.iter().skip(partition).rev();
     match rules {
-        RolloutRules::Before137 => steps.extend(next_before_137(wanted.newest, due)),
+        RolloutRules::Before137 => steps.extend(next_before_137(desired.newest, candidates)),
         RolloutRules::From137 => {
-            let away = replicas.iter().filter(|pod| is_unavailable(pod)).count();
-            steps.extend(next_from_137(wanted.newest, due, unavailable_max.saturating_sub(away)));
+            let unavailable = replicas.iter().filter(|pod| is_unavailable(pod)).count();
+            steps.extend(next_from_137(
+                desired.newest,
+                candidates,
+                unavailable_max.saturating_sub(unavailable),
+            ));
         }
     }
     steps
@@ -89,10 +93,10 @@ pub fn sync(wanted: &DesiredState, pods: &[ObservedPod], rules: RolloutRules) ->
 
 /// Returns the revision for a newly created pod: the newest, unless its ordinal is below the update
 /// partition. Mirrors Kubernetes' `newVersionedStatefulSetPod`.
-fn revision_of_new(wanted: &DesiredState, ordinal: usize) -> Revision {
-    match wanted.update {
-        UpdateStrategy::Rolling { partition, .. } if ordinal < partition => wanted.current,
-        UpdateStrategy::Rolling { .. } | UpdateStrategy::OnDelete => wanted.newest,
+fn revision_of_new(desired: &DesiredState, ordinal: usize) -> Revision {
+    match desired.update {
+        UpdateStrategy::Rolling { partition, .. } if ordinal < partition => desired.current,
+        UpdateStrategy::Rolling { .. } | UpdateStrategy::OnDelete => desired.newest,
     }
 }
 
@@ -100,9 +104,9 @@ fn revision_of_new(wanted: &DesiredState, ordinal: usize) -> Revision {
 /// ordinal, unless a pod above it is unavailable.
 fn next_before_137<'a>(
     newest: Revision,
-    due: impl Iterator<Item = &'a ObservedPod>,
+    candidates: impl Iterator<Item = &'a ObservedPod>,
 ) -> Option<Step> {
-    for pod in due {
+    for pod in candidates {
         if pod.revision != newest && !pod.terminating {
             return Some(Step::Delete { ordinal: pod.ordinal });
         }
@@ -118,13 +122,13 @@ fn next_before_137<'a>(
 /// `budget`.
 fn next_from_137<'a>(
     newest: Revision,
-    due: impl Iterator<Item = &'a ObservedPod>,
+    candidates: impl Iterator<Item = &'a ObservedPod>,
     budget: usize,
 ) -> Vec<Step> {
-    let (away, serving): (Vec<&ObservedPod>, Vec<&ObservedPod>) = due
+    let (unavailable, serving): (Vec<&ObservedPod>, Vec<&ObservedPod>) = candidates
         .filter(|pod| pod.revision != newest && !pod.terminating)
         .partition(|pod| is_unavailable(pod));
-    let next = away.into_iter().chain(serving.into_iter().take(budget));
+    let next = unavailable.into_iter().chain(serving.into_iter().take(budget));
     next.map(|pod| Step::Delete { ordinal: pod.ordinal }).collect()
 }
 
@@ -134,9 +138,9 @@ fn is_unavailable(pod: &ObservedPod) -> bool {
 
 /// Whether a rolling update has finished: every pod is ready and on the newest revision. Mirrors
 /// Kubernetes' `completeRollingUpdate`.
-pub fn is_complete(wanted: &DesiredState, pods: &[ObservedPod]) -> bool {
-    matches!(wanted.update, UpdateStrategy::Rolling { .. })
-        && pods.iter().all(|pod| pod.ready && !pod.terminating && pod.revision == wanted.newest)
+pub fn is_complete(desired: &DesiredState, pods: &[ObservedPod]) -> bool {
+    matches!(desired.update, UpdateStrategy::Rolling { .. })
+        && pods.iter().all(|pod| pod.ready && !pod.terminating && pod.revision == desired.newest)
 }
 
 #[cfg(test)]
@@ -160,8 +164,8 @@ mod tests {
 
     fn steps(replicas: usize, line: &str, rules: RolloutRules) -> String {
         let update = UpdateStrategy::Rolling { partition: 0, unavailable_max: 1 };
-        let wanted = DesiredState { replicas, update, current: 1, newest: 2 };
-        let steps = sync(&wanted, &pods(line), rules).into_iter().map(|step| match step {
+        let desired = DesiredState { replicas, update, current: 1, newest: 2 };
+        let steps = sync(&desired, &pods(line), rules).into_iter().map(|step| match step {
             Step::Create { ordinal, revision } => format!("+{ordinal}:{revision}"),
             Step::Delete { ordinal } => format!("-{ordinal}"),
         });
@@ -169,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn pods_are_made_and_replaced_in_the_controllers_order() {
+    fn pods_are_created_and_replaced_in_kubernetes_order() {
         // Columns: replicas, pods, expected steps before Kubernetes 1.37, expected steps from 1.37.
         let table = [
             (3, "- - -", "+0:2 +1:2 +2:2", "+0:2 +1:2 +2:2"),
@@ -211,22 +215,22 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_keeps_the_lower_ones_as_they_are() {
+    fn pods_below_the_partition_are_not_updated() {
         let update = UpdateStrategy::Rolling { partition: 2, unavailable_max: 1 };
-        let wanted = DesiredState { replicas: 3, update, current: 1, newest: 2 };
+        let desired = DesiredState { replicas: 3, update, current: 1, newest: 2 };
         for rules in [RolloutRules::Before137, RolloutRules::From137] {
-            let next = sync(&wanted, &pods("1r - 1r"), rules);
+            let next = sync(&desired, &pods("1r - 1r"), rules);
             assert_eq!(next[0], Step::Create { ordinal: 1, revision: 1 });
-            assert_eq!(sync(&wanted, &pods("1r 1r 2r"), rules), []);
+            assert_eq!(sync(&desired, &pods("1r 1r 2r"), rules), []);
         }
     }
 
     #[test]
     fn on_delete_replaces_nothing_by_itself() {
-        let wanted =
+        let desired =
             DesiredState { replicas: 3, update: UpdateStrategy::OnDelete, current: 1, newest: 2 };
-        assert_eq!(sync(&wanted, &pods("1r 1r 1n"), RolloutRules::Before137), []);
-        let again = sync(&wanted, &pods("1r 1r -"), RolloutRules::Before137);
+        assert_eq!(sync(&desired, &pods("1r 1r 1n"), RolloutRules::Before137), []);
+        let again = sync(&desired, &pods("1r 1r -"), RolloutRules::Before137);
         assert_eq!(again, [Step::Create { ordinal: 2, revision: 2 }]);
     }
 }

@@ -131,7 +131,7 @@ impl ClusterIpService {
         let last = u8::try_from(known + 10).expect("few Services");
         let address = Ipv4Addr::new(high, low, 0, last);
         let script = format!("ip addr add {address}/32 dev lo");
-        world.machine.run(&script).await.unwrap_or_else(|why| panic!("{why}"));
+        world.machine.run(&script).await.unwrap_or_else(|error| panic!("{error}"));
         let mut published = Self { address, outside: BTreeMap::new(), targets: BTreeMap::new() };
         for port in ports.iter().copied() {
             let targets = Targets::default();

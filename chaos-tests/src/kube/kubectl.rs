@@ -15,7 +15,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 
 use super::service;
-use super::set::Set;
+use super::set::SimulatedStatefulSet;
 use super::world::{NAMESPACE, World, lock};
 use crate::machine::quoted_path;
 
@@ -30,7 +30,7 @@ pub(super) fn install(folder: &Path) {
 
 /// Executes the commands queued by the `kubectl` stub and writes a response file for each one that
 /// has finished.
-pub(super) fn handle_requests(world: &Arc<World>, set: &Mutex<Set>) {
+pub(super) fn handle_requests(world: &Arc<World>, set: &Mutex<SimulatedStatefulSet>) {
     let requests = world.folder.join("requests");
     for entry in fs::read_dir(requests).into_iter().flatten().flatten() {
         let path = entry.path();
@@ -38,16 +38,16 @@ pub(super) fn handle_requests(world: &Arc<World>, set: &Mutex<Set>) {
             continue;
         }
         let text = fs::read_to_string(&path).expect("the script wrote text");
-        let words: Vec<_> = text.lines().collect();
-        if let Some(answer) = execute(world, set, &words) {
-            let (code, said) = match answer {
-                CommandResult::Done(said) => (0, said),
-                CommandResult::Failed(said) => (1, said),
+        let args: Vec<_> = text.lines().collect();
+        if let Some(result) = execute(world, set, &args) {
+            let (code, output) = match result {
+                CommandResult::Done(output) => (0, output),
+                CommandResult::Failed(output) => (1, output),
             };
             fs::remove_file(&path).expect("it was read");
-            let made = path.with_extension("new");
-            fs::write(&made, format!("{code}\n{said}\n")).expect("written");
-            fs::rename(&made, path.with_extension("answer")).expect("moved");
+            let temporary = path.with_extension("new");
+            fs::write(&temporary, format!("{code}\n{output}\n")).expect("written");
+            fs::rename(&temporary, path.with_extension("answer")).expect("moved");
         }
     }
 }
@@ -60,8 +60,12 @@ enum CommandResult {
 
 /// Executes one `kubectl` command. Returns `None` if it must keep waiting, as `rollout status`
 /// does.
-fn execute(world: &Arc<World>, set: &Mutex<Set>, words: &[&str]) -> Option<CommandResult> {
-    Some(match words {
+fn execute(
+    world: &Arc<World>,
+    set: &Mutex<SimulatedStatefulSet>,
+    args: &[&str],
+) -> Option<CommandResult> {
+    Some(match args {
         ["create", "secret", "generic", name, literals @ ..] => {
             let literals = literals.iter().filter_map(|word| word.strip_prefix("--from-literal="));
             let texts = literals.filter_map(|word| word.split_once('='));
@@ -77,7 +81,7 @@ fn execute(world: &Arc<World>, set: &Mutex<Set>, words: &[&str]) -> Option<Comma
         }
         ["rollout", "restart", target] => {
             let name = target.trim_start_matches("statefulset/");
-            let when = format!("{:?}", world.began.elapsed());
+            let when = format!("{:?}", world.started.elapsed());
             if lock(&world.objects).restart(name, &when) {
                 CommandResult::Done(format!("statefulset.apps/{name} restarted"))
             } else {
@@ -92,9 +96,9 @@ fn execute(world: &Arc<World>, set: &Mutex<Set>, words: &[&str]) -> Option<Comma
         }
         ["port-forward", target, port] => {
             let name = target.trim_start_matches("service/").trim_start_matches("svc/");
-            let (here, there) = port.split_once(':').unwrap_or((port, port));
-            let ports = here.parse::<u16>().ok().zip(there.parse::<u16>().ok());
-            let Some((here, there)) = ports else {
+            let (local_port, service_port) = port.split_once(':').unwrap_or((port, port));
+            let ports = local_port.parse::<u16>().ok().zip(service_port.parse::<u16>().ok());
+            let Some((local_port, service_port)) = ports else {
                 return Some(CommandResult::Failed(format!("no port {port}")));
             };
             let set = lock(set);
@@ -102,20 +106,20 @@ fn execute(world: &Arc<World>, set: &Mutex<Set>, words: &[&str]) -> Option<Comma
                 .discovery
                 .services
                 .get(name)
-                .and_then(|service| service.targets.get(&there))
+                .and_then(|service| service.targets.get(&service_port))
                 .cloned();
             let Some(targets) = targets else {
                 return Some(CommandResult::Failed(format!("no service {name}")));
             };
             world.machine.serve(async move {
-                match TcpListener::bind((Ipv4Addr::LOCALHOST, here)) {
+                match TcpListener::bind((Ipv4Addr::LOCALHOST, local_port)) {
                     Ok(listener) => service::balance(listener, targets).await,
                     // Another command forwards this port already.
                     Err(error) => assert_eq!(error.kind(), ErrorKind::AddrInUse, "{error}"),
                 }
             });
-            CommandResult::Done(format!("Forwarding from 127.0.0.1:{here} -> {there}"))
+            CommandResult::Done(format!("Forwarding from 127.0.0.1:{local_port} -> {service_port}"))
         }
-        words => CommandResult::Failed(format!("the model has no kubectl {}", words.join(" "))),
+        args => CommandResult::Failed(format!("the model has no kubectl {}", args.join(" "))),
     })
 }

@@ -48,7 +48,7 @@ pub(super) struct Pod {
     /// The directories of the pod's persistent volume claims, by volume name.
     pub(super) claims: BTreeMap<String, PathBuf>,
     pub(super) number: usize,
-    pub(super) life: PodRuntime,
+    pub(super) runtime: PodRuntime,
 }
 
 /// A pod's runtime state, and the channels used to delete or signal it.
@@ -77,21 +77,21 @@ pub(super) enum Termination {
 
 /// Why a container ended.
 enum ExitReason {
-    Itself,
+    Exited,
     Deleted,
 }
 
 impl Pod {
     pub(super) fn state(&self) -> State {
-        *self.life.state.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.runtime.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn change(&self, change: impl FnOnce(&mut State)) {
-        change(&mut self.life.state.lock().unwrap_or_else(PoisonError::into_inner));
+        change(&mut self.runtime.state.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
     pub(super) fn is_terminating(&self) -> bool {
-        self.life.end.borrow().is_some()
+        self.runtime.end.borrow().is_some()
     }
 
     pub(super) fn observe(&self) -> ObservedPod {
@@ -99,11 +99,11 @@ impl Pod {
         ObservedPod { ordinal, revision, ready, terminating: self.is_terminating() }
     }
 
-    pub(super) fn delete(&self, how: Termination) {
-        self.life.end.send_if_modified(|end| {
-            let sooner = end.is_none() || how == Termination::Now;
+    pub(super) fn delete(&self, termination: Termination) {
+        self.runtime.end.send_if_modified(|end| {
+            let sooner = end.is_none() || termination == Termination::Now;
             if sooner {
-                *end = Some(how);
+                *end = Some(termination);
             }
             sooner
         });
@@ -111,7 +111,7 @@ impl Pod {
 
     /// Signals the container's process 1 from outside, as the kernel does when memory runs out.
     pub(super) fn signal(&self, signal: Signal) {
-        self.life.signal.send_replace(Some(signal));
+        self.runtime.signal.send_replace(Some(signal));
     }
 
     fn network(&self) -> String {
@@ -126,7 +126,7 @@ impl Pod {
             volumes = Volumes::mount(&self.name, &self.template.spec, &self.fields, &world, &folder) => {
                 Some(volumes)
             }
-            _ = self.ended() => None,
+            _ = self.await_deletion() => None,
         };
         if let Some(mut volumes) = volumes {
             let refreshed = async {
@@ -163,7 +163,7 @@ impl Pod {
 
     async fn disconnect(&self, world: &World) {
         let script = format!("ip netns del {}", self.network());
-        world.machine.run(&script).await.unwrap_or_else(|why| panic!("{why}"));
+        world.machine.run(&script).await.unwrap_or_else(|error| panic!("{error}"));
     }
 
     /// Disconnects the pod from all other pods, or reconnects it. The kubelet and the Service's
@@ -175,17 +175,17 @@ impl Pod {
             "ip -n {network} route del {POD_SUBNET} || ip -n {network} route del blackhole {POD_SUBNET}\n\
              ip -n {network} route add {kind}{POD_SUBNET}{through}"
         );
-        world.machine.run(&script).await.unwrap_or_else(|why| panic!("{why}"));
+        world.machine.run(&script).await.unwrap_or_else(|error| panic!("{error}"));
     }
 
     async fn run_containers(&self, world: &World, folder: &Path) {
         let mut pause = Duration::ZERO;
         loop {
-            let plan = self.container_config(world, folder);
-            let mut container = Container::start(&world.machine, &plan).await;
+            let config = self.container_config(world, folder);
+            let mut container = Container::start(&world.machine, &config).await;
             self.change(|state| state.starts += 1);
             let ended = self.run(world, &mut container).await;
-            let _ = fs::remove_file(&plan.exec);
+            let _ = fs::remove_file(&config.exec);
             self.change(|state| state.ready = false);
             if matches!(ended, ExitReason::Deleted) || self.is_terminating() {
                 return;
@@ -196,7 +196,7 @@ impl Pod {
             );
             tokio::select! {
                 () = sleep(pause) => {}
-                _ = self.ended() => return,
+                _ = self.await_deletion() => return,
             }
             pause = (pause * 2).clamp(BACK_OFF, BACK_OFF_MAX);
         }
@@ -205,20 +205,20 @@ impl Pod {
     /// Supervises one container until it ends.
     async fn run(&self, world: &World, container: &mut Container) -> ExitReason {
         let started = watch::Sender::new(false);
-        let mut signals = self.life.signal.subscribe();
+        let mut signals = self.runtime.signal.subscribe();
         signals.mark_unchanged();
         let readiness = self.watch_readiness(world, started.subscribe());
         let liveness = self.watch_liveness(world, &started);
         tokio::pin!(readiness, liveness);
         let (grace, deleted) = loop {
             tokio::select! {
-                () = container.wait() => return ExitReason::Itself,
+                () = container.wait() => return ExitReason::Exited,
                 () = &mut readiness => unreachable!("the readiness loop never returns"),
                 grace = &mut liveness => {
                     world.log_event(&self.name, "liveness probe failed: restarting");
                     break (grace, false);
                 }
-                end = self.ended() => break match end {
+                end = self.await_deletion() => break match end {
                     Termination::Graceful => (self.grace(None), true),
                     Termination::Now => (Duration::ZERO, true),
                 },
@@ -235,12 +235,12 @@ impl Pod {
             () = self.stop(world, container, grace) => {}
             () = &mut readiness => unreachable!("the readiness loop never returns"),
         }
-        if deleted { ExitReason::Deleted } else { ExitReason::Itself }
+        if deleted { ExitReason::Deleted } else { ExitReason::Exited }
     }
 
     async fn stop(&self, world: &World, container: &mut Container, grace: Duration) {
         if !grace.is_zero() {
-            let mut end = self.life.end.subscribe();
+            let mut end = self.runtime.end.subscribe();
             tokio::select! {
                 () = self.stop_gracefully(world, container, grace) => {}
                 _ = end.wait_for(|end| *end == Some(Termination::Now)) => {}
@@ -253,9 +253,9 @@ impl Pod {
     /// Runs the `preStop` hook and sends SIGTERM. Returns when the container exits or the grace
     /// period ends.
     async fn stop_gracefully(&self, world: &World, container: &mut Container, grace: Duration) {
-        let began = Instant::now();
+        let started = Instant::now();
         if let Some(hook) = &self.template.container().lifecycle.pre_stop {
-            let said = match hook {
+            let outcome = match hook {
                 Hook::Sleep { seconds } => {
                     let slept = timeout(grace, sleep(Duration::from_secs(*seconds))).await;
                     slept.map(|()| "sleep finished".to_owned())
@@ -266,17 +266,24 @@ impl Pod {
                     output.map(|output| describe_output(&output.expect("nsenter is there")))
                 }
             };
-            let said = said.unwrap_or_else(|_| "it did not end within the grace period".into());
-            world.log_event(&self.name, &format!("preStop, after {:.1?}: {said}", began.elapsed()));
+            let outcome =
+                outcome.unwrap_or_else(|_| "it did not end within the grace period".into());
+            world.log_event(
+                &self.name,
+                &format!("preStop, after {:.1?}: {outcome}", started.elapsed()),
+            );
         }
         container.signal(Signal::TERM);
-        let left = grace.saturating_sub(began.elapsed()).max(GRACE_MIN);
-        let told = Instant::now();
-        let said = match timeout(left, container.wait()).await {
+        let left = grace.saturating_sub(started.elapsed()).max(GRACE_MIN);
+        let signalled_at = Instant::now();
+        let outcome = match timeout(left, container.wait()).await {
             Ok(()) => "exited",
             Err(_) => "still running, sending SIGKILL",
         };
-        world.log_event(&self.name, &format!("{:.1?} after SIGTERM: {said}", told.elapsed()));
+        world.log_event(
+            &self.name,
+            &format!("{:.1?} after SIGTERM: {outcome}", signalled_at.elapsed()),
+        );
     }
 
     /// Returns the termination grace period: the failed probe's override if it has one, otherwise
@@ -286,8 +293,8 @@ impl Pod {
         Duration::from_secs(own.unwrap_or(self.template.spec.termination_grace_period_seconds))
     }
 
-    async fn ended(&self) -> Termination {
-        let mut end = self.life.end.subscribe();
+    async fn await_deletion(&self) -> Termination {
+        let mut end = self.runtime.end.subscribe();
         let end = end.wait_for(Option::is_some).await.expect("the pod holds the sender");
         end.expect("the value was awaited")
     }
@@ -312,14 +319,14 @@ impl Pod {
         started.send_replace(true);
         let Some(probe) = &container.liveness_probe else { return std::future::pending().await };
         sleep(Duration::from_secs(probe.initial_delay_seconds)).await;
-        let mut tally = ProbeState::new(true);
+        let mut probe_state = ProbeState::new(true);
         loop {
-            tally.add(
+            probe_state.add(
                 self.run_probe(world, probe).await,
                 probe.success_threshold,
                 probe.failure_threshold,
             );
-            if !tally.passes {
+            if !probe_state.passes {
                 return self.grace(Some(probe));
             }
             sleep(Duration::from_secs(probe.period_seconds)).await;
@@ -335,17 +342,17 @@ impl Pod {
             return std::future::pending().await;
         };
         sleep(Duration::from_secs(probe.initial_delay_seconds)).await;
-        let mut tally = ProbeState::new(false);
+        let mut probe_state = ProbeState::new(false);
         loop {
-            tally.add(
+            probe_state.add(
                 self.run_probe(world, probe).await,
                 probe.success_threshold,
                 probe.failure_threshold,
             );
-            if self.state().ready != tally.passes {
-                world.log_event(&self.name, if tally.passes { "ready" } else { "not ready" });
+            if self.state().ready != probe_state.passes {
+                world.log_event(&self.name, if probe_state.passes { "ready" } else { "not ready" });
             }
-            self.change(|state| state.ready = tally.passes);
+            self.change(|state| state.ready = probe_state.passes);
             sleep(Duration::from_secs(probe.period_seconds)).await;
         }
     }
@@ -359,9 +366,9 @@ impl Pod {
                 world.machine.in_network(probe::get(self.address, port, path.clone(), limit)).await
             }
             ProbeHandler::Exec { command } => {
-                let mut asked = Command::new(self.exec(world));
-                asked.args(command).stdin(Stdio::null()).kill_on_drop(true);
-                let output = timeout(limit, asked.output()).await;
+                let mut probe_command = Command::new(self.exec(world));
+                probe_command.args(command).stdin(Stdio::null()).kill_on_drop(true);
+                let output = timeout(limit, probe_command.output()).await;
                 matches!(output, Ok(Ok(output)) if output.status.success())
             }
         }
@@ -386,7 +393,7 @@ impl Pod {
         } else {
             container.command.clone()
         };
-        let words = entry.iter().chain(&container.args).map(|word| expand(word, &env)).collect();
+        let args = entry.iter().chain(&container.args).map(|word| expand(word, &env)).collect();
         let mut mounts: Vec<_> = container
             .volume_mounts
             .iter()
@@ -407,7 +414,7 @@ impl Pod {
             pod: self.name.clone(),
             network: self.network(),
             program: self.program.clone(),
-            argv: words,
+            argv: args,
             env,
             mounts,
             user,

@@ -40,7 +40,7 @@ impl ProbeState {
 
 /// One GET on a new connection, without verifying the certificate. 200 to 399 is a success.
 pub(super) async fn get(address: Ipv4Addr, port: u16, path: String, limit: Duration) -> bool {
-    let asked = async {
+    let request = async {
         let stream = TcpStream::connect(SocketAddr::from((address, port))).await.ok()?;
         let name = ServerName::from(std::net::IpAddr::from(address));
         let mut stream =
@@ -54,7 +54,7 @@ pub(super) async fn get(address: Ipv4Addr, port: u16, path: String, limit: Durat
         stream.read_exact(&mut start).await.ok()?;
         std::str::from_utf8(&start).ok()?.strip_prefix("HTTP/1.1 ")?.parse::<u16>().ok()
     };
-    matches!(timeout(limit, asked).await, Ok(Some(200..400)))
+    matches!(timeout(limit, request).await, Ok(Some(200..400)))
 }
 
 fn insecure_tls_config() -> Arc<ClientConfig> {
@@ -113,13 +113,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_state_changes_after_as_many_results_as_its_threshold() {
-        let mut tally = ProbeState::new(false);
+    fn probe_state_changes_at_its_threshold() {
+        let mut state = ProbeState::new(false);
         for (passed, passes) in
             [(true, true), (false, true), (true, true), (false, true), (false, false)]
         {
-            tally.add(passed, 1, 2);
-            assert_eq!(tally.passes, passes);
+            state.add(passed, 1, 2);
+            assert_eq!(state.passes, passes);
         }
     }
 }

@@ -20,21 +20,21 @@ use super::world::{NAMESPACE, World, lock};
 
 /// The behaviour of a Kubernetes version.
 #[derive(Clone, Debug)]
-pub struct Version {
+pub struct KubernetesVersion {
     pub rules: RolloutRules,
     /// The zone label of each pod, by ordinal, as Kubernetes 1.35 and later set it. Empty for no
     /// labels.
     pub zones: &'static [&'static str],
 }
 
-impl Default for Version {
+impl Default for KubernetesVersion {
     fn default() -> Self {
         Self { rules: RolloutRules::Before137, zones: &[] }
     }
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Set {
+pub(super) struct SimulatedStatefulSet {
     /// The binary in the image of the most recently applied chart.
     pub(super) program: PathBuf,
     /// The revision history: each pod template with the binary of its image.
@@ -45,13 +45,13 @@ pub(super) struct Set {
     /// The tasks that run the pods.
     pub(super) pod_tasks: Vec<AbortHandle>,
     /// The number of pods created so far, used to give each a unique address.
-    made: usize,
+    pods_created: usize,
     /// Persistent volume claims whose data is lost. The replacement pod gets an empty volume.
     pub(super) lost_claims: BTreeSet<PathBuf>,
     pub(super) discovery: Discovery,
 }
 
-impl Set {
+impl SimulatedStatefulSet {
     /// Makes this pod template the newest revision, reusing its revision number if it was applied
     /// before.
     fn revise(&mut self, template: &Value) {
@@ -78,7 +78,7 @@ impl Set {
     pub(super) fn status(&self, world: &World) -> SetStatus {
         let objects = lock(&world.objects);
         let set = objects.set.as_ref().expect("a chart is installed");
-        let seen: Vec<_> = self.pods.iter().map(|pod| pod.observe()).collect();
+        let observed_pods: Vec<_> = self.pods.iter().map(|pod| pod.observe()).collect();
         let new = |pod: &&controller::ObservedPod| pod.revision == self.newest && !pod.terminating;
         // Model `observedGeneration`: the controller is up to date once the applied pod template is
         // its newest revision.
@@ -89,8 +89,8 @@ impl Set {
             generation: 1,
             observed_generation: usize::from(observed),
             replicas: set.replicas,
-            ready: seen.iter().filter(|pod| pod.ready).count(),
-            updated: seen.iter().filter(new).count(),
+            ready: observed_pods.iter().filter(|pod| pod.ready).count(),
+            updated: observed_pods.iter().filter(new).count(),
             partition: match set.update {
                 UpdateStrategy::OnDelete => None,
                 UpdateStrategy::Rolling { partition, .. } => Some(partition),
@@ -101,21 +101,21 @@ impl Set {
     }
 
     /// Runs one reconciliation pass over the pods and Services.
-    pub(super) fn sync(&mut self, world: &Arc<World>, version: &Version) {
+    pub(super) fn sync(&mut self, world: &Arc<World>, version: &KubernetesVersion) {
         self.pods.retain(|pod| !pod.state().gone);
         let set = lock(&world.objects).set.clone();
         if let Some(set) = set {
             self.revise(&set.template);
-            let wanted = self.desired_state(&set);
-            let seen: Vec<_> = self.pods.iter().map(|pod| pod.observe()).collect();
-            for step in controller::sync(&wanted, &seen, version.rules) {
+            let desired = self.desired_state(&set);
+            let observed_pods: Vec<_> = self.pods.iter().map(|pod| pod.observe()).collect();
+            for step in controller::sync(&desired, &observed_pods, version.rules) {
                 world.log_event("controller", &format!("{step:?}"));
                 match step {
                     Step::Create { ordinal, revision } => {
                         let pod = self.create_pod(world, version, &set, ordinal, revision);
-                        let life =
+                        let task =
                             tokio::spawn(Arc::clone(&pod).run_until_deleted(Arc::clone(world)));
-                        self.pod_tasks.push(life.abort_handle());
+                        self.pod_tasks.push(task.abort_handle());
                         self.pods.push(pod);
                         self.pods.sort_by_key(|pod| pod.ordinal);
                     }
@@ -125,7 +125,7 @@ impl Set {
                     }
                 }
             }
-            if controller::is_complete(&wanted, &seen) {
+            if controller::is_complete(&desired, &observed_pods) {
                 self.current = self.newest;
             }
         }
@@ -135,7 +135,7 @@ impl Set {
     fn create_pod(
         &mut self,
         world: &World,
-        version: &Version,
+        version: &KubernetesVersion,
         set: &StatefulSet,
         ordinal: usize,
         revision: Revision,
@@ -155,9 +155,10 @@ impl Set {
             (claim.clone(), folder)
         });
         let claims = claims.collect();
-        self.made += 1;
+        self.pods_created += 1;
         // Skip 10.244.0.1, which is the simulated host's own address.
-        let [high, low] = u16::try_from(self.made + 1).expect("addresses are left").to_be_bytes();
+        let [high, low] =
+            u16::try_from(self.pods_created + 1).expect("addresses are left").to_be_bytes();
         let address = Ipv4Addr::new(10, 244, high, low);
         let mut labels = template.metadata.labels.clone();
         if let Some(zone) = version.zones.get(ordinal) {
@@ -180,8 +181,8 @@ impl Set {
             program: program.clone(),
             fields,
             claims,
-            number: self.made,
-            life: PodRuntime::default(),
+            number: self.pods_created,
+            runtime: PodRuntime::default(),
         })
     }
 }

@@ -317,8 +317,8 @@ fn thirty() -> u64 {
 }
 
 /// Deserializes `value`, treating `null` as an empty map.
-pub(super) fn read<T: for<'de> Deserialize<'de>>(value: &Value, what: &str) -> T {
+pub(super) fn read<T: for<'de> Deserialize<'de>>(value: &Value, kind: &str) -> T {
     let value =
         if value.is_null() { Value::Object(serde_json::Map::default()) } else { value.clone() };
-    serde_json::from_value(value).unwrap_or_else(|error| panic!("{what}: {error}"))
+    serde_json::from_value(value).unwrap_or_else(|error| panic!("{kind}: {error}"))
 }

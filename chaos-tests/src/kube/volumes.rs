@@ -128,15 +128,15 @@ fn add_fields(files: &mut Files, fields: &Fields, pod: &PodFields, mode: u32) {
 /// same folder.
 pub(super) fn write(folder: &Path, files: &Files, group: Option<u32>, number: usize) {
     let payload = format!("..payload_{number}");
-    let made = folder.join(&payload);
-    fs::create_dir_all(&made).expect("the directory is created");
+    let payload_dir = folder.join(&payload);
+    fs::create_dir_all(&payload_dir).expect("the directory is created");
     for (path, (text, mode)) in files {
-        let file = made.join(path);
+        let file = payload_dir.join(path);
         fs::create_dir_all(file.parent().expect("the path has a parent")).expect("created");
         fs::write(&file, text).expect("written");
         set_ownership(&file, group, *mode);
     }
-    set_ownership(&made, group, 0o755);
+    set_ownership(&payload_dir, group, 0o755);
     let data = folder.join("..data");
     let before = fs::read_link(&data).ok();
     let link = folder.join("..data_tmp");
@@ -197,9 +197,9 @@ mod tests {
         let read = |name: &str| fs::read_to_string(folder.path().join(name)).ok();
         write(folder.path(), &files(&[("a", "1"), ("b/c", "2")]), None, 0);
         assert_eq!((read("a").as_deref(), read("b/c").as_deref()), (Some("1"), Some("2")));
-        let held = fs::canonicalize(folder.path().join("a")).expect("the file exists");
+        let old_path = fs::canonicalize(folder.path().join("a")).expect("the file exists");
         write(folder.path(), &files(&[("a", "3")]), None, 1);
         assert_eq!((read("a").as_deref(), read("b/c")), (Some("3"), None));
-        assert!(!held.exists(), "the old directory must be removed");
+        assert!(!old_path.exists(), "the old directory must be removed");
     }
 }

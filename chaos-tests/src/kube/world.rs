@@ -21,7 +21,7 @@ pub(super) struct World {
     pub(super) machine: Machine,
     pub(super) folder: PathBuf,
     pub(super) objects: Mutex<Objects>,
-    pub(super) began: Instant,
+    pub(super) started: Instant,
 }
 
 impl World {
@@ -31,7 +31,7 @@ impl World {
             fs::create_dir(folder.join(name)).expect("the directory is created");
         }
         populate_etc(&folder);
-        Self { machine, folder, objects: Mutex::default(), began: Instant::now() }
+        Self { machine, folder, objects: Mutex::default(), started: Instant::now() }
     }
 
     pub(super) fn text(
@@ -49,11 +49,15 @@ impl World {
     }
 
     /// Logs an event, as `kubectl get events` would show it.
-    pub(super) fn log_event(&self, who: &str, what: &str) {
+    pub(super) fn log_event(&self, source: &str, message: &str) {
         let mut log = File::options().create(true).append(true).open(self.log("events"));
         if let Ok(log) = &mut log {
-            let _ =
-                writeln!(log, "{:8.2} {who}: {}", self.began.elapsed().as_secs_f64(), what.trim());
+            let _ = writeln!(
+                log,
+                "{:8.2} {source}: {}",
+                self.started.elapsed().as_secs_f64(),
+                message.trim()
+            );
         }
     }
 }

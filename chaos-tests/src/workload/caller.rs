@@ -64,7 +64,7 @@ impl Caller {
 
     /// Reads or changes an existing key or version.
     pub async fn act(&self, node: usize, key: &str, action: Action) -> Outcome {
-        let change = |verb: &str| post(&format!("/{key}/{verb}"), &json!({}));
+        let change = |operation: &str| post(&format!("/{key}/{operation}"), &json!({}));
         let request = match action {
             Action::Describe => Request::get(format!("/v1/keys/{key}")),
             Action::Rotate => change("rotate"),
@@ -116,10 +116,10 @@ impl Caller {
             aad: value.aad(),
             ..Decrypt::default()
         };
-        let compare = |opened: Plaintext| {
+        let compare = |decrypted: Plaintext| {
             let expected = Value::plaintext(value.seed, value.len);
-            if opened.plaintext.expose(|bytes| bytes == expected) {
-                ObservedResponse::Used { version: opened.version }
+            if decrypted.plaintext.expose(|bytes| bytes == expected) {
+                ObservedResponse::Used { version: decrypted.version }
             } else {
                 ObservedResponse::Wrong("other bytes than were encrypted".into())
             }
@@ -134,12 +134,12 @@ impl Caller {
         key: &str,
         action: Action,
         request: Request,
-        answer: impl FnOnce(T) -> ObservedResponse,
+        observe: impl FnOnce(T) -> ObservedResponse,
     ) -> Outcome {
         let called = self.recorder.now();
         let response = self.nodes[node].send(request).await;
         let receipt = response.as_ref().ok().and_then(|response| response.head().leaf);
-        let outcome = outcome(response.and_then(|response| response.json()), answer);
+        let outcome = outcome(response.and_then(|response| response.json()), observe);
         self.recorder.record(Operation {
             client: self.number,
             node: u32::try_from(node).expect("few nodes"),
@@ -161,9 +161,9 @@ fn post(below_keys: &str, body: &impl Serialize) -> Request {
 }
 
 /// Classifies the result of one attempt as a success, a definite failure or unknown.
-fn outcome<T>(result: Result<T, Error>, answer: impl FnOnce(T) -> ObservedResponse) -> Outcome {
+fn outcome<T>(result: Result<T, Error>, observe: impl FnOnce(T) -> ObservedResponse) -> Outcome {
     match result {
-        Ok(value) => Outcome::Ok(answer(value)),
+        Ok(value) => Outcome::Ok(observe(value)),
         Err(Error::Problem(problem)) if problem.code == Code::OutcomeUnknown => Outcome::Unknown,
         Err(Error::Problem(problem)) => Outcome::Refused(problem.code.as_str().to_owned()),
         Err(Error::Unreachable { maybe_done: true, .. }) => Outcome::Unknown,

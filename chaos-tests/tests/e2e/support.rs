@@ -73,10 +73,10 @@ pub(crate) async fn metrics(cluster: &DevCluster, node: usize) -> Option<String>
 }
 
 /// Polls until the condition holds. Panics after `limit`.
-pub(crate) async fn until(what: &str, limit: Duration, mut holds: impl FnMut() -> bool) {
-    let give_up = Instant::now() + limit;
-    while !holds() {
-        assert!(Instant::now() < give_up, "{what}: not within {limit:?}");
+pub(crate) async fn until(description: &str, limit: Duration, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + limit;
+    while !condition() {
+        assert!(Instant::now() < deadline, "{description}: not within {limit:?}");
         sleep(Duration::from_millis(10)).await;
     }
 }
@@ -84,17 +84,17 @@ pub(crate) async fn until(what: &str, limit: Duration, mut holds: impl FnMut() -
 /// Polls the cluster status until the condition holds. Panics after `limit`.
 pub(crate) async fn until_status(
     cluster: &DevCluster,
-    what: &str,
+    description: &str,
     limit: Duration,
-    holds: impl Fn(&ClusterStatus) -> bool,
+    condition: impl Fn(&ClusterStatus) -> bool,
 ) {
-    let give_up = Instant::now() + limit;
+    let deadline = Instant::now() + limit;
     loop {
         let status = cluster.status().await;
-        if holds(&status) {
+        if condition(&status) {
             return;
         }
-        assert!(Instant::now() < give_up, "{what}: not within {limit:?}: {status:?}");
+        assert!(Instant::now() < deadline, "{description}: not within {limit:?}: {status:?}");
         sleep(Duration::from_millis(50)).await;
     }
 }
@@ -108,20 +108,23 @@ pub(crate) fn check_history(
 ) -> revocation::RevocationReport {
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{test_name}-{seed}.jsonl"));
     history.save(&path).expect("the history can be kept");
-    let search = checker::check(history, Duration::from_secs(30));
-    let rule = revocation::check(history);
-    println!("{search}\n{rule}");
+    let linearizability = checker::check(history, Duration::from_secs(30));
+    let revocations = revocation::check(history);
+    println!("{linearizability}\n{revocations}");
     let unknown = history.0.iter().filter(|one| one.outcome == Outcome::Unknown).count();
     figure("operations judged", history.0.len());
     figure("operations with unknown outcome", unknown);
-    figure("linearizability violations", search.violations.len());
-    figure("verdicts inconclusive", search.inconclusive.len());
-    figure("stale uses after a revocation", rule.stale.len());
+    figure("linearizability violations", linearizability.violations.len());
+    figure("verdicts inconclusive", linearizability.inconclusive.len());
+    figure("stale uses after a revocation", revocations.stale.len());
     let history = path.display();
-    assert!(search.violations.is_empty(), "CHAOS_SEED={seed}, history {history}: {search}");
-    assert!(rule.stale.is_empty(), "CHAOS_SEED={seed}, history {history}: {rule}");
-    assert!(search.inconclusive.is_empty(), "inconclusive is not a pass: {history}");
-    rule
+    assert!(
+        linearizability.violations.is_empty(),
+        "CHAOS_SEED={seed}, history {history}: {linearizability}"
+    );
+    assert!(revocations.stale.is_empty(), "CHAOS_SEED={seed}, history {history}: {revocations}");
+    assert!(linearizability.inconclusive.is_empty(), "inconclusive is not a pass: {history}");
+    revocations
 }
 
 /// Reads back the acknowledged keys and ciphertexts through every node, and returns the number of

@@ -112,7 +112,7 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
             if check { check_status(&log) } else { Ok(()) }
         }
         Command::Tail { after_leaf } => tail(&client()?, after_leaf).await,
-        Command::Search(search) => global.show(&search.run(&client()?, global).await?, |found| {
+        Command::Search(search) => global.show(&search.run(&client()?, global).await?, |result| {
             let row = |it: &AuditEntry| {
                 [
                     it.leaf.to_string(),
@@ -125,7 +125,7 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
             };
             rows(
                 ["LEAF", "AT", "ACTION", "KEYS", "OUTCOME", "PRINCIPAL"],
-                found.entries.iter().map(row),
+                result.entries.iter().map(row),
             )
             .when_empty("no records match")
         }),
@@ -135,9 +135,9 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
             write(printable::lines(&proof).as_bytes())
         }
         Command::Show { leaf, proof: false } => {
-            let found =
+            let result =
                 read_from_any_node(&client()?, async |node| node.audit_entry(leaf).await).await?;
-            global.show(&found, entry)
+            global.show(&result, entry)
         }
         Command::Tag { text } => {
             global.show(&client()?.audit_tags(text).await?, |it| it.tags.join("\n"))
@@ -247,11 +247,12 @@ async fn tail(client: &Client, after: Option<u64>) -> Result<(), CliError> {
         let request = || Request::get("/v1/audit/tail").query("after_leaf", last);
         let mut stream =
             read_from_any_node(client, async |node| node.download(request()).await).await?;
-        let mut unread = Vec::new();
-        while let Ok(Some(piece)) = stream.next().await {
-            unread.extend_from_slice(&piece);
-            let whole = unread.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
-            for line in String::from_utf8_lossy(unread.drain(..whole).as_slice()).lines() {
+        let mut buffer = Vec::new();
+        while let Ok(Some(chunk)) = stream.next().await {
+            buffer.extend_from_slice(&chunk);
+            let complete_len =
+                buffer.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
+            for line in String::from_utf8_lossy(buffer.drain(..complete_len).as_slice()).lines() {
                 let leaf = serde_json::from_str::<AuditEntry>(line).map_err(CliError::local)?.leaf;
                 // Gaps are normal when tailing one namespace, so only warn when tailing the whole
                 // log.
@@ -289,7 +290,7 @@ fn status(log: &AuditStatus) -> Page {
         }
     });
     let failing = |failure: &Option<String>| {
-        failure.as_ref().map(|why| format!("; fails on {why}")).unwrap_or_default()
+        failure.as_ref().map(|reason| format!("; fails on {reason}")).unwrap_or_default()
     };
     let sinks = log
         .sinks
@@ -311,7 +312,9 @@ fn status(log: &AuditStatus) -> Page {
         ("origin", log.origin.clone()),
         (
             "state",
-            log.reason.as_ref().map_or(log.state.clone(), |why| format!("{}: {why}", log.state)),
+            log.reason
+                .as_ref()
+                .map_or(log.state.clone(), |reason| format!("{}: {reason}", log.state)),
         ),
         ("leaves", format!("{}, kept from {}", log.size, log.minimum)),
         ("checkpoint", format!("{} at {}", log.checkpoint_size, or_dash(log.checkpoint_at))),

@@ -98,9 +98,9 @@ pub(crate) async fn run(backup: Backup, global: &GlobalOptions) -> Result<(), Cl
     }
 }
 
-async fn take(take: CreateOptions, global: &GlobalOptions) -> Result<(), CliError> {
-    let recipients = recipients(&take)?;
-    let target = OutputTarget::open(&take.out, 0o600, take.force)?;
+async fn take(options: CreateOptions, global: &GlobalOptions) -> Result<(), CliError> {
+    let recipients = recipients(&options)?;
+    let target = OutputTarget::open(&options.out, 0o600, options.force)?;
     if target.is_terminal() {
         return Err(CliError::local("a backup cannot go to a terminal: name a file with --out"));
     }
@@ -109,9 +109,9 @@ async fn take(take: CreateOptions, global: &GlobalOptions) -> Result<(), CliErro
     let bar = progress(download.length().unwrap_or(0));
     let runtime = Handle::current();
     transfer(target, bar, move |target, bar| {
-        while let Some(piece) = runtime.block_on(download.next())? {
-            target.write_all(&piece).map_err(CliError::local)?;
-            bar.inc(piece.len() as u64);
+        while let Some(chunk) = runtime.block_on(download.next())? {
+            target.write_all(&chunk).map_err(CliError::local)?;
+            bar.inc(chunk.len() as u64);
         }
         Ok(())
     })
@@ -122,23 +122,23 @@ async fn take(take: CreateOptions, global: &GlobalOptions) -> Result<(), CliErro
 }
 
 /// Parses the backup's recipient keys, so that mistakes are caught before contacting the cluster.
-fn recipients(take: &CreateOptions) -> Result<Vec<String>, CliError> {
-    let mut texts: Vec<(String, String)> = take
+fn recipients(options: &CreateOptions) -> Result<Vec<String>, CliError> {
+    let mut texts: Vec<(String, String)> = options
         .recipients
         .iter()
         .map(|text| ("--recipient".to_owned(), text.trim().to_owned()))
         .collect();
-    if let Some(path) = &take.recipients_file {
+    if let Some(path) = &options.recipients_file {
         let text = files::read_text(path).map_err(CliError::unreadable)?;
-        let place = |at| format!("{}:{at}", path.display());
-        texts.extend(files::entries(&text).map(|(at, entry)| (place(at), entry.to_owned())));
+        let location = |at| format!("{}:{at}", path.display());
+        texts.extend(files::entries(&text).map(|(at, entry)| (location(at), entry.to_owned())));
     }
     if texts.is_empty() {
         return Err(CliError::local("a backup needs --recipient or --recipients-file"));
     }
-    let parse = |(place, text): (String, String)| {
+    let parse = |(location, text): (String, String)| {
         let recipient: Recipient =
-            text.parse().map_err(|error| CliError::local(format_args!("{place}: {error}")))?;
+            text.parse().map_err(|error| CliError::local(format_args!("{location}: {error}")))?;
         Ok(recipient.to_string())
     };
     texts.into_iter().map(parse).collect()
@@ -203,22 +203,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn recipients_are_checked_before_a_cluster_is_asked() {
+    fn recipients_are_validated_locally() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("recipients");
         let key = Identities::generate().recipients()[0].to_string();
-        let take = |recipients: &[&str], file: Option<&Path>| CreateOptions {
+        let options = |recipients: &[&str], file: Option<&Path>| CreateOptions {
             recipients: recipients.iter().map(ToString::to_string).collect(),
             recipients_file: file.map(Path::to_path_buf),
             out: STDIO_PATH.into(),
             force: false,
         };
         fs::write(&file, format!("\u{feff}# ours\r\n\r\n {key} # of the safe\r\n")).unwrap();
-        assert_eq!(recipients(&take(&[&key], Some(&file))).unwrap(), [key.clone(), key.clone()]);
+        assert_eq!(recipients(&options(&[&key], Some(&file))).unwrap(), [key.clone(), key.clone()]);
         fs::write(&file, format!("{key}\nnonsense\n")).unwrap();
-        let refused = recipients(&take(&[], Some(&file))).unwrap_err();
-        assert!(refused.to_string().contains("recipients:2: "), "{refused}");
-        assert!(recipients(&take(&[], None)).is_err());
+        let error = recipients(&options(&[], Some(&file))).unwrap_err();
+        assert!(error.to_string().contains("recipients:2: "), "{error}");
+        assert!(recipients(&options(&[], None)).is_err());
     }
 
     #[test]

@@ -113,15 +113,15 @@ pub(crate) async fn run(bench: Bench, global: &GlobalOptions) -> Result<(), CliE
             .map_err(CliError::local)?;
         runtime.block_on(measure(options, &shared))
     });
-    let (tally, elapsed) = worker.await.map_err(CliError::local)??;
-    let requests = tally.latency_us.len();
+    let (stats, elapsed) = worker.await.map_err(CliError::local)??;
+    let requests = stats.latency_us.len();
     if requests == 0
-        && let Some((error, _)) = tally.errors.first_key_value()
+        && let Some((error, _)) = stats.errors.first_key_value()
     {
         return Err(CliError::local(format_args!("no request succeeded: {error}")));
     }
     let seconds = elapsed.as_secs_f64();
-    let at = |quantile| tally.latency_us.value_at_quantile(quantile);
+    let at = |quantile| stats.latency_us.value_at_quantile(quantile);
     let report = BenchReport {
         operation: bench.operation,
         mode: if bench.rate.is_some() { "open" } else { "closed" },
@@ -134,15 +134,15 @@ pub(crate) async fn run(bench: Bench, global: &GlobalOptions) -> Result<(), CliE
         #[expect(clippy::cast_precision_loss, reason = "a count of requests is far below 2^52")]
         throughput: requests as f64 / seconds,
         latency_us: Latency {
-            min: tally.latency_us.min(),
-            mean: tally.latency_us.mean(),
+            min: stats.latency_us.min(),
+            mean: stats.latency_us.mean(),
             p50: at(0.5),
             p90: at(0.9),
             p99: at(0.99),
             p999: at(0.999),
-            max: tally.latency_us.max(),
+            max: stats.latency_us.max(),
         },
-        errors: tally.errors,
+        errors: stats.errors,
     };
     global.show(&report, BenchReport::table)
 }
@@ -186,9 +186,9 @@ async fn measure(
         .collect();
     let mut all = ConnectionStats::new();
     for worker in workers {
-        let tally = worker.await.map_err(CliError::local)?;
-        all.latency_us.add(&tally.latency_us).map_err(CliError::local)?;
-        for (error, count) in tally.errors {
+        let stats = worker.await.map_err(CliError::local)?;
+        all.latency_us.add(&stats.latency_us).map_err(CliError::local)?;
+        for (error, count) in stats.errors {
             *all.errors.entry(error).or_default() += count;
         }
     }
@@ -263,7 +263,7 @@ async fn work(
     schedule: &Schedule,
     measured: std::ops::Range<Instant>,
 ) -> ConnectionStats {
-    let mut tally = ConnectionStats::new();
+    let mut stats = ConnectionStats::new();
     for nth in 0_u64.. {
         let Some(since) = schedule.next(measured.end).await else { break };
         let answer = match load {
@@ -276,17 +276,17 @@ async fn work(
         match answer {
             Ok(response) if response.status.is_success() => {
                 let waited = u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX);
-                tally.latency_us.saturating_record(waited.max(1));
+                stats.latency_us.saturating_record(waited.max(1));
             }
-            Ok(response) => tally.error(&match response.problem() {
+            Ok(response) => stats.error(&match response.problem() {
                 Some(problem) => problem.code.to_string(),
                 None => response.status.to_string(),
             }),
-            Err(Error::Unreachable { .. }) => tally.error("unreachable"),
-            Err(error) => tally.error(&error.to_string()),
+            Err(Error::Unreachable { .. }) => stats.error("unreachable"),
+            Err(error) => stats.error(&error.to_string()),
         }
     }
-    tally
+    stats
 }
 
 async fn create(client: &Client, name: String) -> Result<Response, Error> {
@@ -301,16 +301,19 @@ impl ConnectionStats {
         Self { latency_us, errors: BTreeMap::new() }
     }
 
-    fn error(&mut self, what: &str) {
-        *self.errors.entry(what.to_owned()).or_default() += 1;
+    fn error(&mut self, description: &str) {
+        *self.errors.entry(description.to_owned()).or_default() += 1;
     }
 }
 
 impl BenchReport {
     fn table(&self) -> Page {
         let ms = |us: u64| format!("{}.{:03} ms", us / 1_000, us % 1_000);
-        let errors: Vec<_> =
-            self.errors.iter().map(|(what, count)| format!("{what}: {count}")).collect();
+        let errors: Vec<_> = self
+            .errors
+            .iter()
+            .map(|(description, count)| format!("{description}: {count}"))
+            .collect();
         let mode = match self.rate {
             Some(rate) => format!("open loop, {rate} a second"),
             None => "closed loop".to_owned(),

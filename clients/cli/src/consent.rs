@@ -41,14 +41,14 @@ pub(crate) struct SignerOptions {
 impl SignerOptions {
     /// Returns whether retrying with operator signatures could succeed. The key files are read only
     /// if so.
-    pub(crate) fn can_retry_signed(&self, refusal: &client::Error) -> bool {
-        refusal.code() == Some(Code::Forbidden) && !self.operator_keys.is_empty()
+    pub(crate) fn can_retry_signed(&self, error: &client::Error) -> bool {
+        error.code() == Some(Code::Forbidden) && !self.operator_keys.is_empty()
     }
 
     /// Tells the user how to add more signatures if the request was still denied.
-    pub(crate) fn advise(&self, refusal: &client::Error) {
+    pub(crate) fn advise(&self, error: &client::Error) {
         match &self.change {
-            _ if !self.can_retry_signed(refusal) => {}
+            _ if !self.can_retry_signed(error) => {}
             Some(file) => notice(format!(
                 "signed in {}; the other operators must run the same command with this file",
                 file.display()
@@ -74,12 +74,13 @@ pub async fn sign(
     file: Option<&Path>,
 ) -> Result<SettingsPatch, CliError> {
     let (statement, signatures) =
-        allow(client, changes_needing_signatures(client, &patch).await?, keys, file).await?;
+        sign_overrides(client, changes_needing_signatures(client, &patch).await?, keys, file)
+            .await?;
     Ok(SettingsPatch { statement: Some(statement), signatures: Some(signatures), ..patch })
 }
 
 /// Builds and signs a statement that authorizes `allows`. Returns the statement and its signatures.
-pub(crate) async fn allow(
+pub(crate) async fn sign_overrides(
     client: &Client,
     allows: Vec<SafeguardOverride>,
     keys: &[OperatorKey],
@@ -132,22 +133,22 @@ async fn changes_needing_signatures(
     client: &Client,
     patch: &SettingsPatch,
 ) -> Result<Vec<SafeguardOverride>, CliError> {
-    let in_force = client.settings().await?;
+    let current = client.settings().await?;
     let wait =
         if let Patch::Set(wait) = patch.min_destruction_after { Some(Span(wait.0)) } else { None };
     let mut allows = SafeguardOverride::for_settings(
-        Span(in_force.min_destruction_after.0),
+        Span(current.min_destruction_after.0),
         wait,
         Some(patch.development == Patch::Set(true)),
     );
-    if let (Some(in_force), Patch::Set(wanted)) = (in_force.audit, &patch.audit) {
+    if let (Some(current), Patch::Set(wanted)) = (current.audit, &patch.audit) {
         allows.extend(SafeguardOverride::for_retention(
-            in_force.retention.0,
+            current.retention.0,
             wanted.retention.value().map(|it| it.0),
         ));
     }
     if let Patch::Set(wanted) = patch.minting
-        && in_force.minting != Some(wanted)
+        && current.minting != Some(wanted)
     {
         allows.push(SafeguardOverride::Minting(wanted));
     }
@@ -171,10 +172,10 @@ async fn statement(
 /// Reads a signature file and checks that it matches `wanted`, so that an operator signs only the
 /// change that they typed.
 fn read(file: &Path, wanted: &SettingsStatement) -> Result<SignatureFile, CliError> {
-    let (signed, found) = open(file)?;
+    let (signed, stored) = open(file)?;
     let now = Time(wire::Time::now().0);
-    let is_current = (now..=now.plus(SettingsStatement::VALIDITY_MAX)).contains(&found.expires_at);
-    if !is_current || *wanted != (SettingsStatement { expires_at: wanted.expires_at, ..found }) {
+    let is_current = (now..=now.plus(SettingsStatement::VALIDITY_MAX)).contains(&stored.expires_at);
+    if !is_current || *wanted != (SettingsStatement { expires_at: wanted.expires_at, ..stored }) {
         return Err(CliError::in_file(
             file,
             "the file is for another change or cluster, or has expired: start with a new file",
@@ -186,7 +187,7 @@ fn read(file: &Path, wanted: &SettingsStatement) -> Result<SignatureFile, CliErr
 fn open(file: &Path) -> Result<(SignatureFile, SettingsStatement), CliError> {
     let signed: SignatureFile =
         serde_json::from_str(&kit::read(file)?).map_err(|error| CliError::in_file(file, error))?;
-    let found =
+    let stored =
         trust::decode(&signed.statement.0).map_err(|error| CliError::in_file(file, error))?;
-    Ok((signed, found))
+    Ok((signed, stored))
 }

@@ -24,19 +24,19 @@ pub enum CliError {
 
 impl CliError {
     /// Creates an error for a usage mistake or a problem on this machine.
-    pub fn local(why: impl Display) -> Self {
-        Self::Local(why.to_string())
+    pub fn local(reason: impl Display) -> Self {
+        Self::Local(reason.to_string())
     }
 
     /// Creates a local error whose message starts with the file's path.
-    pub(crate) fn in_file(file: &Path, why: impl Display) -> Self {
-        Self::local(format_args!("{}: {why}", file.display()))
+    pub(crate) fn in_file(file: &Path, reason: impl Display) -> Self {
+        Self::local(format_args!("{}: {reason}", file.display()))
     }
 
     /// Creates an error for a user-supplied file that cannot be read or parsed.
     #[expect(clippy::needless_pass_by_value, reason = "taking the error by value suits `map_err`")]
-    pub(crate) fn unreadable(unread: files::FileReadError) -> Self {
-        Self::local(format_args!("cannot read {unread}"))
+    pub(crate) fn unreadable(read_error: files::FileReadError) -> Self {
+        Self::local(format_args!("cannot read {read_error}"))
     }
 
     /// Adds a tip to a failed call that has none yet.

@@ -88,8 +88,9 @@ impl GlobalOptions {
     pub(crate) fn build(&self, builder: Builder) -> Result<Client, CliError> {
         let mut client = builder.build()?;
         if let Some(name) = self.namespace.as_deref().filter(|name| !name.is_empty()) {
-            model_types::Namespace::new(name)
-                .map_err(|why| CliError::local(format_args!("the namespace {name:?} {why}")))?;
+            model_types::Namespace::new(name).map_err(|reason| {
+                CliError::local(format_args!("the namespace {name:?} {reason}"))
+            })?;
             client = client.in_namespace(name);
         }
         match self.session(&client) {
@@ -166,8 +167,8 @@ impl GlobalOptions {
     pub(crate) fn token(&self) -> Result<Option<Zeroizing<String>>, CliError> {
         if let Some(path) = &self.token_file {
             let text = files::read_text(path).map_err(CliError::unreadable)?;
-            let token =
-                files::word(&text).map_err(|why| CliError::unreadable(why.with_path(path)))?;
+            let token = files::word(&text)
+                .map_err(|reason| CliError::unreadable(reason.with_path(path)))?;
             return Ok(Some(Zeroizing::new(token.to_owned())));
         }
         let token = std::env::var("STRONGROOM_TOKEN").unwrap_or_default();

@@ -68,10 +68,10 @@ mod tests {
     fn examples_are_of_commands_that_exist() {
         for (path, _) in EXAMPLES {
             let root = crate::own_commands();
-            let found = path
+            let result = path
                 .split_whitespace()
                 .try_fold(&root, |command, name| command.find_subcommand(name));
-            assert!(found.is_some(), "there is no command `{path}`");
+            assert!(result.is_some(), "there is no command `{path}`");
         }
     }
 

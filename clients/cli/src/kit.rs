@@ -113,8 +113,8 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
     let client = global.client()?;
     match command {
         Command::Create(create) => {
-            let made = create.run(&client).await?;
-            global.show(&made, summary)
+            let created = create.run(&client).await?;
+            global.show(&created, summary)
         }
         Command::List => {
             let recovery_kits = client.recovery_kits().await?;
@@ -149,11 +149,11 @@ impl Create {
                 let kit = KitStatement { lineage, id, name, public, threshold: 1, shares: 1 };
                 let kit = pin(client, &keys, &kit).await?;
                 wait_for_escrow(client, &kit).await?;
-                Ok(made(kit, vec![]))
+                Ok(created_kit(kit, vec![]))
             }
             (None, Some(out)) => {
                 let Self { name, shares, threshold, .. } = self;
-                make(client, &keys, &NewKit { name, shares, threshold, out }).await
+                create_kit(client, &keys, &NewKit { name, shares, threshold, out }).await
             }
             (None, None) => Err(CliError::local("--out or --public-key is required")),
         }
@@ -169,14 +169,14 @@ pub fn operator_keys(files: &[PathBuf]) -> Result<Vec<OperatorKey>, CliError> {
 pub fn operator_key(file: &Path) -> Result<OperatorKey, CliError> {
     if let Some(pem) = pem(file) {
         let key = parse_operator_key(pem.as_bytes());
-        return key.map_err(|why| CliError::local(format_args!("the operator key: {why}")));
+        return key.map_err(|reason| CliError::local(format_args!("the operator key: {reason}")));
     }
     let bytes = files::read(file).map_err(CliError::unreadable)?;
-    parse_operator_key(&bytes).map_err(|why| CliError::in_file(file, why))
+    parse_operator_key(&bytes).map_err(|reason| CliError::in_file(file, reason))
 }
 
 fn parse_operator_key(bytes: &[u8]) -> Result<OperatorKey, String> {
-    let pem = files::pem::private_key(bytes).map_err(|why| why.to_string())?;
+    let pem = files::pem::private_key(bytes).map_err(|reason| reason.to_string())?;
     OperatorKey::from_pem(&pem).map_err(|_| {
         "it must be an Ed25519 key in PKCS#8: create one with `openssl genpkey -algorithm \
          ed25519 -out FILE`"
@@ -192,7 +192,7 @@ pub(crate) fn signatures(operators: &[OperatorKey], domain: &str, statement: &[u
 
 /// Creates a recovery kit, writes and verifies its share files, and registers it with the cluster.
 /// Deletes the shares if registration definitely failed.
-pub async fn make(
+pub async fn create_kit(
     client: &Client,
     operators: &[OperatorKey],
     new: &NewKit,
@@ -214,7 +214,7 @@ pub async fn make(
         .iter()
         .map(|share| out.join(format!("{}.share-{}-of-{shares}", hex_id(&kit), share.index())))
         .collect();
-    let done = async {
+    let registration = async {
         for (share, file) in split.iter().zip(&files) {
             write(file, share.to_text().as_bytes())?;
         }
@@ -223,8 +223,8 @@ pub async fn make(
             .map_err(|error| CliError::in_file(out, error))?;
         // Register the kit only if its shares can be read back from disk.
         let last = files.iter().rev().take(usize::from(*threshold));
-        let back = combine(last)?;
-        if back.public() != kit.public() {
+        let restored = combine(last)?;
+        if restored.public() != kit.public() {
             return Err(CliError::local("the share files do not restore the kit"));
         }
         let (id, public, name) = (KitId(kit.id()), kit.public().to_vec(), name.clone());
@@ -232,7 +232,7 @@ pub async fn make(
         let statement = KitStatement { lineage, id, name, public, threshold, shares };
         pin(client, operators, &statement).await
     };
-    let kit = match done.await {
+    let kit = match registration.await {
         Ok(kit) => kit,
         Err(failure) => {
             if failure.is_definite() {
@@ -248,7 +248,7 @@ pub async fn make(
         }
     };
     wait_for_escrow(client, &kit).await?;
-    Ok(made(kit, files))
+    Ok(created_kit(kit, files))
 }
 
 /// Fetches the cluster's lineage id, which operator signatures are bound to.
@@ -277,7 +277,7 @@ async fn wait_for_escrow(client: &Client, kit: &RecoveryKit) -> Result<(), CliEr
     notice("the kit is registered; waiting until the active KEK is encrypted for it");
     loop {
         let status = client.cluster().await?;
-        if status.recovery_kits.iter().any(|shown| shown.id == kit.id && shown.escrowed) {
+        if status.recovery_kits.iter().any(|listed| listed.id == kit.id && listed.escrowed) {
             return Ok(());
         }
         if Instant::now() >= deadline {
@@ -295,26 +295,26 @@ fn public_key(file: &Path) -> Result<Vec<u8>, CliError> {
     if bytes.first() == Some(&0x30) && std::str::from_utf8(&bytes).is_err() {
         return Ok(bytes.to_vec());
     }
-    let text = files::text(bytes).map_err(|why| CliError::in_file(file, why))?;
-    let base64 = files::pem::public_key(&text).map_err(|why| CliError::in_file(file, why))?;
+    let text = files::text(bytes).map_err(|reason| CliError::in_file(file, reason))?;
+    let base64 = files::pem::public_key(&text).map_err(|reason| CliError::in_file(file, reason))?;
     Ok(Bytes64::parse(&base64).map_err(|error| CliError::in_file(file, error))?.0)
 }
 
-fn made(kit: RecoveryKit, files: Vec<PathBuf>) -> CreatedKit {
+fn created_kit(kit: RecoveryKit, files: Vec<PathBuf>) -> CreatedKit {
     let RecoveryKit { id, name, fingerprint, .. } = kit;
     CreatedKit { id, name, fingerprint, files }
 }
 
-fn summary(made: &CreatedKit) -> Page {
+fn summary(created: &CreatedKit) -> Page {
     let head = facts([
-        ("kit", made.id.clone()),
-        ("name", made.name.clone()),
-        ("fingerprint", made.fingerprint.clone()),
+        ("kit", created.id.clone()),
+        ("name", created.name.clone()),
+        ("fingerprint", created.fingerprint.clone()),
     ]);
-    if made.files.is_empty() {
+    if created.files.is_empty() {
         return head;
     }
-    let files = made.files.iter().map(|file| format!("  {}", file.display()));
+    let files = created.files.iter().map(|file| format!("  {}", file.display()));
     let files: Vec<_> = files.collect();
     head.and(format!(
         "Give each file to a different person, who keeps it offline. Then delete the files here:\n{}",

@@ -213,18 +213,18 @@ pub fn run(command: Command, global: GlobalOptions) -> CommandFuture {
             Command::Completions { shell } => completions(shell, own_commands()),
             Command::ManPages { directory } => man_pages(&directory, own_commands()),
         };
-        end(outcome, &global).await
+        report_outcome(outcome, &global).await
     })
 }
 
 /// Runs `status`, including the information from the local node's admin socket.
 pub fn status(status: Status, local_node: LocalNode, global: GlobalOptions) -> CommandFuture {
-    Box::pin(
-        async move { end(status::run(status, Some(local_node), &global).await, &global).await },
-    )
+    Box::pin(async move {
+        report_outcome(status::run(status, Some(local_node), &global).await, &global).await
+    })
 }
 
-async fn end(outcome: Result<(), CliError>, global: &GlobalOptions) -> ExitCode {
+async fn report_outcome(outcome: Result<(), CliError>, global: &GlobalOptions) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {

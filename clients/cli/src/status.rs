@@ -76,16 +76,16 @@ pub(crate) async fn run(
         None if local_node.is_some() => StatusView::Unavailable(nodes::unreachable(&nodes)),
         None => return Err(nodes::unreachable(&nodes).into()),
     };
-    let (check, loss) = (view.check(), view.loss());
+    let (check, loss) = (view.check(), view.quorum_report());
     // Show access warnings even to an admin who may not read the cluster status, but skip them for
     // `--check`, which runs unattended.
-    let is_known = match &view {
+    let is_authenticated = match &view {
         StatusView::Current(_) => true,
         StatusView::Stale(..) => false,
         StatusView::Unavailable(error) => error.code() == Some(Code::Forbidden),
     };
     let access_warnings = match nodes::best_node(&nodes) {
-        Some(first) if is_known && !options.check => {
+        Some(first) if is_authenticated && !options.check => {
             access::warnings(&client.starting_at(first)).await
         }
         _ => Vec::new(),
@@ -97,9 +97,9 @@ pub(crate) async fn run(
             Some(*cluster)
         }
         // Omit a stale status: scripts assume that the `cluster` field comes from the leader.
-        StatusView::Stale(part, error) => {
+        StatusView::Stale(stale_status, error) => {
             // The nodes' warnings may explain why there is no leader.
-            attention::warnings(&part).for_each(notice);
+            attention::warnings(&stale_status).for_each(notice);
             if loss.is_none()
                 && let Some(error) = error
             {
@@ -111,8 +111,8 @@ pub(crate) async fn run(
             notice(match error.code() {
                 // Only the cluster status needs a token, so the per-node status is still shown.
                 Some(Code::Unauthenticated | Code::Forbidden) => {
-                    let why = global.explain_session_error(error.into());
-                    format!("the status of the cluster is not shown: {why}")
+                    let reason = global.explain_session_error(error.into());
+                    format!("the status of the cluster is not shown: {reason}")
                 }
                 _ => format!("the cluster does not answer: {error}"),
             });

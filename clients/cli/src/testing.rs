@@ -29,8 +29,8 @@ pub(crate) fn cluster() -> ClusterStatus {
 }
 
 /// Parses space-separated command-line arguments into `T`.
-pub(crate) fn parse_args<T: clap::Args>(words: &str) -> T {
+pub(crate) fn parse_args<T: clap::Args>(args: &str) -> T {
     let command = T::augment_args(clap::Command::new("typed").no_binary_name(true));
-    let matches = command.try_get_matches_from(words.split(' ')).expect("the arguments are valid");
+    let matches = command.try_get_matches_from(args.split(' ')).expect("the arguments are valid");
     T::from_arg_matches(&matches).expect("the matches come from this type's parser")
 }

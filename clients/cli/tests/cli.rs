@@ -50,20 +50,20 @@ impl Drop for MockNode {
 
 impl MockNode {
     async fn start() -> Self {
-        let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
-        let key = rustls_pki_types::PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
+        let certified = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
+        let key = rustls_pki_types::PrivatePkcs8KeyDer::from(certified.signing_key.serialize_der());
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let config = rustls::ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()
-            .with_single_cert(vec![made.cert.der().clone()], key.into())
+            .with_single_cert(vec![certified.cert.der().clone()], key.into())
             .unwrap();
         let acceptor = TlsAcceptor::from(Arc::new(config));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let directory = tempfile::tempdir().unwrap();
-        fs::write(directory.path().join("ca.pem"), made.cert.pem()).unwrap();
+        fs::write(directory.path().join("ca.pem"), certified.cert.pem()).unwrap();
         let approved = Arc::new(Mutex::new(None));
         let record = approved.clone();
         let task = tokio::spawn(async move {
@@ -72,7 +72,8 @@ impl MockNode {
                 let (acceptor, record) = (acceptor.clone(), record.clone());
                 tokio::spawn(async move {
                     let Ok(tls) = acceptor.accept(tcp).await else { return };
-                    let service = service_fn(move |request| answer(record.clone(), request));
+                    let service =
+                        service_fn(move |request| handle_request(record.clone(), request));
                     let builder =
                         hyper_util::server::conn::auto::Builder::new(TokioExecutor::new());
                     let _ = builder.serve_connection(TokioIo::new(tls), service).await;
@@ -117,7 +118,7 @@ const FINGERPRINT: &str = "svooo-lunlr-bug3k-bqvuq-e7ajq-edln4-y3k7o-sbrbj-ytict
 
 const BACKUP: &[u8] = b"what a node would send";
 
-async fn answer(
+async fn handle_request(
     record: Arc<Mutex<Option<Value>>>,
     request: http::Request<Incoming>,
 ) -> Result<http::Response<BoxBody<Bytes, Infallible>>, http::Error> {
@@ -142,7 +143,7 @@ async fn answer(
             "statement": Bytes64(statement(name, identity)), "requested_at": "2026-07-01T00:00:00.000Z",
         })
     };
-    let (status, answer) = match path.as_str() {
+    let (status, response) = match path.as_str() {
         "/v1/keys/a/data-key" => {
             let mut wrapped = b"wrapped".to_vec();
             wrapped.extend_from_slice(&bytes("aad"));
@@ -176,8 +177,8 @@ async fn answer(
             (404, serde_json::to_value(problem).unwrap())
         }
     };
-    let answer = Full::new(Bytes::from(answer.to_string()));
-    http::Response::builder().status(status).body(answer.boxed())
+    let response = Full::new(Bytes::from(response.to_string()));
+    http::Response::builder().status(status).body(response.boxed())
 }
 
 fn files(directory: &Path) -> BTreeMap<String, Vec<u8>> {
@@ -246,7 +247,7 @@ async fn truncated_backup_leaves_no_file() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_approval_signs_what_was_compared() {
+async fn approval_signs_only_a_statement_with_the_right_fingerprint() {
     let node = MockNode::start().await;
     let operator = OperatorKey::generate().unwrap();
     fs::write(node.path("operator.pem"), operator.to_pem().as_bytes()).unwrap();
@@ -346,8 +347,8 @@ fn the_commands_are_well_formed() {
         "random 16 --hex",
     ];
     for line in every {
-        let words = std::iter::once("strongroom").chain(line.split(' '));
-        Cli::try_parse_from(words).unwrap_or_else(|error| panic!("{line}: {error}"));
+        let args = std::iter::once("strongroom").chain(line.split(' '));
+        Cli::try_parse_from(args).unwrap_or_else(|error| panic!("{line}: {error}"));
     }
     for line in [
         "key create a --algorithm des",
@@ -377,7 +378,7 @@ fn the_commands_are_well_formed() {
         "cluster cordon 18446744073709551616",
         "status --check --stale",
     ] {
-        let words = std::iter::once("strongroom").chain(line.split(' '));
-        assert!(Cli::try_parse_from(words).is_err(), "{line}");
+        let args = std::iter::once("strongroom").chain(line.split(' '));
+        assert!(Cli::try_parse_from(args).is_err(), "{line}");
     }
 }

@@ -106,15 +106,17 @@ impl Client {
         T: DeserializeOwned,
     {
         let items = batch.len();
-        let wrong = |what: String| Err(Error::Protocol { address: path.to_owned(), what });
+        let make_error = |description: String| {
+            Err(Error::Protocol { address: path.to_owned(), what: description })
+        };
         match self.usage(path, &Input::Batch { batch }).await? {
             Answer::Batch { results } if results.len() == items => {
                 Ok(results.into_iter().map(Outcome::into).collect())
             }
             Answer::Batch { results } => {
-                wrong(format!("{} results for {items} items", results.len()))
+                make_error(format!("{} results for {items} items", results.len()))
             }
-            Answer::One(_) => wrong("a single result for a batch request".to_owned()),
+            Answer::One(_) => make_error("a single result for a batch request".to_owned()),
         }
     }
 
@@ -196,8 +198,8 @@ fn key_operation(key: &str, rest: &str, body: &impl serde::Serialize) -> Result<
     Request::usage(key_path(key, rest)).json(body)
 }
 
-fn version_path(name: &str, version: u32, verb: &str) -> String {
-    key_path(name, &format!("/versions/{version}/{verb}"))
+fn version_path(name: &str, version: u32, operation: &str) -> String {
+    key_path(name, &format!("/versions/{version}/{operation}"))
 }
 
 fn with_page(mut request: Request, page: &Page) -> Request {

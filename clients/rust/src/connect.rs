@@ -296,7 +296,7 @@ impl Builder {
             .with_safe_default_protocol_versions()
             .map_err(|error| Error::Local(error.to_string()))?
             .with_root_certificates(match &self.ca {
-                Some(ca) => trust::named_roots(ca)?,
+                Some(ca) => trust::custom_roots(ca)?,
                 None => trust::system_roots()?,
             });
         let Some((chain, key)) = &self.certificate else {
@@ -312,21 +312,22 @@ impl Builder {
 
 /// Normalizes a node address to `https://host:port`.
 fn address(text: &str) -> Result<String, Error> {
-    let wrong = |why: &str| Error::Local(format!("{text:?} is not the address of a node: {why}"));
+    let make_error =
+        |reason: &str| Error::Local(format!("{text:?} is not the address of a node: {reason}"));
     let text = text.trim().trim_end_matches('/');
     let rest = match text.split_once("://") {
         Some(("https", rest)) => rest,
-        Some(_) => return Err(wrong("only https is supported")),
+        Some(_) => return Err(make_error("only https is supported")),
         None => text,
     };
-    let uri: Uri = format!("https://{rest}").parse().map_err(|_| wrong("it is malformed"))?;
-    let authority = uri.authority().ok_or_else(|| wrong("it has no host"))?;
+    let uri: Uri = format!("https://{rest}").parse().map_err(|_| make_error("it is malformed"))?;
+    let authority = uri.authority().ok_or_else(|| make_error("it has no host"))?;
     if uri.path() != "/" || uri.query().is_some() || authority.as_str().contains('@') {
-        return Err(wrong("it must have a host and a port only"));
+        return Err(make_error("it must have a host and a port only"));
     }
     let port = match &authority.as_str()[authority.host().len()..] {
         "" => DEFAULT_PORT,
-        _ => authority.port_u16().ok_or_else(|| wrong("its port is not valid"))?,
+        _ => authority.port_u16().ok_or_else(|| make_error("its port is not valid"))?,
     };
     Ok(format!("https://{}:{port}", authority.host()))
 }

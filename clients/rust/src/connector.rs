@@ -57,8 +57,8 @@ impl Service<Uri> for Connector {
         let connector = self.clone();
         Box::pin(async move {
             let host = node.host().unwrap_or_default().trim_matches(['[', ']']);
-            let usual = if node.scheme() == Some(&Scheme::HTTP) { 80 } else { 443 };
-            let port = node.port_u16().unwrap_or(usual);
+            let default_port = if node.scheme() == Some(&Scheme::HTTP) { 80 } else { 443 };
+            let port = node.port_u16().unwrap_or(default_port);
             let addresses = with_timeout(connector.limit, lookup_host((host, port))).await?;
             connector.connect(&node, addresses.collect()).await
         })
@@ -146,7 +146,7 @@ mod tests {
     /// Each IP address needs the full timeout, because connecting to another continent can take
     /// most of a second.
     #[tokio::test(start_paused = true)]
-    async fn each_address_of_a_name_has_its_own_time() {
+    async fn each_resolved_address_has_its_own_timeout() {
         let limit = Duration::from_secs(1);
         let last = addresses(5)[4];
         let far = |address| {
@@ -172,25 +172,27 @@ mod tests {
     #[tokio::test]
     async fn stopped_node_does_not_block_other_addresses() {
         let stopped = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let well = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let made = rcgen::generate_simple_self_signed(["kms".to_owned()]).unwrap();
-        let key = rustls_pki_types::PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
+        let healthy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let certified = rcgen::generate_simple_self_signed(["kms".to_owned()]).unwrap();
+        let key = rustls_pki_types::PrivatePkcs8KeyDer::from(certified.signing_key.serialize_der());
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let server = rustls::ServerConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()
-            .with_single_cert(vec![made.cert.der().clone()], key.into())
+            .with_single_cert(vec![certified.cert.der().clone()], key.into())
             .unwrap();
         let tls = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .unwrap()
-            .with_root_certificates(crate::trust::named_roots(made.cert.pem().as_bytes()).unwrap())
+            .with_root_certificates(
+                crate::trust::custom_roots(certified.cert.pem().as_bytes()).unwrap(),
+            )
             .with_no_client_auth();
-        let all = [&stopped, &well].map(|listener| listener.local_addr().unwrap());
+        let all = [&stopped, &healthy].map(|listener| listener.local_addr().unwrap());
         let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(server));
         let serving = tokio::spawn(async move {
-            let (stream, _) = well.accept().await.unwrap();
+            let (stream, _) = healthy.accept().await.unwrap();
             acceptor.accept(stream).await.unwrap()
         });
         let connector = Connector { tls: Arc::new(tls), limit: Duration::from_secs(5) };

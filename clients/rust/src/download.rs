@@ -10,7 +10,8 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::request::Head;
 use crate::retry::{
-    PAUSE_FIRST, PAUSE_MAX, RetryDecision, read_response, retry_decision, retry_delay, timed_out,
+    INITIAL_BACKOFF, MAX_BACKOFF, RetryDecision, read_response, retry_decision, retry_delay,
+    timed_out,
 };
 use crate::{Client, Error, Request, Response};
 
@@ -34,13 +35,13 @@ impl Client {
     /// Sends a request and returns its response as a stream. A stream that fails midway is not
     /// retried, because the caller may have consumed part of it.
     pub async fn download(&self, mut request: Request) -> Result<Download, Error> {
-        let give_up = Instant::now() + self.deadline;
-        let session = self.authenticate(&mut request, give_up).await?;
-        let mut outcome = self.download_until(&request, give_up).await?;
+        let deadline = Instant::now() + self.deadline;
+        let session = self.authenticate(&mut request, deadline).await?;
+        let mut outcome = self.download_until(&request, deadline).await?;
         if let Err(response) = &outcome
-            && self.reauthenticate(session, &mut request, response, give_up).await?
+            && self.reauthenticate(session, &mut request, response, deadline).await?
         {
-            outcome = self.download_until(&request, give_up).await?;
+            outcome = self.download_until(&request, deadline).await?;
         }
         outcome.map_err(|response| response.to_error())
     }
@@ -50,52 +51,56 @@ impl Client {
     async fn download_until(
         &self,
         request: &Request,
-        give_up: Instant,
+        deadline: Instant,
     ) -> Result<Result<Download, Response>, Error> {
-        let mut pause = PAUSE_FIRST;
+        let mut backoff = INITIAL_BACKOFF;
         loop {
-            let (mut refused, mut failures): (Option<Response>, _) = (None, Vec::new());
-            for index in self.pinned.map_or_else(|| self.order().collect(), |index| vec![index]) {
-                let begun = timeout(HEADER_TIMEOUT, self.begin(index, request)).await;
-                let answer = match begun.unwrap_or_else(|_| Err(timed_out(HEADER_TIMEOUT))) {
-                    Ok(answer) if answer.status().is_success() => {
+            let (mut error_response, mut failures): (Option<Response>, _) = (None, Vec::new());
+            for index in
+                self.pinned.map_or_else(|| self.node_order().collect(), |index| vec![index])
+            {
+                let started = timeout(HEADER_TIMEOUT, self.start_request(index, request)).await;
+                let raw_response = match started.unwrap_or_else(|_| Err(timed_out(HEADER_TIMEOUT)))
+                {
+                    Ok(raw_response) if raw_response.status().is_success() => {
                         self.preferred_node.store(index, Ordering::Relaxed);
-                        return Ok(Ok(Download::new(answer, self.nodes[index].clone())));
+                        return Ok(Ok(Download::new(raw_response, self.nodes[index].clone())));
                     }
-                    Ok(answer) => {
-                        timeout(self.attempt_timeout, read_response(&self.nodes[index], answer))
-                            .await
-                            .unwrap_or_else(|_| Err(timed_out(self.attempt_timeout)))
-                    }
+                    Ok(raw_response) => timeout(
+                        self.attempt_timeout,
+                        read_response(&self.nodes[index], raw_response),
+                    )
+                    .await
+                    .unwrap_or_else(|_| Err(timed_out(self.attempt_timeout))),
                     Err(failure) => Err(failure),
                 };
-                match answer {
+                match raw_response {
                     Ok(response) => match retry_decision(&response) {
                         RetryDecision::Done => return Ok(Err(response)),
                         RetryDecision::TryNext | RetryDecision::MaybeDone => {
-                            refused = Some(response)
+                            error_response = Some(response)
                         }
                     },
                     Err(failure) => failures.push((index, failure)),
                 }
             }
-            let wake = Instant::now() + retry_delay(refused.as_ref(), pause);
-            let is_hopeless = refused.as_ref().is_some_and(Response::is_auth_throttled);
-            if wake >= give_up || self.pinned.is_some() || is_hopeless {
-                return refused.map(Err).ok_or_else(|| self.unreachable(&failures, false));
+            let wake = Instant::now() + retry_delay(error_response.as_ref(), backoff);
+            let is_fatal = error_response.as_ref().is_some_and(Response::is_auth_throttled);
+            if wake >= deadline || self.pinned.is_some() || is_fatal {
+                return error_response.map(Err).ok_or_else(|| self.unreachable(&failures, false));
             }
             sleep_until(wake).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
 }
 
 impl Download {
-    fn new(answer: http::Response<Incoming>, address: String) -> Self {
-        let head = Head::from_headers(answer.headers());
-        let length = answer.headers().get(http::header::CONTENT_LENGTH);
+    fn new(response: http::Response<Incoming>, address: String) -> Self {
+        let head = Head::from_headers(response.headers());
+        let length = response.headers().get(http::header::CONTENT_LENGTH);
         let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
-        Self { head, length, received: 0, body: answer.into_body(), address }
+        Self { head, length, received: 0, body: response.into_body(), address }
     }
 
     /// Returns the response's API headers.
@@ -111,22 +116,25 @@ impl Download {
     /// Returns the next chunk, or `None` when the response is complete.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         loop {
-            let broken = |what: String| Error::Protocol { address: self.address.clone(), what };
+            let protocol_error = |description: String| Error::Protocol {
+                address: self.address.clone(),
+                what: description,
+            };
             let frame = timeout(CHUNK_TIMEOUT, self.body.frame()).await;
-            let frame =
-                frame.map_err(|_| broken(format!("no data arrived for {CHUNK_TIMEOUT:?}")))?;
+            let frame = frame
+                .map_err(|_| protocol_error(format!("no data arrived for {CHUNK_TIMEOUT:?}")))?;
             match frame {
                 Some(Ok(frame)) => {
                     // Skip non-data frames: the API sends no HTTP trailers.
-                    let Ok(piece) = frame.into_data() else { continue };
-                    self.received += piece.len() as u64;
-                    return Ok(Some(piece));
+                    let Ok(chunk) = frame.into_data() else { continue };
+                    self.received += chunk.len() as u64;
+                    return Ok(Some(chunk));
                 }
                 Some(Err(error)) => {
-                    return Err(broken(format!("the response was truncated: {error}")));
+                    return Err(protocol_error(format!("the response was truncated: {error}")));
                 }
                 None if self.length.is_some_and(|length| length != self.received) => {
-                    return Err(broken(format!(
+                    return Err(protocol_error(format!(
                         "the response was truncated after {} bytes",
                         self.received
                     )));

@@ -35,18 +35,18 @@ mod tests {
 
     #[test]
     fn only_namespaced_paths_are_rewritten() {
-        let moved = "keys keys?label=a keys/k/policies/p keys/restore tokens/1/renew bindings \
+        let rewritten = "keys keys?label=a keys/k/policies/p keys/restore tokens/1/renew bindings \
                      policies/test machines/m/secrets decrypt random hash jwks backup-recipient \
                      explain who-can audit/entries?key=k audit/entries/7 audit/tail?from=1";
-        for rest in moved.split(' ') {
+        for rest in rewritten.split(' ') {
             let path = format!("/v1/{rest}");
             assert_eq!(path_in(Some("shop"), &path), format!("/v1/namespaces/shop/{rest}"));
             assert_eq!(path_in(None, &path), path);
         }
-        let kept = "policies/schema cluster/policies cluster/bindings cluster/nodes/1/tokens audit \
+        let unchanged = "policies/schema cluster/policies cluster/bindings cluster/nodes/1/tokens audit \
                     audit/entries/7/proof audit/tile/0/000 audit/sinks auth/self issuers \
                     namespaces/other/keys sys/health principals/revoke";
-        for rest in kept.split(' ') {
+        for rest in unchanged.split(' ') {
             let path = format!("/v1/{rest}");
             assert_eq!(path_in(Some("shop"), &path), path);
         }

@@ -44,10 +44,10 @@ impl<T> Reloading<T> {
     }
 
     pub(crate) fn current(&self) -> Arc<T> {
-        let of_file = |file: &PathBuf| {
+        let file_fingerprint = |file: &PathBuf| {
             file.metadata().ok().map(|it| (it.ino(), it.size(), it.ctime(), it.ctime_nsec()))
         };
-        let fingerprint: Fingerprint = self.files.iter().map(of_file).collect();
+        let fingerprint: Fingerprint = self.files.iter().map(file_fingerprint).collect();
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         if state.fingerprint != fingerprint || state.retry_at.is_some_and(|at| at <= Instant::now())
         {
@@ -71,12 +71,12 @@ pub(crate) fn reloadable(path: &Path) -> Option<PathBuf> {
 /// Loads a token, JWT or secret from a file, and reloads it when the file changes.
 pub(crate) fn credential_file(path: &Path) -> Result<Reloading<Zeroizing<String>>, Error> {
     let read = |path: &Path| {
-        let unreadable = |unread| Error::Local(format!("cannot read {unread}"));
+        let unreadable = |error| Error::Local(format!("cannot read {error}"));
         let text = files::read_text(path).map_err(unreadable)?;
-        let word = files::word(&text).map_err(|why| unreadable(why.with_path(path)))?;
-        Ok(word.to_owned().into())
+        let credential = files::word(&text).map_err(|reason| unreadable(reason.with_path(path)))?;
+        Ok(credential.to_owned().into())
     };
     let watched = reloadable(path);
-    let again = watched.clone().unwrap_or_default();
-    Ok(Reloading::new(read(path)?, Vec::from_iter(watched), move || read(&again)))
+    let reload_path = watched.clone().unwrap_or_default();
+    Ok(Reloading::new(read(path)?, Vec::from_iter(watched), move || read(&reload_path)))
 }

@@ -224,8 +224,8 @@ impl Response {
         Some(seconds.min(u32::MAX.into()))
     }
 
-    fn unexpected(&self, what: String) -> Error {
-        Error::Protocol { address: self.address.clone(), what }
+    fn unexpected(&self, description: String) -> Error {
+        Error::Protocol { address: self.address.clone(), what: description }
     }
 }
 
@@ -248,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_cannot_leave_their_place_in_the_path() {
+    fn encoding_prevents_path_and_query_injection() {
         assert_eq!(encode("a.b_c-9~"), "a.b_c-9~");
         assert_eq!(encode("../x?y#z é"), "..%2Fx%3Fy%23z%20%C3%A9");
         let request = Request::get("/v1/keys").query("label", "a:b&c").query("page_size", 5);

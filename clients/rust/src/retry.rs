@@ -23,8 +23,8 @@ use wire::{Code, Problem};
 
 use crate::{Client, Error, Repeat, Request, Response, namespace};
 
-pub(crate) const PAUSE_FIRST: Duration = Duration::from_millis(50);
-pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(1);
+pub(crate) const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
+pub(crate) const MAX_BACKOFF: Duration = Duration::from_secs(1);
 /// The response size limit, well above the largest response that the API sends.
 const RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
@@ -42,7 +42,7 @@ pub(crate) enum AttemptError {
 #[derive(Default)]
 struct RetryRound {
     /// The most recent retryable error response.
-    refused: Option<Response>,
+    error_response: Option<Response>,
     failures: Vec<(usize, AttemptError)>,
     /// Whether an attempt, of this round or an earlier one, may have made the change.
     maybe_done: bool,
@@ -52,14 +52,15 @@ impl RetryRound {
     /// Returns the final response. A 401 or 403 becomes `outcome_unknown` if an earlier attempt may
     /// have succeeded, because that attempt may have revoked the caller's own token.
     fn final_response(&self, response: Response) -> Response {
-        let barred = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&response.status);
-        if self.maybe_done && barred { into_outcome_unknown(response) } else { response }
+        let is_denied =
+            [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&response.status);
+        if self.maybe_done && is_denied { into_outcome_unknown(response) } else { response }
     }
 
     /// Returns whether retrying is pointless, because the credential is invalid or TLS trust failed
     /// on every node.
-    fn is_hopeless(&self) -> bool {
-        if let Some(response) = &self.refused {
+    fn is_fatal(&self) -> bool {
+        if let Some(response) = &self.error_response {
             return response.is_auth_throttled();
         }
         !self.failures.is_empty()
@@ -76,39 +77,39 @@ impl Client {
     pub(crate) async fn send_until(
         &self,
         request: &Request,
-        give_up: Instant,
+        deadline: Instant,
     ) -> Result<Response, Error> {
         if let Some(index) = self.pinned {
-            return match self.attempt(index, request, give_up).await {
+            return match self.attempt(index, request, deadline).await {
                 Ok(response) => Ok(response),
                 Err(failure) => Err(self.unreachable(&[(index, failure)], false)),
             };
         }
-        let mut pause = PAUSE_FIRST;
+        let mut backoff = INITIAL_BACKOFF;
         let mut round = RetryRound::default();
         loop {
             let before = std::mem::take(&mut round);
             round.maybe_done = before.maybe_done;
-            if let Some(outcome) = self.try_all(request, give_up, &mut round).await {
+            if let Some(outcome) = self.try_all(request, deadline, &mut round).await {
                 return outcome;
             }
             // Keep the previous round's error response: it is more informative than a timeout.
-            round.refused = round.refused.take().or(before.refused);
+            round.error_response = round.error_response.take().or(before.error_response);
             if round.failures.is_empty() {
                 // The deadline may have passed before any attempt, so keep the previous round's
                 // failures.
                 round.failures = before.failures;
             }
-            let wake = Instant::now() + retry_delay(round.refused.as_ref(), pause);
-            if round.is_hopeless() || wake >= give_up {
-                return match round.refused {
+            let wake = Instant::now() + retry_delay(round.error_response.as_ref(), backoff);
+            if round.is_fatal() || wake >= deadline {
+                return match round.error_response {
                     Some(response) if round.maybe_done => Ok(into_outcome_unknown(response)),
                     Some(response) => Ok(response),
                     None => Err(self.unreachable(&round.failures, round.maybe_done)),
                 };
             }
             sleep_until(wake).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
 
@@ -117,26 +118,26 @@ impl Client {
     async fn try_all(
         &self,
         request: &Request,
-        give_up: Instant,
+        deadline: Instant,
         round: &mut RetryRound,
     ) -> Option<Result<Response, Error>> {
-        for index in self.order() {
-            if Instant::now() >= give_up {
+        for index in self.node_order() {
+            if Instant::now() >= deadline {
                 break;
             }
-            match self.attempt(index, request, give_up).await {
+            match self.attempt(index, request, deadline).await {
                 Ok(response) => match retry_decision(&response) {
                     RetryDecision::Done => {
                         self.preferred_node.store(index, Ordering::Relaxed);
                         return Some(Ok(round.final_response(response)));
                     }
-                    RetryDecision::TryNext => round.refused = Some(response),
+                    RetryDecision::TryNext => round.error_response = Some(response),
                     RetryDecision::MaybeDone if request.repeat == Repeat::Never => {
                         return Some(Ok(response));
                     }
                     RetryDecision::MaybeDone => {
                         round.maybe_done |= request.repeat != Repeat::Freely;
-                        round.refused = Some(response);
+                        round.error_response = Some(response);
                     }
                 },
                 Err(failure) => {
@@ -154,7 +155,7 @@ impl Client {
 
     /// Returns the indexes of all nodes in the order to try them, starting with the one that
     /// responded last.
-    pub(crate) fn order(&self) -> impl Iterator<Item = usize> + use<> {
+    pub(crate) fn node_order(&self) -> impl Iterator<Item = usize> + use<> {
         let (first, count) = (self.preferred_node.load(Ordering::Relaxed), self.nodes.len());
         (0..count).map(move |step| (first + step) % count)
     }
@@ -163,32 +164,32 @@ impl Client {
         &self,
         index: usize,
         request: &Request,
-        give_up: Instant,
+        deadline: Instant,
     ) -> Result<Response, AttemptError> {
-        let limit = self.attempt_timeout.min(give_up.saturating_duration_since(Instant::now()));
-        let mut message = self.message(index, request)?;
+        let limit = self.attempt_timeout.min(deadline.saturating_duration_since(Instant::now()));
+        let mut message = self.build_http_request(index, request)?;
         let connection = capture_connection(&mut message);
         let exchange =
             async { read_response(&self.nodes[index], self.send_http(message).await?).await };
         let outcome = timeout(limit, exchange).await.unwrap_or_else(|_| Err(timed_out(limit)));
-        let leave = match &outcome {
+        let discard_connection = match &outcome {
             Ok(response) => should_reconnect(response),
             Err(AttemptError::Unknown(_)) => true,
             Err(AttemptError::NotSent(_) | AttemptError::NotTrusted(_)) => false,
         };
-        if leave && let Some(connection) = &*connection.connection_metadata() {
+        if discard_connection && let Some(connection) = &*connection.connection_metadata() {
             connection.poison();
         }
         outcome
     }
 
     /// Sends a request to one node and waits for the response headers.
-    pub(crate) async fn begin(
+    pub(crate) async fn start_request(
         &self,
         index: usize,
         request: &Request,
     ) -> Result<http::Response<Incoming>, AttemptError> {
-        self.send_http(self.message(index, request)?).await
+        self.send_http(self.build_http_request(index, request)?).await
     }
 
     async fn send_http(
@@ -198,7 +199,7 @@ impl Client {
         self.http.current().request(message).await.map_err(|error| classify_error(&error))
     }
 
-    fn message(
+    fn build_http_request(
         &self,
         index: usize,
         request: &Request,
@@ -224,11 +225,11 @@ impl Client {
         mut maybe_done: bool,
     ) -> Error {
         let tried = failures.iter().map(|(index, failure)| {
-            let (AttemptError::NotSent(why)
-            | AttemptError::NotTrusted(why)
-            | AttemptError::Unknown(why)) = failure;
+            let (AttemptError::NotSent(reason)
+            | AttemptError::NotTrusted(reason)
+            | AttemptError::Unknown(reason)) = failure;
             maybe_done |= matches!(failure, AttemptError::Unknown(_));
-            format!("{}: {why}", self.nodes[*index])
+            format!("{}: {reason}", self.nodes[*index])
         });
         let tried = tried.collect();
         Error::Unreachable { tried, maybe_done }
@@ -242,9 +243,9 @@ pub(crate) fn timed_out(limit: Duration) -> AttemptError {
 /// Reads a response body to its end.
 pub(crate) async fn read_response(
     address: &str,
-    answer: http::Response<Incoming>,
+    response: http::Response<Incoming>,
 ) -> Result<Response, AttemptError> {
-    let (head, body) = answer.into_parts();
+    let (head, body) = response.into_parts();
     let body = Limited::new(body, RESPONSE_BYTES_MAX)
         .collect()
         .await
@@ -290,15 +291,15 @@ fn should_reconnect(response: &Response) -> bool {
 }
 
 /// How long to pause after every node was tried. After 429 the client waits for the whole `Retry-After`.
-pub(crate) fn retry_delay(refused: Option<&Response>, pause: Duration) -> Duration {
-    let Some(response) = refused else { return pause };
+pub(crate) fn retry_delay(error_response: Option<&Response>, backoff: Duration) -> Duration {
+    let Some(response) = error_response else { return backoff };
     let retry_after = Duration::from_secs(response.retry_after_s().unwrap_or(1));
     if response.status == StatusCode::TOO_MANY_REQUESTS {
-        retry_after.max(pause)
+        retry_after.max(backoff)
     } else {
-        pause.min(retry_after)
+        backoff.min(retry_after)
     }
-    .max(PAUSE_FIRST)
+    .max(INITIAL_BACKOFF)
 }
 
 /// Replaces a response with `outcome_unknown`, for when the last attempt had no effect but an
@@ -317,28 +318,28 @@ fn into_outcome_unknown(mut response: Response) -> Response {
 }
 
 fn classify_error(error: &hyper_util::client::legacy::Error) -> AttemptError {
-    let mut why = error.to_string();
+    let mut reason = error.to_string();
     let mut source = error.source();
     let (mut canceled, mut trust, mut unknown_ca) = (false, false, false);
     while let Some(cause) = source {
-        why = cause.to_string();
+        reason = cause.to_string();
         canceled |= cause.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_canceled);
         canceled |= cause.downcast_ref().is_some_and(is_after_graceful_shutdown);
         if let Some(tls) = tls_error(cause) {
-            trust |= not_trusted(tls);
+            trust |= is_trust_error(tls);
             unknown_ca |= is_unknown_ca(tls);
         }
         source = cause.source();
     }
     if unknown_ca {
-        why = format!("{why}: name the CA of the cluster with --cacert or STRONGROOM_CACERT");
+        reason = format!("{reason}: name the CA of the cluster with --cacert or STRONGROOM_CACERT");
     }
     if trust {
-        AttemptError::NotTrusted(why)
+        AttemptError::NotTrusted(reason)
     } else if error.is_connect() || canceled {
-        AttemptError::NotSent(why)
+        AttemptError::NotSent(reason)
     } else {
-        AttemptError::Unknown(why)
+        AttemptError::Unknown(reason)
     }
 }
 
@@ -357,7 +358,7 @@ fn tls_error<'a>(cause: &'a (dyn std::error::Error + 'static)) -> Option<&'a rus
     }
 }
 
-fn not_trusted(error: &rustls::Error) -> bool {
+fn is_trust_error(error: &rustls::Error) -> bool {
     matches!(
         error,
         rustls::Error::InvalidCertificate(_)

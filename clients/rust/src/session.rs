@@ -27,11 +27,11 @@ impl Client {
 
     /// Like [`Client::call`], but returns the raw response. An HTTP error status is `Ok` here.
     pub async fn send(&self, mut request: Request) -> Result<Response, Error> {
-        let give_up = Instant::now() + self.deadline;
-        let session = self.authenticate(&mut request, give_up).await?;
-        let response = self.send_until(&request, give_up).await?;
-        if self.reauthenticate(session, &mut request, &response, give_up).await? {
-            return self.send_until(&request, give_up).await;
+        let deadline = Instant::now() + self.deadline;
+        let session = self.authenticate(&mut request, deadline).await?;
+        let response = self.send_until(&request, deadline).await?;
+        if self.reauthenticate(session, &mut request, &response, deadline).await? {
+            return self.send_until(&request, deadline).await;
         }
         Ok(response)
     }
@@ -71,7 +71,7 @@ impl Client {
     pub(crate) async fn authenticate(
         &self,
         request: &mut Request,
-        give_up: Instant,
+        deadline: Instant,
     ) -> Result<Option<&SharedSession>, Error> {
         let is_set =
             [&request.headers, &self.headers].iter().any(|it| it.contains_key(AUTHORIZATION));
@@ -82,7 +82,7 @@ impl Client {
             None => return Ok(None),
             Some(Credential::TokenFile(file)) => (bearer(&file.current())?, None),
             Some(Credential::Session(session)) => {
-                (Box::pin(self.session_bearer(session, give_up)).await?, Some(&**session))
+                (Box::pin(self.session_bearer(session, deadline)).await?, Some(&**session))
             }
         };
         request.headers.insert(AUTHORIZATION, value);
@@ -97,13 +97,13 @@ impl Client {
         session: Option<&SharedSession>,
         request: &mut Request,
         response: &Response,
-        give_up: Instant,
+        deadline: Instant,
     ) -> Result<bool, Error> {
         let Some(session) = session.filter(|_| response.is_unauthenticated()) else {
             return Ok(false);
         };
         let old = request.headers.get(AUTHORIZATION);
-        let new = Box::pin(self.replace_session(session, old, give_up)).await?;
+        let new = Box::pin(self.replace_session(session, old, deadline)).await?;
         request.headers.insert(AUTHORIZATION, new);
         Ok(true)
     }
@@ -111,14 +111,14 @@ impl Client {
     async fn session_bearer(
         &self,
         session: &SharedSession,
-        give_up: Instant,
+        deadline: Instant,
     ) -> Result<HeaderValue, Error> {
         match session.bearer() {
-            None => self.replace_session(session, None, give_up).await,
+            None => self.replace_session(session, None, deadline).await,
             // Renew early. If that fails, the call still has the old session and half of its time
             // limit.
             Some(old) if session.claim_early_renewal() => {
-                let half = give_up - self.deadline / 2;
+                let half = deadline - self.deadline / 2;
                 Ok(self.replace_session(session, Some(&old), half).await.unwrap_or(old))
             }
             Some(current) => Ok(current),
@@ -131,9 +131,9 @@ impl Client {
         &self,
         session: &SharedSession,
         old: Option<&HeaderValue>,
-        give_up: Instant,
+        deadline: Instant,
     ) -> Result<HeaderValue, Error> {
-        let _lock = timeout_at(give_up, session.login_lock.lock()).await.map_err(|_| {
+        let _lock = timeout_at(deadline, session.login_lock.lock()).await.map_err(|_| {
             let tried = vec!["login: no session before the deadline".to_owned()];
             Error::Unreachable { tried, maybe_done: false }
         })?;
@@ -141,7 +141,7 @@ impl Client {
             return Ok(current);
         }
         let request = login_request(&Login { recipient: None, ..(session.login)() })?;
-        let new: Session = self.send_until(&request, give_up).await?.json()?;
+        let new: Session = self.send_until(&request, deadline).await?.json()?;
         let token = new.token.map(Zeroizing::new);
         let value =
             bearer(&token.ok_or_else(|| Error::Local("the login returned no token".to_owned()))?)?;

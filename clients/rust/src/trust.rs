@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 use crate::Error;
 
 /// Builds a root store from user-supplied CA certificates. Fails if any of them is invalid.
-pub(crate) fn named_roots(ca: &[u8]) -> Result<RootCertStore, Error> {
+pub(crate) fn custom_roots(ca: &[u8]) -> Result<RootCertStore, Error> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates(ca, "the CA")? {
         roots
@@ -31,15 +31,16 @@ pub(crate) fn system_roots() -> Result<RootCertStore, Error> {
 }
 
 fn system_certificates(named: Option<OsString>) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let wrong = |why: String| Error::Local(format!("the system's trusted authorities: {why}"));
+    let make_error =
+        |reason: String| Error::Local(format!("the system's trusted authorities: {reason}"));
     let list = match named.filter(|path| !path.is_empty()) {
         Some(path) => {
             let path = PathBuf::from(path);
-            read(&path).map_err(|error| wrong(format!("{SSL_CERT_FILE}: {error}")))?
+            read(&path).map_err(|error| make_error(format!("{SSL_CERT_FILE}: {error}")))?
         }
         None => {
             SYSTEM_ROOTS.iter().find_map(|path| read(Path::new(path)).ok()).ok_or_else(|| {
-                wrong(
+                make_error(
                     "no CA bundle was found: specify the cluster's CA with --cacert or STRONGROOM_CACERT"
                         .into(),
                 )
@@ -51,31 +52,32 @@ fn system_certificates(named: Option<OsString>) -> Result<Vec<CertificateDer<'st
 
 pub(crate) fn certificates(
     bytes: &[u8],
-    what: &str,
+    description: &str,
 ) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let wrong = |why: String| Error::Local(format!("{what}: {why}"));
-    let pem = pem::certificates(bytes).map_err(|why| wrong(why.to_string()))?;
+    let make_error = |reason: String| Error::Local(format!("{description}: {reason}"));
+    let pem = pem::certificates(bytes).map_err(|reason| make_error(reason.to_string()))?;
     CertificateDer::pem_slice_iter(pem.as_bytes())
         .collect::<Result<_, _>>()
-        .map_err(|error| wrong(format!("it is not PEM: {error}")))
+        .map_err(|error| make_error(format!("it is not PEM: {error}")))
 }
 
 pub(crate) fn private_key(bytes: &[u8]) -> Result<PrivateKeyDer<'static>, Error> {
-    let wrong = |why: String| Error::Local(format!("the key of the client certificate: {why}"));
-    let pem = pem::private_key(bytes).map_err(|why| wrong(why.to_string()))?;
-    PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|error| wrong(error.to_string()))
+    let make_error =
+        |reason: String| Error::Local(format!("the key of the client certificate: {reason}"));
+    let pem = pem::private_key(bytes).map_err(|reason| make_error(reason.to_string()))?;
+    PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|error| make_error(error.to_string()))
 }
 
 /// Explains why rustls rejected a client certificate.
 pub(crate) fn client_certificate_error(error: &rustls::Error) -> Error {
-    let why = error.to_string();
+    let reason = error.to_string();
     // rustls has no error variant for this case, so match the parser's error name in the message.
-    let why = if why.contains("UnsupportedCertVersion") {
+    let reason = if reason.contains("UnsupportedCertVersion") {
         "it is not an X.509 version 3 certificate: issue it again with extensions, such as `extendedKeyUsage = clientAuth`"
     } else {
-        &why
+        &reason
     };
-    Error::Local(format!("the client certificate: {why}"))
+    Error::Local(format!("the client certificate: {reason}"))
 }
 
 /// Reads a file and validates it with `check`, so that errors include the file name.
@@ -84,12 +86,12 @@ pub(crate) fn read_checked<T>(
     check: impl FnOnce(&[u8]) -> Result<T, FileErrorKind>,
 ) -> Result<Zeroizing<Vec<u8>>, Error> {
     let bytes = read(path)?;
-    check(&bytes).map_err(|why| Error::Local(why.with_path(path).to_string()))?;
+    check(&bytes).map_err(|reason| Error::Local(reason.with_path(path).to_string()))?;
     Ok(bytes)
 }
 
 fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, Error> {
-    files::read(path).map_err(|unread| Error::Local(format!("cannot read {unread}")))
+    files::read(path).map_err(|error| Error::Local(format!("cannot read {error}")))
 }
 
 #[cfg(test)]
@@ -97,12 +99,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_certificate_of_version_1_is_refused_in_words() {
-        let made = rcgen::generate_simple_self_signed(["old".to_owned()]).unwrap();
-        let mut der = made.cert.der().to_vec();
+    fn x509_v1_certificate_gets_a_readable_error() {
+        let certified = rcgen::generate_simple_self_signed(["old".to_owned()]).unwrap();
+        let mut der = certified.cert.der().to_vec();
         let version = der.windows(5).position(|it| it == [0xa0, 3, 2, 1, 2]).unwrap();
         der[version + 4] = 0;
-        let key = private_key(made.signing_key.serialize_pem().as_bytes()).unwrap();
+        let key = private_key(certified.signing_key.serialize_pem().as_bytes()).unwrap();
         let provider = rustls::crypto::aws_lc_rs::default_provider();
         let error = rustls::sign::CertifiedKey::from_der(vec![der.into()], key, &provider);
         let message = client_certificate_error(&error.unwrap_err()).to_string();
@@ -111,8 +113,9 @@ mod tests {
 
     #[test]
     fn ssl_cert_file_selects_the_trusted_cas() {
-        let made = |name: &str| rcgen::generate_simple_self_signed([name.to_owned()]).unwrap().cert;
-        let (one, two) = (made("one"), made("two"));
+        let certified =
+            |name: &str| rcgen::generate_simple_self_signed([name.to_owned()]).unwrap().cert;
+        let (one, two) = (certified("one"), certified("two"));
         let folder = tempfile::tempdir().unwrap();
         let list = folder.path().join("list.pem");
         let text = format!("# ours\r\n{}\n \n{}", one.pem().replace('\n', " \r\n"), two.pem());

@@ -56,9 +56,9 @@ impl Proxy {
 impl Web {
     /// Creates a client that trusts the CAs in the file `ca`, or else the system trust store.
     pub fn new(ca: Option<&Path>) -> Result<Self, Error> {
-        let (roots, without_roots) = match ca {
+        let (roots, roots_error) = match ca {
             Some(path) => {
-                (trust::named_roots(&trust::read_checked(path, files::pem::certificates)?)?, None)
+                (trust::custom_roots(&trust::read_checked(path, files::pem::certificates)?)?, None)
             }
             None => match trust::system_roots() {
                 Ok(roots) => (roots, None),
@@ -72,7 +72,7 @@ impl Web {
             .with_root_certificates(roots)
             .with_no_client_auth();
         let connector = Connector { tls: Arc::new(tls), limit: CONNECT_TIMEOUT };
-        Ok(Self { connector, proxy_for: |_| Ok(None), roots_error: without_roots })
+        Ok(Self { connector, proxy_for: |_| Ok(None), roots_error })
     }
 
     /// Sets the function that selects a proxy for each HTTPS URL. Plain HTTP is loopback-only and
@@ -84,18 +84,19 @@ impl Web {
 
     /// Parses a URL, and rejects it unless it is safe to send secrets to.
     pub fn check(url: &str) -> Result<Uri, Error> {
-        let wrong = |why: &str| Error::Local(format!("{url:?} {why}"));
-        let uri: Uri = url.parse().map_err(|_| wrong("is not a URL"))?;
-        let authority = uri.authority().ok_or_else(|| wrong("has no host"))?;
+        let make_error = |reason: &str| Error::Local(format!("{url:?} {reason}"));
+        let uri: Uri = url.parse().map_err(|_| make_error("is not a URL"))?;
+        let authority = uri.authority().ok_or_else(|| make_error("has no host"))?;
         if authority.as_str().contains('@') || url.contains('#') {
-            return Err(wrong("must have no user and no fragment"));
+            return Err(make_error("must have no user and no fragment"));
         }
         let host = authority.host().trim_matches(['[', ']']);
-        let is_here = host == "localhost" || host.parse().is_ok_and(|it: IpAddr| it.is_loopback());
+        let is_loopback =
+            host == "localhost" || host.parse().is_ok_and(|it: IpAddr| it.is_loopback());
         match uri.scheme_str() {
             Some("https") => Ok(uri),
-            Some("http") if is_here => Ok(uri),
-            _ => Err(wrong("must be https, or http to a loopback address")),
+            Some("http") if is_loopback => Ok(uri),
+            _ => Err(make_error("must be https, or http to a loopback address")),
         }
     }
 
@@ -124,7 +125,7 @@ impl Web {
         let proxy = if uri.scheme_str() == Some("https") { (self.proxy_for)(&uri)? } else { None };
         let route =
             proxy.as_ref().map(|it| format!(" through the proxy {}", it.uri)).unwrap_or_default();
-        let failed = |why: String| Error::Local(format!("{url}{route}: {why}"));
+        let failed = |reason: String| Error::Local(format!("{url}{route}: {reason}"));
         let mut request = http::Request::builder().uri(uri).header(ACCEPT, "application/json");
         if method == Method::POST {
             request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
@@ -132,15 +133,16 @@ impl Web {
         let request = request.method(method).body(Full::new(body));
         let request = request.map_err(|error| failed(error.to_string()))?;
         let exchange = async {
-            let answer = self.send(request, proxy).await.map_err(|error| failed(cause(&error)))?;
-            let (head, body) = answer.into_parts();
+            let response =
+                self.send(request, proxy).await.map_err(|error| failed(cause(&error)))?;
+            let (head, body) = response.into_parts();
             let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
             let body = body.map_err(|error| failed(error.to_string()))?.to_bytes();
             let (status, headers) = (head.status, head.headers);
             Ok(Response { status, headers, body, address: url.to_owned() })
         };
-        let late = |_| Err(failed(format!("no answer within {TIMEOUT:?}")));
-        tokio::time::timeout(TIMEOUT, exchange).await.unwrap_or_else(late)
+        let timeout_error = |_| Err(failed(format!("no answer within {TIMEOUT:?}")));
+        tokio::time::timeout(TIMEOUT, exchange).await.unwrap_or_else(timeout_error)
     }
 
     fn send(&self, request: http::Request<Full<Bytes>>, proxy: Option<Proxy>) -> ResponseFuture {
@@ -168,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn plain_http_is_for_this_machine_alone() {
+    fn plain_http_is_allowed_only_to_loopback() {
         for good in
             ["https://id.example/a?b", "http://127.0.0.1:1", "http://[::1]/", "http://localhost"]
         {

@@ -33,12 +33,12 @@ impl<T> EvictionQueue<T> {
         self.by_source.get(&source)?.values().next()
     }
 
-    pub(crate) fn insert(&mut self, source: Source, number: ConnectionId, value: T) {
-        self.update_source(source, |connections| connections.insert(number, value));
+    pub(crate) fn insert(&mut self, source: Source, id: ConnectionId, value: T) {
+        self.update_source(source, |connections| connections.insert(id, value));
     }
 
-    pub(crate) fn remove(&mut self, source: Source, number: ConnectionId) -> Option<T> {
-        self.update_source(source, |connections| connections.remove(&number))
+    pub(crate) fn remove(&mut self, source: Source, id: ConnectionId) -> Option<T> {
+        self.update_source(source, |connections| connections.remove(&id))
     }
 
     pub(crate) fn evict(&mut self) -> Option<T> {
@@ -59,13 +59,13 @@ impl<T> EvictionQueue<T> {
             self.ranks.remove(&rank);
         }
         self.len -= connections.len();
-        let changed = change(&mut connections);
+        let result = change(&mut connections);
         self.len += connections.len();
         if let Some(rank) = rank(&connections) {
             self.ranks.insert(rank);
             self.by_source.insert(source, connections);
         }
-        changed
+        result
     }
 }
 
@@ -81,8 +81,8 @@ mod tests {
             [("abc", &[0, 1, 2][..]), ("abbb", &[1, 2, 0, 3]), ("abcbc", &[1, 2, 0, 3, 4])]
         {
             let mut queue = EvictionQueue::new();
-            for (source, number) in sources.bytes().zip(0..) {
-                queue.insert(IpAddr::from([192, 0, 2, source]).into(), number, number);
+            for (source, id) in sources.bytes().zip(0..) {
+                queue.insert(IpAddr::from([192, 0, 2, source]).into(), id, id);
             }
             assert_eq!(queue.len(), order.len());
             assert_eq!(

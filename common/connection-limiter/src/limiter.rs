@@ -27,7 +27,7 @@ struct Inner {
 
 #[derive(Debug)]
 struct ConnectionTable {
-    last: ConnectionId,
+    last_id: ConnectionId,
     unauthenticated: EvictionQueue<ConnectionEntry>,
     authenticated: EvictionQueue<ConnectionEntry>,
 }
@@ -47,7 +47,7 @@ type WorkLock = tokio::sync::Mutex<()>;
 pub struct ConnectionPermit {
     limiter: ConnectionLimiter,
     source: Source,
-    number: ConnectionId,
+    id: ConnectionId,
     entry: ConnectionEntry,
     _descriptor: OwnedSemaphorePermit,
 }
@@ -56,7 +56,7 @@ impl ConnectionLimiter {
     /// Creates a limiter that allows `max` open connections.
     pub fn new(max: usize) -> Self {
         let connections = Mutex::new(ConnectionTable {
-            last: 0,
+            last_id: 0,
             unauthenticated: EvictionQueue::new(),
             authenticated: EvictionQueue::new(),
         });
@@ -76,7 +76,7 @@ impl ConnectionLimiter {
         let descriptor = Arc::clone(&self.0.descriptors).acquire_owned().await;
         let descriptor = descriptor.expect("the semaphore is never closed");
         let mut connections = self.connections();
-        let ConnectionTable { last, unauthenticated, authenticated } = &mut *connections;
+        let ConnectionTable { last_id: last, unauthenticated, authenticated } = &mut *connections;
         if unauthenticated.len() + authenticated.len() >= self.0.max {
             // Keep a tenth of the capacity for unauthenticated connections, so that new clients
             // have time to authenticate.
@@ -89,17 +89,17 @@ impl ConnectionLimiter {
                 entry.evicted.cancel();
             }
         }
-        let turn = unauthenticated.oldest_of(source).map(|other| Arc::clone(&other.work_lock));
+        let lock = unauthenticated.oldest_of(source).map(|other| Arc::clone(&other.work_lock));
         let entry = ConnectionEntry {
             evicted: CancellationToken::new(),
-            work_lock: turn.unwrap_or_default(),
+            work_lock: lock.unwrap_or_default(),
         };
         *last += 1;
         unauthenticated.insert(source, *last, entry.clone());
         ConnectionPermit {
             limiter: self.clone(),
             source,
-            number: *last,
+            id: *last,
             entry,
             _descriptor: descriptor,
         }
@@ -128,8 +128,8 @@ impl ConnectionPermit {
     /// first.
     pub fn mark_authenticated(&self) {
         let mut connections = self.limiter.connections();
-        if let Some(entry) = connections.unauthenticated.remove(self.source, self.number) {
-            connections.authenticated.insert(self.source, self.number, entry);
+        if let Some(entry) = connections.unauthenticated.remove(self.source, self.id) {
+            connections.authenticated.insert(self.source, self.id, entry);
         }
     }
 
@@ -138,14 +138,14 @@ impl ConnectionPermit {
     pub async fn run_serialized<T>(&self, work: impl Future<Output = T>) -> T {
         let mut work = pin!(work);
         loop {
-            let mut turn =
+            let mut lock =
                 Some((self.entry.work_lock.lock().await, self.limiter.0.work_lock.lock().await));
-            let step = poll_fn(|context| match turn.take() {
-                Some(_held) => work.as_mut().poll(context).map(Some),
+            let step = poll_fn(|context| match lock.take() {
+                Some(_guards) => work.as_mut().poll(context).map(Some),
                 None => Poll::Ready(None),
             });
-            if let Some(done) = step.await {
-                return done;
+            if let Some(result) = step.await {
+                return result;
             }
         }
     }
@@ -154,8 +154,8 @@ impl ConnectionPermit {
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         let mut connections = self.limiter.connections();
-        connections.unauthenticated.remove(self.source, self.number);
-        connections.authenticated.remove(self.source, self.number);
+        connections.unauthenticated.remove(self.source, self.id);
+        connections.authenticated.remove(self.source, self.id);
     }
 }
 

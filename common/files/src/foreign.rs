@@ -66,8 +66,8 @@ impl ForeignFormat {
             (b"-----BEGIN PKCS7-", ForeignFormat::Pkcs7("PEM")),
             (b"-----BEGIN PKCS #7", ForeignFormat::Pkcs7("PEM")),
         ];
-        let found = SIGNATURES.iter().find(|(signature, _)| bytes.starts_with(signature));
-        found.map(|(_, format)| *format).or_else(|| Self::detect_der(bytes))
+        let matched = SIGNATURES.iter().find(|(signature, _)| bytes.starts_with(signature));
+        matched.map(|(_, format)| *format).or_else(|| Self::detect_der(bytes))
     }
 
     fn detect_der(bytes: &[u8]) -> Option<Self> {

@@ -39,12 +39,12 @@ pub fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, FileReadError> {
         }
         read_limited(file)
     };
-    read_all().map_err(|why| why.with_path(path))
+    read_all().map_err(|cause| cause.with_path(path))
 }
 
 /// Reads a file and decodes it as UTF-8 with [`text`].
 pub fn read_text(path: &Path) -> Result<Zeroizing<String>, FileReadError> {
-    text(read(path)?).map_err(|why| why.with_path(path))
+    text(read(path)?).map_err(|cause| cause.with_path(path))
 }
 
 fn read_limited(source: impl Read) -> Result<Zeroizing<Vec<u8>>, FileErrorKind> {
@@ -68,14 +68,14 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let [long, missing] = ["long", "missing"].map(|name| directory.path().join(name));
         File::create(&long).unwrap().set_len(BYTES_MAX + 1).unwrap();
-        for (path, why) in [
+        for (path, cause) in [
             (directory.path(), "it is a directory"),
             (missing.as_path(), "No such file"),
             (long.as_path(), "it is longer than 16 MiB"),
         ] {
             let error = read(path).unwrap_err().to_string();
             assert!(error.starts_with(&path.display().to_string()), "{error}");
-            assert!(error.contains(why), "{error}");
+            assert!(error.contains(cause), "{error}");
         }
     }
 }

@@ -169,10 +169,11 @@ fn der_sequence(bytes: &[u8]) -> Option<&[u8]> {
 fn sections(text: &str) -> Result<Vec<Section<'_>>, FileErrorKind> {
     let mut sections = Vec::new();
     let mut rest = text;
-    while let Some((_, begun)) = rest.split_once("-----BEGIN ") {
-        let Some((label, body)) = begun.split_once("-----").filter(|(label, _)| is_label(label))
+    while let Some((_, after_begin)) = rest.split_once("-----BEGIN ") {
+        let Some((label, body)) =
+            after_begin.split_once("-----").filter(|(label, _)| is_label(label))
         else {
-            rest = begun;
+            rest = after_begin;
             continue;
         };
         let end = format!("-----END {label}-----");
@@ -300,7 +301,7 @@ mod tests {
         let section = |label: &str| KEY.replace("PRIVATE KEY", label).into_bytes();
         let old = "-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES\n\nAAAA\n\
                    -----END RSA PRIVATE KEY-----\n";
-        for (bytes, why) in [
+        for (bytes, expected) in [
             (section("ENCRYPTED PRIVATE KEY"), "openssl pkey -in FILE"),
             (old.as_bytes().to_vec(), "openssl pkey -in FILE"),
             (section("OPENSSH PRIVATE KEY"), "ssh-keygen -p -m PEM"),
@@ -316,7 +317,7 @@ mod tests {
             (b"\xff\xfe-\0-".to_vec(), "iconv -f UTF-16"),
         ] {
             let error = private_key(&bytes).unwrap_err().to_string();
-            assert!(error.contains(why), "{error}");
+            assert!(error.contains(expected), "{error}");
         }
         let error = certificates(KEY.as_bytes()).unwrap_err().to_string();
         assert_eq!(error, "it has no certificate in PEM, but PRIVATE KEY");
@@ -324,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn a_public_key_is_found_with_and_without_its_frame() {
+    fn public_key_is_read_with_or_without_pem_markers() {
         let pem = KEY.replace("PRIVATE", "PUBLIC");
         let base64 = pem.lines().nth(1).unwrap();
         assert_eq!(public_key(&pem).unwrap(), base64);
@@ -334,12 +335,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_read_or_refused(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+        fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
             let _ = (private_key(&bytes), certificates(&bytes));
         }
 
         #[test]
-        fn pieces_of_pem_in_any_order_are_read_or_refused(
+        fn normalizing_pem_fragments_is_idempotent(
             pieces in proptest::collection::vec(
                 prop_oneof![
                     Just("-----BEGIN "), Just("-----END "), Just("-----"), Just("PRIVATE KEY"),

@@ -66,7 +66,7 @@ mod tests {
 
     fn read(bytes: &[u8]) -> Result<String, String> {
         let text = text(Zeroizing::new(bytes.to_vec()));
-        text.map(|text| text.to_string()).map_err(|why| why.to_string())
+        text.map(|text| text.to_string()).map_err(|cause| cause.to_string())
     }
 
     #[test]
@@ -82,7 +82,7 @@ mod tests {
             assert_eq!(decode_text(&utf16(text, big)).unwrap().as_str(), "pé");
         }
         assert_eq!(read(b"").unwrap(), "");
-        for (bytes, why) in [
+        for (bytes, cause) in [
             (utf16("\u{feff}1234\r\n", false), "iconv -f UTF-16"),
             (utf16("\u{feff}1234\r\n", true), "iconv -f UTF-16"),
             (utf16("1234", false), "iconv -f UTF-16"),
@@ -92,7 +92,7 @@ mod tests {
             (vec![0; 32], "not UTF-8"),
         ] {
             let error = read(&bytes).unwrap_err();
-            assert!(error.contains(why), "{bytes:?}: {error}");
+            assert!(error.contains(cause), "{bytes:?}: {error}");
         }
     }
 }

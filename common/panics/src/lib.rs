@@ -26,9 +26,9 @@ pub struct CaughtPanic(pub String);
 /// be inconsistent.
 pub fn contain<T>(work: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
     let was_contained = CONTAINED.replace(true);
-    let done = catch_unwind(AssertUnwindSafe(work));
+    let result = catch_unwind(AssertUnwindSafe(work));
     CONTAINED.set(was_contained);
-    done.map_err(|payload| CaughtPanic(panic_message(&*payload)))
+    result.map_err(|payload| CaughtPanic(panic_message(&*payload)))
 }
 
 /// Catches panics of a future, on any thread that polls it. Takes a pinned reference because moving
@@ -82,11 +82,11 @@ mod tests {
             panic!("late");
         };
         let work = pin!(work);
-        let (done, free) = tokio::join!(contain_future(work), async {
+        let (result, free) = tokio::join!(contain_future(work), async {
             tokio::task::yield_now().await;
             !is_contained()
         });
-        assert_eq!(done, Err::<(), _>(CaughtPanic("late".into())));
+        assert_eq!(result, Err::<(), _>(CaughtPanic("late".into())));
         assert!(free, "other futures must not be contained");
     }
 }

@@ -21,7 +21,7 @@ impl<S: Series> DynamicVec<S> {
 
     /// Stops exporting the series with these label values.
     pub fn remove(&self, label_values: &[&str]) {
-        self.0.forget(label_values);
+        self.0.remove_child(label_values);
     }
 }
 
@@ -29,8 +29,8 @@ impl<S: Series> MetricShape for DynamicVec<S> {
     const KIND: &'static str = <S as Series>::KIND;
     const STARTS_AT_ZERO: bool = false;
 
-    fn make(about: &MetricDescription) -> Result<Self> {
-        S::family(about).map(Self)
+    fn register(description: &MetricDescription) -> Result<Self> {
+        S::family(description).map(Self)
     }
 }
 

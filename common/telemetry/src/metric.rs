@@ -44,7 +44,7 @@ pub trait MetricShape: Sized + Send + Sync + 'static {
     /// would look like a real measurement.
     const STARTS_AT_ZERO: bool;
 
-    fn make(about: &MetricDescription) -> Result<Self>;
+    fn register(description: &MetricDescription) -> Result<Self>;
 }
 
 /// A metric that is registered on first use. Dereferences to its series.
@@ -63,13 +63,13 @@ impl<M: MetricShape> Metric<M> {
     ) -> Self {
         let labels = if labels.is_empty() { M::LABELS } else { labels };
         let buckets = if buckets.is_empty() { prometheus::DEFAULT_BUCKETS } else { buckets[0] };
-        let about = MetricDescription { name, kind: M::KIND, labels, help, buckets };
-        Self { description: about, series: OnceLock::new() }
+        let description = MetricDescription { name, kind: M::KIND, labels, help, buckets };
+        Self { description, series: OnceLock::new() }
     }
 
     fn series(&self) -> &M {
         self.series.get_or_init(|| {
-            M::make(&self.description).expect("metric names must be valid and unique")
+            M::register(&self.description).expect("metric names must be valid and unique")
         })
     }
 }

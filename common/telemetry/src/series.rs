@@ -19,12 +19,12 @@ pub trait Series: Sized + Send + Sync + 'static {
     /// Whether the series is exported as zero before its first update.
     const BEGINS: bool;
 
-    fn family(about: &MetricDescription) -> Result<Self::Family>;
+    fn family(description: &MetricDescription) -> Result<Self::Family>;
 
     fn new(one: <Self::Family as Family>::One) -> Self;
 
     fn of(family: &Self::Family, label_values: &[&str]) -> Result<Self> {
-        family.one(label_values).map(Self::new)
+        family.child(label_values).map(Self::new)
     }
 }
 
@@ -32,18 +32,18 @@ pub trait Series: Sized + Send + Sync + 'static {
 pub trait Family: Send + Sync {
     type One;
 
-    fn one(&self, label_values: &[&str]) -> Result<Self::One>;
-    fn forget(&self, label_values: &[&str]);
+    fn child(&self, label_values: &[&str]) -> Result<Self::One>;
+    fn remove_child(&self, label_values: &[&str]);
 }
 
 impl<B: MetricVecBuilder> Family for MetricVec<B> {
     type One = B::M;
 
-    fn one(&self, label_values: &[&str]) -> Result<B::M> {
+    fn child(&self, label_values: &[&str]) -> Result<B::M> {
         self.get_metric_with_label_values(label_values)
     }
 
-    fn forget(&self, label_values: &[&str]) {
+    fn remove_child(&self, label_values: &[&str]) {
         // Removal only fails if the series does not exist.
         let _ = self.remove_label_values(label_values);
     }
@@ -58,8 +58,8 @@ impl Counter {
         self.0.increment(1);
     }
 
-    pub fn add(&self, more: u64) {
-        self.0.increment(more);
+    pub fn add(&self, amount: u64) {
+        self.0.increment(amount);
     }
 }
 
@@ -89,15 +89,15 @@ impl Gauge {
 pub struct Histogram(metrics::Histogram);
 
 impl Histogram {
-    pub fn record(&self, took: Duration) {
-        self.0.record(took.as_secs_f64());
+    pub fn record(&self, duration: Duration) {
+        self.0.record(duration.as_secs_f64());
     }
 }
 
 /// Adapts a `prometheus` series to the handle traits of the `metrics` crate.
-struct Sink<T>(T);
+struct HandleAdapter<T>(T);
 
-impl CounterFn for Sink<prometheus::IntCounter> {
+impl CounterFn for HandleAdapter<prometheus::IntCounter> {
     fn increment(&self, value: u64) {
         self.0.inc_by(value);
     }
@@ -107,7 +107,7 @@ impl CounterFn for Sink<prometheus::IntCounter> {
     }
 }
 
-impl GaugeFn for Sink<prometheus::Gauge> {
+impl GaugeFn for HandleAdapter<prometheus::Gauge> {
     fn increment(&self, value: f64) {
         self.0.add(value);
     }
@@ -121,7 +121,7 @@ impl GaugeFn for Sink<prometheus::Gauge> {
     }
 }
 
-impl HistogramFn for Sink<prometheus::Histogram> {
+impl HistogramFn for HandleAdapter<prometheus::Histogram> {
     fn record(&self, value: f64) {
         self.0.observe(value);
     }
@@ -147,10 +147,10 @@ macro_rules! series {
 }
 
 series! {
-    Counter: "counter" in IntCounterVec by options as |one| metrics::Counter::from_arc(Arc::new(Sink(one))), begins: true;
+    Counter: "counter" in IntCounterVec by options as |one| metrics::Counter::from_arc(Arc::new(HandleAdapter(one))), begins: true;
     Seconds: "counter" in CounterVec by options as identity, begins: true;
-    Gauge: "gauge" in GaugeVec by options as |one| metrics::Gauge::from_arc(Arc::new(Sink(one))), begins: false;
-    Histogram: "histogram" in HistogramVec by histogram_options as |one| metrics::Histogram::from_arc(Arc::new(Sink(one))), begins: true;
+    Gauge: "gauge" in GaugeVec by options as |one| metrics::Gauge::from_arc(Arc::new(HandleAdapter(one))), begins: false;
+    Histogram: "histogram" in HistogramVec by histogram_options as |one| metrics::Histogram::from_arc(Arc::new(HandleAdapter(one))), begins: true;
 }
 
 /// A metric without labels has one series.
@@ -158,8 +158,8 @@ impl<S: Series> MetricShape for S {
     const KIND: &'static str = <S as Series>::KIND;
     const STARTS_AT_ZERO: bool = <S as Series>::BEGINS;
 
-    fn make(about: &MetricDescription) -> Result<Self> {
-        S::of(&S::family(about)?, &[])
+    fn register(description: &MetricDescription) -> Result<Self> {
+        S::of(&S::family(description)?, &[])
     }
 }
 

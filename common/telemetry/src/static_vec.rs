@@ -21,8 +21,8 @@ impl<L: Labels, S: Series> MetricShape for StaticVec<L, S> {
     const LABELS: &'static [&'static str] = L::NAMES;
     const STARTS_AT_ZERO: bool = <S as Series>::BEGINS;
 
-    fn make(about: &MetricDescription) -> Result<Self> {
-        let family = S::family(about)?;
+    fn register(description: &MetricDescription) -> Result<Self> {
+        let family = S::family(description)?;
         let series =
             L::all().map(|label_values| S::of(&family, &label_values)).collect::<Result<_>>()?;
         Ok(Self { series, labels: PhantomData })

@@ -25,8 +25,8 @@ crate::metrics! {
 
 /// Returns the exported lines of one metric. All tests in this process share one registry.
 fn lines(name: &str) -> Vec<String> {
-    let is_of = |line: &&str| line.trim_start_matches("# HELP ").starts_with(name);
-    text().lines().filter(is_of).map(str::to_owned).collect()
+    let has_name = |line: &&str| line.trim_start_matches("# HELP ").starts_with(name);
+    text().lines().filter(has_name).map(str::to_owned).collect()
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn metrics_are_exported_as_declared() {
 }
 
 #[test]
-fn released_buckets_stay() {
+fn buckets_are_sorted_and_include_the_defaults() {
     for list in [buckets::CALLS, buckets::REQUESTS, buckets::WHOLE_STATE] {
         assert!(list.is_sorted_by(|one, next| one < next), "{list:?}");
         assert!(prometheus::DEFAULT_BUCKETS.iter().all(|bucket| list.contains(bucket)), "{list:?}");

@@ -30,7 +30,7 @@ pub struct Pkcs11Config {
     /// The directory that records rejected PINs across restarts. It is created if missing. All
     /// processes that log in for one node must use the same directory.
     pub pin_history_dir: PathBuf,
-    pub refused_pin: RejectedPinPolicy,
+    pub rejected_pin_policy: RejectedPinPolicy,
     /// The token weaknesses that the operator has explicitly accepted.
     pub accept: BTreeSet<TokenWeakness>,
 }
@@ -38,10 +38,10 @@ pub struct Pkcs11Config {
 /// Whether to try a PIN that the token has rejected before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RejectedPinPolicy {
-    Withhold,
+    NeverRetry,
     /// Try the PIN once more at an operator's request, even if it is the last attempt before the
     /// token locks.
-    PresentOnce,
+    RetryOnce,
 }
 
 /// Limits for the worker pool that runs HSM calls.

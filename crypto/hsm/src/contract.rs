@@ -29,7 +29,7 @@ pub(crate) trait Hsm: Send + Sync {
 
     /// Performs a recovery step after a failed call. The second argument is the [`Hsm::generation`]
     /// in which the call failed. Does nothing if another thread has recovered the token since.
-    fn recover(&self, step: RecoveryStep, seen: u64) -> Result<(), Fault>;
+    fn recover(&self, step: RecoveryStep, failed_generation: u64) -> Result<(), Fault>;
 
     /// Retries a rejected PIN at an operator's request. Does nothing if already logged in.
     fn retry_pin(&self) -> Result<(), Fault> {

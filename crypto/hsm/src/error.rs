@@ -32,15 +32,15 @@ pub enum OpenError {
         "the token locks after one more wrong PIN, so no login was attempted: log in with the \
          vendor's tools, or run `strongroom hsm retry-pin` if the PIN is correct"
     )]
-    LastTry,
+    FinalAttempt,
     #[error(
         "the process exited twice while the token was checking this PIN, so the PIN may be \
          wrong: run `strongroom hsm retry-pin` if it is correct"
     )]
-    Unanswered,
+    LoginInterrupted,
     /// The history of PIN attempts cannot be read or written. No login is attempted without it.
     #[error("the record of refused PINs {}: {reason}", path.display())]
-    Tries { path: PathBuf, reason: String },
+    PinHistoryFile { path: PathBuf, reason: String },
     #[error("the token file {} is damaged: {reason}", path.display())]
     Damaged { path: PathBuf, reason: String },
     #[error("the PIN file {}: {reason}", path.display())]
@@ -48,21 +48,23 @@ pub enum OpenError {
     /// The token has a weakness that the operator has not accepted.
     #[error("the token is refused: {0}")]
     Refused(String),
-    #[error("the token is not usable: {what}")]
-    Unusable { what: String },
+    #[error("the token is not usable: {reason}")]
+    Unusable { reason: String },
 }
 
 impl OpenError {
     /// Returns whether the error needs a different PIN or an operator's action, so that retrying is
     /// pointless.
-    pub fn is_about_pin(&self) -> bool {
+    pub fn is_pin_error(&self) -> bool {
         match self {
-            Self::WrongPin | Self::PinRefused(_) | Self::LastTry | Self::Unanswered => true,
+            Self::WrongPin | Self::PinRefused(_) | Self::FinalAttempt | Self::LoginInterrupted => {
+                true
+            }
             Self::MissingLibrary { .. }
             | Self::NotAModule { .. }
             | Self::NoSuchToken { .. }
             | Self::Ambiguous { .. }
-            | Self::Tries { .. }
+            | Self::PinHistoryFile { .. }
             | Self::Damaged { .. }
             | Self::PinFile { .. }
             | Self::Refused(_)

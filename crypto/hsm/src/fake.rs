@@ -30,7 +30,7 @@ pub(crate) struct FakeToken {
 
 #[derive(Default)]
 struct HangControl {
-    wanted: AtomicBool,
+    enabled: AtomicBool,
     calls: AtomicUsize,
     released: Mutex<bool>,
     changed: Condvar,
@@ -41,7 +41,7 @@ impl FakeToken {
         lock(&self.faults).extend(faults.iter().cloned());
     }
 
-    pub(crate) fn refuse_recovery(&self, fault: Fault) {
+    pub(crate) fn fail_recovery_with(&self, fault: Fault) {
         *lock(&self.recovery) = Some(fault);
     }
 
@@ -49,8 +49,8 @@ impl FakeToken {
         lock(&self.recoveries).clone()
     }
 
-    pub(crate) fn limit_sessions(&self, limit: usize) {
-        *lock(&self.session_limit) = Some(limit);
+    pub(crate) fn limit_sessions(&self, max_sessions: usize) {
+        *lock(&self.session_limit) = Some(max_sessions);
     }
 
     pub(crate) fn open_sessions(&self) -> usize {
@@ -68,12 +68,12 @@ impl FakeToken {
 
     /// Makes all subsequent calls hang.
     pub(crate) fn hang(&self) {
-        self.hang.wanted.store(true, Ordering::SeqCst);
+        self.hang.enabled.store(true, Ordering::SeqCst);
     }
 
     /// Lets new calls proceed. Calls that are already hanging stay blocked.
     pub(crate) fn stop_hanging(&self) {
-        self.hang.wanted.store(false, Ordering::SeqCst);
+        self.hang.enabled.store(false, Ordering::SeqCst);
     }
 
     pub(crate) fn hanging(&self) -> usize {
@@ -100,8 +100,8 @@ impl Hsm for FakeToken {
     }
 
     fn session(&self) -> Result<Box<dyn Session>, Fault> {
-        let limit = *lock(&self.session_limit);
-        if limit.is_some_and(|limit| self.open_sessions() >= limit) {
+        let max_sessions = *lock(&self.session_limit);
+        if max_sessions.is_some_and(|max_sessions| self.open_sessions() >= max_sessions) {
             return Err(Fault::SessionLimit("SESSION_COUNT".to_owned()));
         }
         self.sessions.fetch_add(1, Ordering::SeqCst);
@@ -146,7 +146,7 @@ const NO_KEYS: Fault = Fault::Permanent(HsmError::NoIdentity);
 
 impl Session for FakeSession {
     fn random(&mut self, length: usize) -> Result<SecretBytes, Fault> {
-        if self.hang.wanted.load(Ordering::SeqCst) {
+        if self.hang.enabled.load(Ordering::SeqCst) {
             self.hang.calls.fetch_add(1, Ordering::SeqCst);
             let released = lock(&self.hang.released);
             drop(

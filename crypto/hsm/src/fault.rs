@@ -38,11 +38,11 @@ impl Fault {
     pub(crate) fn into_error(self) -> HsmError {
         match self {
             Self::Missing(error) | Self::Permanent(error) => error,
-            Self::Session(what)
-            | Self::SessionLimit(what)
-            | Self::Login(what)
-            | Self::Device(what)
-            | Self::DecryptFailed(what) => HsmError::Device(what),
+            Self::Session(reason)
+            | Self::SessionLimit(reason)
+            | Self::Login(reason)
+            | Self::Device(reason)
+            | Self::DecryptFailed(reason) => HsmError::Device(reason),
         }
     }
 }

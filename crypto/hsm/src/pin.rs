@@ -48,22 +48,22 @@ pub struct PinFile {
 
 impl PinFile {
     pub fn read(path: &Path) -> Result<Self, OpenError> {
-        let unread = |why: FileErrorKind| OpenError::PinFile {
+        let read_error = |kind: FileErrorKind| OpenError::PinFile {
             path: path.to_owned(),
-            reason: why.to_string(),
+            reason: kind.to_string(),
         };
-        let bytes = files::read(path).map_err(|unusable| unread(unusable.kind))?;
+        let bytes = files::read(path).map_err(|unusable| read_error(unusable.kind))?;
         let legacy = std::str::from_utf8(&bytes).unwrap_or_default();
         let legacy = legacy.trim_end_matches(LINE_BREAKS).to_owned();
         let pin = files::text(bytes).and_then(|text| match text.trim_matches(LINE_BREAKS) {
             "" => Err(FileErrorKind::Empty),
             pin => Ok(pin.to_owned()),
         });
-        let is_other = !legacy.is_empty() && pin.as_ref().ok() != Some(&legacy);
+        let differs = !legacy.is_empty() && pin.as_ref().ok() != Some(&legacy);
         let legacy = SecretString::from(legacy);
         Ok(Self {
-            pin: pin.map(SecretString::from).map_err(unread),
-            legacy_pin: is_other.then_some(legacy),
+            pin: pin.map(SecretString::from).map_err(read_error),
+            legacy_pin: differs.then_some(legacy),
         })
     }
 }
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pin_is_read_as_it_was_typed_and_as_version_0_1_read_it() {
+    fn pin_file_yields_current_and_legacy_pin() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("pin");
         for (bytes, pin, legacy) in [
@@ -95,7 +95,7 @@ mod tests {
             assert_eq!(text(read.legacy_pin).as_deref(), legacy, "{bytes:?}");
         }
         std::fs::write(&file, b"\xff\xfe1\0").unwrap();
-        let refused = read(&file).unwrap_err().to_string();
-        assert!(refused.contains("iconv -f UTF-16"), "{refused}");
+        let error = read(&file).unwrap_err().to_string();
+        assert!(error.contains("iconv -f UTF-16"), "{error}");
     }
 }

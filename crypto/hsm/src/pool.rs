@@ -92,19 +92,19 @@ impl WorkerPool {
     pub(crate) async fn call<T: Send + 'static>(
         &self,
         operation: Operation,
-        limit: Duration,
+        timeout: Duration,
         attempt: impl FnMut(&mut dyn Session) -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, HsmError> {
-        call::asynchronous(operation, limit, |job| self.queue.submit(job), attempt).await
+        call::asynchronous(operation, timeout, |job| self.queue.submit(job), attempt).await
     }
 
     pub(crate) fn call_blocking<T: Send + 'static>(
         &self,
         operation: Operation,
-        limit: Duration,
+        timeout: Duration,
         attempt: impl FnMut(&mut dyn Session) -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, HsmError> {
-        call::blocking(operation, limit, |job| self.queue.submit(job), attempt)
+        call::blocking(operation, timeout, |job| self.queue.submit(job), attempt)
     }
 
     /// Rejects new calls and tells the threads to exit. The last thread releases the token.

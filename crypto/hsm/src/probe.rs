@@ -50,12 +50,12 @@ fn probe_pkcs11(
     let accepted = std::mem::replace(&mut config.accept, TokenWeakness::ALL.into());
     let token = pkcs11::Pkcs11Token::open(config)?;
     let mut findings = pkcs11::probe(&token, node, workers);
-    for (weakness, what) in token.weaknesses() {
+    for (weakness, reason) in token.weaknesses() {
         findings.push(if accepted.contains(&weakness) {
-            Finding::weak("accepted weakness", format!("{what} ({weakness})"))
+            Finding::weak("accepted weakness", format!("{reason} ({weakness})"))
         } else {
             let hint = format!("set hsm.accept = [\"{weakness}\"] to use the token anyway");
-            Finding::bad("weakness", format!("{what}; {hint}"))
+            Finding::bad("weakness", format!("{reason}; {hint}"))
         });
     }
     let info = token.info();

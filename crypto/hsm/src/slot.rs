@@ -40,7 +40,7 @@ pub struct RewrapRequest {
     /// The IV and ciphertext of the wrapped key.
     pub sealed: GcmCiphertext,
     pub aad: Vec<u8>,
-    pub aad_after: Vec<u8>,
+    pub new_aad: Vec<u8>,
 }
 
 impl std::fmt::Debug for Slot {
@@ -91,8 +91,8 @@ impl Slot {
     /// this enrolment key.
     pub async fn node_keys(&self, name: &str) -> Result<NodeKeys, HsmError> {
         let name = name.to_owned();
-        let asked = name.clone();
-        let find = move |session: &mut dyn Session| session.node_keys(&asked);
+        let node_name = name.clone();
+        let find = move |session: &mut dyn Session| session.node_keys(&node_name);
         let keys = self.pool.call(Operation::NodeKeys, KEY_GENERATION_TIMEOUT, find).await?;
         self.known_keys.set_node(name);
         Ok(keys)
@@ -109,9 +109,9 @@ impl Slot {
     pub fn sign_blocking(&self, message: &[u8]) -> Result<Vec<u8>, HsmError> {
         let name = self.known_keys.node()?;
         let message = message.to_vec();
-        let limit = self.pool.deadline();
+        let timeout = self.pool.deadline();
         self.pool
-            .call_blocking(Operation::Sign, limit, move |session| session.sign(&name, &message))
+            .call_blocking(Operation::Sign, timeout, move |session| session.sign(&name, &message))
     }
 
     /// Generates a KEK inside the token, wraps it to each recipient's enrolment key, and destroys
@@ -143,15 +143,15 @@ impl Slot {
     pub async fn has_kek(&self, kek: KekId) -> Result<bool, HsmError> {
         let name = self.known_keys.node().ok();
         self.call(Operation::Holds, move |session| {
-            let held = session.has_kek(kek)?;
+            let is_present = session.has_kek(kek)?;
             // A removed token lists no objects and reports no error. Trust a negative result only
             // if the identity key is still visible.
-            if let Some(name) = name.as_deref().filter(|_| !held)
+            if let Some(name) = name.as_deref().filter(|_| !is_present)
                 && !session.has_identity(name)?
             {
                 return Err(Fault::no_keys());
             }
-            Ok(held)
+            Ok(is_present)
         })
         .await
     }
@@ -280,7 +280,7 @@ fn rewrap_one(
     session: &mut dyn Session,
     known_keys: &KnownKeys,
     [from, to]: [KekId; 2],
-    RewrapRequest { sealed, aad, aad_after }: &RewrapRequest,
+    RewrapRequest { sealed, aad, new_aad }: &RewrapRequest,
 ) -> Result<Option<GcmCiphertext>, Fault> {
     let unwrapped = session.unwrap(from, sealed, aad);
     let key = match unwrapped.map_err(|fault| known_keys.diagnose(session, from, fault)) {
@@ -288,6 +288,6 @@ fn rewrap_one(
         Err(Fault::Permanent(HsmError::Integrity)) => return Ok(None),
         Err(fault) => return Err(fault),
     };
-    let wrapped = session.wrap(to, &key, aad_after);
+    let wrapped = session.wrap(to, &key, new_aad);
     wrapped.map(Some).map_err(|fault| known_keys.diagnose(session, to, fault))
 }

@@ -56,8 +56,8 @@ pub(crate) fn rsa_parts(spki: &[u8]) -> Result<(Vec<u8>, Vec<u8>), HsmError> {
         (whole && rsa(&parts.0, &parts.1) == spki).then_some(parts)
     };
     let parts = parse().ok_or(HsmError::BadRecipient)?;
-    let sound = (384..=1024).contains(&parts.0.len()) && parts.1 == [1, 0, 1];
-    if sound { Ok(parts) } else { Err(HsmError::BadRecipient) }
+    let is_valid = (384..=1024).contains(&parts.0.len()) && parts.1 == [1, 0, 1];
+    if is_valid { Ok(parts) } else { Err(HsmError::BadRecipient) }
 }
 
 /// Converts a raw PKCS#11 ECDSA signature (`r || s`) to a DER `SEQUENCE { r, s }`.
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_der_is_that_of_another_implementation() {
+    fn der_encoding_matches_aws_lc() {
         let key = PrivateDecryptingKey::generate(KeySize::Rsa3072).unwrap().public_key();
         let der: PublicKeyX509Der<'_> = key.as_der().unwrap();
         let (modulus, exponent) = rsa_parts(der.as_ref()).unwrap();
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn another_form_or_another_size_of_key_is_refused() {
+    fn malformed_or_weak_rsa_key_is_rejected() {
         let good = rsa(&[0xff; 384], &[1, 0, 1]);
         assert!(rsa_parts(&good).is_ok());
         assert!(rsa_parts(&[&good[..], &[0]].concat()).is_err());

@@ -71,9 +71,9 @@ impl Hsm for RemovableToken {
         }))
     }
 
-    fn recover(&self, step: RecoveryStep, seen: u64) -> Result<(), Fault> {
+    fn recover(&self, step: RecoveryStep, failed_generation: u64) -> Result<(), Fault> {
         self.present.check()?;
-        self.token.recover(step, seen)
+        self.token.recover(step, failed_generation)
     }
 
     fn generation(&self) -> u64 {

@@ -45,7 +45,7 @@ impl FromStr for TokenWeakness {
     type Err = UnknownWeakness;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let found = Self::ALL.into_iter().find(|accept| accept.name() == text);
-        found.ok_or_else(|| UnknownWeakness(text.to_owned()))
+        let weakness = Self::ALL.into_iter().find(|accept| accept.name() == text);
+        weakness.ok_or_else(|| UnknownWeakness(text.to_owned()))
     }
 }

@@ -96,7 +96,7 @@ mod tests {
 
     /// The two test vectors cover both values of the carry bit in the CMAC subkey derivation.
     #[test]
-    fn the_known_answers_of_c2sp_hold() {
+    fn matches_c2sp_test_vectors() {
         known_answer(1, b"", "ce546ef63c9cc60765923609b33a9a1974e96e52daf2fcf7075e2271");
         known_answer(
             3,

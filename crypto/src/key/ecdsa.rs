@@ -96,12 +96,12 @@ impl Curve {
     /// Resizes a digest to fit the curve's own hash, because AWS-LC supports few curve and hash
     /// pairs. ECDSA uses the leftmost bits of a digest as an integer (FIPS 186-5, 6.4.1), so
     /// truncating a longer digest or left-padding a shorter one with zeros preserves its value.
-    fn digest(&self, scheme: Scheme, signed: SigningInput<'_>) -> Option<Digest> {
-        let digest = signed.digest(scheme)?;
+    fn digest(&self, scheme: Scheme, input: SigningInput<'_>) -> Option<Digest> {
+        let digest = input.digest(scheme)?;
         let length = self.hash.output_len();
-        let kept = digest.as_ref().len().min(length);
+        let used_len = digest.as_ref().len().min(length);
         let mut fitted = [0; digest::MAX_OUTPUT_LEN];
-        fitted[length - kept..length].copy_from_slice(&digest.as_ref()[..kept]);
+        fitted[length - used_len..length].copy_from_slice(&digest.as_ref()[..used_len]);
         Digest::import_less_safe(&fitted[..length], self.hash).ok()
     }
 }
@@ -125,8 +125,8 @@ pub(super) struct EcdsaKey {
 
 impl EcdsaKey {
     pub(super) fn new(algorithm: Algorithm, scalar: &[u8]) -> Option<Self> {
-        let is_whole = scalar.len() == usize::from(algorithm.material().bytes);
-        let curve = Curve::for_algorithm(algorithm).filter(|_| is_whole)?;
+        let is_full_length = scalar.len() == usize::from(algorithm.material().bytes);
+        let curve = Curve::for_algorithm(algorithm).filter(|_| is_full_length)?;
         let pair = EcdsaKeyPair::from_private_key_der(curve.signing, &sec1(scalar, None)).ok()?;
         Some(Self { curve, pair })
     }
@@ -138,10 +138,10 @@ impl EcdsaKey {
     pub(super) fn sign(
         &self,
         scheme: Scheme,
-        signed: SigningInput<'_>,
+        input: SigningInput<'_>,
         encoding: Encoding,
     ) -> Option<Vec<u8>> {
-        let signature = self.pair.sign_digest(&self.curve.digest(scheme, signed)?).ok()?;
+        let signature = self.pair.sign_digest(&self.curve.digest(scheme, input)?).ok()?;
         let raw = signature.as_ref();
         let (r, s) = raw.split_at(raw.len() / 2);
         let s = self.curve.low_s(s);
@@ -155,7 +155,7 @@ impl EcdsaKey {
 pub(super) fn verify(
     public: &PublicKey,
     scheme: Scheme,
-    signed: SigningInput<'_>,
+    input: SigningInput<'_>,
     encoding: Encoding,
     signature: &[u8],
 ) -> Option<()> {
@@ -164,6 +164,6 @@ pub(super) fn verify(
         Encoding::Raw | Encoding::Jws => curve.raw,
         Encoding::Der => curve.der,
     };
-    let digest = curve.digest(scheme, signed)?;
+    let digest = curve.digest(scheme, input)?;
     UnparsedPublicKey::new(verification, public.raw()).verify_digest(&digest, signature).ok()
 }

@@ -26,15 +26,15 @@ impl Ed25519Key {
     pub(super) fn sign(
         &self,
         scheme: Scheme,
-        signed: SigningInput<'_>,
+        input: SigningInput<'_>,
         context: &[u8],
     ) -> Option<Vec<u8>> {
         if scheme == Scheme::Ed25519 {
-            return Some(self.pure.try_sign(signed.message()?).ok()?.as_ref().to_vec());
+            return Some(self.pure.try_sign(input.message()?).ok()?.as_ref().to_vec());
         }
         let signature = self
             .prehashed
-            .sign_prehashed(PrecomputedDigest::from_input(signed)?, Some(context))
+            .sign_prehashed(PrecomputedDigest::from_input(input)?, Some(context))
             .ok()?;
         Some(signature.to_bytes().to_vec())
     }
@@ -43,17 +43,17 @@ impl Ed25519Key {
 pub(super) fn verify(
     public: &[u8],
     scheme: Scheme,
-    signed: SigningInput<'_>,
+    input: SigningInput<'_>,
     context: &[u8],
     signature: &[u8],
 ) -> Option<()> {
     if scheme == Scheme::Ed25519 {
-        return UnparsedPublicKey::new(&ED25519, public).verify(signed.message()?, signature).ok();
+        return UnparsedPublicKey::new(&ED25519, public).verify(input.message()?, signature).ok();
     }
     let signature = Signature::from_slice(signature).ok()?;
     let public = VerifyingKey::try_from(public).ok()?;
     public
-        .verify_prehashed_strict(PrecomputedDigest::from_input(signed)?, Some(context), &signature)
+        .verify_prehashed_strict(PrecomputedDigest::from_input(input)?, Some(context), &signature)
         .ok()
 }
 
@@ -63,8 +63,8 @@ pub(super) fn verify(
 struct PrecomputedDigest(Output<sha2::Sha512>);
 
 impl PrecomputedDigest {
-    fn from_input(signed: SigningInput<'_>) -> Option<Self> {
-        signed.digest(Scheme::Ed25519Ph)?.as_ref().try_into().ok().map(Self)
+    fn from_input(input: SigningInput<'_>) -> Option<Self> {
+        input.digest(Scheme::Ed25519Ph)?.as_ref().try_into().ok().map(Self)
     }
 }
 

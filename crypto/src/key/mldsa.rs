@@ -89,10 +89,10 @@ impl MlDsaKey {
     pub(super) fn sign(
         &self,
         seed: &SecretBytes,
-        signed: SigningInput<'_>,
+        input: SigningInput<'_>,
         context: &[u8],
     ) -> Option<Vec<u8>> {
-        let message = signed.message()?;
+        let message = input.message()?;
         if !context.is_empty() {
             let sign = self.with_context.get_or_init(|| seed.expose(self.parameters.signer));
             return sign.as_ref()?(message, context);
@@ -110,11 +110,11 @@ pub(super) fn expanded(algorithm: Algorithm, seed: &[u8]) -> Option<SecretBytes>
 
 pub(super) fn verify(
     public: &PublicKey,
-    signed: SigningInput<'_>,
+    input: SigningInput<'_>,
     context: &[u8],
     signature: &[u8],
 ) -> Option<()> {
-    let (parameters, message) = (Parameters::for_algorithm(public.algorithm)?, signed.message()?);
+    let (parameters, message) = (Parameters::for_algorithm(public.algorithm)?, input.message()?);
     if context.is_empty() {
         UnparsedPublicKey::new(parameters.verification, public.raw())
             .verify(message, signature)

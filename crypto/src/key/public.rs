@@ -25,9 +25,9 @@ impl PublicKey {
     /// Parses a DER `SubjectPublicKeyInfo`, which must match the given algorithm and curve.
     pub fn from_spki(algorithm: Algorithm, spki: &[u8]) -> Option<Self> {
         let mut reader = Reader::from_sequence(spki)?;
-        let is_ours = reader.take(der::SEQUENCE)? == identifier(algorithm)?;
+        let algorithm_matches = reader.take(der::SEQUENCE)? == identifier(algorithm)?;
         let raw = reader.take(der::BIT_STRING)?.strip_prefix(&[0])?;
-        (is_ours && reader.is_empty()).then(|| Self::new(algorithm, raw.to_vec()))
+        (algorithm_matches && reader.is_empty()).then(|| Self::new(algorithm, raw.to_vec()))
     }
 
     pub fn raw(&self) -> &[u8] {

@@ -11,19 +11,19 @@ impl PublicKey {
     pub fn verify(
         &self,
         scheme: Scheme,
-        signed: SigningInput<'_>,
+        input: SigningInput<'_>,
         context: &[u8],
         encoding: Encoding,
         signature: &[u8],
     ) -> bool {
-        if !signed.is_supported(self.algorithm, scheme, context) {
+        if !input.is_supported(self.algorithm, scheme, context) {
             return false;
         }
         let verified = match self.algorithm.family() {
-            Family::Rsa => rsa::verify(self.raw(), scheme, signed, signature),
-            Family::Ecdsa => ecdsa::verify(self, scheme, signed, encoding, signature),
-            Family::EdDsa => ed25519::verify(self.raw(), scheme, signed, context, signature),
-            Family::MlDsa => mldsa::verify(self, signed, context, signature),
+            Family::Rsa => rsa::verify(self.raw(), scheme, input, signature),
+            Family::Ecdsa => ecdsa::verify(self, scheme, input, encoding, signature),
+            Family::EdDsa => ed25519::verify(self.raw(), scheme, input, context, signature),
+            Family::MlDsa => mldsa::verify(self, input, context, signature),
             Family::Aead | Family::KeyWrap | Family::Hmac | Family::Ecdh | Family::Kem => None,
         };
         verified.is_some()

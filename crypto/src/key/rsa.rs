@@ -56,10 +56,10 @@ impl RsaKey {
         self.signing.public_key().as_ref()
     }
 
-    pub(super) fn sign(&self, scheme: Scheme, signed: SigningInput<'_>) -> Option<Vec<u8>> {
+    pub(super) fn sign(&self, scheme: Scheme, input: SigningInput<'_>) -> Option<Vec<u8>> {
         let (padding, _) = lookup(&SIGNATURES, &scheme)?;
         let mut signature = vec![0; self.signing.public_modulus_len()];
-        self.signing.sign_digest(padding, &signed.digest(scheme)?, &mut signature).ok()?;
+        self.signing.sign_digest(padding, &input.digest(scheme)?, &mut signature).ok()?;
         Some(signature)
     }
 
@@ -90,9 +90,9 @@ pub(super) fn is_valid_key(algorithm: Algorithm, pkcs1: &[u8]) -> bool {
     // Test a signature, because AWS-LC checks that the components are consistent but not that the
     // factors are prime.
     let works = || {
-        let (scheme, signed) = (Scheme::RsaPkcs1Sha256, SigningInput::Message(b""));
+        let (scheme, input) = (Scheme::RsaPkcs1Sha256, SigningInput::Message(b""));
         let key = RsaKey::new(algorithm, pkcs1)?;
-        verify(key.public(), scheme, signed, &key.sign(scheme, signed)?)
+        verify(key.public(), scheme, input, &key.sign(scheme, input)?)
     };
     check_shape(algorithm.material().bytes.into(), pkcs1).and_then(|()| works()).is_some()
 }
@@ -118,13 +118,11 @@ pub(super) fn components(public: &[u8]) -> Option<(&[u8], &[u8])> {
 pub(super) fn verify(
     public: &[u8],
     scheme: Scheme,
-    signed: SigningInput<'_>,
+    input: SigningInput<'_>,
     signature: &[u8],
 ) -> Option<()> {
     let (_, parameters) = lookup(&SIGNATURES, &scheme)?;
-    UnparsedPublicKey::new(parameters, public)
-        .verify_digest(&signed.digest(scheme)?, signature)
-        .ok()
+    UnparsedPublicKey::new(parameters, public).verify_digest(&input.digest(scheme)?, signature).ok()
 }
 
 /// Encrypts with RSA-OAEP. `what` describes the plaintext in the error if it is too long.

@@ -41,9 +41,9 @@ pub(crate) fn unhex(text: &str) -> Vec<u8> {
 }
 
 /// Runs `openssl` with space-separated arguments, asserts success and returns its output.
-pub(crate) fn openssl(words: &str, input: &[u8]) -> Vec<u8> {
+pub(crate) fn openssl(args: &str, input: &[u8]) -> Vec<u8> {
     let mut child = Command::new("openssl")
-        .args(words.split_whitespace())
+        .args(args.split_whitespace())
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -51,11 +51,7 @@ pub(crate) fn openssl(words: &str, input: &[u8]) -> Vec<u8> {
         .expect("the command openssl is installed");
     child.stdin.take().unwrap().write_all(input).unwrap();
     let output = child.wait_with_output().unwrap();
-    assert!(
-        output.status.success(),
-        "openssl {words}: {}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    assert!(output.status.success(), "openssl {args}: {}", String::from_utf8_lossy(&output.stderr));
     output.stdout
 }
 

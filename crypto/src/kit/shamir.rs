@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn the_field_is_that_of_aes() {
+    fn field_arithmetic_matches_fips_197() {
         // The multiplication examples from FIPS 197, sections 4.2 and 4.2.1.
         assert_eq!(multiply(0x57, 0x83), 0xc1);
         assert_eq!(multiply(0x57, 0x13), 0xfe);
@@ -123,7 +123,7 @@ mod tests {
 
     /// Evaluates and interpolates the known polynomial f(x) = 0x2a + 0x57 x + 0x83 x^2.
     #[test]
-    fn a_known_polynomial_is_found_again() {
+    fn known_polynomial_is_interpolated() {
         let rows = [secret(&[0x57]), secret(&[0x83])];
         let at = |x| evaluate(&secret(&[0x2a]), &rows, x).expose(|bytes| bytes[0]);
         let expected = |x: u8| 0x2a ^ multiply(0x57, x) ^ multiply(0x83, multiply(x, x));

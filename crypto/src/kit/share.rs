@@ -50,7 +50,7 @@ impl KitShare {
 
     /// Parses a recovery kit share file and verifies its checksum.
     pub fn parse(text: &str) -> Result<Self, KitError> {
-        let malformed = |why: &str| KitError::Malformed(why.to_owned());
+        let malformed = |reason: &str| KitError::Malformed(reason.to_owned());
         if text.len() > FILE_MAX {
             return Err(malformed("it is far too long"));
         }
@@ -100,10 +100,10 @@ impl KitShare {
             shares: number("shares")?,
         };
         let point = Point { x: number("share")?, y: SecretBytes::from_zeroizing(bytes("secret")?) };
-        let counts = (1..=label.shares).contains(&label.threshold)
+        let counts_are_valid = (1..=label.shares).contains(&label.threshold)
             && (1..=label.shares).contains(&point.x)
             && label.shares <= SHARES_MAX;
-        if !counts || point.y.len() != SECRET_LEN {
+        if !counts_are_valid || point.y.len() != SECRET_LEN {
             return Err(malformed(
                 "its share number, threshold, share count or secret length is invalid",
             ));

@@ -19,7 +19,7 @@ fn reparse(share: &KitShare) -> KitShare {
 }
 
 #[test]
-fn a_kit_comes_back_from_its_files_and_rewraps() {
+fn kit_reconstructed_from_share_files_rewraps_a_kek() {
     let (kit, shares) = kit();
     let slot = PrivateKey::generate().unwrap();
     let kek = SecretBytes::random(32).unwrap();
@@ -37,7 +37,7 @@ fn a_kit_comes_back_from_its_files_and_rewraps() {
 }
 
 #[test]
-fn a_kit_of_one_share_is_whole() {
+fn single_share_kit_works_and_invalid_splits_fail() {
     let kit = KitPrivateKey::generate().unwrap();
     let shares = kit.split("safe", 1, 1).unwrap();
     assert_eq!(KitPrivateKey::combine(&[reparse(&shares[0])]).unwrap().public(), kit.public());
@@ -48,9 +48,9 @@ fn a_kit_of_one_share_is_whole() {
 }
 
 #[test]
-fn too_few_mixed_and_contradicting_shares_are_told_apart() {
+fn invalid_share_sets_have_distinct_errors() {
     let (kit, shares) = kit();
-    let (_, strangers) = self::kit();
+    let (_, other_kit_shares) = self::kit();
     let few = |found| KitError::TooFew { needed: 2, found };
     let one = || reparse(&shares[0]);
     assert_eq!(KitPrivateKey::combine(&[one()]).unwrap_err(), few(1));
@@ -60,7 +60,7 @@ fn too_few_mixed_and_contradicting_shares_are_told_apart() {
         "duplicates count once"
     );
     assert!(matches!(KitPrivateKey::combine(&[]), Err(KitError::TooFew { .. })));
-    let mixed = KitPrivateKey::combine(&[one(), reparse(&strangers[1])]).unwrap_err();
+    let mixed = KitPrivateKey::combine(&[one(), reparse(&other_kit_shares[1])]).unwrap_err();
     assert!(matches!(mixed, KitError::Mixed { .. }), "{mixed}");
     // Shares from two different splits of the same kit cannot be combined.
     let resplit = kit.split("offsite", 2, 3).unwrap();
@@ -74,7 +74,7 @@ fn too_few_mixed_and_contradicting_shares_are_told_apart() {
 }
 
 #[test]
-fn a_damaged_file_is_never_a_share() {
+fn corrupt_share_file_is_rejected() {
     let (_, shares) = kit();
     let text = shares[1].to_text();
     let begin = text.find("strongroom-recovery-share").unwrap();
@@ -103,9 +103,9 @@ fn a_damaged_file_is_never_a_share() {
 #[test]
 fn debug_output_hides_the_secret() {
     let (kit, shares) = kit();
-    let shown = format!("{:?} {kit:?}", shares[0]);
+    let debug_output = format!("{:?} {kit:?}", shares[0]);
     let secret = shares[0].point.y.expose(|secret| STANDARD.encode(secret));
-    assert!(!shown.contains(&secret) && shown.contains("offsite"), "{shown}");
+    assert!(!debug_output.contains(&secret) && debug_output.contains("offsite"), "{debug_output}");
 }
 
 /// A recovery drill must decrypt a canary ciphertext built the way an HSM builds it.

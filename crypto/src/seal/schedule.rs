@@ -78,7 +78,7 @@ mod tests {
 
     /// From the vectors of RFC 9180: mode 0, KEM 0x20, KDF 1, AEAD 2.
     #[test]
-    fn the_known_answer_of_rfc_9180_holds() {
+    fn matches_the_rfc_9180_vector() {
         let shared = unhex("3101c54c3a4f87439eaac080699ed9bbcc726ffe44e860c0424ccb7e3e2ead7b");
         let (key, nonce) = schedule(0x20, &bytes(&shared), b"Ode on a Grecian Urn");
         let mut message = b"Beauty is truth, truth beauty".to_vec();
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn the_crate_hpke_opens_what_this_schedule_sealed() {
+    fn interoperates_with_the_hpke_crate() {
         let recipient = Recipient::generate().unwrap();
         let public = Deserializable::from_bytes(&recipient.public()).unwrap();
         let (shared, encapsulated) = X25519HkdfSha256::encap(&public, None).unwrap();

@@ -23,11 +23,11 @@ pub(super) fn encode(names: &[String]) -> Result<Vec<u8>, X509Error> {
             });
         }
     }
-    let names = names.iter().zip(1..).map(|(name, place)| general_name(name, place));
+    let names = names.iter().zip(1..).map(|(name, position)| general_name(name, position));
     Ok(names.collect::<Result<Vec<_>, _>>()?.concat())
 }
 
-fn general_name(name: &str, place: usize) -> Result<Vec<u8>, X509Error> {
+fn general_name(name: &str, position: usize) -> Result<Vec<u8>, X509Error> {
     let (kind, value) = name.split_once(':').unwrap_or_default();
     let text =
         |number, is_valid: bool| is_valid.then(|| element(primitive(number), &[value.as_bytes()]));
@@ -43,7 +43,7 @@ fn general_name(name: &str, place: usize) -> Result<Vec<u8>, X509Error> {
         "ip" => (address(value), "is not an IPv4 or IPv6 address like ip:192.0.2.1"),
         _ => (None, "must begin with dns:, ip:, uri: or email:"),
     };
-    encoded.ok_or(X509Error::AlternativeName { place, rule })
+    encoded.ok_or(X509Error::AlternativeName { position, rule })
 }
 
 fn address(text: &str) -> Option<Vec<u8>> {

@@ -23,19 +23,19 @@ impl Chain {
     /// in the same file is never stored. Text between blocks is ignored.
     pub fn parse_pem(text: &str) -> Result<Self, X509Error> {
         let mut der = Vec::new();
-        for (block, place) in pem::blocks(text).zip(1..) {
+        for (block, position) in pem::blocks(text).zip(1..) {
             if block.label != CERTIFICATE {
                 // Truncate the label in the error, because a malformed header line could include
                 // secret content.
                 let label = block.label.lines().next().unwrap_or_default();
                 return Err(X509Error::OtherBlock {
-                    place,
+                    position,
                     label: label.chars().take(24).collect(),
                 });
             }
-            let bytes = block.decode().ok_or(X509Error::Pem(place))?;
+            let bytes = block.decode().ok_or(X509Error::Pem(position))?;
             if !matches!(first(&bytes), Some((_, []))) {
-                return Err(X509Error::Certificate(place));
+                return Err(X509Error::Certificate(position));
             }
             der.extend(bytes);
         }

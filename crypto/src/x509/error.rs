@@ -14,12 +14,12 @@ pub enum X509Error {
     UnknownAttribute(String),
     #[error("{attribute} in the subject {rule}")]
     Attribute { attribute: &'static str, rule: &'static str },
-    #[error("alternative name {place} {rule}")]
-    AlternativeName { place: usize, rule: &'static str },
+    #[error("alternative name {position} {rule}")]
+    AlternativeName { position: usize, rule: &'static str },
     #[error("there is no certificate; expected PEM that begins with -----BEGIN CERTIFICATE-----")]
     NoCertificate,
-    #[error("PEM block {place} is labelled {label:?}; only certificates are accepted")]
-    OtherBlock { place: usize, label: String },
+    #[error("PEM block {position} is labelled {label:?}; only certificates are accepted")]
+    OtherBlock { position: usize, label: String },
     #[error("PEM block {0} is cut off or is not base64")]
     Pem(usize),
     #[error("certificate {0} is not an X.509 certificate in DER")]

@@ -54,7 +54,8 @@ impl Subject {
             escaped = character == '\\' && !escaped;
             separates
         };
-        let parts = name.split(is_separator).zip(1..).map(|(part, place)| encode(part, place));
+        let parts =
+            name.split(is_separator).zip(1..).map(|(part, position)| encode(part, position));
         let mut parts = parts.collect::<Result<Vec<_>, _>>()?;
         parts.reverse();
         Ok(Self {
@@ -65,8 +66,8 @@ impl Subject {
 }
 
 /// Encodes one `TYPE=value` component as a `RelativeDistinguishedName`.
-fn encode(part: &str, place: usize) -> Result<Vec<u8>, X509Error> {
-    let (name, value) = part.split_once('=').ok_or(X509Error::NoAttribute(place))?;
+fn encode(part: &str, position: usize) -> Result<Vec<u8>, X509Error> {
+    let (name, value) = part.split_once('=').ok_or(X509Error::NoAttribute(position))?;
     let name = name.trim();
     let attribute = ATTRIBUTES
         .iter()

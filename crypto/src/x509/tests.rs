@@ -31,12 +31,12 @@ fn certificate(name: &str) -> String {
     .unwrap()
 }
 
-fn openssl_text(words: &str, pem: &str) -> String {
-    String::from_utf8(openssl(words, pem.as_bytes())).unwrap()
+fn openssl_text(args: &str, pem: &str) -> String {
+    String::from_utf8(openssl(args, pem.as_bytes())).unwrap()
 }
 
 #[test]
-fn openssl_verifies_requests_and_certificates_and_reads_what_was_asked_for() {
+fn openssl_verifies_and_parses_requests_and_certificates() {
     let names = "DNS:*.example.com, IP Address:192.0.2.1, IP Address:2001:DB8:0:0:0:0:0:1, \
         URI:spiffe://a/b, email:me@example.com";
     let show = "-noout -text -pubkey -nameopt RFC2253,-esc_msb";
@@ -100,7 +100,7 @@ fn a_certificate_passes_strict_verification_for_every_purpose_of_its_key() {
 }
 
 #[test]
-fn every_key_that_signs_makes_a_certificate_of_its_own_and_no_other_key_does() {
+fn exactly_the_signing_keys_can_self_sign() {
     for (algorithm, key) in keys() {
         let signs = !algorithm.signing_schemes().is_empty();
         let pem = self_signed(key, Purpose::SignVerify, &subject(), VALID, false);
@@ -146,7 +146,7 @@ fn a_validity_ends_between_its_start_and_the_year_9999() {
 }
 
 #[test]
-fn a_name_is_read_with_its_escapes_and_written_with_the_fewest() {
+fn subject_is_formatted_with_minimal_escapes() {
     for (given, written) in [
         (" cn = a b , o=c ", "CN=a b,O=c"),
         (r"CN=\ a\ ,O=\#b#", r"CN=\ a\ ,O=\#b#"),
@@ -159,7 +159,7 @@ fn a_name_is_read_with_its_escapes_and_written_with_the_fewest() {
 }
 
 #[test]
-fn a_value_that_is_no_text_is_written_in_hex() {
+fn binary_attribute_is_formatted_as_hex() {
     let der = hex::encode(Chain::parse_pem(&certificate("CN=ab")).unwrap().der);
     let octets = hex::decode(der.replace("5504030c026162", "55040304026162")).unwrap();
     assert_eq!(Chain::parse_der(&octets).unwrap().subject, "CN=#04026162");
@@ -207,7 +207,7 @@ fn invalid_alternative_name_is_reported_by_position() {
     ];
     for name in bad {
         let error = Subject::parse("CN=a", &["dns:a".into(), name.into()]).unwrap_err();
-        assert!(matches!(error, X509Error::AlternativeName { place: 2, .. }), "{name}: {error}");
+        assert!(matches!(error, X509Error::AlternativeName { position: 2, .. }), "{name}: {error}");
     }
     let error = |names: &[String]| Subject::parse("CN=a", names).unwrap_err().to_string();
     assert!(error(&vec!["dns:a".into(); 101]).contains("101 entries, at most 100"));
@@ -215,7 +215,7 @@ fn invalid_alternative_name_is_reported_by_position() {
 }
 
 #[test]
-fn a_chain_is_its_certificates_and_nothing_else() {
+fn chain_accepts_only_certificates() {
     let private = openssl("genpkey -algorithm ED25519", b"");
     let file = TempFile::with_content(&private);
     let leaf =
@@ -232,7 +232,7 @@ fn a_chain_is_its_certificates_and_nothing_else() {
         (String::new(), X509Error::NoCertificate),
         (
             format!("{both}{private}"),
-            X509Error::OtherBlock { place: 3, label: "PRIVATE KEY".into() },
+            X509Error::OtherBlock { position: 3, label: "PRIVATE KEY".into() },
         ),
         (
             format!("{leaf}{}", private.replace("PRIVATE KEY", CERTIFICATE)),

@@ -42,10 +42,15 @@ mod tests {
 
     #[test]
     fn a_proposed_request_id_is_kept_only_if_valid() {
-        let kept = |id: &str| {
+        let is_accepted = |id: &str| {
             RequestIds::new(Some(id.as_bytes()), &Environment::system()).request_id == id
         };
-        assert!(kept("a") && kept(&"a".repeat(128)));
-        assert!(!kept("") && !kept(&"a".repeat(129)) && !kept("a b") && !kept("\u{e9}"));
+        assert!(is_accepted("a") && is_accepted(&"a".repeat(128)));
+        assert!(
+            !is_accepted("")
+                && !is_accepted(&"a".repeat(129))
+                && !is_accepted("a b")
+                && !is_accepted("\u{e9}")
+        );
     }
 }

@@ -48,7 +48,7 @@ impl Dispatcher<Services> {
 
     /// The public keys in a namespace's JWKS. Fails on a partitioned node, which may have missed a
     /// revocation.
-    pub fn published(
+    pub fn published_keys(
         &self,
         namespace: &Namespace,
     ) -> Result<Vec<key_service::PublicVersion>, GatewayError> {
@@ -96,11 +96,11 @@ impl Dispatcher<Services> {
         &self,
         request: &AdmittedRequest,
         action: Action,
-        place: RequestTarget,
+        target: RequestTarget,
     ) -> Result<audit_service::AuditReader, GatewayError> {
         request.check_action(action)?;
         let mut context = RequestContext {
-            attributes: RequestAttributes::from(place),
+            attributes: RequestAttributes::from(target),
             ..request.context(action, self.node_id())
         };
         let index = self.record_served(request, &mut context).await;

@@ -25,7 +25,7 @@ pub(crate) enum RetryStep {
     Try(NodeId),
     /// Wait for this duration, or until the leader changes.
     Wait(Duration),
-    GiveUp(Error),
+    Fail(Error),
 }
 
 /// The pause before retrying when the presumed leader is unreachable or denies being leader.
@@ -44,26 +44,26 @@ impl LeaderRetry {
     pub(crate) fn next(
         &mut self,
         tried: Option<NodeId>,
-        failed: AttemptError,
+        failure: AttemptError,
         out_of_time: bool,
     ) -> RetryStep {
-        if failed == AttemptError::Unknown {
+        if failure == AttemptError::Unknown {
             self.is_outcome_unknown = true;
-            if self.kind == RequestKind::Once {
-                return self.give_up();
+            if self.kind == RequestKind::NonIdempotent {
+                return self.fail();
             }
         }
         if out_of_time {
-            return self.give_up();
+            return self.fail();
         }
-        match failed {
+        match failure {
             AttemptError::NotLeader { leader: Some(leader) }
                 if tried != Some(leader) && self.hints_left > 0 =>
             {
                 self.hints_left -= 1;
                 RetryStep::Try(leader)
             }
-            _ if self.wait_budget.is_zero() => self.give_up(),
+            _ if self.wait_budget.is_zero() => self.fail(),
             AttemptError::NoLeader => RetryStep::Wait(self.wait_budget),
             AttemptError::NotLeader { .. } | AttemptError::NotSent | AttemptError::Unknown => {
                 self.hints_left = HINTS_MAX;
@@ -79,16 +79,17 @@ impl LeaderRetry {
     /// Whether an attempt that got no response may have changed the state.
     pub(crate) fn may_have_happened(&self) -> bool {
         match self.kind {
-            RequestKind::Change | RequestKind::Once => self.is_outcome_unknown,
-            RequestKind::Public | RequestKind::Local | RequestKind::Read | RequestKind::Use => {
-                false
-            }
+            RequestKind::Change | RequestKind::NonIdempotent => self.is_outcome_unknown,
+            RequestKind::Public
+            | RequestKind::Local
+            | RequestKind::Read
+            | RequestKind::CryptoOperation => false,
         }
     }
 
-    fn give_up(&self) -> RetryStep {
+    fn fail(&self) -> RetryStep {
         let is_outcome_unknown = self.may_have_happened();
-        RetryStep::GiveUp(if is_outcome_unknown { Error::OutcomeUnknown } else { NO_LEADER })
+        RetryStep::Fail(if is_outcome_unknown { Error::OutcomeUnknown } else { NO_LEADER })
     }
 }
 
@@ -99,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn after_a_failed_attempt() {
+    fn next_step_depends_on_failure_and_request_kind() {
         use AttemptError::{NoLeader, NotLeader, NotSent, Unknown};
         const WAIT_BUDGET: Duration = Duration::from_secs(1);
         let (one, two) = (NodeId(1), NodeId(2));
@@ -122,8 +123,20 @@ mod tests {
                 own,
                 RetryStep::Wait(RETRY_DELAY),
             ),
-            ("wait if no hint", RequestKind::Use, Some(one), no_hint, RetryStep::Wait(RETRY_DELAY)),
-            ("retry if unsent", RequestKind::Use, Some(one), NotSent, RetryStep::Wait(RETRY_DELAY)),
+            (
+                "wait if no hint",
+                RequestKind::CryptoOperation,
+                Some(one),
+                no_hint,
+                RetryStep::Wait(RETRY_DELAY),
+            ),
+            (
+                "retry if unsent",
+                RequestKind::CryptoOperation,
+                Some(one),
+                NotSent,
+                RetryStep::Wait(RETRY_DELAY),
+            ),
             (
                 "retry a change",
                 RequestKind::Change,
@@ -133,33 +146,33 @@ mod tests {
             ),
             (
                 "never repeat a non-idempotent request",
-                RequestKind::Once,
+                RequestKind::NonIdempotent,
                 Some(one),
                 Unknown,
-                RetryStep::GiveUp(Error::OutcomeUnknown),
+                RetryStep::Fail(Error::OutcomeUnknown),
             ),
             (
                 "retry a non-idempotent request that was not sent",
-                RequestKind::Once,
+                RequestKind::NonIdempotent,
                 Some(one),
                 NotSent,
                 RetryStep::Wait(RETRY_DELAY),
             ),
         ];
-        for (case, kind, tried, failed, expected) in table {
+        for (case, kind, tried, failure, expected) in table {
             let mut retry = LeaderRetry::new(kind, false, WAIT_BUDGET);
-            assert_eq!(retry.next(tried, failed, false), expected, "{case}");
+            assert_eq!(retry.next(tried, failure, false), expected, "{case}");
         }
     }
 
     #[test]
-    fn giving_up_says_whether_it_may_have_happened() {
+    fn the_final_error_reports_an_unknown_outcome() {
         let table = [
             (RequestKind::Change, false, false, NO_LEADER),
             (RequestKind::Change, true, false, Error::OutcomeUnknown),
             (RequestKind::Change, true, true, NO_LEADER),
-            (RequestKind::Once, false, false, NO_LEADER),
-            (RequestKind::Use, true, false, NO_LEADER),
+            (RequestKind::NonIdempotent, false, false, NO_LEADER),
+            (RequestKind::CryptoOperation, true, false, NO_LEADER),
             (RequestKind::Read, true, false, NO_LEADER),
         ];
         for (kind, is_outcome_unknown, dry_run, expected) in table {
@@ -169,16 +182,9 @@ mod tests {
             }
             retry.record_wait(RETRY_DELAY);
             let step = retry.next(None, AttemptError::NoLeader, false);
-            assert_eq!(
-                step,
-                RetryStep::GiveUp(expected),
-                "{kind:?} {is_outcome_unknown} {dry_run}"
-            );
+            assert_eq!(step, RetryStep::Fail(expected), "{kind:?} {is_outcome_unknown} {dry_run}");
             let mut retry = LeaderRetry::new(kind, dry_run, RETRY_DELAY);
-            assert_eq!(
-                retry.next(None, AttemptError::NoLeader, true),
-                RetryStep::GiveUp(NO_LEADER)
-            );
+            assert_eq!(retry.next(None, AttemptError::NoLeader, true), RetryStep::Fail(NO_LEADER));
         }
     }
 
@@ -199,6 +205,6 @@ mod tests {
         let hint = AttemptError::NotLeader { leader: Some(NodeId(2)) };
         assert_eq!(retry.next(Some(NodeId(1)), hint, false), RetryStep::Try(NodeId(2)));
         let no_hint = AttemptError::NotLeader { leader: None };
-        assert_eq!(retry.next(Some(NodeId(2)), no_hint, false), RetryStep::GiveUp(NO_LEADER));
+        assert_eq!(retry.next(Some(NodeId(2)), no_hint, false), RetryStep::Fail(NO_LEADER));
     }
 }

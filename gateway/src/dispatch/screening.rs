@@ -52,19 +52,19 @@ impl<N: Node> Dispatcher<N> {
     ) -> Result<(), GatewayError> {
         let last = tokio::time::timeout_at(deadline, self.failures.caught_up.lock()).await;
         let mut last = last.map_err(|_| crate::dispatch::retry::NO_LEADER)?;
-        if last.is_none_or(|began| began < since) {
-            let began = Instant::now();
+        if last.is_none_or(|started_at| started_at < since) {
+            let started_at = Instant::now();
             let request = RequestMetadata::internal(
                 self.node().environment().new_operation_id().map_err(Error::from)?,
                 deadline,
             );
             match self.send(&request, &CatchUp {}).await {
-                Ok(index) => self.node().applied(index, deadline).await?,
+                Ok(index) => self.node().wait_applied(index, deadline).await?,
                 // Fall back to the local state. Either there is no leader, so no new credentials
                 // are being issued, or the leader is too old to support this request.
                 Err(error) => tracing::debug!(?error, "this node could not catch up"),
             }
-            *last = Some(began);
+            *last = Some(started_at);
         }
         Ok(())
     }

@@ -25,7 +25,7 @@ const DEPTH_MAX: usize = 64;
 pub type Encoded = Zeroizing<Vec<u8>>;
 
 pub(crate) fn encode(value: &impl Serialize) -> Encoded {
-    let mut size = Counter(0);
+    let mut size = ByteCounter(0);
     write(value, &mut size);
     // Allocate the exact size, because a growing buffer would leave copies of secrets in memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(size.0));
@@ -35,7 +35,7 @@ pub(crate) fn encode(value: &impl Serialize) -> Encoded {
 
 /// Encodes two values, one after the other, into one buffer.
 pub(crate) fn encode_pair(head: &impl Serialize, value: &impl Serialize) -> Encoded {
-    let mut size = Counter(0);
+    let mut size = ByteCounter(0);
     write(head, &mut size);
     write(value, &mut size);
     let mut bytes = Zeroizing::new(Vec::with_capacity(size.0));
@@ -77,9 +77,9 @@ fn write(value: &impl Serialize, to: &mut impl Write) {
 }
 
 /// A writer that only counts bytes.
-struct Counter(usize);
+struct ByteCounter(usize);
 
-impl Write for Counter {
+impl Write for ByteCounter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0 += bytes.len();
         Ok(bytes.len())
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn members_of_two_releases_understand_each_other() {
+    fn added_fields_are_compatible_between_releases() {
         let before = Before { bytes: vec![200; 100] };
         let encoded = encode(&before);
         assert_eq!(encoded.len(), encoded.capacity(), "the buffer must have the exact size");
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_head_is_read_first() {
+    fn two_values_decode_in_order() {
         let encoded = encode_pair(&("head", 5), &Before { bytes: vec![1] });
         let mut decoder = Decoder::new(&encoded);
         let head = decoder.read::<(String, u8)>().unwrap();

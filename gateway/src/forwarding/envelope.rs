@@ -133,7 +133,7 @@ pub(crate) fn decode_request(
         precondition: head.precondition,
         idempotency: head.idempotency,
         stale: false,
-        routing: Routing::Here,
+        routing: Routing::LocalOnly,
         legacy: None,
     };
     Some((
@@ -167,7 +167,7 @@ pub(crate) async fn serve<N, A: TypedRequest<N>>(
     mut context: RequestContext,
 ) -> Option<Encoded> {
     let typed: A = body.read().ok()?;
-    context.attributes = typed.about();
+    context.attributes = typed.attributes();
     let result = catch_panic(typed.serve(node, &mut context)).await;
     Some(encode_response(result, context.progress.leaf, A::item_errors))
 }

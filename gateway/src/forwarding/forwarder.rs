@@ -23,7 +23,7 @@ pub trait Forwarder: Send + Sync + 'static {
     fn forward(
         &self,
         to: NodeId,
-        form: ForwardFormat,
+        encoding: ForwardFormat,
         request: Bytes,
         deadline: Instant,
     ) -> Pin<Box<dyn Future<Output = Result<Bytes, ForwardError>> + Send + '_>>;

@@ -73,19 +73,19 @@ mod tests {
             if let Some(reported) = reported {
                 headers.insert(FORWARDED_FOR, HeaderValue::from_static(reported));
             }
-            let found = request_client(
+            let actual = request_client(
                 &proxies,
                 &connection.with_certificates(&[vec![1].into()]),
                 &headers,
             );
             let source: Option<IpAddr> = source.map(|it| it.parse().unwrap());
             assert_eq!(
-                (found.source, found.is_forwarded),
+                (actual.source, actual.is_forwarded),
                 (source, is_forwarded),
                 "{peer} {reported:?}"
             );
             assert_eq!(
-                found.certificates.is_empty(),
+                actual.certificates.is_empty(),
                 is_forwarded,
                 "a proxy's certificate must be dropped"
             );
@@ -131,14 +131,14 @@ mod tests {
 
     #[test]
     fn nothing_that_a_client_sends_changes_its_address() {
-        let pieces: [&[u8]; 9] =
+        let chunks: [&[u8]; 9] =
             [b",", b" ", b"10.0.0.7", b"192.0.2.9", b"[", b"]", b":", b"\"", b"\xff"];
         for seed in 0..2_000 {
             let mut random = SeededRng(seed);
             let own = IpAddr::from(random.bytes::<16>()).to_canonical();
             let count = random.below(12);
             let mut lines: Vec<Vec<u8>> = vec![
-                (0..count).flat_map(|_| pieces[random.below(pieces.len())]).copied().collect(),
+                (0..count).flat_map(|_| chunks[random.below(chunks.len())]).copied().collect(),
             ];
             let proxies = (0..random.below(4)).map(|last| format!("10.0.0.{last}"));
             let forms = [own.to_string(), SocketAddr::new(own, 443).to_string()];

@@ -45,9 +45,9 @@ struct TestServer {
 }
 
 async fn start(router: Router, options: ServeOptions) -> TestServer {
-    let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
-    let certificate: CertificateDer<'static> = made.cert.der().clone();
-    let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
+    let generated = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    let certificate: CertificateDer<'static> = generated.cert.der().clone();
+    let key = PrivateKeyDer::try_from(generated.signing_key.serialize_der()).unwrap();
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let server = ServerConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
@@ -134,7 +134,7 @@ async fn read_to_close(stream: &mut TlsStream<TcpStream>) -> String {
 }
 
 #[tokio::test]
-async fn a_drain_finishes_what_is_under_way_and_accepts_no_more() {
+async fn draining_finishes_active_requests_and_stops_accepting() {
     let (arrived, mut arrival) = tokio::sync::mpsc::channel::<()>(1);
     let (release, released) = watch::channel(false);
     let slow = move || {
@@ -159,7 +159,7 @@ async fn a_drain_finishes_what_is_under_way_and_accepts_no_more() {
 }
 
 #[tokio::test]
-async fn connections_that_never_speak_are_closed() {
+async fn silent_connections_time_out() {
     let options = ServeOptions {
         handshake_timeout: Duration::from_millis(50),
         header_read_timeout: Duration::from_millis(50),
@@ -196,7 +196,7 @@ fn short_timeouts() -> ServeOptions {
 /// Load balancers keep idle connections for up to ten minutes, and return 502 if the server closes
 /// one just as they reuse it.
 #[tokio::test]
-async fn a_connection_of_a_known_caller_may_idle() {
+async fn authenticated_connections_may_stay_idle() {
     let server = start(test_router(), short_timeouts()).await;
     let mut known = server.connect().await;
     get_http1(&mut known, "/known").await;
@@ -224,14 +224,14 @@ async fn idle_unauthenticated_http2_connections_are_closed() {
 /// A streamed response can take minutes, during which the client sends nothing.
 #[tokio::test]
 async fn a_connection_is_not_idle_while_a_response_streams() {
-    let (pieces, taken) = tokio::sync::mpsc::unbounded_channel::<&str>();
+    let (chunks, taken) = tokio::sync::mpsc::unbounded_channel::<&str>();
     let taken = Arc::new(std::sync::Mutex::new(Some(taken)));
     let slow = move || {
         let taken = taken.lock().unwrap().take().unwrap();
-        let pieces = stream::unfold(taken, |mut taken| async {
+        let chunks = stream::unfold(taken, |mut taken| async {
             Some((Ok::<_, io::Error>(taken.recv().await?), taken))
         });
-        async { Body::from_stream(pieces) }
+        async { Body::from_stream(chunks) }
     };
     let server = start(test_router().route("/slow", get(slow)), short_timeouts()).await;
     let mut busy = server.connect().await;
@@ -241,8 +241,8 @@ async fn a_connection_is_not_idle_while_a_response_streams() {
     with_timeout(read_to_close(&mut idle)).await;
     let mut idle = server.connect().await;
     with_timeout(read_to_close(&mut idle)).await;
-    pieces.send("the end").unwrap();
-    drop(pieces);
+    chunks.send("the end").unwrap();
+    drop(chunks);
     let response = with_timeout(read_to_close(&mut busy)).await;
     assert!(response.contains("the end"), "{response}");
 }
@@ -266,7 +266,7 @@ async fn unauthenticated_connections_are_evicted_first() {
 }
 
 #[tokio::test]
-async fn a_connection_over_the_limit_takes_the_place_of_the_oldest() {
+async fn a_connection_over_the_limit_evicts_the_oldest() {
     let options = ServeOptions { connections_max: 1, ..ServeOptions::default() };
     let server = start(Router::new().route("/", get(|| async { "ok" })), options).await;
     let mut first = server.connect().await;
@@ -333,8 +333,8 @@ async fn head(stream: &mut TlsStream<TcpStream>) -> String {
 
 #[tokio::test]
 async fn a_client_that_writes_before_reading_gets_the_response() {
-    let refuse = || async { StatusCode::PAYLOAD_TOO_LARGE };
-    let server = start(Router::new().route("/", post(refuse)), ServeOptions::default()).await;
+    let reject = || async { StatusCode::PAYLOAD_TOO_LARGE };
+    let server = start(Router::new().route("/", post(reject)), ServeOptions::default()).await;
     let mut stream = server.connect().await;
     let body = vec![b'x'; 6 << 20];
     for _ in 0..2 {
@@ -359,19 +359,19 @@ async fn a_client_that_writes_before_reading_gets_the_response() {
 #[tokio::test]
 async fn a_rejected_http2_body_is_drained() {
     const PIECES: usize = 96;
-    let refuse = || async { StatusCode::PAYLOAD_TOO_LARGE };
-    let server = start(Router::new().route("/", post(refuse)), ServeOptions::default()).await;
+    let reject = || async { StatusCode::PAYLOAD_TOO_LARGE };
+    let server = start(Router::new().route("/", post(reject)), ServeOptions::default()).await;
     let (mut sender, _connection) = server.over_http2().await;
     let (taken, mut takes) = tokio::sync::mpsc::unbounded_channel();
-    let pieces = stream::iter(0..PIECES).map(move |piece| {
-        taken.send(piece).unwrap();
+    let chunks = stream::iter(0..PIECES).map(move |chunk| {
+        taken.send(chunk).unwrap();
         Ok::<_, io::Error>(vec![b'x'; 64 << 10])
     });
-    let request = Request::post("https://localhost/").body(Body::from_stream(pieces)).unwrap();
+    let request = Request::post("https://localhost/").body(Body::from_stream(chunks)).unwrap();
     assert_eq!(sender.send_request(request).await.unwrap().status(), 413);
     let mut last = None;
-    while let Some(piece) = timeout(Duration::from_secs(5), takes.recv()).await.unwrap() {
-        last = Some(piece);
+    while let Some(chunk) = timeout(Duration::from_secs(5), takes.recv()).await.unwrap() {
+        last = Some(chunk);
     }
     assert_eq!(last, Some(PIECES - 1));
 }
@@ -380,7 +380,7 @@ async fn a_rejected_http2_body_is_drained() {
 async fn unread_responses_do_not_exhaust_the_unauthenticated_limit() {
     let server = start(test_router(), ServeOptions::default()).await;
     let with_token = || Request::get("https://localhost/").header("authorization", "Bearer fresh");
-    let mut untaken = Vec::new();
+    let mut unread = Vec::new();
     for _ in 0..UNAUTHENTICATED_MAX / 3 {
         let mut builder = hyper::client::conn::http2::Builder::new(TokioExecutor::new());
         let tls = TokioIo::new(server.connect_to(ALPN_HTTP2).await);
@@ -391,11 +391,11 @@ async fn unread_responses_do_not_exhaust_the_unauthenticated_limit() {
             [(); 4].map(|()| sender.send_request(with_token().body(Body::empty()).unwrap()));
         for response in pending {
             let response = response.await.unwrap();
-            assert_eq!(response.status(), 200, "with {} unread responses", untaken.len());
-            untaken.push((sender.clone(), response));
+            assert_eq!(response.status(), 200, "with {} unread responses", unread.len());
+            unread.push((sender.clone(), response));
         }
     }
     let wide = with_token().header("x-padding", "x".repeat(9000)).body(Body::empty()).unwrap();
-    let refused = server.over_http2().await.0.send_request(wide).await.unwrap();
-    assert_eq!(refused.status(), 431, "the listener must be under pressure");
+    let rejected = server.over_http2().await.0.send_request(wide).await.unwrap();
+    assert_eq!(rejected.status(), 431, "the listener must be under pressure");
 }

@@ -28,18 +28,19 @@ pub(super) fn track(body: Incoming, headers: &HeaderMap) -> (Body, UnreadBody) {
     if body.is_end_stream() {
         return (Body::empty(), UnreadBody(None));
     }
-    let left = Arc::new(Mutex::new(None));
+    let remainder = Arc::new(Mutex::new(None));
     // A client that sent `Expect` withholds the body. Reading it would send `100 Continue`.
-    let is_coming = !headers.contains_key(EXPECT);
-    let tracked = TrackedBody { body: Some(body), is_coming, left: Arc::clone(&left) };
-    (Body::new(tracked), UnreadBody(Some(left)))
+    let is_sending = !headers.contains_key(EXPECT);
+    let tracked = TrackedBody { body: Some(body), is_sending, remainder: Arc::clone(&remainder) };
+    (Body::new(tracked), UnreadBody(Some(remainder)))
 }
 
 impl UnreadBody {
     pub(super) async fn discard(self) {
-        let left =
-            self.0.and_then(|left| left.lock().unwrap_or_else(PoisonError::into_inner).take());
-        let Some(mut body) = left else { return };
+        let remainder = self
+            .0
+            .and_then(|remainder| remainder.lock().unwrap_or_else(PoisonError::into_inner).take());
+        let Some(mut body) = remainder else { return };
         let mut bytes = 0;
         let _ = timeout(TIME_MAX, async {
             while let Some(Ok(frame)) = body.frame().await {
@@ -57,15 +58,15 @@ struct TrackedBody {
     /// The request body, or `None` once it has ended.
     body: Option<Incoming>,
     /// The client is sending the body, and is not waiting for `100 Continue`.
-    is_coming: bool,
-    left: Arc<Mutex<Option<Incoming>>>,
+    is_sending: bool,
+    remainder: Arc<Mutex<Option<Incoming>>>,
 }
 
 impl Drop for TrackedBody {
     fn drop(&mut self) {
-        if self.is_coming {
+        if self.is_sending {
             let body = self.body.take().filter(|body| !body.is_end_stream());
-            *self.left.lock().unwrap_or_else(PoisonError::into_inner) = body;
+            *self.remainder.lock().unwrap_or_else(PoisonError::into_inner) = body;
         }
     }
 }
@@ -78,7 +79,7 @@ impl hyper::body::Body for TrackedBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
-        self.is_coming = true;
+        self.is_sending = true;
         let Some(body) = &mut self.body else { return Poll::Ready(None) };
         let polled = Pin::new(body).poll_frame(context);
         if matches!(polled, Poll::Ready(None | Some(Err(_)))) {

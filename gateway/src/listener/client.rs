@@ -95,16 +95,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_chain_beyond_the_limits_counts_as_none() {
-        for (count, bytes, kept) in [
+    fn an_oversized_certificate_chain_is_ignored() {
+        for (count, bytes, expected_len) in [
             (CLIENT_CHAIN_MAX, 1, CLIENT_CHAIN_MAX),
             (CLIENT_CHAIN_MAX + 1, 1, 0),
             (2, CLIENT_CHAIN_BYTES_MAX / 2, 2),
             (2, CLIENT_CHAIN_BYTES_MAX / 2 + 1, 0),
         ] {
             let chain = vec![CertificateDer::from(vec![0; bytes]); count];
-            let shown = ClientInfo::default().with_certificates(&chain).certificates;
-            assert_eq!(shown.len(), kept, "{count} of {bytes} bytes");
+            let accepted = ClientInfo::default().with_certificates(&chain).certificates;
+            assert_eq!(accepted.len(), expected_len, "{count} of {bytes} bytes");
         }
     }
 }

@@ -61,8 +61,8 @@ impl ListenerState {
             draining: watch::Sender::new(false),
             connections_max: options.connections_max,
             idle: IdleTimeouts {
-                known: options.idle_timeout,
-                others: options.header_read_timeout,
+                authenticated: options.idle_timeout,
+                unauthenticated: options.header_read_timeout,
                 throttled: options.throttled_timeout,
             },
         }

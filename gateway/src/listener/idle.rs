@@ -13,9 +13,9 @@ use tokio::time::{Instant, sleep};
 #[derive(Clone, Copy, Debug)]
 pub(super) struct IdleTimeouts {
     /// The idle timeout for connections that have had an authenticated request.
-    pub(super) known: Duration,
+    pub(super) authenticated: Duration,
     /// The timeout for unauthenticated connections, and for any incomplete request head.
-    pub(super) others: Duration,
+    pub(super) unauthenticated: Duration,
     /// The timeout for unauthenticated connections while the listener is nearly full.
     pub(super) throttled: Duration,
 }
@@ -49,8 +49,8 @@ pub(super) enum IdlePhase {
 impl IdleTimeouts {
     fn select(&self, is_known: bool, phase: IdlePhase, headroom: Headroom) -> Duration {
         match (is_known, phase, headroom) {
-            (true, IdlePhase::Request, Headroom::Enough | Headroom::Little) => self.known,
-            (true, _, _) | (false, _, Headroom::Enough) => self.others,
+            (true, IdlePhase::Request, Headroom::Enough | Headroom::Little) => self.authenticated,
+            (true, _, _) | (false, _, Headroom::Enough) => self.unauthenticated,
             (false, _, Headroom::Little | Headroom::None) => self.throttled,
         }
     }
@@ -103,15 +103,15 @@ impl Activity {
             let pause = {
                 let state = self.state();
                 let limit = limits.select(is_known(), state.phase, headroom());
-                let left = limit.saturating_sub(state.since.elapsed());
+                let remaining = limit.saturating_sub(state.since.elapsed());
                 match state.active_requests {
-                    0 if left.is_zero() => return state.phase,
+                    0 if remaining.is_zero() => return state.phase,
                     // Under pressure, also close an unauthenticated client that does not read its
                     // response, because it uses up shared capacity.
-                    _ if left.is_zero() && !is_known() && headroom() != Headroom::Enough => {
+                    _ if remaining.is_zero() && !is_known() && headroom() != Headroom::Enough => {
                         return IdlePhase::Request;
                     }
-                    0 => left.min(limits.throttled),
+                    0 => remaining.min(limits.throttled),
                     _ => limits.throttled,
                 }
             };
@@ -143,18 +143,18 @@ mod tests {
     #[test]
     fn unauthenticated_connections_time_out_sooner() {
         let limits = IdleTimeouts {
-            known: Duration::from_secs(620),
-            others: Duration::from_secs(75),
+            authenticated: Duration::from_secs(620),
+            unauthenticated: Duration::from_secs(75),
             throttled: Duration::from_secs(10),
         };
-        let rooms = [(1000, Headroom::Enough), (100, Headroom::Little), (0, Headroom::None)];
+        let headrooms = [(1000, Headroom::Enough), (100, Headroom::Little), (0, Headroom::None)];
         for (is_known, phase, expected) in [
             (true, IdlePhase::Request, [620, 620, 75]),
             (true, IdlePhase::Head, [75, 75, 75]),
             (false, IdlePhase::Request, [75, 10, 10]),
             (false, IdlePhase::Head, [75, 10, 10]),
         ] {
-            for ((free, headroom), seconds) in rooms.into_iter().zip(expected) {
+            for ((free, headroom), seconds) in headrooms.into_iter().zip(expected) {
                 assert_eq!(Headroom::new(free, 1000), headroom);
                 let limit = limits.select(is_known, phase, headroom);
                 assert_eq!(limit.as_secs(), seconds, "{is_known} {phase:?} {headroom:?}");

@@ -43,8 +43,8 @@ enum ProxyHeaderError {
 }
 
 impl From<ProxyHeaderError> for io::Error {
-    fn from(why: ProxyHeaderError) -> Self {
-        Self::new(io::ErrorKind::InvalidData, why)
+    fn from(error: ProxyHeaderError) -> Self {
+        Self::new(io::ErrorKind::InvalidData, error)
     }
 }
 
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_are_read_as_the_protocol_says() {
+    fn parses_headers_according_to_the_specification() {
         let relayed = |text: &str| ProxyOrigin::Relayed(Some(text.parse().unwrap()));
         let v4 = vec![192, 0, 2, 1, 10, 0, 0, 1, 0xc3, 0x50, 0x20, 0xfb];
         let v6 = |text: &str| [&text.parse::<Ipv6Addr>().unwrap().octets()[..], &[7; 20]].concat();
@@ -172,7 +172,7 @@ mod tests {
                 (PROXY, 0x21, 36..) => Some(&bytes[..16]),
                 _ => None,
             };
-            let found = match parsed(command, family, block) {
+            let actual = match parsed(command, family, block) {
                 Ok(ProxyOrigin::Relayed(Some(IpAddr::V4(source)))) => {
                     Some(source.octets().to_vec())
                 }
@@ -181,8 +181,8 @@ mod tests {
                 }
                 Ok(ProxyOrigin::Relayed(None) | ProxyOrigin::Peer) | Err(_) => None,
             };
-            assert_eq!(found.as_deref(), expected, "seed {seed}");
-            reported += usize::from(found.is_some());
+            assert_eq!(actual.as_deref(), expected, "seed {seed}");
+            reported += usize::from(actual.is_some());
         }
         assert!(reported > 500, "only {reported} headers had an address");
     }

@@ -21,10 +21,10 @@ pub struct Agree {
 
 impl ServiceRequest for Agree {
     const ACTION: Action = Action::Agree;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         for_recipient(&self.name, self.recipient.as_ref())
     }
 
@@ -48,10 +48,10 @@ pub struct Decapsulate {
 
 impl ServiceRequest for Decapsulate {
     const ACTION: Action = Action::Decapsulate;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         for_recipient(&self.name, self.recipient.as_ref())
     }
 
@@ -75,10 +75,10 @@ pub struct Derive {
 
 impl ServiceRequest for Derive {
     const ACTION: Action = Action::Derive;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         for_recipient(&self.name, self.recipient.as_ref())
     }
 
@@ -101,10 +101,10 @@ pub struct Encapsulate {
 
 impl ServiceRequest for Encapsulate {
     const ACTION: Action = Action::Encapsulate;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         for_recipient(&self.name, self.recipient.as_ref())
     }
 

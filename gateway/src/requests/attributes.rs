@@ -12,14 +12,16 @@ pub(super) fn creation_attributes(new: &NewKey) -> RequestAttributes {
     }
 }
 
-pub(super) fn grant_attributes(place: RequestTarget, roles: &[TokenRole]) -> RequestAttributes {
-    RequestAttributes { giving: roles.iter().copied().collect(), ..place.into() }
+pub(super) fn grant_attributes(target: RequestTarget, roles: &[TokenRole]) -> RequestAttributes {
+    RequestAttributes { giving: roles.iter().copied().collect(), ..target.into() }
 }
 
 /// The scope in which creating a token is authorized. A token with only cluster roles uses the
 /// cluster scope, so that freezing the `default` namespace does not block it.
 pub(super) fn token_scope(new: &CreateToken, is_confined: bool) -> RequestTarget {
-    let is_wide = |role: &TokenRole| model::default_scope(*role) == model_types::Scope::Cluster;
-    let is_of_cluster = !is_confined && !new.roles.is_empty() && new.roles.iter().all(is_wide);
-    if is_of_cluster { RequestTarget::Cluster } else { RequestTarget::Namespace }
+    let is_cluster_role =
+        |role: &TokenRole| model::default_scope(*role) == model_types::Scope::Cluster;
+    let is_cluster_scoped =
+        !is_confined && !new.roles.is_empty() && new.roles.iter().all(is_cluster_role);
+    if is_cluster_scoped { RequestTarget::Cluster } else { RequestTarget::Namespace }
 }

@@ -24,7 +24,7 @@ impl ServiceRequest for ShowPublicKey {
     const KIND: RequestKind = RequestKind::Read;
     type Response = ReadResponse<PublicVersion>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -47,10 +47,10 @@ pub struct MakeCsr {
 
 impl ServiceRequest for MakeCsr {
     const ACTION: Action = Action::MakeCsr;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -73,10 +73,10 @@ pub struct SignCertificate {
 
 impl ServiceRequest for SignCertificate {
     const ACTION: Action = Action::SignCertificate;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -106,7 +106,7 @@ impl ServiceRequest for StoreCertificate {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<StoredChain>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -132,7 +132,7 @@ impl ServiceRequest for ListCertificates {
     const KIND: RequestKind = RequestKind::Read;
     type Response = ListPage<StoredChain>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 

@@ -203,7 +203,7 @@ pub struct MakeSnapshot {}
 
 impl ServiceRequest for MakeSnapshot {
     const ACTION: Action = Action::MakeSnapshot;
-    const KIND: RequestKind = RequestKind::Once;
+    const KIND: RequestKind = RequestKind::NonIdempotent;
     type Response = ReadResponse<u64>;
 
     async fn handle(

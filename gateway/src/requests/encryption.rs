@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::ServiceRequest;
 use super::sealing::{
-    self, BatchResults, OperationResult, Recipient, SecretOutput, all_sealed, batch_errors, jobs,
-    perform_batch, to_batch_results,
+    self, BatchResults, OperationResult, Recipient, SecretOutput, all_sealed, as_operation_items,
+    batch_errors, perform_batch, to_batch_results,
 };
 use crate::node::RequestKind;
 use crate::services::Services;
@@ -23,10 +23,10 @@ pub struct Encrypt {
 
 impl ServiceRequest for Encrypt {
     const ACTION: Action = Action::Encrypt;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -39,7 +39,7 @@ impl ServiceRequest for Encrypt {
         services: &Services,
         context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        perform_batch(&services.keys, context, &self.name, jobs(&self.items)).await
+        perform_batch(&services.keys, context, &self.name, as_operation_items(&self.items)).await
     }
 }
 
@@ -54,10 +54,10 @@ pub struct Decrypt {
 
 impl ServiceRequest for Decrypt {
     const ACTION: Action = Action::Decrypt;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name).sealed(all_sealed(self.items.len(), &self.recipients))
     }
 
@@ -85,10 +85,10 @@ pub struct DecryptAny {
 
 impl ServiceRequest for DecryptAny {
     const ACTION: Action = Action::DecryptAny;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::default().sealed(all_sealed(self.items.len(), &self.recipients))
     }
 
@@ -115,10 +115,10 @@ pub struct Reencrypt {
 
 impl ServiceRequest for Reencrypt {
     const ACTION: Action = Action::Reencrypt;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -152,10 +152,10 @@ pub struct MakeDataKey {
 
 impl ServiceRequest for MakeDataKey {
     const ACTION: Action = Action::MakeDataKey;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name).sealed(self.wrapped_only || self.recipient.is_some())
     }
 
@@ -165,8 +165,8 @@ impl ServiceRequest for MakeDataKey {
         context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
-        let made = services.keys.data_key(context, &self.name, self.bits, &self.aad).await?;
-        sealing::data_key(made, self.recipient.as_ref(), self.wrapped_only, context)
+        let generated = services.keys.data_key(context, &self.name, self.bits, &self.aad).await?;
+        sealing::data_key(generated, self.recipient.as_ref(), self.wrapped_only, context)
     }
 }
 
@@ -183,10 +183,10 @@ pub struct MakeDataKeyPair {
 
 impl ServiceRequest for MakeDataKeyPair {
     const ACTION: Action = Action::MakeDataKeyPair;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name).sealed(self.wrapped_only || self.recipient.is_some())
     }
 
@@ -196,9 +196,9 @@ impl ServiceRequest for MakeDataKeyPair {
         context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
-        let made =
+        let generated =
             services.keys.data_key_pair(context, &self.name, self.algorithm, &self.aad).await?;
-        sealing::data_key(made, self.recipient.as_ref(), self.wrapped_only, context)
+        sealing::data_key(generated, self.recipient.as_ref(), self.wrapped_only, context)
     }
 }
 
@@ -212,7 +212,7 @@ pub struct DrawRandom {
 
 impl ServiceRequest for DrawRandom {
     const ACTION: Action = Action::DrawRandom;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = SecretOutput;
 
     async fn handle(
@@ -221,7 +221,7 @@ impl ServiceRequest for DrawRandom {
         context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
-        let drawn = services.keys.random(context, self.bytes).await?;
-        sealing::seal_secret(drawn, self.recipient.as_ref(), context, ("", Version(0)))
+        let random_bytes = services.keys.random(context, self.bytes).await?;
+        sealing::seal_secret(random_bytes, self.recipient.as_ref(), context, ("", Version(0)))
     }
 }

@@ -17,7 +17,7 @@ pub trait ServiceRequest: DeserializeOwned + Serialize + Send + Sync {
     const KIND: RequestKind;
     type Response: DeserializeOwned + Serialize + Send;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::default()
     }
 
@@ -42,8 +42,8 @@ impl<R: ServiceRequest> TypedRequest<Services> for R {
     const KIND: RequestKind = R::KIND;
     type Response = R::Response;
 
-    fn about(&self) -> RequestAttributes {
-        ServiceRequest::about(self)
+    fn attributes(&self) -> RequestAttributes {
+        ServiceRequest::attributes(self)
     }
 
     fn login_credential(&self, connection: &Credential) -> Option<pipeline::Credential> {

@@ -21,10 +21,10 @@ pub struct Unwrap {
 
 impl ServiceRequest for Unwrap {
     const ACTION: Action = Action::Unwrap;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         for_recipient(&self.name, self.recipient.as_ref())
     }
 
@@ -47,10 +47,10 @@ pub struct Wrap {
 
 impl ServiceRequest for Wrap {
     const ACTION: Action = Action::Wrap;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -76,7 +76,7 @@ impl ServiceRequest for MakeImportParameters {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<ImportParameters>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -102,7 +102,7 @@ impl ServiceRequest for ImportKey {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -127,10 +127,10 @@ pub struct ExportKey {
 
 impl ServiceRequest for ExportKey {
     const ACTION: Action = Action::ExportKey;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name).sealed(self.recipient.is_some() || self.under.is_some())
     }
 
@@ -158,10 +158,10 @@ pub struct BackUpKey {
 
 impl ServiceRequest for BackUpKey {
     const ACTION: Action = Action::BackUpKey;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = Vec<u8>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name).sealed(true)
     }
 

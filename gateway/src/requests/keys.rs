@@ -24,7 +24,7 @@ impl ServiceRequest for CreateKey {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         creation_attributes(&self.new)
     }
 
@@ -71,7 +71,7 @@ impl ServiceRequest for ShowKey {
     const KIND: RequestKind = RequestKind::Read;
     type Response = ReadResponse<KeyDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -80,7 +80,7 @@ impl ServiceRequest for ShowKey {
         services: &Services,
         context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        let remains = |key| async move { services.cluster.overview.remains(&key).await };
+        let remains = |key| async move { services.cluster.overview.residual_copies(&key).await };
         services.keys.show_key(context, &self.name, remains).await
     }
 }
@@ -102,7 +102,7 @@ impl ServiceRequest for UpdateKey {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -132,7 +132,7 @@ impl ServiceRequest for RotateKey {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -163,7 +163,7 @@ impl ServiceRequest for SetPrimary {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -188,7 +188,7 @@ impl ServiceRequest for ActivateKey {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -213,7 +213,7 @@ impl ServiceRequest for SuspendKey {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -238,7 +238,7 @@ impl ServiceRequest for DisableKey {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -263,7 +263,7 @@ impl ServiceRequest for EnableKey {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -288,7 +288,7 @@ impl ServiceRequest for DeactivateKey {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -313,7 +313,7 @@ impl ServiceRequest for CancelKeyDestruction {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -339,7 +339,7 @@ impl ServiceRequest for CompromiseKey {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -366,7 +366,7 @@ impl ServiceRequest for ScheduleKeyDestruction {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 

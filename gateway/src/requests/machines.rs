@@ -24,7 +24,7 @@ impl ServiceRequest for CreateMachine {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<messages::Machine>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(RequestTarget::Namespace)
     }
 
@@ -49,7 +49,7 @@ impl ServiceRequest for ListMachines {
     const KIND: RequestKind = RequestKind::Read;
     type Response = ListPage<messages::Machine>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(RequestTarget::Namespace)
     }
 
@@ -74,7 +74,7 @@ impl ServiceRequest for ShowMachine {
     const KIND: RequestKind = RequestKind::Read;
     type Response = ReadResponse<messages::Machine>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(RequestTarget::Namespace)
     }
 
@@ -99,7 +99,7 @@ impl ServiceRequest for RevokeMachine {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<()>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(RequestTarget::Namespace)
     }
 
@@ -126,7 +126,7 @@ impl ServiceRequest for CreateMachineSecret {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<(TokenId, SecretOutput)>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(RequestTarget::Namespace)
     }
 
@@ -136,8 +136,8 @@ impl ServiceRequest for CreateMachineSecret {
         context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
-        let made = services.access.create_secret(context, &self.name, &self.new).await?;
-        sealing::seal_credential(made, self.recipient.as_ref(), context)
+        let created = services.access.create_secret(context, &self.name, &self.new).await?;
+        sealing::seal_credential(created, self.recipient.as_ref(), context)
     }
 }
 
@@ -154,7 +154,7 @@ impl ServiceRequest for RevokeMachineSecret {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<()>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(RequestTarget::Namespace)
     }
 

@@ -266,7 +266,7 @@ pub struct TransferLeader {
 
 impl ServiceRequest for TransferLeader {
     const ACTION: Action = Action::TransferLeader;
-    const KIND: RequestKind = RequestKind::Once;
+    const KIND: RequestKind = RequestKind::NonIdempotent;
     type Response = ReadResponse<NodeId>;
 
     async fn handle(

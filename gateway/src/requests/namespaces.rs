@@ -63,7 +63,7 @@ impl ServiceRequest for ShowNamespace {
     const KIND: RequestKind = RequestKind::Read;
     type Response = ReadResponse<messages::Namespace>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(RequestTarget::Namespace)
     }
 
@@ -88,7 +88,7 @@ impl ServiceRequest for UpdateNamespace {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<messages::Namespace>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(RequestTarget::Namespace)
     }
 
@@ -111,7 +111,7 @@ impl ServiceRequest for FreezeNamespace {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<messages::Namespace>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(RequestTarget::Namespace)
     }
 

@@ -25,7 +25,7 @@ impl ServiceRequest for CreateBinding {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<messages::Binding>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         grant_attributes(self.place.clone(), &[self.new.role])
     }
 
@@ -53,7 +53,7 @@ impl ServiceRequest for ListBindings {
     const KIND: RequestKind = RequestKind::Read;
     type Response = ListPage<messages::Binding>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.place)
     }
 
@@ -82,7 +82,7 @@ impl ServiceRequest for DeleteBinding {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<()>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.place)
     }
 
@@ -109,7 +109,7 @@ impl ServiceRequest for PutPolicy {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<(messages::Policy, bool)>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.place)
     }
 
@@ -135,7 +135,7 @@ impl ServiceRequest for ListPolicies {
     const KIND: RequestKind = RequestKind::Read;
     type Response = ListPage<messages::Policy>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.place)
     }
 
@@ -161,7 +161,7 @@ impl ServiceRequest for ShowPolicy {
     const KIND: RequestKind = RequestKind::Read;
     type Response = ReadResponse<messages::Policy>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.place)
     }
 
@@ -187,7 +187,7 @@ impl ServiceRequest for DeletePolicy {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<()>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.place)
     }
 
@@ -232,7 +232,7 @@ impl ServiceRequest for TestPolicy {
     const KIND: RequestKind = RequestKind::Read;
     type Response = ReadResponse<messages::PolicyTest>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.place)
     }
 
@@ -263,7 +263,7 @@ impl ServiceRequest for Explain {
     const KIND: RequestKind = RequestKind::Read;
     type Response = ReadResponse<messages::Explanation>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.place)
     }
 
@@ -289,7 +289,7 @@ impl ServiceRequest for WhoCan {
     const KIND: RequestKind = RequestKind::Read;
     type Response = ReadResponse<messages::Permitted>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.place)
     }
 

@@ -19,7 +19,7 @@ pub(crate) struct RecoverAccess {
 
 impl TypedRequest<Services> for RecoverAccess {
     const ACTION: Action = Action::RecoverAccess;
-    const KIND: RequestKind = RequestKind::Once;
+    const KIND: RequestKind = RequestKind::NonIdempotent;
     type Response = (TokenId, Zeroizing<String>);
 
     fn serve<'a>(

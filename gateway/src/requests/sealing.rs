@@ -94,11 +94,11 @@ pub(crate) fn seal_secret(
 
 /// Seals a newly issued token or machine secret, if there is a recipient.
 pub(crate) fn seal_credential<T>(
-    made: ChangeResponse<(T, Zeroizing<String>)>,
+    generated: ChangeResponse<(T, Zeroizing<String>)>,
     recipient: Option<&Recipient>,
     context: &RequestContext,
 ) -> Result<ChangeResponse<(T, SecretOutput)>, Error> {
-    made.try_map(|(value, text)| {
+    generated.try_map(|(value, text)| {
         let text = SecretBytes::from_zeroizing(text.as_bytes().to_vec().into());
         Ok((value, seal_secret(text, recipient, context, ("", Version(0)))?))
     })
@@ -145,7 +145,7 @@ pub(crate) fn to_batch_results(
     )
 }
 
-pub(crate) fn jobs<J: OperationItem>(items: &[J]) -> Vec<&dyn OperationItem> {
+pub(crate) fn as_operation_items<J: OperationItem>(items: &[J]) -> Vec<&dyn OperationItem> {
     items.iter().map(|item| item as &dyn OperationItem).collect()
 }
 
@@ -154,20 +154,20 @@ pub(crate) async fn perform_batch(
     keys: &KeyService,
     context: &mut RequestContext,
     name: &KeyName,
-    jobs: Vec<&dyn OperationItem>,
+    items: Vec<&dyn OperationItem>,
 ) -> Result<BatchResults, Error> {
-    to_batch_results(keys.perform(context, name, &jobs).await?, &[], context)
+    to_batch_results(keys.perform(context, name, &items).await?, &[], context)
 }
 
 pub(crate) async fn perform_one(
     keys: &KeyService,
     context: &mut RequestContext,
     name: &KeyName,
-    job: &dyn OperationItem,
+    item: &dyn OperationItem,
     recipient: Option<&Recipient>,
 ) -> Result<OperationResult, Error> {
     check_recipient(keys, recipient)?;
-    to_result(keys.perform(context, name, &[job]).await?.remove(0)?, recipient, context)
+    to_result(keys.perform(context, name, &[item]).await?.remove(0)?, recipient, context)
 }
 
 pub(crate) async fn decrypt(
@@ -185,25 +185,25 @@ pub(crate) async fn decrypt(
 
 /// Builds a data key response. With `wrapped_only`, the plaintext key is left out.
 pub(crate) fn data_key(
-    mut made: VersionedOutput,
+    mut generated: VersionedOutput,
     recipient: Option<&Recipient>,
     wrapped_only: bool,
     context: &RequestContext,
 ) -> Result<OperationResult, Error> {
-    made.output.secret.take_if(|_| wrapped_only);
-    to_result(made, recipient, context)
+    generated.output.secret.take_if(|_| wrapped_only);
+    to_result(generated, recipient, context)
 }
 
 /// Fails the whole batch if an item reports a dry run, lost leadership or an unknown outcome. Other
 /// errors stay with their items.
 fn hoist_request_errors<T>(results: Vec<Result<T, Error>>) -> Result<Vec<Result<T, Error>>, Error> {
-    let elsewhere = results.iter().find_map(|result| match result {
+    let request_error = results.iter().find_map(|result| match result {
         Err(error @ (Error::DryRun | Error::NotLeader { .. } | Error::OutcomeUnknown)) => {
             Some(error.clone())
         }
         Ok(_) | Err(_) => None,
     });
-    elsewhere.map_or(Ok(results), Err)
+    request_error.map_or(Ok(results), Err)
 }
 
 #[cfg(test)]
@@ -228,11 +228,11 @@ mod tests {
     }
 
     #[test]
-    fn a_recipient_of_small_order_is_refused() {
+    fn a_small_order_recipient_key_is_rejected() {
         let zero = Recipient::new(vec![0; 32], b"");
         let secret = SecretBytes::random(4).unwrap();
-        let refused = seal_secret(secret, Some(&zero), &context(), ("a", Version(1)));
-        assert!(matches!(refused, Err(Error::Invalid(_))), "{refused:?}");
+        let rejected = seal_secret(secret, Some(&zero), &context(), ("a", Version(1)));
+        assert!(matches!(rejected, Err(Error::Invalid(_))), "{rejected:?}");
     }
 
     #[test]

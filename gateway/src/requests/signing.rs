@@ -6,7 +6,7 @@ use pipeline::{Error, RequestAttributes, RequestContext};
 use serde::{Deserialize, Serialize};
 
 use super::execute::ServiceRequest;
-use super::sealing::{BatchResults, batch_errors, jobs, perform_batch};
+use super::sealing::{BatchResults, as_operation_items, batch_errors, perform_batch};
 use crate::node::RequestKind;
 use crate::services::Services;
 
@@ -20,7 +20,7 @@ pub struct Hash {
 
 impl ServiceRequest for Hash {
     const ACTION: Action = Action::Hash;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = Vec<u8>;
 
     async fn handle(
@@ -42,10 +42,10 @@ pub struct Sign {
 
 impl ServiceRequest for Sign {
     const ACTION: Action = Action::Sign;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -58,7 +58,7 @@ impl ServiceRequest for Sign {
         services: &Services,
         context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        perform_batch(&services.keys, context, &self.name, jobs(&self.items)).await
+        perform_batch(&services.keys, context, &self.name, as_operation_items(&self.items)).await
     }
 }
 
@@ -72,10 +72,10 @@ pub struct Verify {
 
 impl ServiceRequest for Verify {
     const ACTION: Action = Action::Verify;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -88,7 +88,7 @@ impl ServiceRequest for Verify {
         services: &Services,
         context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        perform_batch(&services.keys, context, &self.name, jobs(&self.items)).await
+        perform_batch(&services.keys, context, &self.name, as_operation_items(&self.items)).await
     }
 }
 
@@ -102,10 +102,10 @@ pub struct Mac {
 
 impl ServiceRequest for Mac {
     const ACTION: Action = Action::Mac;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -118,7 +118,7 @@ impl ServiceRequest for Mac {
         services: &Services,
         context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        perform_batch(&services.keys, context, &self.name, jobs(&self.items)).await
+        perform_batch(&services.keys, context, &self.name, as_operation_items(&self.items)).await
     }
 }
 
@@ -132,10 +132,10 @@ pub struct VerifyMac {
 
 impl ServiceRequest for VerifyMac {
     const ACTION: Action = Action::VerifyMac;
-    const KIND: RequestKind = RequestKind::Use;
+    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -148,6 +148,6 @@ impl ServiceRequest for VerifyMac {
         services: &Services,
         context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        perform_batch(&services.keys, context, &self.name, jobs(&self.items)).await
+        perform_batch(&services.keys, context, &self.name, as_operation_items(&self.items)).await
     }
 }

@@ -16,31 +16,31 @@ use crate::{Recipient, TypedRequest};
 /// Asserts that an unknown field is rejected at any depth. Otherwise an older leader would execute
 /// part of a request and report success.
 fn assert_rejects_unknown_fields<A: DeserializeOwned + Serialize + Debug>(typed: &A) {
-    let response = serde_json::to_value(typed).unwrap();
-    let read: A = serde_json::from_value(response.clone()).unwrap();
-    assert_eq!(serde_json::to_value(&read).unwrap(), response);
-    let mut places = Vec::new();
-    objects(&response, String::new(), &mut places);
-    for place in places {
-        let mut newer = response.clone();
-        newer.pointer_mut(&place).unwrap()["of_a_later_release"] = json!(true);
+    let encoded = serde_json::to_value(typed).unwrap();
+    let read: A = serde_json::from_value(encoded.clone()).unwrap();
+    assert_eq!(serde_json::to_value(&read).unwrap(), encoded);
+    let mut pointers = Vec::new();
+    collect_object_pointers(&encoded, String::new(), &mut pointers);
+    for pointer in pointers {
+        let mut newer = encoded.clone();
+        newer.pointer_mut(&pointer).unwrap()["of_a_later_release"] = json!(true);
         assert!(
             serde_json::from_value::<A>(newer).is_err(),
-            "{typed:?} accepts an unknown field at {place:?}"
+            "{typed:?} accepts an unknown field at {pointer:?}"
         );
     }
 }
 
 /// Collects the JSON pointers of all objects, except `labels`, whose keys the caller chooses.
-fn objects(value: &Value, place: String, found: &mut Vec<String>) {
+fn collect_object_pointers(value: &Value, pointer: String, pointers: &mut Vec<String>) {
     if let Value::Object(fields) = value {
         for (name, value) in fields.iter().filter(|(name, _)| *name != "labels") {
-            objects(value, format!("{place}/{name}"), found);
+            collect_object_pointers(value, format!("{pointer}/{name}"), pointers);
         }
-        found.push(place);
+        pointers.push(pointer);
     } else if let Value::Array(items) = value {
         for (number, item) in items.iter().enumerate() {
-            objects(item, format!("{place}/{number}"), found);
+            collect_object_pointers(item, format!("{pointer}/{number}"), pointers);
         }
     }
 }
@@ -153,7 +153,7 @@ fn unknown_fields_are_rejected_in_access_requests() {
 /// Values that are parsed from JSON must survive a round trip through `MessagePack`.
 #[test]
 fn json_values_survive_forwarding() {
-    fn travels<T: DeserializeOwned + Serialize + Debug + PartialEq>(body: Value) {
+    fn assert_round_trip<T: DeserializeOwned + Serialize + Debug + PartialEq>(body: Value) {
         let sent: T = read(body);
         assert_eq!(
             crate::forwarding::encoding::decode::<T>(&crate::forwarding::encoding::encode(&sent))
@@ -163,14 +163,18 @@ fn json_values_survive_forwarding() {
     }
     let at = "2027-01-31T12:00:00.000Z";
     let jwk = json!({"kty": "OKP", "x5c": ["a"], "key_ops": [], "more": [null, -1, 0.5, true, {}]});
-    travels::<messages::PutIssuer>(json!({"kind": "jwt", "keys": [jwk], "max_age": "90m"}));
-    travels::<messages::CreateToken>(json!({"name": "t", "ttl": "1h", "source": ["10.0.0.0/8"]}));
-    travels::<messages::RefuseCredential>(json!({"sha256": "00", "until": at}));
-    travels::<messages::Explain>(
+    assert_round_trip::<messages::PutIssuer>(
+        json!({"kind": "jwt", "keys": [jwk], "max_age": "90m"}),
+    );
+    assert_round_trip::<messages::CreateToken>(
+        json!({"name": "t", "ttl": "1h", "source": ["10.0.0.0/8"]}),
+    );
+    assert_round_trip::<messages::RefuseCredential>(json!({"sha256": "00", "until": at}));
+    assert_round_trip::<messages::Explain>(
         json!({"action": "sign", "groups": [], "context": {"now": at, "roles": []}}),
     );
-    travels::<messages::UpdateNamespace>(json!({"labels": null, "quotas": null}));
-    travels::<messages::UpdateNamespace>(
+    assert_round_trip::<messages::UpdateNamespace>(json!({"labels": null, "quotas": null}));
+    assert_round_trip::<messages::UpdateNamespace>(
         json!({"labels": {"a": null, "b": "c"}, "quotas": {"keys": null, "tokens": 0}}),
     );
 }
@@ -186,21 +190,26 @@ fn a_batch_counts_as_sealed_only_if_every_item_is() {
     ] {
         let items = || vec![DecryptItem::default(), DecryptItem::default()];
         let name = KeyName::new("k").unwrap();
-        let about =
-            Decrypt { name: name.clone(), items: items(), recipients: recipients.clone() }.about();
-        assert_eq!((about.key(), about.is_sealed), (Some(&name), is_sealed), "{recipients:?}");
-        assert_eq!(DecryptAny { items: items(), recipients }.about().is_sealed, is_sealed);
+        let attributes =
+            Decrypt { name: name.clone(), items: items(), recipients: recipients.clone() }
+                .attributes();
+        assert_eq!(
+            (attributes.key(), attributes.is_sealed),
+            (Some(&name), is_sealed),
+            "{recipients:?}"
+        );
+        assert_eq!(DecryptAny { items: items(), recipients }.attributes().is_sealed, is_sealed);
     }
 }
 
 #[test]
-fn policies_learn_which_roles_are_given_and_where() {
+fn attributes_include_granted_roles_and_scope() {
     let new = read(json!({"name": "t", "roles": ["user", "admin"]}));
-    let about = CreateToken { new, is_confined: true }.about();
-    assert_eq!(about.place, RequestTarget::Namespace);
-    assert_eq!(about.giving, [TokenRole::User, TokenRole::Admin].into_iter().collect());
+    let attributes = CreateToken { new, is_confined: true }.attributes();
+    assert_eq!(attributes.place, RequestTarget::Namespace);
+    assert_eq!(attributes.giving, [TokenRole::User, TokenRole::Admin].into_iter().collect());
     let new = read(json!({"subject": "group:corp/staff", "role": "operator"}));
-    let about = CreateBinding { place: RequestTarget::Cluster, new }.about();
-    assert_eq!(about.place, RequestTarget::Cluster);
-    assert_eq!(about.giving, [TokenRole::Operator].into_iter().collect());
+    let attributes = CreateBinding { place: RequestTarget::Cluster, new }.attributes();
+    assert_eq!(attributes.place, RequestTarget::Cluster);
+    assert_eq!(attributes.giving, [TokenRole::Operator].into_iter().collect());
 }

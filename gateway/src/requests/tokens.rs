@@ -27,7 +27,7 @@ impl ServiceRequest for CreateToken {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<(TokenId, Zeroizing<String>)>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         grant_attributes(token_scope(&self.new, self.is_confined), &self.new.roles)
     }
 
@@ -53,7 +53,7 @@ impl ServiceRequest for ListTokens {
     const KIND: RequestKind = RequestKind::Read;
     type Response = ListPage<messages::Token>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(RequestTarget::Namespace)
     }
 
@@ -99,7 +99,7 @@ impl ServiceRequest for RevokeToken {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<()>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(RequestTarget::Namespace)
     }
 
@@ -125,7 +125,7 @@ impl ServiceRequest for RenewToken {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<messages::Token>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(RequestTarget::Namespace)
     }
 

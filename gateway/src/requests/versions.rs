@@ -24,7 +24,7 @@ impl ServiceRequest for ListVersions {
     const KIND: RequestKind = RequestKind::Read;
     type Response = ListPage<VersionDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -50,7 +50,7 @@ impl ServiceRequest for ActivateVersion {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<VersionDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -79,7 +79,7 @@ impl ServiceRequest for SuspendVersion {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<VersionDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -108,7 +108,7 @@ impl ServiceRequest for DisableVersion {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<VersionDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -137,7 +137,7 @@ impl ServiceRequest for EnableVersion {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<VersionDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -166,7 +166,7 @@ impl ServiceRequest for DeactivateVersion {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<VersionDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -195,7 +195,7 @@ impl ServiceRequest for CancelVersionDestruction {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<VersionDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -225,7 +225,7 @@ impl ServiceRequest for CompromiseVersion {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<VersionDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 
@@ -256,7 +256,7 @@ impl ServiceRequest for ScheduleVersionDestruction {
     const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<VersionDetails>;
 
-    fn about(&self) -> RequestAttributes {
+    fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
     }
 

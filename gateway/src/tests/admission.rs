@@ -12,7 +12,7 @@ use crate::{
     ScreenedRequest,
 };
 
-const PROTOCOL_ERROR: GatewayError = GatewayError::NotServed;
+const PROTOCOL_ERROR: GatewayError = GatewayError::UnsupportedByLeader;
 
 async fn serve_failing(
     cluster: &MockCluster,

@@ -36,12 +36,12 @@ async fn a_legacy_leader_gets_the_legacy_format_until_upgraded() {
     }
     assert_eq!(
         send(&cluster, 3, &Change {}).await,
-        Err(GatewayError::NotServed),
+        Err(GatewayError::UnsupportedByLeader),
         "no legacy encoder"
     );
 
     // Once all nodes are upgraded, the leader rejects the legacy format.
     cluster.heal();
     assert_eq!(cluster.dispatcher(1).send(&request, &Change {}).await, Ok(NodeId(2)));
-    assert_eq!(cluster.done().len(), 1);
+    assert_eq!(cluster.executed().len(), 1);
 }

@@ -17,14 +17,17 @@ async fn any_node_serves_any_request() {
         assert_eq!(send(&cluster, node, &Use {}).await, Ok(NodeId(2)));
         assert_eq!(cluster.dispatcher(node).send(&dry(), &Use {}).await, Err(Error::DryRun.into()));
     }
-    assert_eq!(cluster.done().len(), 6);
+    assert_eq!(cluster.executed().len(), 6);
 }
 
 #[tokio::test]
 async fn an_unsupported_request_is_not_executed() {
     let cluster = MockCluster::new(Some(2));
-    assert_eq!(send(&cluster, 1, &UnknownToLeader {}).await, Err(GatewayError::NotServed));
-    assert!(cluster.done().is_empty());
+    assert_eq!(
+        send(&cluster, 1, &UnknownToLeader {}).await,
+        Err(GatewayError::UnsupportedByLeader)
+    );
+    assert!(cluster.executed().is_empty());
 }
 
 #[tokio::test]
@@ -33,10 +36,10 @@ async fn a_change_is_retried_with_the_same_operation_id() {
     cluster.inject_fault(2, Fault::DropsResponses);
     let (result, ()) = tokio::join!(send(&cluster, 1, &Change {}), async {
         wait_for_first_request(&cluster).await;
-        cluster.lead(3);
+        cluster.set_leader(3);
     });
     assert_eq!(result, Ok(NodeId(3)));
-    let done = cluster.done();
+    let done = cluster.executed();
     assert!(done.len() >= 2 && done.last().unwrap().0 == NodeId(3));
     assert!(done.iter().all(|(_, operation)| *operation == done[0].1), "{done:?}");
 }
@@ -51,7 +54,7 @@ async fn an_error_after_a_lost_response_becomes_outcome_unknown() {
         cluster.inject_fault(2, Fault::DropsResponses);
         let (first, ()) = tokio::join!(cluster.dispatcher(1).send(&request, &typed), async {
             wait_for_first_request(&cluster).await;
-            cluster.lead(3);
+            cluster.set_leader(3);
         });
         (first, cluster.dispatcher(1).send(&request, &typed).await)
     }
@@ -64,22 +67,22 @@ async fn an_error_after_a_lost_response_becomes_outcome_unknown() {
 }
 
 #[tokio::test]
-async fn a_panic_is_one_requests_failure_and_is_not_repeated() {
+async fn a_panic_fails_the_request_without_a_retry() {
     let cluster = MockCluster::new(Some(2));
     for node in [1, 2] {
         let result = send(&cluster, node, &Panics {}).await;
         assert!(matches!(result, Err(GatewayError::Service(Error::Internal(_)))), "{result:?}");
     }
-    assert_eq!(cluster.done().len(), 2);
+    assert_eq!(cluster.executed().len(), 2);
 }
 
 #[tokio::test]
 async fn a_new_leader_wakes_waiting_requests() {
     let cluster = MockCluster::new(None);
-    let began = Instant::now();
-    let (result, ()) = tokio::join!(send(&cluster, 1, &Use {}), async { cluster.lead(3) });
+    let started_at = Instant::now();
+    let (result, ()) = tokio::join!(send(&cluster, 1, &Use {}), async { cluster.set_leader(3) });
     assert_eq!(result, Ok(NodeId(3)));
-    assert!(began.elapsed() < LEADER_WAIT, "{:?}", began.elapsed());
+    assert!(started_at.elapsed() < LEADER_WAIT, "{:?}", started_at.elapsed());
 }
 
 #[tokio::test]
@@ -88,7 +91,7 @@ async fn a_request_moves_from_a_paused_leader_to_the_new_one() {
     cluster.inject_fault(2, Fault::Paused);
     let (result, ()) = tokio::join!(send(&cluster, 1, &Change {}), async {
         tokio::task::yield_now().await;
-        cluster.lead(1);
+        cluster.set_leader(1);
     });
     assert_eq!(result, Ok(NodeId(1)));
 }
@@ -100,28 +103,28 @@ async fn errors_distinguish_no_leader_from_outcome_unknown() {
     let dead = MockCluster::new(Some(2));
     dead.inject_fault(2, Fault::Dead);
     assert_eq!(send(&dead, 1, &Change {}).await, NO_LEADER);
-    assert!(dead.done().is_empty());
+    assert!(dead.executed().is_empty());
 
-    let mute = MockCluster::new(Some(2));
-    mute.inject_fault(2, Fault::DropsResponses);
-    assert_eq!(send(&mute, 1, &Change {}).await, UNKNOWN);
-    assert_eq!(send(&mute, 1, &Use {}).await, NO_LEADER);
-    assert_eq!(mute.dispatcher(1).send(&dry(), &Change {}).await, NO_LEADER);
-    let before = mute.done().len();
-    assert_eq!(send(&mute, 1, &Once {}).await, UNKNOWN);
-    assert_eq!(mute.done().len(), before + 1, "a non-idempotent request must not be retried");
+    let lossy = MockCluster::new(Some(2));
+    lossy.inject_fault(2, Fault::DropsResponses);
+    assert_eq!(send(&lossy, 1, &Change {}).await, UNKNOWN);
+    assert_eq!(send(&lossy, 1, &Use {}).await, NO_LEADER);
+    assert_eq!(lossy.dispatcher(1).send(&dry(), &Change {}).await, NO_LEADER);
+    let before = lossy.executed().len();
+    assert_eq!(send(&lossy, 1, &Once {}).await, UNKNOWN);
+    assert_eq!(lossy.executed().len(), before + 1, "a non-idempotent request must not be retried");
 }
 
 #[tokio::test]
 async fn a_partitioned_leader_counts_against_the_wait_budget() {
     let cluster = MockCluster::new(Some(1));
-    let began = Instant::now();
+    let started_at = Instant::now();
     assert_eq!(send(&cluster, 1, &CutOff {}).await, NO_LEADER);
-    assert!(began.elapsed() < LEADER_WAIT * 2, "{:?}", began.elapsed());
+    assert!(started_at.elapsed() < LEADER_WAIT * 2, "{:?}", started_at.elapsed());
 }
 
 #[tokio::test]
-async fn a_caller_may_ask_where_the_leader_is() {
+async fn redirect_routing_returns_the_leaders_address() {
     let cluster = MockCluster::new(Some(2));
     let redirect = RequestMetadata { routing: Routing::Redirect, ..request() };
     let address = "node-2:8443".to_owned();
@@ -135,9 +138,9 @@ async fn a_caller_may_ask_where_the_leader_is() {
 #[tokio::test]
 async fn a_forwarded_request_goes_no_further() {
     let cluster = MockCluster::new(Some(2));
-    let here = RequestMetadata { routing: Routing::Here, ..request() };
+    let here = RequestMetadata { routing: Routing::LocalOnly, ..request() };
     assert_eq!(cluster.dispatcher(1).send(&here, &Use {}).await, NO_LEADER);
-    assert!(cluster.done().is_empty());
+    assert!(cluster.executed().is_empty());
 }
 
 /// A truncated forwarded request is rejected without a panic.
@@ -150,7 +153,7 @@ async fn a_truncated_request_is_not_executed() {
     for cut in 0..payload.len() {
         envelope::serve_forwarded(dispatcher.node(), NodeId(1), payload.slice(..cut)).await;
     }
-    assert!(cluster.done().is_empty());
+    assert!(cluster.executed().is_empty());
     let not_served = envelope::decode_response::<NodeId>(
         &envelope::serve_forwarded(dispatcher.node(), NodeId(1), Bytes::new()).await,
         &mut None,
@@ -158,24 +161,24 @@ async fn a_truncated_request_is_not_executed() {
     );
     assert_eq!(not_served.unwrap(), None);
     envelope::serve_forwarded(dispatcher.node(), NodeId(1), payload).await;
-    assert_eq!(cluster.done().len(), 1);
+    assert_eq!(cluster.executed().len(), 1);
 }
 
 /// Stale reads have an age limit, because a partitioned node misses revocations.
 #[tokio::test]
-async fn a_node_that_is_cut_off_answers_stale_reads_for_a_while_only() {
+async fn a_partitioned_node_stops_serving_stale_reads() {
     let cluster = MockCluster::new(Some(2));
     let stale = RequestMetadata { stale: true, ..request() };
     let seconds = |seconds| Some(Duration::from_secs(seconds));
-    let answered = Ok(NodeId(2));
-    for (ago, expected) in
-        [(seconds(9), answered.clone()), (seconds(10), NO_LEADER), (None, NO_LEADER)]
+    let served = Ok(NodeId(2));
+    for (age, expected) in
+        [(seconds(9), served.clone()), (seconds(10), NO_LEADER), (None, NO_LEADER)]
     {
-        cluster.set_leader_contact_age(ago);
-        assert_eq!(cluster.dispatcher(2).send(&stale, &Read {}).await, expected, "{ago:?}");
+        cluster.set_leader_contact_age(age);
+        assert_eq!(cluster.dispatcher(2).send(&stale, &Read {}).await, expected, "{age:?}");
         assert_eq!(
             cluster.dispatcher(2).send(&stale, &Status {}).await,
-            answered,
+            served,
             "the cluster status has no age limit"
         );
     }

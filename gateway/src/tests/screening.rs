@@ -43,7 +43,7 @@ async fn only_guesses_from_the_throttled_address_are_stopped() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_token_passes_that_only_the_leader_knows_yet() {
+async fn a_token_that_is_not_yet_replicated_is_accepted() {
     let cluster = throttled_cluster();
     // In the second round, the token is created just after the node last caught up.
     for barriers in 1..=2 {
@@ -55,7 +55,7 @@ async fn a_token_passes_that_only_the_leader_knows_yet() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn guesses_that_come_together_ask_the_leader_once() {
+async fn concurrent_guesses_share_one_read_barrier() {
     let (cluster, mut guesses) = (throttled_cluster(), JoinSet::new());
     for _ in 0..50 {
         let cluster = Arc::clone(&cluster);

@@ -157,8 +157,8 @@ impl<'a, T: LeafText<'a>> LeafOf<T> {
                 .expect("writing to memory does not fail");
         };
         let Some(start) = bundle::push_with(bundle, write) else {
-            let (stamp, action, again) = (self.stamp, "oversized".into(), self.again);
-            return Self { stamp, action, again, ..Self::default() }.push_to(bundle);
+            let (header, action, retry) = (self.stamp, "oversized".into(), self.again);
+            return Self { stamp: header, action, again: retry, ..Self::default() }.push_to(bundle);
         };
         &bundle[start..]
     }
@@ -187,10 +187,7 @@ impl<'a, T: LeafText<'a>> LeafOf<T> {
 
     /// Returns the value of the audit record's detail field with this name.
     pub fn detail(&self, name: &str) -> Option<&str> {
-        self.details
-            .iter()
-            .find(|(found, _)| found.as_ref() == name)
-            .map(|(_, value)| value.as_ref())
+        self.details.iter().find(|(key, _)| key.as_ref() == name).map(|(_, value)| value.as_ref())
     }
 }
 
@@ -201,7 +198,7 @@ impl LeafHeader {
 
     /// Decodes only the header of an encoded audit leaf.
     pub fn parse(leaf: &[u8]) -> Result<Self, LeafDecodeError> {
-        Self::split(leaf).map(|(stamp, _)| stamp)
+        Self::split(leaf).map(|(header, _)| header)
     }
 
     /// Decodes the header of a leaf and returns it with the remaining bytes.

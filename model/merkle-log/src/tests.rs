@@ -37,7 +37,7 @@ fn root_by_definition(leaves: Range<u64>) -> Hash {
 }
 
 #[test]
-fn only_a_power_of_two_of_hashes_has_a_root_over_it() {
+fn root_over_requires_a_power_of_two() {
     for count in 0..=16_u64 {
         let hashes: Vec<_> = (0..count).map(|leaf| leaf_hash(&leaf.to_be_bytes())).collect();
         let root = count.is_power_of_two().then(|| root_by_definition(0..count));
@@ -82,7 +82,7 @@ fn all_proofs_of_small_trees_verify() {
 }
 
 #[test]
-fn a_tile_has_one_path() {
+fn tile_paths_are_canonical() {
     for (path, leaves) in [
         ("0/000", 0..256),
         ("entries/x001/x234/067.p/8", 315_921_152..315_921_160),

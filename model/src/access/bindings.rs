@@ -82,7 +82,9 @@ impl<R: Records> ApplyContext<'_, R> {
 
 fn binding_record_keys(binding: &Binding) -> impl Iterator<Item = Vec<u8>> + use<> {
     let Binding { id, holder, role, scope, .. } = binding;
-    let of_group = matches!(holder, RoleHolder::Group(..))
+    let group_index_key = matches!(holder, RoleHolder::Group(..))
         .then(|| [&at::group_bindings(scope)[..], &id.0].concat());
-    [at::binding(scope, *id), at::binding_of(holder, scope, *role)].into_iter().chain(of_group)
+    [at::binding(scope, *id), at::binding_of(holder, scope, *role)]
+        .into_iter()
+        .chain(group_index_key)
 }

@@ -37,9 +37,9 @@ impl<R: Records> ApplyContext<'_, R> {
         }
         self.revoke_token(bootstrap.first_token)?;
         let roles = TokenRole::FIRST_FOUR.iter().copied().collect::<BTreeSet<_>>();
-        let made = self.create_token(id, "bootstrap", digest, &roles, None)?;
+        let receipt = self.create_token(id, "bootstrap", digest, &roles, None)?;
         self.draft.put(at::bootstrap_record(), &BootstrapRecord { first_token: id, used: false });
-        Ok(made)
+        Ok(receipt)
     }
 
     pub(super) fn claim_first_token(&mut self) -> Result<Receipt, ApplyError> {

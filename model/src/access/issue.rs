@@ -27,12 +27,12 @@ impl<R: Records> ApplyContext<'_, R> {
             created_at: self.now,
             expires_at,
         };
-        if let Some(of) = details.root_principal() {
+        if let Some(principal) = details.root_principal() {
             let is_roleless_child = details.is_of_cluster && details.session.is_none();
             let max =
                 if is_roleless_child { ROLELESS_CHILDREN_MAX } else { PRINCIPAL_SESSIONS_MAX };
-            if self.descendant_ids(&of)?.len() >= max as usize {
-                let message = format!("{of} has {max} sessions or children");
+            if self.descendant_ids(&principal)?.len() >= max as usize {
+                let message = format!("{principal} has {max} sessions or children");
                 return Err(Reject::QuotaExceeded(message).into());
             }
         }
@@ -63,9 +63,10 @@ impl<R: Records> ApplyContext<'_, R> {
             return Err(Reject::WrongState("the token has expired: create a new one".into()).into());
         }
         let parent = details.parents.last().map(|id| view::token(&self.draft, *id)).transpose()?;
-        let wanted = self.now.plus(it.ttl);
-        let wanted = parent.flatten().and_then(|it| it.expires_at).unwrap_or(wanted).min(wanted);
-        token.expires_at = token.expires_at.map(|end| end.max(wanted));
+        let new_expiry = self.now.plus(it.ttl);
+        let new_expiry =
+            parent.flatten().and_then(|it| it.expires_at).unwrap_or(new_expiry).min(new_expiry);
+        token.expires_at = token.expires_at.map(|end| end.max(new_expiry));
         self.put_token(&token);
         Ok(Receipt::Done)
     }

@@ -16,8 +16,8 @@ impl<R: Records> ApplyContext<'_, R> {
     pub(super) fn create_machine(&mut self, new: &CreateMachine) -> Result<Receipt, ApplyError> {
         self.access()?;
         let CreateMachine { id, namespace, name, session_ttl, source, persons } = new.clone();
-        let named = at::machine_name(&namespace, &name);
-        if self.draft.get(&named)?.is_some() {
+        let name_key = at::machine_name(&namespace, &name);
+        if self.draft.get(&name_key)?.is_some() {
             return Err(Reject::AlreadyExists(format!("the machine {name}")).into());
         }
         self.count(&Scope::Namespace(namespace.clone()), QuotaResource::Machines, 1)?;
@@ -34,7 +34,7 @@ impl<R: Records> ApplyContext<'_, R> {
             keepers: BTreeMap::new(),
             created_at,
         };
-        self.draft.put(named, &id);
+        self.draft.put(name_key, &id);
         self.draft.put(at::machine(id), &machine);
         Ok(Receipt::Machine(Box::new(machine)))
     }
@@ -84,7 +84,9 @@ impl<R: Records> ApplyContext<'_, R> {
     pub(super) fn revoke_secret(&mut self, it: &RevokeSecret) -> Result<Receipt, ApplyError> {
         let secret = read(&self.draft, &at::secret(it.machine, it.id))?;
         let mut sessions = self.descendants(&Principal::Machine(it.machine))?;
-        sessions.retain(|(_, of)| of.session.as_ref().is_some_and(|of| of.secret == Some(it.id)));
+        sessions.retain(|(_, details)| {
+            details.session.as_ref().is_some_and(|details| details.secret == Some(it.id))
+        });
         if secret.is_none() && sessions.is_empty() {
             return Err(Reject::NotFound(format!("the secret {}", it.id)).into());
         }

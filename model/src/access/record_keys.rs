@@ -32,8 +32,8 @@ pub(crate) fn token_names(namespace: &Namespace, are_sessions: bool) -> Vec<u8> 
 
 /// The prefix of the index of a principal's sessions or a token's descendants. A full key adds the
 /// token id.
-pub(crate) fn descendants(of: &Principal) -> Vec<u8> {
-    record_key(tables::DESCENDANT, &[of.to_string().as_bytes(), &[0]])
+pub(crate) fn descendants(principal: &Principal) -> Vec<u8> {
+    record_key(tables::DESCENDANT, &[principal.to_string().as_bytes(), &[0]])
 }
 
 /// The storage key of a principal's account. Token ids are used as raw bytes to avoid formatting

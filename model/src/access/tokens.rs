@@ -102,8 +102,8 @@ impl<R: Records> ApplyContext<'_, R> {
         details: &TokenDetails,
         roles: Vec<(Scope, TokenRole, BindingOrigin)>,
     ) -> Result<(), ApplyError> {
-        let (scope, counted) = quota_counter(details);
-        self.count(&scope, counted, 1)?;
+        let (scope, resource) = quota_counter(details);
+        self.count(&scope, resource, 1)?;
         self.draft.put(at::token_details(token.id), details);
         for record in indexes(token, details) {
             self.draft.put(record, &token.id);
@@ -145,21 +145,21 @@ impl<R: Records> ApplyContext<'_, R> {
         for record in indexes(token, &details) {
             self.draft.remove(record);
         }
-        let (scope, counted) = quota_counter(&details);
-        self.count(&scope, counted, -1)?;
+        let (scope, resource) = quota_counter(&details);
+        self.count(&scope, resource, -1)?;
         self.remove_principal(Principal::Token(token.id))
     }
 
-    pub(super) fn descendant_ids(&self, of: &Principal) -> Result<Vec<TokenId>, ApplyError> {
-        Ok(range(&self.draft, &at::descendants(of), None, PRINCIPAL_SESSIONS_MAX as usize)?)
+    pub(super) fn descendant_ids(&self, principal: &Principal) -> Result<Vec<TokenId>, ApplyError> {
+        Ok(range(&self.draft, &at::descendants(principal), None, PRINCIPAL_SESSIONS_MAX as usize)?)
     }
 
     pub(super) fn descendants(
         &self,
-        of: &Principal,
+        principal: &Principal,
     ) -> Result<Vec<(Token, TokenDetails)>, ApplyError> {
         let mut all = Vec::new();
-        for id in self.descendant_ids(of)? {
+        for id in self.descendant_ids(principal)? {
             all.extend(view::token(&self.draft, id)?.zip(view::token_details(&self.draft, id)?));
         }
         Ok(all)
@@ -170,26 +170,27 @@ impl TokenDetails {
     /// Returns the principal that this token is indexed under: a session's principal, or a child
     /// token's root ancestor.
     pub(crate) fn root_principal(&self) -> Option<Principal> {
-        let of_session = self.session.as_ref().map(|session| session.principal.clone());
-        of_session.or(self.parents.first().copied().map(Principal::Token))
+        let session_principal = self.session.as_ref().map(|session| session.principal.clone());
+        session_principal.or(self.parents.first().copied().map(Principal::Token))
     }
 }
 
 /// Returns the scope and counter that a token is charged to, chosen so that one tenant cannot
 /// exhaust another's quota.
 fn quota_counter(details: &TokenDetails) -> (Scope, QuotaResource) {
-    let home = Scope::Namespace(details.namespace.clone());
+    let namespace_scope = Scope::Namespace(details.namespace.clone());
     match details.session {
         _ if details.is_of_cluster => (Scope::Cluster, QuotaResource::Sessions),
-        Some(_) => (home, QuotaResource::Sessions),
-        None => (home, QuotaResource::Tokens),
+        Some(_) => (namespace_scope, QuotaResource::Sessions),
+        None => (namespace_scope, QuotaResource::Tokens),
     }
 }
 
 /// Returns the storage keys of the index records that point to a token.
 fn indexes(token: &Token, details: &TokenDetails) -> impl Iterator<Item = Vec<u8>> + use<> {
     let names = at::token_names(&details.namespace, details.session.is_some());
-    let among =
-        details.root_principal().map(|of| [&at::descendants(&of)[..], &token.id.0].concat());
-    [[names, token.sort_key().into_bytes()].concat()].into_iter().chain(among)
+    let descendant_key = details
+        .root_principal()
+        .map(|principal| [&at::descendants(&principal)[..], &token.id.0].concat());
+    [[names, token.sort_key().into_bytes()].concat()].into_iter().chain(descendant_key)
 }

@@ -146,8 +146,8 @@ pub fn secret_by_digest(
     records: &impl Records,
     digest: &[u8; 32],
 ) -> Result<Option<MachineSecret>, StateReadError> {
-    let found = read(records, &at::secret_digest(digest))?;
-    found.map_or(Ok(None), |(machine, id)| read(records, &at::secret(machine, id)))
+    let ids = read(records, &at::secret_digest(digest))?;
+    ids.map_or(Ok(None), |(machine, id)| read(records, &at::secret(machine, id)))
 }
 
 /// Returns the deny-list entry for the JWT or certificate with this digest, if there is one.

@@ -107,39 +107,45 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    fn tally(&mut self, Tally { id, node, strangers, callers }: &Tally) -> Result<(), ApplyError> {
+    fn tally(
+        &mut self,
+        Tally { id, node, strangers: unauthenticated, callers: authenticated }: &Tally,
+    ) -> Result<(), ApplyError> {
         let mut last = read::<LastTally>(&self.draft, &at::tallied(*node))?.unwrap_or_default();
         if std::mem::replace(&mut last.id, *id) == *id {
             return Ok(());
         }
-        let noted = |mut leaf: Leaf, who| {
+        let informational = |mut leaf: Leaf, actor| {
             leaf.stamp.outcome = Outcome::Noted;
-            Leaf { who, edge: node.0, ..leaf }
+            Leaf { who: actor, edge: node.0, ..leaf }
         };
-        if !strangers.is_empty() {
-            if self.now < last.strangers_at.plus(TALLY_INTERVAL_MIN) {
+        if !unauthenticated.is_empty() {
+            if self.now < last.unauthenticated_at.plus(TALLY_INTERVAL_MIN) {
                 return Err(Reject::WrongState(
                     "the node reported unauthenticated requests too recently".into(),
                 )
                 .into());
             }
-            last.strangers_at = self.now;
-            let counts = strangers.iter().map(|(from, count)| (from.as_str(), count.to_string()));
-            self.append(noted(
+            last.unauthenticated_at = self.now;
+            let counts =
+                unauthenticated.iter().map(|(from, count)| (from.as_str(), count.to_string()));
+            self.append(informational(
                 self.event("strangers", counts),
                 AuditActor::Named("stranger".into()),
             ));
         }
         self.draft.put(at::tallied(*node), &last);
-        for counted in callers {
-            let details =
-                [("count", counted.count.to_string()), ("since", counted.since.0.to_string())];
+        for request_tally in authenticated {
+            let details = [
+                ("count", request_tally.count.to_string()),
+                ("since", request_tally.since.0.to_string()),
+            ];
             let leaf = Leaf {
-                reason: counted.reason.clone(),
-                ..self.event(counted.action.audit_name(), details)
+                reason: request_tally.reason.clone(),
+                ..self.event(request_tally.action.audit_name(), details)
             };
-            self.append(noted(leaf, counted.by.audit_actor()));
-            self.record_token_use(&counted.by)?;
+            self.append(informational(leaf, request_tally.by.audit_actor()));
+            self.record_token_use(&request_tally.by)?;
         }
         Ok(())
     }

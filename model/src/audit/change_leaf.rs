@@ -45,10 +45,10 @@ impl<R: Records> ApplyContext<'_, R> {
         if let Some(attribution) = &command.attribution {
             attribution.fill(&mut leaf);
         }
-        if let Some(basis) = command.read_set() {
-            leaf.roles = basis.roles.bits();
-            basis.namespace.as_deref().unwrap_or_default().clone_into(&mut leaf.namespace);
-            leaf.policies.clone_from(&basis.policies);
+        if let Some(read_set) = command.read_set() {
+            leaf.roles = read_set.roles.bits();
+            read_set.namespace.as_deref().unwrap_or_default().clone_into(&mut leaf.namespace);
+            leaf.policies.clone_from(&read_set.policies);
         } else if let Principal::Token(id) = command.by {
             let token = access::view::token(&self.draft, id)?;
             leaf.roles = token.into_iter().flat_map(|it| it.roles).collect::<Roles>().bits();
@@ -190,21 +190,21 @@ fn patch_details(patch: &KeyPatch) -> Details {
 }
 
 /// Returns the audit details of a lifecycle patch. Times are milliseconds since the Unix epoch.
-fn lifecycle_details(life: &LifecyclePatch) -> Details {
+fn lifecycle_details(lifecycle: &LifecyclePatch) -> Details {
     let (time, length) = (|at: model_types::Time| text(at.0), |it| span(Some(it)));
     vec![
-        ("activate_at", edit(life.activate_at, time)),
-        ("deactivate_at", edit(life.deactivate_at, time)),
-        ("expires_at", edit(life.expires_at, time)),
-        ("material_expires_at", edit(life.material_expires_at, time)),
-        ("decrypt_from", edit(life.decrypt_from, text)),
-        ("protect_from", edit(life.protect_from, text)),
-        ("rotation_jitter", edit(life.jitter, length)),
-        ("retire_after", edit(life.retire_after, length)),
-        ("limits.uses", edit(life.uses_max, text)),
-        ("limits.bytes", edit(life.bytes_max, text)),
-        ("destruction_unused_for", edit(life.destruction_unused_for, length)),
-        ("policy_only", edit(life.policy_only, text)),
+        ("activate_at", edit(lifecycle.activate_at, time)),
+        ("deactivate_at", edit(lifecycle.deactivate_at, time)),
+        ("expires_at", edit(lifecycle.expires_at, time)),
+        ("material_expires_at", edit(lifecycle.material_expires_at, time)),
+        ("decrypt_from", edit(lifecycle.decrypt_from, text)),
+        ("protect_from", edit(lifecycle.protect_from, text)),
+        ("rotation_jitter", edit(lifecycle.jitter, length)),
+        ("retire_after", edit(lifecycle.retire_after, length)),
+        ("limits.uses", edit(lifecycle.uses_max, text)),
+        ("limits.bytes", edit(lifecycle.bytes_max, text)),
+        ("destruction_unused_for", edit(lifecycle.destruction_unused_for, length)),
+        ("policy_only", edit(lifecycle.policy_only, text)),
     ]
 }
 

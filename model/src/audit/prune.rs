@@ -36,16 +36,16 @@ impl<R: Records> ApplyContext<'_, R> {
         ];
         details.extend(archived.map(|hash| ("archived_sha256", hex::encode(hash))));
         let mut leaf = Leaf { reason: reason.into(), ..self.event("pruned", details) };
-        for (who, first) in
+        for (consumer, first) in
             view::leaves_needed(&self.draft)?.into_iter().filter(|(_, first)| *first < before)
         {
             let first = first.max(log.minimum);
             if cause != PruneCause::Disk {
                 let message =
-                    format!("the {who} still needs leaf {first}: wait for it, or remove it");
+                    format!("the {consumer} still needs leaf {first}: wait for it, or remove it");
                 return Err(Reject::WrongState(message).into());
             }
-            leaf.details.push((format!("missed by {who}"), format!("{first}-{}", before - 1)));
+            leaf.details.push((format!("missed by {consumer}"), format!("{first}-{}", before - 1)));
         }
         self.append(leaf);
         (log.minimum, log.pruned) = (before, Some(PruneRecord { leaf: size, cause }));

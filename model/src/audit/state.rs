@@ -189,7 +189,7 @@ pub struct RequestTally {
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
 pub(crate) struct LastTally {
     pub(crate) id: [u8; 16],
-    pub(crate) strangers_at: Time,
+    pub(crate) unauthenticated_at: Time,
 }
 
 /// The state of the members' copies of the audit log. It is queried from the members and not

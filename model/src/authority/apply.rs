@@ -35,9 +35,9 @@ impl<R: Records> ApplyContext<'_, R> {
         after: Span,
     ) -> Result<Receipt, ApplyError> {
         self.cluster()?;
-        let under_way = self.draft.get(&at::next_authority())?.is_some()
+        let in_progress = self.draft.get(&at::next_authority())?.is_some()
             || self.draft.get(&at::former_authority())?.is_some();
-        if under_way {
+        if in_progress {
             return Err(Reject::WrongState(
                 "another rotation of the CA is still in progress".into(),
             )

@@ -19,14 +19,14 @@ use crate::members::Member;
 impl<R: Records> ApplyContext<'_, R> {
     pub(crate) fn change_cluster(&mut self, change: &ClusterChange) -> Result<Receipt, ApplyError> {
         match change {
-            ClusterChange::Initialise(first) => self.initialise(first),
+            ClusterChange::Initialise(initial) => self.initialise(initial),
             ClusterChange::Tick(_) => self.run_scheduled_transitions(),
             ClusterChange::PatchSettings(patch) => self.patch_settings(&patch.0),
             ClusterChange::PatchKekPolicy(it) => self.patch_kek_policy(&it.settings, &it.kek),
             ClusterChange::SwitchFormat(it) => self.switch_format(it.to),
-            ClusterChange::BeginCertificateNames(first) => {
+            ClusterChange::BeginCertificateNames(initial) => {
                 let names = view::certificate_names(&self.draft)?;
-                self.draft.put(at::certificate_names(), names.as_ref().unwrap_or(&first.0));
+                self.draft.put(at::certificate_names(), names.as_ref().unwrap_or(&initial.0));
                 Ok(Receipt::Done)
             }
             ClusterChange::PatchMinting(it) => {
@@ -70,29 +70,29 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    fn initialise(&mut self, first: &Initialise) -> Result<Receipt, ApplyError> {
+    fn initialise(&mut self, initial: &Initialise) -> Result<Receipt, ApplyError> {
         if self.draft.get(&at::cluster())?.is_some() {
             return Err(Reject::Initialised.into());
         }
         let cluster = Cluster {
-            id: first.cluster,
-            lineage: first.lineage,
+            id: initial.cluster,
+            lineage: initial.lineage,
             // Every Raft log starts in the oldest state format. Later entries upgrade it.
             format: FORMAT_OLDEST,
-            operators: first.operators.clone(),
-            next_node: NodeId(first.member.node.0.saturating_add(1)),
-            active_epoch: first.epoch.epoch,
-            latest_epoch: first.epoch.epoch,
+            operators: initial.operators.clone(),
+            next_node: NodeId(initial.member.node.0.saturating_add(1)),
+            active_epoch: initial.epoch.epoch,
+            latest_epoch: initial.epoch.epoch,
             revision: self.revision,
         };
         self.draft.put(at::cluster(), &cluster);
         self.draft.put(at::settings(), &Settings::default());
-        let member = Member { joined_at: self.now, ..first.member.clone() };
+        let member = Member { joined_at: self.now, ..initial.member.clone() };
         self.draft.put(crate::at::member(member.node), &member);
-        self.put_epoch(&first.epoch, EpochState::Active, BTreeSet::from([member.node]));
-        self.put_token(&first.token);
-        self.create_key(&first.authority_key)?;
-        self.draft.put(crate::at::authority(), &first.authority);
+        self.put_epoch(&initial.epoch, EpochState::Active, BTreeSet::from([member.node]));
+        self.put_token(&initial.token);
+        self.create_key(&initial.authority_key)?;
+        self.draft.put(crate::at::authority(), &initial.authority);
         Ok(Receipt::Done)
     }
 

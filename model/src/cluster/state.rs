@@ -27,17 +27,17 @@ pub const FORMAT_OLDEST: u16 = 1;
 /// The error for a state, log or cluster whose format is newer than this node supports.
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[error(
-    "format {found} is in force, this node reads up to format {most}: upgrade to a release that \
+    "format {found} is in force, this node reads up to format {max_supported}: upgrade to a release that \
      supports format {found}, and remove `format_max` from the configuration"
 )]
 pub struct NewerFormat {
     pub found: u16,
-    pub most: u16,
+    pub max_supported: u16,
 }
 
 /// Fails if a state format is newer than `max`, the newest one that this node supports.
-pub fn check_format_supported(found: u16, max: u16) -> Result<(), NewerFormat> {
-    if found > max { Err(NewerFormat { found, most: max }) } else { Ok(()) }
+pub fn check_format_supported(actual: u16, max: u16) -> Result<(), NewerFormat> {
+    if actual > max { Err(NewerFormat { found: actual, max_supported: max }) } else { Ok(()) }
 }
 
 /// The cluster's identity, active state format, operators and current KEK epochs.

@@ -31,14 +31,16 @@ impl<R: Records> ApplyContext<'_, R> {
         if self.draft.get(&at::exposure(node))?.is_some() {
             return Ok(Receipt::Member(Box::new(member)));
         }
-        let departed = member.standing == MembershipState::Removed;
-        let opens = |epoch: &KekEpoch| match epoch.state {
+        let was_removed = member.standing == MembershipState::Removed;
+        let is_exposed = |epoch: &KekEpoch| match epoch.state {
             EpochState::Distributing | EpochState::Active | EpochState::Draining => {
-                departed || epoch.shares.contains_key(&node) || epoch.acknowledged.contains(&node)
+                was_removed
+                    || epoch.shares.contains_key(&node)
+                    || epoch.acknowledged.contains(&node)
             }
             EpochState::Retired | EpochState::Abandoned => false,
         };
-        let epochs = kek::view::epochs(&self.draft)?.into_iter().filter(opens);
+        let epochs = kek::view::epochs(&self.draft)?.into_iter().filter(is_exposed);
         let exposure = Exposure {
             node,
             name: member.name.clone(),
@@ -47,7 +49,7 @@ impl<R: Records> ApplyContext<'_, R> {
             rotation: BulkRotationProgress { keys, ..BulkRotationProgress::default() },
         };
         self.draft.put(at::exposure(node), &exposure);
-        if departed {
+        if was_removed {
             return Ok(Receipt::Member(Box::new(member)));
         }
         self.set_standing(node, MembershipState::Removed)
@@ -74,8 +76,8 @@ impl<R: Records> ApplyContext<'_, R> {
             return Err(Reject::WrongState(message).into());
         }
         self.rotate_batch(active, items)?;
-        self.record_skipped_rotations(&exposure.rotation, (upto, passed), |applying, key| {
-            let (draft, only) = (&applying.draft, std::slice::from_ref(&exposure));
+        self.record_skipped_rotations(&exposure.rotation, (upto, passed), |context, key| {
+            let (draft, only) = (&context.draft, std::slice::from_ref(&exposure));
             let Some(stored) = keys::view::version(draft, key.id, key.primary)? else {
                 return Ok(false);
             };

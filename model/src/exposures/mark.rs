@@ -19,8 +19,9 @@ impl<R: Records> ApplyContext<'_, R> {
     ) -> Result<(), ApplyError> {
         for exposure in exposures {
             let record = at::exposed(exposure.node, id, version);
-            let leaves = exposure.epochs.contains(&from) && !exposure.epochs.contains(&to);
-            if leaves && self.draft.get(&record)?.is_none() {
+            let leaves_exposed_epoch =
+                exposure.epochs.contains(&from) && !exposure.epochs.contains(&to);
+            if leaves_exposed_epoch && self.draft.get(&record)?.is_none() {
                 self.draft.put(record, &());
                 let count = at::exposed_count(exposure.node);
                 let marked = read::<u64>(&self.draft, &count)?.unwrap_or(0);

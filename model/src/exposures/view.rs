@@ -17,11 +17,11 @@ pub fn exposures(records: &impl Records) -> Result<Vec<Exposure>, StateReadError
 /// Counts the existing key versions that a lost HSM exposes.
 pub fn count_exposed(records: &impl Records, exposure: &Exposure) -> Result<u64, StateReadError> {
     let marked = read::<u64>(records, &at::exposed_count(exposure.node))?.unwrap_or(0);
-    let mut counted = marked;
+    let mut total = marked;
     for epoch in &exposure.epochs {
-        counted += kek::view::count_under_epoch(records, *epoch)?;
+        total += kek::view::count_under_epoch(records, *epoch)?;
     }
-    Ok(counted)
+    Ok(total)
 }
 
 /// A position in the list of key versions that a lost HSM exposes. Re-wrapped versions sort last,
@@ -41,7 +41,7 @@ pub fn exposed(
     after: Option<ExposureCursor>,
     limit: usize,
 ) -> Result<Vec<ExposureCursor>, StateReadError> {
-    let mut found = Vec::new();
+    let mut page = Vec::new();
     let stages = exposure.epochs.iter().copied().map(Some).chain([None]);
     let reached = after.map(|after| after.under);
     let stages = stages.skip_while(|stage| reached.is_some_and(|reached| *stage != reached));
@@ -57,15 +57,15 @@ pub fn exposed(
                 (at::all_exposed(exposure.node), after)
             }
         };
-        for (record, _) in records.scan(&prefix, after.as_deref(), limit - found.len())? {
+        for (record, _) in records.scan(&prefix, after.as_deref(), limit - page.len())? {
             let (key, version) = match under {
                 Some(_) => kek::record_keys::parse_under(&record)?,
                 None => at::parse_exposed(&record)?,
             };
-            found.push(ExposureCursor { under, key, version });
+            page.push(ExposureCursor { under, key, version });
         }
     }
-    Ok(found)
+    Ok(page)
 }
 
 /// Returns when a key version was first exposed by a lost HSM, or `None` if it is not exposed.

@@ -56,10 +56,10 @@ impl IssuerChange {
             Self::DeleteIssuer(_) => (Vec::new(), &None),
             Self::NoteKeys(it) => (Vec::new(), &it.keys),
         };
-        let named =
+        let describe_key =
             |key: &JwtKey| format!("{}:{}", key.kid.as_deref().unwrap_or(""), hash(&key.public));
         details.insert(0, ("issuer", text(self.name())));
-        details.push(("keys", non_empty_list(keys.iter().flatten().map(named))));
+        details.push(("keys", non_empty_list(keys.iter().flatten().map(describe_key))));
         details
     }
 }
@@ -71,7 +71,7 @@ fn config_details(config: &IssuerConfig) -> Details {
         ("subject.type", text(config.subject_type)),
         ("groups.patterns", non_empty_list(patterns)),
     ];
-    let own = match &config.vouches {
+    let specific = match &config.vouches {
         CredentialRules::Jwts(it) | CredentialRules::JwtsWithOptions(it, _) => vec![
             ("url", text(&it.rules.url)),
             ("jwks_url", it.fetching.as_ref().and_then(|it| it.jwks_url.clone())),
@@ -90,7 +90,7 @@ fn config_details(config: &IssuerConfig) -> Details {
             ("trust_domain", it.trust_domain.clone()),
         ],
     };
-    let mut details = [common, own].concat();
+    let mut details = [common, specific].concat();
     if let CredentialRules::JwtsWithOptions(_, options) = &config.vouches {
         details.extend([
             ("options.require_groups", text(options.require_groups)),

@@ -66,8 +66,9 @@ impl<R: Records> ApplyContext<'_, R> {
             return Err(Reject::Invalid("the statement is not about this node".into()).into());
         }
         // Remove the replaced member in the same command, so that the replacement is atomic.
-        let known = read::<Enrolment>(&self.draft, &at::enrolment(node))?;
-        if let Some(replaced) = known.and_then(|known| known.replaces)
+        let enrolment_record = read::<Enrolment>(&self.draft, &at::enrolment(node))?;
+        if let Some(replaced) =
+            enrolment_record.and_then(|enrolment_record| enrolment_record.replaces)
             && self.member(replaced)?.standing != MembershipState::Removed
         {
             self.set_standing(replaced, MembershipState::Removed)?;
@@ -115,18 +116,18 @@ impl<R: Records> ApplyContext<'_, R> {
         grant: &AdmissionGrant,
     ) -> Result<Receipt, ApplyError> {
         let cluster = self.cluster()?;
-        let allowed = read::<JoinToken>(&self.draft, &at::join_token(token))?
+        let join_token = read::<JoinToken>(&self.draft, &at::join_token(token))?
             .ok_or_else(|| Reject::NotFound(format!("the join token {token}")))?;
         let statement: GrantStatement = decode(&grant.statement)
             .map_err(|error| Reject::Invalid(format!("the grant's statement: {error}")))?;
         if statement.lineage != cluster.lineage || statement.token != token {
             return Err(Reject::Invalid("the grant is for another join token".into()).into());
         }
-        let same = statement.name == allowed.name
-            && statement.name_pattern == allowed.name_pattern
-            && statement.zone == allowed.zone
-            && statement.role == allowed.role
-            && statement.uses >= allowed.uses_left;
+        let same = statement.name == join_token.name
+            && statement.name_pattern == join_token.name_pattern
+            && statement.zone == join_token.zone
+            && statement.role == join_token.role
+            && statement.uses >= join_token.uses_left;
         if !same {
             let message = "the grant must have the same limits as its join token";
             return Err(Reject::Invalid(message.into()).into());

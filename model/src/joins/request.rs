@@ -56,9 +56,10 @@ impl<R: Records> ApplyContext<'_, R> {
         let join_token = self.verify_join_token(request)?;
         let (mut pending, mut previous) = (Vec::new(), None);
         for join in self.joins()? {
-            let known = read::<Enrolment>(&self.draft, &at::enrolment(join.node))?;
+            let enrolment_record = read::<Enrolment>(&self.draft, &at::enrolment(join.node))?;
             if request.is_retry_of(&join)
-                && request.replaces == known.and_then(|known| known.replaces)
+                && request.replaces
+                    == enrolment_record.and_then(|enrolment_record| enrolment_record.replaces)
             {
                 previous = Some(join);
             } else if join.status == JoinStatus::AwaitingApproval {
@@ -134,8 +135,10 @@ impl<R: Records> ApplyContext<'_, R> {
         let members = members::view::members(&self.draft)?;
         let mut joins = view::joins(&self.draft)?;
         let removed = |join: &Join| {
-            let of = |member: &Member| member.node == join.node;
-            members.iter().any(|member| of(member) && member.standing == MembershipState::Removed)
+            let is_same_node = |member: &Member| member.node == join.node;
+            members
+                .iter()
+                .any(|member| is_same_node(member) && member.standing == MembershipState::Removed)
         };
         joins.retain(|join| !removed(join));
         Ok(joins)

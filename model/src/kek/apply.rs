@@ -36,9 +36,9 @@ impl<R: Records> ApplyContext<'_, R> {
         let mut cluster = self.cluster()?;
         let expected = Epoch(cluster.latest_epoch.0.saturating_add(1));
         if new.epoch != expected {
-            let found = new.epoch;
+            let actual = new.epoch;
             return Err(
-                Reject::WrongState(format!("expected epoch {expected}, got {found}")).into()
+                Reject::WrongState(format!("expected epoch {expected}, got {actual}")).into()
             );
         }
         if let Some(mut earlier) = read::<KekEpoch>(&self.draft, &at::epoch(cluster.latest_epoch))?
@@ -65,9 +65,9 @@ impl<R: Records> ApplyContext<'_, R> {
                 return Err(Reject::NotFound(format!("the kit {kit}")).into());
             }
             if share.len() > SHARE_BYTES_MAX {
-                let found = share.len();
+                let actual = share.len();
                 let message = format!(
-                    "a recovery kit's KEK share has {found} bytes, but must have at most \
+                    "a recovery kit's KEK share has {actual} bytes, but must have at most \
                      {SHARE_BYTES_MAX}"
                 );
                 return Err(Reject::Invalid(message).into());

@@ -44,11 +44,15 @@ impl<R: Records> ApplyContext<'_, R> {
     }
 
     /// Adds to a KEK epoch's total number of wrap operations. Does nothing before state format 3.
-    pub(crate) fn count_wraps(&mut self, epoch: Epoch, more: WrapCounts) -> Result<(), ApplyError> {
-        if more.all > 0 && self.cluster()?.format >= KEK_POLICY_FORMAT {
+    pub(crate) fn count_wraps(
+        &mut self,
+        epoch: Epoch,
+        added: WrapCounts,
+    ) -> Result<(), ApplyError> {
+        if added.all > 0 && self.cluster()?.format >= KEK_POLICY_FORMAT {
             let record = at::wraps(epoch);
             let WrapCounts { all, moved } = read(&self.draft, &record)?.unwrap_or_default();
-            let (all, moved) = (all.saturating_add(more.all), moved.saturating_add(more.moved));
+            let (all, moved) = (all.saturating_add(added.all), moved.saturating_add(added.moved));
             self.draft.put(record, &WrapCounts { all, moved });
         }
         Ok(())

@@ -28,8 +28,8 @@ pub fn versions_under_epoch(
     limit: usize,
 ) -> Result<Vec<(KeyId, Version)>, StateReadError> {
     let after = after.map(|(key, version)| at::under(epoch, key, version));
-    let found = records.scan(&at::all_under(epoch), after.as_deref(), limit)?;
-    found.iter().map(|(record, _)| at::parse_under(record)).collect()
+    let entries = records.scan(&at::all_under(epoch), after.as_deref(), limit)?;
+    entries.iter().map(|(record, _)| at::parse_under(record)).collect()
 }
 
 /// Returns how many wrap operations were performed under a KEK epoch.

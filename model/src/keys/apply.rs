@@ -69,7 +69,7 @@ impl<R: Records> ApplyContext<'_, R> {
         let (next, wrapped) = (key.latest().next(), rotation.wrapped.clone());
         self.add_version(key.id, KeyVersion::new(next, Some(wrapped), self.now, self.revision))?;
         self.draft.put(at::staged(key.id, next), &Staging::Waiting);
-        key.life.latest = Some(next);
+        key.lifecycle.latest = Some(next);
         self.save_key_with_receipt(key)
     }
 
@@ -109,7 +109,7 @@ impl<R: Records> ApplyContext<'_, R> {
                 format!("version {version} has reached the safe limit of encrypted messages");
             return Err(Reject::WrongState(message).into());
         }
-        key.life.latest = Some(key.latest());
+        key.lifecycle.latest = Some(key.latest());
         let is_staged =
             view::staged_version(&self.draft, &key)?.is_some_and(|it| it.version == version);
         if is_staged {
@@ -119,7 +119,7 @@ impl<R: Records> ApplyContext<'_, R> {
         // Restart the retirement delay of old versions only if the primary changes out of order. If
         // every regular rotation restarted it, no version might ever retire.
         if !is_staged || version != key.primary.next() {
-            key.life.retirement.not_before = self.now;
+            key.lifecycle.retirement.not_before = self.now;
         }
         key.make_primary(version);
         self.save_key_with_receipt(key)

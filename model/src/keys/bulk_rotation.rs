@@ -54,8 +54,8 @@ impl<R: Records> ApplyContext<'_, R> {
             let keys = view::keys_by_id(&self.draft, after, page)?;
             after = keys.last().map_or(upto, |key| Some(key.id));
             for key in keys.iter().filter(|key| Some(key.id) <= upto) {
-                let waits = key.is_rotated_by_its_owner() && key.may_protect_again();
-                if waits && needs_version(self, key)? {
+                let is_pending = key.is_rotated_by_its_owner() && key.may_protect_again();
+                if is_pending && needs_version(self, key)? {
                     self.draft.put(at::skipped_rotation(key.id), &key.latest());
                 }
             }

@@ -194,8 +194,8 @@ impl CreateKey {
         if self.purpose != Purpose::EncryptDecrypt || self.traits.to_bits() > 3 {
             return LIFECYCLE_FORMAT;
         }
-        let of_traits = if self.traits.protection == Protection::Hsm { 3 } else { 1 };
-        self.algorithm.material().since_format.max(of_traits).max(self.name.since_format())
+        let traits_format = if self.traits.protection == Protection::Hsm { 3 } else { 1 };
+        self.algorithm.material().since_format.max(traits_format).max(self.name.since_format())
     }
 }
 

@@ -37,7 +37,7 @@ pub(crate) struct Acceptance {
 /// Returns what a key's owner must still act on after a restore or lost HSM. System keys report
 /// nothing, because users cannot change them.
 pub fn key_follow_up(records: &impl Records, key: &Key) -> Result<FollowUp, StateReadError> {
-    let is_compromised = key.life.phase.compromise().is_some();
+    let is_compromised = key.lifecycle.phase.compromise().is_some();
     if key.namespace == Namespace::system() || !key.is_left_to_owner() || is_compromised {
         return Ok(FollowUp::default());
     }

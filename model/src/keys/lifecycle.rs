@@ -142,8 +142,8 @@ impl<T: Copy> Edit<T> {
 }
 
 impl<T> From<Option<T>> for Edit<T> {
-    fn from(given: Option<T>) -> Self {
-        given.map_or(Self::Keep, Self::Set)
+    fn from(value: Option<T>) -> Self {
+        value.map_or(Self::Keep, Self::Set)
     }
 }
 

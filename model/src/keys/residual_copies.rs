@@ -30,15 +30,15 @@ impl ResidualCopies {
         last_backup: Option<u64>,
     ) -> Self {
         let in_backup = last_backup.is_some_and(|index| index < deleted_at);
-        let mut remains = Self { in_backup, ..Self::default() };
+        let mut copies = Self { in_backup, ..Self::default() };
         for (node, from) in keeps {
             match from {
-                Some(from) if from < deleted_at => remains.kept_by.push(node),
+                Some(from) if from < deleted_at => copies.kept_by.push(node),
                 Some(_) => {}
-                None => remains.unknown.push(node),
+                None => copies.unknown.push(node),
             }
         }
-        remains
+        copies
     }
 }
 
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_that_begins_at_the_deletion_has_nothing() {
+    fn log_starting_at_the_deletion_holds_no_copy() {
         let keeps = [(NodeId(1), Some(6)), (NodeId(2), Some(7)), (NodeId(3), None)];
         let (kept_by, unknown) = (vec![NodeId(1)], vec![NodeId(3)]);
         assert_eq!(

@@ -137,30 +137,31 @@ pub struct Key {
     pub deletion_protection: bool,
     pub traits: KeyTraits,
     pub revision: Revision,
-    pub life: KeyLifecycle,
+    pub lifecycle: KeyLifecycle,
 }
 
 impl Key {
     /// Returns the key's newest version, which need not be the primary one.
     pub fn latest(&self) -> Version {
-        self.life.latest.unwrap_or(self.primary)
+        self.lifecycle.latest.unwrap_or(self.primary)
     }
 
     /// Returns the oldest version that may decrypt or verify.
     pub fn decrypt_from(&self) -> Version {
-        self.life.decrypt_from.unwrap_or(Version::FIRST)
+        self.lifecycle.decrypt_from.unwrap_or(Version::FIRST)
     }
 
     /// Returns the oldest version that may encrypt or sign. It is never older than the oldest
     /// version that may decrypt.
     pub fn protect_from(&self) -> Version {
-        self.life.protect_from.unwrap_or(Version::FIRST).max(self.decrypt_from())
+        self.lifecycle.protect_from.unwrap_or(Version::FIRST).max(self.decrypt_from())
     }
 
     /// Returns when the key is next rotated automatically. Keys that cannot be rotated return
     /// `None`, or they would block the head of the rotation queue forever.
     pub fn rotates_at(&self) -> Option<Time> {
-        let at = if self.life.is_worn { Some(Time(0)) } else { self.rotation.map(|it| it.next_at) };
+        let at =
+            if self.lifecycle.is_worn { Some(Time(0)) } else { self.rotation.map(|it| it.next_at) };
         at.filter(|_| self.state == KeyState::Enabled && !self.traits.is_imported())
     }
 
@@ -184,7 +185,7 @@ impl Key {
     /// Whether the key can still encrypt or sign new data, now or after being enabled or activated.
     pub fn may_protect_again(&self) -> bool {
         self.state.kind().allows(model_types::Operation::Maintain)
-            && matches!(self.life.phase, Phase::PreActive | Phase::Active)
+            && matches!(self.lifecycle.phase, Phase::PreActive | Phase::Active)
     }
 
     /// Whether an automatic rotation would break the key's users, because they hold the same

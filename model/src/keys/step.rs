@@ -133,18 +133,18 @@ impl KeyVersion {
 
 impl Key {
     pub(crate) fn lifecycle_mut(&mut self) -> LifecycleMut<'_> {
-        let has_material = !self.life.awaits_import;
-        LifecycleMut { state: &mut self.state, phase: &mut self.life.phase, has_material }
+        let has_material = !self.lifecycle.awaits_import;
+        LifecycleMut { state: &mut self.state, phase: &mut self.lifecycle.phase, has_material }
     }
 
     /// Returns the time of the key's next scheduled activation, deactivation or expiry.
     pub fn next_transition_at(&self) -> Option<Time> {
-        let of_phase = match self.life.phase {
-            Phase::PreActive => self.life.activate_at,
-            Phase::Active => self.life.deactivate_at,
+        let phase_change_at = match self.lifecycle.phase {
+            Phase::PreActive => self.lifecycle.activate_at,
+            Phase::Active => self.lifecycle.deactivate_at,
             Phase::Deactivated | Phase::Compromised(_) => None,
         };
-        let next = of_phase.into_iter().chain(self.life.expires_at).min();
+        let next = phase_change_at.into_iter().chain(self.lifecycle.expires_at).min();
         next.filter(|_| self.state.destroyed_at().is_none())
     }
 
@@ -158,13 +158,13 @@ impl Key {
             return self;
         }
         let is_due = |date: Option<Time>| date.is_some_and(|date| date <= now);
-        if is_due(self.life.activate_at) {
+        if is_due(self.lifecycle.activate_at) {
             self.lifecycle_mut().apply_step(&LifecycleStep::Activate, now);
         }
-        if is_due(self.life.deactivate_at) && self.life.phase == Phase::Active {
+        if is_due(self.lifecycle.deactivate_at) && self.lifecycle.phase == Phase::Active {
             self.lifecycle_mut().apply_step(&LifecycleStep::Deactivate, now);
         }
-        if let Some(date) = self.life.expires_at.take_if(|date| *date <= now) {
+        if let Some(date) = self.lifecycle.expires_at.take_if(|date| *date <= now) {
             let at = self.state.destroy_at().map_or(date, |scheduled| scheduled.min(date));
             let end = if self.deletion_protection {
                 LifecycleStep::Disable

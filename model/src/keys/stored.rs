@@ -46,12 +46,14 @@ enum StoredTraits<'a> {
 
 impl Serialize for Key {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let traits = match (self.life == KeyLifecycle::default()).then(|| self.traits.to_bits()) {
+        let traits = match (self.lifecycle == KeyLifecycle::default())
+            .then(|| self.traits.to_bits())
+        {
             Some(0) => StoredTraits::Plain,
             Some(1) => StoredTraits::Exportable,
             Some(2) => StoredTraits::Hsm,
             Some(3) => StoredTraits::ExportableHsm,
-            Some(_) | None => StoredTraits::WithLife(self.traits, Cow::Borrowed(&self.life)),
+            Some(_) | None => StoredTraits::WithLife(self.traits, Cow::Borrowed(&self.lifecycle)),
         };
         let stored = StoredKey {
             id: self.id,
@@ -79,12 +81,12 @@ impl<'de> Deserialize<'de> for Key {
         let stored = StoredKey::deserialize(deserializer)?;
         let legacy =
             |number| (KeyTraits::from_bits(number).unwrap_or_default(), KeyLifecycle::default());
-        let (traits, life) = match stored.traits {
+        let (traits, lifecycle) = match stored.traits {
             StoredTraits::Plain => legacy(0),
             StoredTraits::Exportable => legacy(1),
             StoredTraits::Hsm => legacy(2),
             StoredTraits::ExportableHsm => legacy(3),
-            StoredTraits::WithLife(traits, life) => (traits, life.into_owned()),
+            StoredTraits::WithLife(traits, lifecycle) => (traits, lifecycle.into_owned()),
         };
         Ok(Self {
             id: stored.id,
@@ -102,7 +104,7 @@ impl<'de> Deserialize<'de> for Key {
             deletion_protection: stored.deletion_protection,
             traits,
             revision: stored.revision,
-            life,
+            lifecycle,
         })
     }
 }

@@ -48,8 +48,8 @@ pub fn all_keys(
     limit: usize,
 ) -> Result<Vec<Key>, StateReadError> {
     let after = after.map(|key| at::key(&key.namespace, &key.name));
-    let found = records.scan(&at::all_keys(), after.as_deref(), limit)?;
-    found.iter().map(|(record, bytes)| parse(record, bytes)).collect()
+    let entries = records.scan(&at::all_keys(), after.as_deref(), limit)?;
+    entries.iter().map(|(record, bytes)| parse(record, bytes)).collect()
 }
 
 /// Returns a page of all keys, ordered by id.
@@ -59,8 +59,8 @@ pub fn keys_by_id(
     limit: usize,
 ) -> Result<Vec<Key>, StateReadError> {
     let after = after.map(at::key_name);
-    let found = records.scan(&[tables::KEY_NAME], after.as_deref(), limit)?;
-    let named = found.iter().map(|(record, bytes)| parse::<(Namespace, String)>(record, bytes));
+    let entries = records.scan(&[tables::KEY_NAME], after.as_deref(), limit)?;
+    let named = entries.iter().map(|(record, bytes)| parse::<(Namespace, String)>(record, bytes));
     named
         .filter_map(|named| named.and_then(|(ns, name)| key(records, &ns, &name)).transpose())
         .collect()
@@ -73,9 +73,9 @@ pub fn count_keys(
     limit: usize,
 ) -> Result<(usize, Option<KeyId>), StateReadError> {
     let after = after.map(at::key_name);
-    let found = records.scan(&[tables::KEY_NAME], after.as_deref(), limit)?;
-    let last = found.last().map(|(record, _)| at::parse_key_name(record)).transpose()?;
-    Ok((found.len(), last))
+    let entries = records.scan(&[tables::KEY_NAME], after.as_deref(), limit)?;
+    let last = entries.last().map(|(record, _)| at::parse_key_name(record)).transpose()?;
+    Ok((entries.len(), last))
 }
 
 pub fn version(
@@ -120,7 +120,7 @@ pub fn transitions(records: &impl Records, key: &Key) -> Result<Vec<Transition>,
         Transition { version: None, state, at, by, revision: Revision(0) }
     };
     let stored = read(records, &at::transitions(key.id))?;
-    Ok(stored.unwrap_or_else(|| key.life.owner.clone().map(created).into_iter().collect()))
+    Ok(stored.unwrap_or_else(|| key.lifecycle.owner.clone().map(created).into_iter().collect()))
 }
 
 pub fn key_settings(records: &impl Records) -> Result<KeySettings, StateReadError> {
@@ -139,9 +139,9 @@ pub fn published(
 /// Returns the keys that their owners must rotate manually after a restore or a lost HSM.
 #[cfg(test)]
 pub fn skipped_rotations(records: &impl Records, limit: usize) -> Result<Vec<Key>, StateReadError> {
-    let found = records.scan(&[tables::SKIPPED_ROTATION], None, limit)?;
+    let entries = records.scan(&[tables::SKIPPED_ROTATION], None, limit)?;
     let key = |record: &[u8]| key_by_id(records, at::parse_key_name(record)?);
-    found.iter().filter_map(|(record, _)| key(record).transpose()).collect()
+    entries.iter().filter_map(|(record, _)| key(record).transpose()).collect()
 }
 
 pub fn last_deletion(records: &impl Records) -> Result<Option<Deletion>, StateReadError> {
@@ -155,9 +155,9 @@ pub fn next_chain(
     id: KeyId,
     after: Version,
 ) -> Result<Option<(Version, Vec<u8>)>, StateReadError> {
-    let (all, behind) = (tables::record_key(tables::CHAIN, &[&id.0]), at::chain(id, after));
-    let behind = [behind, vec![u8::MAX]].concat();
-    let parts = records.scan(&all, Some(&behind), CHAIN_MAX / CHAIN_PART_BYTES)?;
+    let (all, cursor) = (tables::record_key(tables::CHAIN, &[&id.0]), at::chain(id, after));
+    let cursor = [cursor, vec![u8::MAX]].concat();
+    let parts = records.scan(&all, Some(&cursor), CHAIN_MAX / CHAIN_PART_BYTES)?;
     let Some((_, first)) = parts.first().and_then(|(record, _)| record.split_last()) else {
         return Ok(None);
     };
@@ -175,8 +175,8 @@ pub fn import_key(
     id: KeyId,
     now: Time,
 ) -> Result<Option<Key>, StateReadError> {
-    let found = key(records, &Namespace::system(), &Key::import_key_name(target, id))?;
-    Ok(found.map(|key| key.as_of(now)).filter(|key| key.state == KeyState::Enabled))
+    let entries = key(records, &Namespace::system(), &Key::import_key_name(target, id))?;
+    Ok(entries.map(|key| key.as_of(now)).filter(|key| key.state == KeyState::Enabled))
 }
 
 /// Whether any scheduled key maintenance other than destruction is due at `now`.
@@ -223,8 +223,8 @@ pub(super) fn due(
     now: Time,
     limit: usize,
 ) -> Result<Vec<(Time, KeyId, Version)>, StateReadError> {
-    let found = records.scan(&at::all_due(kind), None, limit)?;
-    found
+    let entries = records.scan(&at::all_due(kind), None, limit)?;
+    entries
         .iter()
         .map(|(record, _)| at::parse_due(record))
         .take_while(|due| due.as_ref().map_or(true, |(at, ..)| *at <= now))

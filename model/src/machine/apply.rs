@@ -52,7 +52,7 @@ pub fn apply(
         return Ok((Effects { recorded, ..Effects::default() }, outcome));
     }
     let now = read::<Time>(records, &at::clock())?.unwrap_or_default();
-    let begin = |now| {
+    let new_context = |now| {
         let (operation, head) = (command.operation, read(records, &at::audit_head())?);
         let by = command.by.clone();
         Ok(ApplyContext {
@@ -63,43 +63,44 @@ pub fn apply(
             ..ApplyContext::new(records, Revision(index), now)
         })
     };
-    let mut applying = begin(now)?;
-    let outcome = match applying.run(command) {
-        Ok((answer, _)) if answer.replayed => Ok(answer),
-        Ok((answer, recorded)) => {
-            return Ok((Effects { recorded, is_applied: true, ..applying.finish() }, Ok(answer)));
+    let mut context = new_context(now)?;
+    let outcome = match context.run(command) {
+        Ok((response, _)) if response.replayed => Ok(response),
+        Ok((response, recorded)) => {
+            return Ok((Effects { recorded, is_applied: true, ..context.finish() }, Ok(response)));
         }
         Err(ApplyError::Rejected(reject)) => Err(reject),
-        Err(ApplyError::Unreadable(broken)) => return Err(broken),
+        Err(ApplyError::Unreadable(error)) => return Err(error),
     };
     // Write no audit leaf for the cluster's own commands, or for `ClockAhead`, which the proposer
     // retries.
     if command.by == Principal::Cluster || matches!(outcome, Err(Reject::ClockAhead { .. })) {
         return Ok((Effects::default(), outcome));
     }
-    let mut applying = begin(command.at.clamp(now, now.plus(CLOCK_JUMP_MAX)))?;
-    applying.append_pending_leaf();
+    let mut context = new_context(command.at.clamp(now, now.plus(CLOCK_JUMP_MAX)))?;
+    context.append_pending_leaf();
     let recorded = match &outcome {
-        Ok(answer) => {
-            applying.append_change(command, merkle_log::Outcome::Replayed, Ok(&answer.receipt))
+        Ok(response) => {
+            context.append_change(command, merkle_log::Outcome::Replayed, Ok(&response.receipt))
         }
-        Err(reject) => applying.append_change(command, reject.outcome(), Err(reject.code())),
+        Err(reject) => context.append_change(command, reject.outcome(), Err(reject.code())),
     }?;
-    Ok((Effects { recorded, ..applying.finish() }, outcome))
+    Ok((Effects { recorded, ..context.finish() }, outcome))
 }
 
 impl<R: Records> ApplyContext<'_, R> {
     fn run(&mut self, command: &Command) -> Result<(CommandResponse, Option<u64>), ApplyError> {
-        if let Some(answer) = self.find_idempotent_result(command)? {
-            return Ok((answer, None));
+        if let Some(response) = self.find_idempotent_result(command)? {
+            return Ok((response, None));
         }
         self.advance_clock(command)?;
         self.append_pending_leaf();
         self.check_caller(&command.by)?;
-        if let Some(basis) = command.read_set()
-            && let Some(what) = basis.find_conflict(&self.draft, self.now, &mut BTreeSet::new())?
+        if let Some(read_set) = command.read_set()
+            && let Some(conflict) =
+                read_set.find_conflict(&self.draft, self.now, &mut BTreeSet::new())?
         {
-            return Err(Reject::Superseded(what.into()).into());
+            return Err(Reject::Superseded(conflict.into()).into());
         }
         // Delete expired records first, so that they do not count against limits.
         self.expire(command)?;

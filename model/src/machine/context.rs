@@ -24,8 +24,8 @@ impl From<Reject> for ApplyError {
 }
 
 impl From<StateReadError> for ApplyError {
-    fn from(broken: StateReadError) -> Self {
-        Self::Unreadable(broken)
+    fn from(error: StateReadError) -> Self {
+        Self::Unreadable(error)
     }
 }
 

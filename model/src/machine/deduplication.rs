@@ -33,12 +33,12 @@ const EXPIRIES_PER_TICK: usize = 256;
 #[derive(Deserialize, Serialize)]
 pub(crate) struct IdempotencyRecord {
     fingerprint: [u8; 32],
-    memory: StoredResult,
+    result: StoredResult,
 }
 
 #[derive(Deserialize, Serialize)]
 pub(crate) enum StoredResult {
-    Kept(Receipt),
+    Replayable(Receipt),
     /// The response contained a secret, so only the credential's id is stored.
     Secret(TokenId),
     /// A stored result together with the index of its audit leaf.
@@ -66,15 +66,15 @@ impl StoredResult {
             | Receipt::KekPolicy(..)
             | Receipt::Verdicts(_)
             | Receipt::Sink(_)
-            | Receipt::Kit(_) => Self::Kept(receipt.clone()),
+            | Receipt::Kit(_) => Self::Replayable(receipt.clone()),
         }
     }
 
     fn into_response(self, replayed: bool) -> Result<CommandResponse, Reject> {
         match self {
-            Self::Kept(receipt) => Ok(CommandResponse { receipt, replayed }),
+            Self::Replayable(receipt) => Ok(CommandResponse { receipt, replayed }),
             Self::Secret(id) => Err(Reject::AlreadyDone { id }),
-            Self::Recorded(memory, _) => memory.into_response(replayed),
+            Self::Recorded(stored, _) => stored.into_response(replayed),
         }
     }
 }
@@ -84,9 +84,9 @@ pub(super) fn find_applied_operation(
     records: &impl Records,
     operation: OperationId,
 ) -> Result<Option<(Outcome, Option<u64>)>, StateReadError> {
-    Ok(read::<StoredResult>(records, &at::applied_operation(operation))?.map(|memory| {
-        let leaf = if let StoredResult::Recorded(_, leaf) = memory { Some(leaf) } else { None };
-        (memory.into_response(false), leaf)
+    Ok(read::<StoredResult>(records, &at::applied_operation(operation))?.map(|stored| {
+        let leaf = if let StoredResult::Recorded(_, leaf) = stored { Some(leaf) } else { None };
+        (stored.into_response(false), leaf)
     }))
 }
 
@@ -102,10 +102,10 @@ impl<R: Records> ApplyContext<'_, R> {
         let record = at::idempotency(&command.by, namespace, key);
         match read::<IdempotencyRecord>(&self.draft, &record)? {
             None => Ok(None),
-            Some(answered) if answered.fingerprint != *fingerprint => {
+            Some(previous) if previous.fingerprint != *fingerprint => {
                 Err(Reject::IdempotencyKeyReused.into())
             }
-            Some(answered) => Ok(Some(answered.memory.into_response(true)?)),
+            Some(previous) => Ok(Some(previous.result.into_response(true)?)),
         }
     }
 
@@ -135,13 +135,13 @@ impl<R: Records> ApplyContext<'_, R> {
         if command.by == Principal::Cluster {
             return Ok(());
         }
-        let memory = match leaf {
+        let stored = match leaf {
             Some(leaf) => {
                 StoredResult::Recorded(Box::new(StoredResult::from_receipt(receipt)), leaf)
             }
             None => StoredResult::from_receipt(receipt),
         };
-        self.draft.put(at::applied_operation(command.operation), &memory);
+        self.draft.put(at::applied_operation(command.operation), &stored);
         self.draft.put(
             at::expiry(self.now.plus(OPERATION_WINDOW), command.operation),
             &ExpiryEntry::Operation(command.operation),
@@ -150,12 +150,17 @@ impl<R: Records> ApplyContext<'_, R> {
             let settings = read::<Settings>(&self.draft, &at::settings())?.unwrap_or_default();
             let window = settings.idempotency_window;
             let record = at::idempotency(&command.by, &idempotency.namespace, &idempotency.key);
-            let memory = StoredResult::from_receipt(receipt);
-            self.draft
-                .put(record, &IdempotencyRecord { fingerprint: idempotency.fingerprint, memory });
+            let stored = StoredResult::from_receipt(receipt);
+            self.draft.put(
+                record,
+                &IdempotencyRecord { fingerprint: idempotency.fingerprint, result: stored },
+            );
             self.draft.put(
                 at::expiry(self.now.plus(window), command.operation),
-                &ExpiryEntry::Answered { by: command.by.clone(), idempotency: idempotency.clone() },
+                &ExpiryEntry::IdempotencyKey {
+                    by: command.by.clone(),
+                    idempotency: idempotency.clone(),
+                },
             );
         }
         Ok(())
@@ -178,8 +183,8 @@ impl<R: Records> ApplyContext<'_, R> {
                 ExpiryEntry::Operation(operation) => {
                     self.draft.remove(at::applied_operation(operation))
                 }
-                ExpiryEntry::Record(lapsed) => self.expire_record(lapsed)?,
-                ExpiryEntry::Answered { by, idempotency } => {
+                ExpiryEntry::Record(expired_key) => self.expire_record(expired_key)?,
+                ExpiryEntry::IdempotencyKey { by, idempotency } => {
                     let count = at::idempotency_count(&by);
                     let live = read::<u64>(&self.draft, &count)?.unwrap_or(1);
                     match live.saturating_sub(1) {

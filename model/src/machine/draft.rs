@@ -75,8 +75,8 @@ pub fn scan_over(
     let removed = changed.clone().filter(|(_, change)| change.is_none()).count();
     let mut below = below(limit.saturating_add(removed))?.into_iter().peekable();
     let mut changed = changed.peekable();
-    let mut found = Vec::new();
-    while found.len() < limit {
+    let mut merged = Vec::new();
+    while merged.len() < limit {
         let order = match (below.peek(), changed.peek()) {
             (None, None) => break,
             (Some(_), None) => Ordering::Less,
@@ -84,15 +84,15 @@ pub fn scan_over(
             (Some((key, _)), Some((changed, _))) => key.cmp(changed),
         };
         if order == Ordering::Less {
-            found.extend(below.next());
+            merged.extend(below.next());
             continue;
         }
         if order == Ordering::Equal {
             below.next();
         }
         if let Some((key, Some(value))) = changed.next() {
-            found.push((key.clone(), value.clone()));
+            merged.push((key.clone(), value.clone()));
         }
     }
-    Ok(found)
+    Ok(merged)
 }

@@ -12,7 +12,7 @@ use super::tables::{self, record_key};
 #[derive(Deserialize, Serialize)]
 pub(crate) enum ExpiryEntry {
     Operation(OperationId),
-    Answered {
+    IdempotencyKey {
         by: Principal,
         idempotency: Idempotency,
     },

@@ -39,7 +39,7 @@ impl Principal {
 
     /// Parses the text form of an external caller. `cluster` is not accepted.
     pub fn parse(text: &str) -> Option<Self> {
-        let found = match text.split_once(':')? {
+        let principal = match text.split_once(':')? {
             ("token", id) => Self::Token(TokenId::parse(id)?),
             ("machine", id) => Self::Machine(MachineId::parse(id)?),
             ("user", rest) => {
@@ -51,7 +51,8 @@ impl Principal {
             _ => return None,
         };
         // Token and machine ids must be lowercase.
-        Some(found).filter(|found| found.issuer().is_some() || !text.contains(char::is_uppercase))
+        Some(principal)
+            .filter(|principal| principal.issuer().is_some() || !text.contains(char::is_uppercase))
     }
 
     pub fn issuer(&self) -> Option<&Name> {
@@ -98,8 +99,8 @@ impl RoleHolder {
 /// storage keys.
 fn parse_qualified_name(text: &str) -> Option<(Name, String)> {
     let (issuer, name) = text.split_once('/')?;
-    let fits = (1..=SUBJECT_NAME_MAX).contains(&name.len()) && is_plain_line(name);
-    Name::new(issuer).ok().filter(|_| fits).map(|issuer| (issuer, name.to_owned()))
+    let is_valid = (1..=SUBJECT_NAME_MAX).contains(&name.len()) && is_plain_line(name);
+    Name::new(issuer).ok().filter(|_| is_valid).map(|issuer| (issuer, name.to_owned()))
 }
 
 impl fmt::Display for Principal {

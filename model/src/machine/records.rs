@@ -89,8 +89,8 @@ pub(crate) fn range<T: DeserializeOwned>(
     limit: usize,
 ) -> Result<Vec<T>, StateReadError> {
     let after = after.map(|after| [prefix, after].concat());
-    let found = records.scan(prefix, after.as_deref(), limit)?;
-    found.iter().map(|(record, bytes)| parse(record, bytes)).collect()
+    let entries = records.scan(prefix, after.as_deref(), limit)?;
+    entries.iter().map(|(record, bytes)| parse(record, bytes)).collect()
 }
 
 /// The scan limit for reading a whole table. It exceeds the size of any table that is read this

@@ -122,7 +122,7 @@ impl Reject {
             Self::TooManyIdempotencyKeys => "rate_limited",
             Self::JoinRefused => "forbidden",
             Self::Revoked => "unauthenticated",
-            Self::Superseded(what) => what,
+            Self::Superseded(kind) => kind,
             Self::QuotaExceeded(_) => "quota_exceeded",
             Self::OtherMaterial => "cryptographic_failure",
             Self::UnsupportedForKey(_) => "unsupported_for_key",

@@ -112,7 +112,7 @@ mod tests {
     use crate::{DisableVersion, KeyChangeTarget, MembershipState, RevokeToken, SetStanding};
 
     #[test]
-    fn a_log_names_what_was_changed() {
+    fn subject_names_the_changed_entity() {
         let name = KeyName::new("payments").unwrap();
         let target = KeyChangeTarget { namespace: Namespace::default(), name, revision: None };
         let token = TokenId([7; 16]);

@@ -28,19 +28,19 @@ impl<R: Records> ApplyContext<'_, R> {
         }
         // The new operators must endorse every current member. Any other member would become
         // untrusted, which could cost the quorum.
-        let vouched = |purpose, bytes: &[u8]| {
+        let is_endorsed = |purpose, bytes: &[u8]| {
             statement.vouched.contains(&OperatorsStatement::endorsement_digest(purpose, bytes))
         };
         for member in view::members(&self.draft)? {
-            let gone = member.standing == MembershipState::Removed;
-            if !gone && !vouched(MemberStatement::ENDORSEMENT_LABEL, &member.statement) {
+            let is_removed = member.standing == MembershipState::Removed;
+            if !is_removed && !is_endorsed(MemberStatement::ENDORSEMENT_LABEL, &member.statement) {
                 let message =
                     format!("node {} is not in the statement: prepare it again", member.node);
                 return Err(Reject::WrongState(message).into());
             }
         }
         for kit in kits::view::kits(&self.draft)? {
-            if !vouched(KitStatement::ENDORSEMENT_LABEL, &kit.statement) {
+            if !is_endorsed(KitStatement::ENDORSEMENT_LABEL, &kit.statement) {
                 let message = "a recovery kit is not in the statement: prepare it again";
                 return Err(Reject::WrongState(message.into()).into());
             }

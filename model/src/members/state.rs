@@ -34,8 +34,8 @@ pub struct Member {
 impl Member {
     /// Verifies the operators' signatures on the member's admission statement, and returns the
     /// statement.
-    pub fn verified(&self, pinned: &TrustRoot) -> Result<MemberStatement, StatementError> {
-        let statement = pinned.verify_member(self.node, &self.statement, &self.signatures)?;
+    pub fn verified(&self, trust_root: &TrustRoot) -> Result<MemberStatement, StatementError> {
+        let statement = trust_root.verify_member(self.node, &self.statement, &self.signatures)?;
         if statement.name == self.name {
             return Ok(statement);
         }

@@ -26,15 +26,16 @@ pub struct ToleratedFailures {
 /// Computes the fault tolerance, as the minimum over both halves of a joint configuration. Returns
 /// zeros if there is already no quorum of healthy voters.
 pub fn tolerated_failures(halves: &[Vec<Voter>]) -> ToleratedFailures {
-    let of = |count: fn(&[Voter]) -> u32| halves.iter().map(|half| count(half)).min().unwrap_or(0);
-    ToleratedFailures { nodes: of(nodes), zones: of(zones) }
+    let minimum =
+        |count: fn(&[Voter]) -> u32| halves.iter().map(|half| count(half)).min().unwrap_or(0);
+    ToleratedFailures { nodes: minimum(nodes), zones: minimum(zones) }
 }
 
 /// Returns how many more voters can fail. Unhealthy voters count as already failed.
 fn nodes(voters: &[Voter]) -> u32 {
-    let fit = voters.iter().filter(|voter| voter.is_healthy).count();
+    let healthy = voters.iter().filter(|voter| voter.is_healthy).count();
     let quorum = voters.len() / 2 + 1;
-    u32::try_from(fit.saturating_sub(quorum)).unwrap_or(u32::MAX)
+    u32::try_from(healthy.saturating_sub(quorum)).unwrap_or(u32::MAX)
 }
 
 /// Returns how many zones can fail, assuming that those with the most healthy voters fail first.
@@ -66,10 +67,10 @@ mod tests {
     fn half(spec: &str) -> Vec<Voter> {
         spec.split_whitespace()
             .zip(1..)
-            .map(|(word, node)| Voter {
+            .map(|(voter_spec, node)| Voter {
                 node: NodeId(node),
-                zone: word.chars().next().filter(|zone| *zone != '-').map(String::from),
-                is_healthy: !word.ends_with('!'),
+                zone: voter_spec.chars().next().filter(|zone| *zone != '-').map(String::from),
+                is_healthy: !voter_spec.ends_with('!'),
             })
             .collect()
     }

@@ -17,12 +17,12 @@ impl<R: Records> ApplyContext<'_, R> {
     pub(crate) fn count(
         &mut self,
         scope: &Scope,
-        what: QuotaResource,
+        resource: QuotaResource,
         delta: i32,
     ) -> Result<(), ApplyError> {
         let scope = scope.namespace().cloned().map_or(Scope::Cluster, Scope::Namespace);
         let (mut counts, quotas) = (view::counts(&self.draft, &scope)?, self.quotas(&scope)?);
-        let (name, count, quota, limit) = match what {
+        let (name, count, quota, limit) = match resource {
             QuotaResource::Keys => ("keys", &mut counts.keys, quotas.keys, None),
             QuotaResource::Tokens => ("tokens", &mut counts.tokens, quotas.tokens, None),
             QuotaResource::Machines => ("machines", &mut counts.machines, quotas.machines, None),
@@ -52,8 +52,8 @@ impl<R: Records> ApplyContext<'_, R> {
     /// Updates the key count and enforces the version quota when `key` is written. `before` is its
     /// previous value.
     pub(crate) fn count_key(&mut self, before: Option<&Key>, key: &Key) -> Result<(), ApplyError> {
-        let lives = |key: &Key| key.state.destroyed_at().is_none();
-        let delta = i32::from(lives(key)) - i32::from(before.is_some_and(lives));
+        let is_live = |key: &Key| key.state.destroyed_at().is_none();
+        let delta = i32::from(is_live(key)) - i32::from(before.is_some_and(is_live));
         let grows = before.map_or(1, |before| before.latest().0) < key.latest().0;
         if (delta == 0 && !grows) || view::namespace(&self.draft, &key.namespace)?.is_none() {
             return Ok(());
@@ -67,10 +67,10 @@ impl<R: Records> ApplyContext<'_, R> {
             let message = format!("versions of a key of {scope}: at most {max}");
             return Err(Reject::QuotaExceeded(message).into());
         }
-        let is_ahead = key.namespace == Namespace::DEFAULT
+        let is_after_cursor = key.namespace == Namespace::DEFAULT
             && read::<KeyCountCursor>(&self.draft, &at::key_count())?
                 .is_some_and(|KeyCountCursor(last)| last.is_none_or(|last| last < key.name));
-        if is_ahead { Ok(()) } else { self.count(&scope, QuotaResource::Keys, delta) }
+        if is_after_cursor { Ok(()) } else { self.count(&scope, QuotaResource::Keys, delta) }
     }
 
     pub(super) fn count_keys(&mut self) -> Result<(), ApplyError> {
@@ -79,12 +79,12 @@ impl<R: Records> ApplyContext<'_, R> {
         };
         let namespace = Namespace::default();
         let page = keys::view::keys(&self.draft, &namespace, last.as_deref(), COUNT_BATCH_SIZE)?;
-        let living = page.iter().map(|key| i32::from(key.state.destroyed_at().is_none())).sum();
+        let live_keys = page.iter().map(|key| i32::from(key.state.destroyed_at().is_none())).sum();
         match page.get(COUNT_BATCH_SIZE - 1) {
             Some(last) => self.draft.put(at::key_count(), &KeyCountCursor(Some(last.name.clone()))),
             None => self.draft.remove(at::key_count()),
         }
-        self.count(&Scope::Namespace(namespace), QuotaResource::Keys, living)
+        self.count(&Scope::Namespace(namespace), QuotaResource::Keys, live_keys)
     }
 
     fn quotas(&self, scope: &Scope) -> Result<Quotas, ApplyError> {

@@ -12,8 +12,8 @@ pub fn namespace(
     records: &impl Records,
     name: &Namespace,
 ) -> Result<Option<NamespaceRecord>, StateReadError> {
-    let found = read::<NamespaceRecord>(records, &at::namespace(name))?;
-    Ok(found.filter(|it| it.state != NamespaceState::Deleted))
+    let record = read::<NamespaceRecord>(records, &at::namespace(name))?;
+    Ok(record.filter(|it| it.state != NamespaceState::Deleted))
 }
 
 /// Returns a page of namespaces, ordered by name and including deleted ones.

@@ -44,7 +44,8 @@ impl<R: Records> ApplyContext<'_, R> {
             .map(|read_set| self.check_read_set(read_set, &mut validated))
             .collect::<Result<_, _>>()?;
         let first = self.audit_head()?.tree.size();
-        let (mut counts, mut each) = (BatchUsage::default(), Vec::with_capacity(batch.uses.len()));
+        let (mut counts, mut verdicts) =
+            (BatchUsage::default(), Vec::with_capacity(batch.uses.len()));
         self.leaves.reserve(batch.uses.len() * LEAF_BYTES);
         for operation in &batch.uses {
             let checked = checked
@@ -54,13 +55,15 @@ impl<R: Records> ApplyContext<'_, R> {
                 |at: model_types::Time| (at.plus(DECISION_AGE_MAX) < self.now).then_some("age");
             let conflict = operation.decided_at.and_then(|at| checked.conflict.or(too_old(at)));
             let (verdict, outcome, reason) = match (conflict, &operation.intent) {
-                (Some(what), _) => (CommitVerdict::Superseded, Outcome::Superseded, what),
+                (Some(kind), _) => (CommitVerdict::Superseded, Outcome::Superseded, kind),
                 (None, IntendedOutcome::Release) => {
                     match counts.count(&self.draft, &operation.versions, self.now)? {
                         CommitVerdict::Stands => (CommitVerdict::Stands, Outcome::Released, ""),
-                        refused @ (CommitVerdict::LimitReached
+                        limit_verdict @ (CommitVerdict::LimitReached
                         | CommitVerdict::BoundReached
-                        | CommitVerdict::Superseded) => (refused, Outcome::Failed, "limit_reached"),
+                        | CommitVerdict::Superseded) => {
+                            (limit_verdict, Outcome::Failed, "limit_reached")
+                        }
                     }
                 }
                 (None, IntendedOutcome::Fail(code)) => {
@@ -78,25 +81,26 @@ impl<R: Records> ApplyContext<'_, R> {
                 }
             };
             self.append(self.build_operation_leaf(operation, checked, outcome, reason)?);
-            each.push(verdict);
+            verdicts.push(verdict);
         }
         self.put_counts(counts)?;
         for by in batch.bases.iter().map(|read_set| &read_set.by).collect::<BTreeSet<_>>() {
             self.record_token_use(by)?;
         }
-        Ok(Receipt::Verdicts(CommitVerdicts { first, each }))
+        Ok(Receipt::Verdicts(CommitVerdicts { first, each: verdicts }))
     }
 
     /// Writes audit leaves that identify results which did not, or may not, have reached their
     /// callers.
     fn record_undelivered_results(&mut self, batch: &Uses) -> Result<(), ApplyError> {
         let head = self.head.as_mut().ok_or_else(Reject::no_audit_log)?;
-        let (unsure, size) = (head.answered, head.tree.size());
+        let (unconfirmed_from, size) = (head.answered, head.tree.size());
         let before = std::mem::replace(&mut head.term, self.term);
         head.answered =
-            if before == self.term { unsure.max(batch.answered).min(size) } else { size };
+            if before == self.term { unconfirmed_from.max(batch.answered).min(size) } else { size };
         if before != self.term && before != 0 {
-            let details = [("unsure_from", unsure.to_string()), ("unsure_to", size.to_string())];
+            let details =
+                [("unsure_from", unconfirmed_from.to_string()), ("unsure_to", size.to_string())];
             self.append(Leaf { edge: batch.leader.0, ..self.event("term_began", details) });
         }
         if !batch.lost.is_empty() {
@@ -183,7 +187,7 @@ impl<'a> ReadSetCheck<'a> {
         operation: &AuditedOperation,
         outcome: Outcome,
     ) -> Vec<KeyUseOf<&'a str>> {
-        let named = |key: KeyId, version: Version, items, failed| {
+        let key_use = |key: KeyId, version: Version, items, failed| {
             let (name, revision) = self.keys.get(&key).copied().unwrap_or_default();
             let version_revision = self.versions.get(&(key, version)).copied().unwrap_or(0);
             KeyUseOf {
@@ -200,19 +204,19 @@ impl<'a> ReadSetCheck<'a> {
             return operation
                 .versions
                 .iter()
-                .map(|it| named(it.key, it.version, it.items, it.failed))
+                .map(|it| key_use(it.key, it.version, it.items, it.failed))
                 .collect();
         }
         let has_version = |key: KeyId| {
             self.versions.range((key, Version(0))..=(key, Version(u32::MAX))).next().is_some()
         };
-        let whole =
+        let keys_without_version =
             self.keys.keys().filter(|key| !has_version(**key)).map(|key| (*key, Version(0)));
         self.versions
             .keys()
             .copied()
-            .chain(whole)
-            .map(|(key, version)| named(key, version, 0, 0))
+            .chain(keys_without_version)
+            .map(|(key, version)| key_use(key, version, 0, 0))
             .collect()
     }
 }

@@ -38,7 +38,7 @@ impl BatchUsage {
                 continue;
             }
             let key = match self.keys.entry(used.key) {
-                Entry::Occupied(known) => known.into_mut(),
+                Entry::Occupied(occupied) => occupied.into_mut(),
                 Entry::Vacant(vacant) => vacant.insert(keys::view::key_by_id(records, used.key)?),
             };
             let verdict = key
@@ -61,7 +61,7 @@ impl BatchUsage {
         now: Time,
     ) -> Result<Count, StateReadError> {
         let usage = match self.usage.entry((used.key, version)) {
-            Entry::Occupied(known) => known.into_mut(),
+            Entry::Occupied(occupied) => occupied.into_mut(),
             Entry::Vacant(vacant) => vacant.insert(view::usage(records, used.key, version)?),
         };
         self.undo.push(((used.key, version), *usage));
@@ -80,7 +80,7 @@ impl BatchUsage {
 
 fn check_limits(key: &Key, key_total: Count, version_total: Count) -> CommitVerdict {
     let exceeds = |limit: Option<u64>, count| limit.is_some_and(|limit| count > limit);
-    let limits = key.life.limits;
+    let limits = key.lifecycle.limits;
     if exceeds(limits.uses, key_total.uses) || exceeds(limits.bytes, key_total.bytes) {
         CommitVerdict::LimitReached
     } else if exceeds(key.algorithm.messages_max(), version_total.uses) {

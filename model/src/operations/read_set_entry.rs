@@ -138,9 +138,9 @@ impl ReadSetEntry {
         Self::Version { key, version: *version, revision: *revision }
     }
 
-    fn for_key_rules(Key { namespace, name, life, .. }: &Key) -> Self {
+    fn for_key_rules(Key { namespace, name, lifecycle, .. }: &Key) -> Self {
         let (namespace, name) = (namespace.clone(), name.to_string());
-        Self::KeyRules { namespace, name, revision: Some(life.rules.revision) }
+        Self::KeyRules { namespace, name, revision: Some(lifecycle.rules.revision) }
     }
 
     pub(super) fn is_current(&self, records: &impl Records) -> Result<bool, StateReadError> {
@@ -156,14 +156,15 @@ impl ReadSetEntry {
             }
             Self::Absent(record) => records.get(record)?.is_none(),
             Self::Revised { record, revision } => {
-                let found = records.get(record)?.map(|value| revision_of(record, &value));
-                found.transpose()? == Some(*revision)
+                let current = records.get(record)?.map(|value| revision_of(record, &value));
+                current.transpose()? == Some(*revision)
             }
-            Self::KeyRules { namespace, name, revision } => {
-                keys::view::key(records, namespace, name)?.is_some_and(|Key { life, .. }| {
-                    revision.map_or(life.rules.is_empty(), |it| it == life.rules.revision)
-                })
-            }
+            Self::KeyRules { namespace, name, revision } => keys::view::key(
+                records, namespace, name,
+            )?
+            .is_some_and(|Key { lifecycle, .. }| {
+                revision.map_or(lifecycle.rules.is_empty(), |it| it == lifecycle.rules.revision)
+            }),
         })
     }
 

@@ -39,8 +39,8 @@ impl<R: Records> ApplyContext<'_, R> {
             Scope::Key(namespace, name) => {
                 let mut key = keys::view::key(&self.draft, namespace, name)?
                     .ok_or_else(|| Reject::NotFound(format!("the key {name}")))?;
-                key.life.rules.revision = self.revision;
-                key.life.rules.has_policies =
+                key.lifecycle.rules.revision = self.revision;
+                key.lifecycle.rules.has_policies =
                     !view::policies(&self.draft, scope, None, 1)?.is_empty();
                 self.save_key_with_receipt(key)?;
             }

@@ -44,8 +44,8 @@ impl PolicyChange {
 
     pub(crate) fn details(&self) -> Details {
         let (scope, id) = self.scope_and_id();
-        let whole = if let Self::PutPolicy(it) = self { text(&it.text) } else { None };
-        vec![("policy", text(id)), ("scope", text(scope)), ("text", whole)]
+        let policy_text = if let Self::PutPolicy(it) = self { text(&it.text) } else { None };
+        vec![("policy", text(id)), ("scope", text(scope)), ("text", policy_text)]
     }
 }
 

@@ -37,8 +37,8 @@ pub fn has_key_policies(
     records: &impl Records,
     namespace: &Namespace,
 ) -> Result<bool, StateReadError> {
-    let behind_own = [at::all_in(namespace), vec![0, u8::MAX]].concat();
-    Ok(!records.scan(&at::all_in(namespace), Some(&behind_own), 1)?.is_empty())
+    let after_namespace_policies = [at::all_in(namespace), vec![0, u8::MAX]].concat();
+    Ok(!records.scan(&at::all_in(namespace), Some(&after_namespace_policies), 1)?.is_empty())
 }
 
 /// Returns the policies that mention a machine. The result can be cached until the revision of the

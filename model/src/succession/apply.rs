@@ -31,9 +31,12 @@ pub fn create_successor(
     plan: &SuccessionPlan,
 ) -> Result<Changes, SuccessionError> {
     let cluster = cluster::view::cluster(records)?.ok_or(SuccessionError::Uninitialised)?;
-    let found = plan.member.node;
-    if found != cluster.next_node {
-        return Err(SuccessionError::UnexpectedNodeId { expected: cluster.next_node, found });
+    let actual = plan.member.node;
+    if actual != cluster.next_node {
+        return Err(SuccessionError::UnexpectedNodeId {
+            expected: cluster.next_node,
+            found: actual,
+        });
     }
     if plan.cluster == cluster.id {
         return Err(SuccessionError::SameCluster);
@@ -42,14 +45,14 @@ pub fn create_successor(
         return Err(SuccessionError::RevisionTooLow { last: plan.index, found: plan.revision });
     }
     let now = cluster::view::now(records)?.max(plan.at);
-    let mut applying = ApplyContext::new(records, plan.revision, now);
-    applying.create_successor(records, cluster, plan)?;
-    Ok(applying.draft.into_changes())
+    let mut context = ApplyContext::new(records, plan.revision, now);
+    context.create_successor(records, cluster, plan)?;
+    Ok(context.draft.into_changes())
 }
 
 impl From<ApplyError> for SuccessionError {
-    fn from(stop: ApplyError) -> Self {
-        match stop {
+    fn from(error: ApplyError) -> Self {
+        match error {
             ApplyError::Rejected(reject) => reject.into(),
             ApplyError::Unreadable(broken) => broken.into(),
         }
@@ -109,8 +112,8 @@ impl<R: Records> ApplyContext<'_, R> {
     }
 
     fn replace_members(&mut self, records: &R, plan: &SuccessionPlan) -> Result<(), ApplyError> {
-        let SuccessionPlan { member, kept_join_token: admits, .. } = plan;
-        let admission = match admits {
+        let SuccessionPlan { member, kept_join_token: kept_token_id, .. } = plan;
+        let admission = match kept_token_id {
             Some(id) => {
                 joins::view::join_token(records, *id)?.zip(joins::view::grant(records, *id)?)
             }
@@ -133,18 +136,19 @@ impl<R: Records> ApplyContext<'_, R> {
     fn replace_credentials(
         &mut self,
         records: &R,
-        callers: &CredentialHandling,
+        credentials: &CredentialHandling,
     ) -> Result<(), ApplyError> {
-        let CredentialHandling::Dropped { bootstrap } = callers else { return Ok(()) };
+        let CredentialHandling::Dropped { bootstrap } = credentials else { return Ok(()) };
         self.drop_credentials()?;
-        let memory = [
+        let deduplication_tables = [
             tables::APPLIED_OPERATION,
             tables::IDEMPOTENCY,
             tables::EXPIRY,
             tables::IDEMPOTENCY_COUNT,
         ];
-        for table in
-            [tables::TOKEN, tables::TOKEN_DIGEST, tables::TOKEN_USE].into_iter().chain(memory)
+        for table in [tables::TOKEN, tables::TOKEN_DIGEST, tables::TOKEN_USE]
+            .into_iter()
+            .chain(deduplication_tables)
         {
             self.drop_table(records, table)?;
         }
@@ -152,8 +156,8 @@ impl<R: Records> ApplyContext<'_, R> {
         self.migrate_legacy_token(bootstrap)?;
         self.requeue_expiries(records)?;
         if access::view::bootstrap_record(records)?.is_some() {
-            let founding = BootstrapRecord { first_token: bootstrap.id, used: false };
-            self.draft.put(crate::at::bootstrap_record(), &founding);
+            let bootstrap_record = BootstrapRecord { first_token: bootstrap.id, used: false };
+            self.draft.put(crate::at::bootstrap_record(), &bootstrap_record);
         }
         Ok(())
     }
@@ -167,14 +171,14 @@ impl<R: Records> ApplyContext<'_, R> {
         shares: &BTreeMap<Epoch, Vec<u8>>,
     ) -> Result<(), SuccessionError> {
         for mut epoch in kek::view::epochs(&self.draft)? {
-            let under = kek::view::count_under_epoch(&self.draft, epoch.epoch)?;
+            let version_count = kek::view::count_under_epoch(&self.draft, epoch.epoch)?;
             epoch.shares.clear();
             epoch.acknowledged.clear();
             epoch.forgotten.clear();
             // The node that generated this KEK is no longer a member, so attribute the KEK to the
             // new member.
             epoch.made_by = node;
-            if epoch.epoch == active || under > 0 {
+            if epoch.epoch == active || version_count > 0 {
                 let share = shares.get(&epoch.epoch);
                 let share = share.ok_or(SuccessionError::MissingShare(epoch.epoch))?;
                 epoch.shares.insert(node, share.clone());
@@ -222,8 +226,8 @@ impl<R: Records> ApplyContext<'_, R> {
         }
         self.rotate_batch(active, items)?;
         let since = succession.at;
-        self.record_skipped_rotations(&succession.rotation, (upto, passed), |applying, key| {
-            let primary = keys::view::version(&applying.draft, key.id, key.primary)?;
+        self.record_skipped_rotations(&succession.rotation, (upto, passed), |context, key| {
+            let primary = keys::view::version(&context.draft, key.id, key.primary)?;
             Ok(primary.is_some_and(|primary| primary.created_at <= since))
         })?;
         succession.rotation.advance(upto, passed, self.now);
@@ -233,9 +237,9 @@ impl<R: Records> ApplyContext<'_, R> {
 }
 
 fn count(records: &impl Records, table: u8) -> Result<u64, ApplyError> {
-    let mut found = 0;
+    let mut actual = 0;
     for page in pages(records, vec![table]) {
-        found += page?.len() as u64;
+        actual += page?.len() as u64;
     }
-    Ok(found)
+    Ok(actual)
 }

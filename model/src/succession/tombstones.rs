@@ -21,30 +21,35 @@ impl<R: Records> ApplyContext<'_, R> {
     ) -> Result<(), ApplyError> {
         // A tombstone list at least as new as the backup is authoritative. An older list cannot
         // schedule or cancel a destruction.
-        let current = tombstones.index >= plan.index;
+        let is_authoritative = tombstones.index >= plan.index;
         for tombstone @ Tombstone { key, version, forbidden, .. } in &tombstones.list {
             if self.supports_lifecycle()? && self.restore_lifecycle(tombstone)? {
                 continue;
             }
             // A key that is missing here was created after the backup.
-            let Some(found) = view::key_by_id(&self.draft, *key)? else { continue };
+            let Some(restored_key) = view::key_by_id(&self.draft, *key)? else { continue };
             match version {
-                None => self.apply_key_tombstone(found, *forbidden, current)?,
+                None => self.apply_key_tombstone(restored_key, *forbidden, is_authoritative)?,
                 Some(version) => {
                     let stored = view::version(&self.draft, *key, *version)?;
                     if let Some(stored) = stored {
-                        self.apply_version_tombstone(found, &stored, *forbidden, current)?;
+                        self.apply_version_tombstone(
+                            restored_key,
+                            &stored,
+                            *forbidden,
+                            is_authoritative,
+                        )?;
                     }
                 }
             }
         }
-        if current {
-            let named = tombstones
+        if is_authoritative {
+            let listed = tombstones
                 .list
                 .iter()
                 .map(|tombstone| (tombstone.key, tombstone.version))
                 .collect();
-            self.cancel_unlisted_destructions(records, &named)?;
+            self.cancel_unlisted_destructions(records, &listed)?;
         }
         Ok(())
     }
@@ -92,9 +97,9 @@ impl<R: Records> ApplyContext<'_, R> {
         &mut self,
         key: Key,
         imposed: TombstoneState,
-        current: bool,
+        is_authoritative: bool,
     ) -> Result<(), ApplyError> {
-        match state_after_tombstone(key.state, imposed, current) {
+        match state_after_tombstone(key.state, imposed, is_authoritative) {
             None => Ok(()),
             Some(_) if imposed == TombstoneState::Destroyed => self.destroy_key(key.id),
             Some(state) => self.save_key_with_receipt(Key { state, ..key }).map(drop),
@@ -106,9 +111,9 @@ impl<R: Records> ApplyContext<'_, R> {
         key: Key,
         stored: &KeyVersion,
         imposed: TombstoneState,
-        current: bool,
+        is_authoritative: bool,
     ) -> Result<(), ApplyError> {
-        match state_after_tombstone(stored.state, imposed, current) {
+        match state_after_tombstone(stored.state, imposed, is_authoritative) {
             None => return Ok(()),
             Some(_) if imposed == TombstoneState::Destroyed => {
                 self.destroy_version(&key, stored.version)?
@@ -123,18 +128,18 @@ impl<R: Records> ApplyContext<'_, R> {
     fn cancel_unlisted_destructions(
         &mut self,
         records: &R,
-        named: &BTreeSet<(KeyId, Option<Version>)>,
+        listed: &BTreeSet<(KeyId, Option<Version>)>,
     ) -> Result<(), ApplyError> {
         for kind in [ScheduledAction::DestroyKey, ScheduledAction::DestroyVersion] {
             for page in pages(records, at::all_due(kind)) {
                 for (record, _) in page? {
                     let (_, id, version) = at::parse_due(&record)?;
-                    let whole = version == WHOLE_KEY;
-                    if named.contains(&(id, (!whole).then_some(version))) {
+                    let is_whole_key = version == WHOLE_KEY;
+                    if listed.contains(&(id, (!is_whole_key).then_some(version))) {
                         continue;
                     }
                     let Some(key) = view::key_by_id(&self.draft, id)? else { continue };
-                    if whole {
+                    if is_whole_key {
                         self.apply_key_tombstone(key, TombstoneState::Disabled, true)?;
                     } else if let Some(stored) = view::version(&self.draft, id, version)? {
                         self.apply_version_tombstone(key, &stored, TombstoneState::Disabled, true)?;
@@ -150,13 +155,13 @@ impl<R: Records> ApplyContext<'_, R> {
 fn state_after_tombstone(
     state: KeyState,
     imposed: TombstoneState,
-    current: bool,
+    is_authoritative: bool,
 ) -> Option<KeyState> {
     let next = match imposed {
         _ if state.destroyed_at().is_some() => state,
         TombstoneState::Destroyed => KeyState::Destroyed { at: Time::default() },
-        _ if !current && state.destroy_at().is_some() => state,
-        TombstoneState::DestructionScheduled { at } if current => {
+        _ if !is_authoritative && state.destroy_at().is_some() => state,
+        TombstoneState::DestructionScheduled { at } if is_authoritative => {
             KeyState::DestructionScheduled { at }
         }
         TombstoneState::DestructionScheduled { .. } | TombstoneState::Disabled => {

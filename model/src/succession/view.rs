@@ -23,11 +23,11 @@ pub fn tombstones(
     limit: usize,
 ) -> Result<(Vec<Tombstone>, Option<KeyScanCursor>), StateReadError> {
     let after = after.map(|(namespace, name)| keys::record_keys::key(namespace, name));
-    let found = records.scan(&keys::record_keys::all_keys(), after.as_deref(), limit)?;
+    let page = records.scan(&keys::record_keys::all_keys(), after.as_deref(), limit)?;
     let (mut tombstones, mut last) = (Vec::new(), None);
-    for (record, bytes) in &found {
+    for (record, bytes) in &page {
         let key: Key = parse(record, bytes)?;
-        tombstones.extend(tombstone(key.id, None, key.state, &key.life.phase));
+        tombstones.extend(tombstone(key.id, None, key.state, &key.lifecycle.phase));
         // A destroyed key's tombstone already covers all of its versions.
         if key.state.destroyed_at().is_none() {
             for stored in keys::view::versions(records, key.id, None, usize::MAX)? {
@@ -39,7 +39,7 @@ pub fn tombstones(
         }
         last = Some((key.namespace, key.name));
     }
-    Ok((tombstones, last.filter(|_| found.len() == limit)))
+    Ok((tombstones, last.filter(|_| page.len() == limit)))
 }
 
 /// Builds the tombstone for a key or version. Older releases read tombstones too, so states that

@@ -27,14 +27,15 @@ pub(super) fn check(records: &Map) {
     let tokens: Vec<TokenDetails> = table(records, tables::TOKEN_DETAILS).unwrap();
     let bindings: Vec<Binding> = table(records, tables::BINDING).unwrap();
     let machines: Vec<Machine> = table(records, tables::MACHINE).unwrap();
-    let of_groups = bindings.iter().filter(|it| matches!(it.holder, RoleHolder::Group(..))).count();
-    let offspring = tokens.iter().filter(|it| it.session.is_some() || !it.parents.is_empty());
+    let group_bindings =
+        bindings.iter().filter(|it| matches!(it.holder, RoleHolder::Group(..))).count();
+    let descendants = tokens.iter().filter(|it| it.session.is_some() || !it.parents.is_empty());
     for (index, expected) in [
         (tables::TOKEN, tokens.len()),
         (tables::TOKEN_NAME, tokens.len()),
-        (tables::DESCENDANT, offspring.count()),
+        (tables::DESCENDANT, descendants.count()),
         (tables::BINDING_OF, bindings.len()),
-        (tables::GROUP_BINDING, of_groups),
+        (tables::GROUP_BINDING, group_bindings),
         (tables::MACHINE_NAME, machines.len()),
         (tables::SECRET_DIGEST, size(tables::SECRET)),
     ] {
@@ -52,25 +53,25 @@ pub(super) fn check(records: &Map) {
     for NamespaceRecord { name, .. } in view::namespaces(records, None, usize::MAX).unwrap() {
         let scope = Scope::Namespace(name.clone());
         let counts = view::counts(records, &scope).unwrap();
-        let lives = |key: &&Key| key.namespace == name && key.state.destroyed_at().is_none();
-        let is_made = |it: &&Binding| it.scope == scope && it.origin == BindingOrigin::Made;
-        let at_home = || tokens.iter().filter(|it| it.namespace == name && !it.is_of_cluster);
-        let found = [
-            keys.iter().filter(lives).count(),
-            at_home().filter(|it| it.session.is_none()).count(),
-            at_home().filter(|it| it.session.is_some()).count(),
+        let is_live = |key: &&Key| key.namespace == name && key.state.destroyed_at().is_none();
+        let is_explicit = |it: &&Binding| it.scope == scope && it.origin == BindingOrigin::Made;
+        let in_namespace = || tokens.iter().filter(|it| it.namespace == name && !it.is_of_cluster);
+        let actual = [
+            keys.iter().filter(is_live).count(),
+            in_namespace().filter(|it| it.session.is_none()).count(),
+            in_namespace().filter(|it| it.session.is_some()).count(),
             machines.iter().filter(|it| it.namespace == name).count(),
-            bindings.iter().filter(is_made).count(),
+            bindings.iter().filter(is_explicit).count(),
         ];
         let counted =
             [counts.keys, counts.tokens, counts.sessions, counts.machines, counts.bindings];
-        assert_eq!(counted.map(|count| count as usize), found, "{name}");
+        assert_eq!(counted.map(|count| count as usize), actual, "{name}");
     }
     let sessions = tokens.iter().filter(|it| it.is_of_cluster).count();
     assert_eq!(view::counts(records, &Scope::Cluster).unwrap().sessions as usize, sessions);
 }
 
-fn exist(replica: &Replica, tokens: &[u8]) -> Vec<u8> {
+fn existing_tokens(replica: &Replica, tokens: &[u8]) -> Vec<u8> {
     let exists = |it: &u8| view::token(&replica.records, token_id(*it)).unwrap().is_some();
     tokens.iter().copied().filter(exists).collect()
 }
@@ -118,12 +119,12 @@ fn a_child_ends_with_its_parent_and_never_outlives_it() {
         replica.expect_ok(change);
     }
     replica.expect_ok(RevokeToken { id: token_id(11) });
-    assert_eq!(exist(&replica, &[10, 11, 12, 13]), [10, 13]);
+    assert_eq!(existing_tokens(&replica, &[10, 11, 12, 13]), [10, 13]);
     replica.expect_ok(RenewToken { id: token_id(13), ttl: Span::from_hours(100) });
     let renewed = view::token(&replica.records, token_id(13)).unwrap().unwrap();
     assert_eq!(renewed.expires_at, Some(START_TIME.plus(DAY)));
     replica.expect_ok(RevokeToken { id: token_id(10) });
-    assert!(exist(&replica, &[10, 13]).is_empty());
+    assert!(existing_tokens(&replica, &[10, 13]).is_empty());
 }
 
 #[test]
@@ -136,12 +137,12 @@ fn machine_secret_limits_logins_and_revokes_sessions() {
     assert_eq!(replica.expect_rejection(login(33, 20)), Reject::Revoked);
     replica.expect_ok(RevokeSecret { machine: JOB, id: token_id(20) });
     assert_eq!(
-        exist(&replica, &[30, 31, 32]),
+        existing_tokens(&replica, &[30, 31, 32]),
         [32],
         "revoking a used-up secret must end its sessions"
     );
     replica.advance_time(DAY);
-    assert!(exist(&replica, &[32]).is_empty(), "an expired session must be deleted");
+    assert!(existing_tokens(&replica, &[32]).is_empty(), "an expired session must be deleted");
     assert_eq!(view::secrets(&replica.records, JOB).unwrap(), []);
 }
 
@@ -198,7 +199,7 @@ fn quotas_limit_additions_but_not_removals() {
         ..Quotas::default()
     };
     replica.expect_ok(set_quotas(quotas));
-    for (first, second, what) in [
+    for (first, second, kind) in [
         (key_of_team("a"), key_of_team("b"), "keys"),
         (issue(10, |_| {}), issue(11, |_| {}), "tokens"),
         (machine(JOB, "job"), machine(MachineId([7; 16]), "more"), "machines"),
@@ -212,7 +213,7 @@ fn quotas_limit_additions_but_not_removals() {
         replica.expect_ok(first);
         assert_eq!(
             replica.expect_rejection(second).to_string(),
-            format!("{what} of namespace:team: at most 1")
+            format!("{kind} of namespace:team: at most 1")
         );
     }
     replica.expect_ok(set_quotas(Quotas { tokens: Some(0), policies: Some(0), ..quotas }));
@@ -260,7 +261,7 @@ fn only_a_new_configuration_of_an_issuer_ends_its_sessions() {
 }
 
 #[test]
-fn a_statement_of_the_operators_recovers_access_once() {
+fn access_recovery_statement_is_single_use() {
     let mut replica = with_access();
     let recover = |number, token| RecoverAccess {
         number,
@@ -280,8 +281,8 @@ fn a_statement_of_the_operators_recovers_access_once() {
 fn restore_drops_all_credentials() {
     let (mut replica, _) = history();
     let bootstrap = Token { id: token_id(50), digest: [50; 32], ..initialise().token };
-    let callers = CredentialHandling::Dropped { bootstrap: bootstrap.clone().into() };
-    replica.create_successor(&SuccessionPlan { credentials: callers, ..plan(&replica) }).unwrap();
+    let credentials = CredentialHandling::Dropped { bootstrap: bootstrap.clone().into() };
+    replica.create_successor(&SuccessionPlan { credentials, ..plan(&replica) }).unwrap();
     let records = &replica.records;
     assert_eq!(view::tokens(records).unwrap(), [bootstrap]);
     assert_eq!(
@@ -311,7 +312,7 @@ proptest! {
             let (token, key) = (10 + die, ["a", "b"][usize::from(die % 2)]);
             let change = match kind {
                 0 => issue(token, |_| {}),
-                1 if exist(&replica, &[token]).is_empty() => continue,
+                1 if existing_tokens(&replica, &[token]).is_empty() => continue,
                 1 => child(20 + die, &[token]),
                 2 => RevokeToken { id: token_id(token) }.into(),
                 3 => machine(JOB, "job"),

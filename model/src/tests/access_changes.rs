@@ -171,7 +171,7 @@ fn put_certificates(named: &str) -> Change {
 pub(super) fn history() -> (Replica, Vec<Command>) {
     let mut replica = audited();
     let (user, expected) = (Principal::User(name("idp"), "u1".into()), None);
-    let vouched = SessionOrigin {
+    let origin = SessionOrigin {
         issuer: name("idp"),
         configured: Revision(replica.index + 2),
         key: Some([1; 16]),
@@ -183,7 +183,7 @@ pub(super) fn history() -> (Replica, Vec<Command>) {
         groups: vec!["ops".into()],
         method: AuthMethod::Jwt,
         mfa: true,
-        vouched: Some(vouched.clone()),
+        vouched: Some(origin.clone()),
         secret: None,
     };
     let (settings, kek, safeguards, audit, keys) = Default::default();
@@ -193,7 +193,7 @@ pub(super) fn history() -> (Replica, Vec<Command>) {
     let changes = [
         BeginAccess { minting: Minting::Open }.into(),
         put_issuer("kms", Some(issuer_keys(1))),
-        NoteKeys { name: name("idp"), configured: vouched.configured, keys: keys_noted, fetch }
+        NoteKeys { name: name("idp"), configured: origin.configured, keys: keys_noted, fetch }
             .into(),
         put_certificates("mesh"),
         put_certificates("old"),
@@ -242,21 +242,21 @@ pub(super) fn history() -> (Replica, Vec<Command>) {
     let mut commands = changes.map(|it| Command { by: by.clone(), ..replica.command(it) }).to_vec();
     let (record, revision) = (at::access(), Revision(replica.index + 33));
     let (namespace, name) = (Namespace::default(), "k".into());
-    let anchors = vec![
+    let entries = vec![
         ReadSetEntry::Revised { record, revision },
         ReadSetEntry::KeyRules { namespace, name, revision: Some(Revision(replica.index + 32)) },
     ];
-    let basis = Some(Box::new(ReadSet {
+    let read_set = Some(Box::new(ReadSet {
         key: None,
         by,
         roles: [TokenRole::Admin].into_iter().collect(),
         namespace: Some(team()),
         policies: vec!["cluster/p".into()],
-        anchors,
+        anchors: entries,
         valid_until: Some(START_TIME.plus(DAY)),
     }));
     commands.last_mut().unwrap().attribution =
-        Some(Attribution { basis, ..attribution(Action::FreezeNamespace) }.into());
+        Some(Attribution { basis: read_set, ..attribution(Action::FreezeNamespace) }.into());
     for command in &commands {
         replica.run(command).unwrap_or_else(|reject| panic!("{reject}: {command:?}"));
     }

@@ -47,23 +47,23 @@ pub(super) fn attribution(action: Action) -> Attribution {
 /// Builds a batch with one request that encrypts two items with key `k` and has `records` as its
 /// read set.
 pub(super) fn encrypt_batch(replica: &Replica, records: &[Vec<u8>]) -> Uses {
-    let anchor = |record: &Vec<u8>| match ReadValidation::for_record(
+    let entry = |record: &Vec<u8>| match ReadValidation::for_record(
         record,
         replica.records.get(record).map(Vec::as_slice),
     )
     .unwrap()
     {
-        ReadValidation::Entry(anchor) => anchor,
+        ReadValidation::Entry(entry) => entry,
         other @ (ReadValidation::Implied | ReadValidation::Untracked) => panic!("{other:?}"),
     };
-    let (anchors, namespace) = (records.iter().map(anchor).collect(), Namespace::default());
-    let basis = ReadSet {
+    let (entries, namespace) = (records.iter().map(entry).collect(), Namespace::default());
+    let read_set = ReadSet {
         key: Some(key_name("k")),
         by: caller(),
         roles: [model_types::TokenRole::User].into_iter().collect(),
         namespace: Some(namespace),
         policies: Vec::new(),
-        anchors,
+        anchors: entries,
         valid_until: None,
     };
     let one = AuditedOperation {
@@ -84,7 +84,7 @@ pub(super) fn encrypt_batch(replica: &Replica, records: &[Vec<u8>]) -> Uses {
         aad: Some(Tag::Hmac(1, [3; 16])),
         again: None,
     };
-    Uses { bases: vec![basis], uses: vec![one], ..Uses::default() }
+    Uses { bases: vec![read_set], uses: vec![one], ..Uses::default() }
 }
 
 fn records(replica: &Replica) -> [Vec<u8>; 4] {
@@ -176,29 +176,31 @@ fn any_read_set_change_supersedes_an_operation() {
 }
 
 #[test]
-fn time_limits_are_compared_at_the_time_of_the_log() {
-    for (passes, valid, expected) in
+fn time_limits_use_the_replicated_clock() {
+    for (elapsed, valid, expected) in
         [(5_000, 9_000, "released"), (5_001, 9_000, "superseded age"), (9, 9, "superseded expired")]
     {
         let mut replica = audited();
         let mut uses = encrypt_batch(&replica, &[]);
         uses.bases[0].valid_until = Some(replica.now.plus(Span(valid)));
-        let of_a_slow_clock = replica.command(uses);
-        replica.advance_time(Span(passes));
-        replica.run(&of_a_slow_clock).unwrap();
+        let lagging_command = replica.command(uses);
+        replica.advance_time(Span(elapsed));
+        replica.run(&lagging_command).unwrap();
         assert_eq!(last(&replica), format!("encrypt {expected}"));
         assert_eq!(Leaf::parse(replica.leaves.last().unwrap()).unwrap().stamp.at, replica.now.0);
     }
 }
 
 #[test]
-fn a_request_is_counted_whole_or_not_at_all() {
+fn usage_is_counted_atomically_per_request() {
     let mut replica = audited();
     let (key, uses) = (replica.key("k"), Change::from(encrypt_batch(&replica, &[])));
-    let nearly = Usage { protected: Count { uses: (1 << 32) - 3, bytes: 0 }, ..Usage::default() };
-    replica
-        .records
-        .insert(operations::view::usage_record_key(key.id, Version::FIRST), trust::encode(&nearly));
+    let near_limit =
+        Usage { protected: Count { uses: (1 << 32) - 3, bytes: 0 }, ..Usage::default() };
+    replica.records.insert(
+        operations::view::usage_record_key(key.id, Version::FIRST),
+        trust::encode(&near_limit),
+    );
     replica.assert_results([(uses.clone(), "[Stands]"), (uses, "[BoundReached]")]);
     assert_eq!(last(&replica), "encrypt failed limit_reached");
     assert_eq!(
@@ -218,7 +220,7 @@ fn a_request_is_counted_whole_or_not_at_all() {
 }
 
 #[test]
-fn a_change_has_one_leaf_however_it_ends() {
+fn each_change_outcome_writes_one_leaf() {
     let mut replica = audited();
     replica.by = caller();
     replica.expect_rejection(disable("other"));
@@ -226,9 +228,9 @@ fn a_change_has_one_leaf_however_it_ends() {
     let first =
         Command { idempotency: Some(idempotency_key("once", 1)), ..replica.command(disable("k")) };
     replica.run(&first).unwrap();
-    let (again, _) = apply(&replica.records, (2, 99), &first).unwrap();
+    let (retry, _) = apply(&replica.records, (2, 99), &first).unwrap();
     assert_eq!(
-        again,
+        retry,
         Effects { recorded: Some(replica.leaves.len() as u64 - 1), ..Effects::default() }
     );
     replica.run(&Command { operation: OperationId(id(6_000)), ..first }).unwrap();

@@ -23,7 +23,7 @@ fn trusted(replica: &Replica) -> Vec<String> {
 }
 
 #[test]
-fn a_ca_is_announced_before_it_issues_and_trusted_after_it_did() {
+fn ca_is_trusted_before_and_after_its_issuing_period() {
     let mut replica = Replica::three_nodes();
     let done = "done";
     replica.assert_results([

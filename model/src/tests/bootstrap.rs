@@ -33,22 +33,22 @@ fn replace_first_token(number: u64) -> Change {
 fn first_token_is_replaceable_until_used() {
     let mut replica = auto_bootstrapped();
     for number in [70, 71] {
-        let Receipt::Token(made) = replica.expect_ok(replace_first_token(number)) else {
+        let Receipt::Token(created) = replica.expect_ok(replace_first_token(number)) else {
             panic!("not a token")
         };
-        assert_eq!(made.id, TokenId(id(number)));
+        assert_eq!(created.id, TokenId(id(number)));
         let left = tokens(&replica);
         assert_eq!(left.len(), 1, "the one before is revoked");
-        assert_eq!((left[0].id, left[0].roles.len()), (made.id, 4));
+        assert_eq!((left[0].id, left[0].roles.len()), (created.id, 4));
     }
     replica.expect_ok(ClaimFirstToken);
-    let refused = replica.expect_rejection(replace_first_token(72));
-    assert!(matches!(refused, Reject::WrongState(message) if message.contains("was used")));
+    let rejection = replica.expect_rejection(replace_first_token(72));
+    assert!(matches!(rejection, Reject::WrongState(message) if message.contains("was used")));
     assert_eq!(tokens(&replica)[0].id, TokenId(id(71)));
 }
 
 #[test]
-fn a_first_token_that_was_revoked_does_not_come_back() {
+fn revoked_first_token_cannot_be_replaced() {
     let mut replica = auto_bootstrapped();
     let first = tokens(&replica)[0].id;
     replica.expect_ok(RevokeToken { id: first });

@@ -29,8 +29,8 @@ fn time_is_the_maximum_of_all_times_seen() {
     }
     replica.now = Time(0);
     replica.expect_ok(token(99));
-    let made = view::token(&replica.records, model_types::TokenId(id(99))).unwrap().unwrap();
-    assert_eq!(made.created_at, START_TIME.plus(MINUTE), "new records use the replicated clock");
+    let created = view::token(&replica.records, model_types::TokenId(id(99))).unwrap().unwrap();
+    assert_eq!(created.created_at, START_TIME.plus(MINUTE), "new records use the replicated clock");
 }
 
 #[test]

@@ -18,12 +18,12 @@ fn repeated_operation_is_applied_once() {
     let before = replica.records.clone();
     assert_eq!(replica.run(&command), first, "a retry must get the same response");
     // A retry of the same operation may carry different key material and ids.
-    let mut again = command.clone();
-    again.change = create("k", |new| new.id = model_types::KeyId(id(77)));
-    assert_eq!(replica.run(&again), first);
+    let mut retry = command.clone();
+    retry.change = create("k", |new| new.id = model_types::KeyId(id(77)));
+    assert_eq!(replica.run(&retry), first);
     // A retry is recognized even if its timestamp is far in the future.
-    again.at = START_TIME.plus(DAY);
-    assert_eq!(replica.run(&again), first);
+    retry.at = START_TIME.plus(DAY);
+    assert_eq!(replica.run(&retry), first);
     assert_eq!(replica.records, before);
 }
 
@@ -58,12 +58,12 @@ fn idempotency_keys_are_per_principal() {
     };
     let first = submit("a", "x", 1, create("k", |_| {})).unwrap();
     assert!(!first.replayed);
-    let again = submit("a", "x", 1, create("k", |_| {})).unwrap();
-    assert_eq!(again, CommandResponse { receipt: first.receipt.clone(), replayed: true });
+    let retry = submit("a", "x", 1, create("k", |_| {})).unwrap();
+    assert_eq!(retry, CommandResponse { receipt: first.receipt.clone(), replayed: true });
     // The idempotency key is checked before the expected revision, which the first attempt has made
     // stale.
     let stale = Change::from(DisableKey { target: at_revision("k", model_types::Revision(0)) });
-    assert_eq!(submit("a", "x", 1, stale), Ok(again));
+    assert_eq!(submit("a", "x", 1, stale), Ok(retry));
     assert_eq!(submit("a", "x", 2, disable("k")), Err(Reject::IdempotencyKeyReused));
     let exists = Err(Reject::AlreadyExists("the key k".into()));
     assert_eq!(submit("b", "x", 1, create("k", |_| {})), exists, "another principal");
@@ -92,11 +92,11 @@ fn responses_with_secrets_are_not_replayed() {
         command.idempotency = Some(idempotency_key(&format!("x{number}"), 1));
         assert!(replica.run(&command).is_ok());
         assert_eq!(replica.run(&command), done, "the same operation");
-        let mut again = replica.command(change);
-        again.idempotency = Some(idempotency_key(&format!("x{number}"), 1));
-        assert_eq!(replica.run(&again), done, "the same idempotency key");
-        again.idempotency = Some(idempotency_key(&format!("x{number}"), 2));
-        assert_eq!(replica.run(&again), Err(Reject::IdempotencyKeyReused));
+        let mut retry = replica.command(change);
+        retry.idempotency = Some(idempotency_key(&format!("x{number}"), 1));
+        assert_eq!(replica.run(&retry), done, "the same idempotency key");
+        retry.idempotency = Some(idempotency_key(&format!("x{number}"), 2));
+        assert_eq!(replica.run(&retry), Err(Reject::IdempotencyKeyReused));
     }
 }
 
@@ -107,19 +107,19 @@ fn idempotency_keys_expire() {
     command.idempotency = Some(idempotency_key("x", 1));
     replica.run(&command).unwrap();
     replica.advance_time(Span(DAY.0 - 1));
-    let mut again = replica.command(create("k", |_| {}));
-    again.idempotency = Some(idempotency_key("x", 2));
-    assert_eq!(replica.run(&again), Err(Reject::IdempotencyKeyReused));
+    let mut retry = replica.command(create("k", |_| {}));
+    retry.idempotency = Some(idempotency_key("x", 2));
+    assert_eq!(replica.run(&retry), Err(Reject::IdempotencyKeyReused));
     replica.advance_time(Span(1));
-    assert!(replica.run(&again).is_ok());
+    assert!(replica.run(&retry).is_ok());
     assert!(
-        !replica.run(&again).unwrap().replayed,
+        !replica.run(&retry).unwrap().replayed,
         "a repeated operation id is not reported as a replay"
     );
 }
 
 #[test]
-fn the_window_is_a_setting() {
+fn idempotency_window_is_configurable() {
     let mut replica = Replica::three_nodes();
     let window = Some(HOUR);
     let patch = crate::SettingsPatch { idempotency_window: window, ..Default::default() };
@@ -134,7 +134,7 @@ fn the_window_is_a_setting() {
 }
 
 #[test]
-fn a_sweep_leaves_nothing_behind() {
+fn expired_deduplication_records_are_deleted() {
     let mut replica = Replica::three_nodes();
     for number in 0..60 {
         let mut command = replica.command(create(&format!("k{number}"), |_| {}));
@@ -144,9 +144,10 @@ fn a_sweep_leaves_nothing_behind() {
     replica.advance_time(DAY);
     replica.advance_time(Span(10 * MINUTE.0));
     replica.advance_time(Span(10 * MINUTE.0));
-    let memories = replica.records.keys().filter(|record| (10..=13).contains(&record[0])).count();
+    let deduplication_records =
+        replica.records.keys().filter(|record| (10..=13).contains(&record[0])).count();
     // Only the two deduplication records of the last `Tick` command remain.
-    assert_eq!(memories, 2);
+    assert_eq!(deduplication_records, 2);
 }
 
 #[test]
@@ -157,9 +158,9 @@ fn idempotency_keys_are_limited_per_principal() {
     // Work on a copy of the records, because the test replica's invariant check would reject the
     // faked count.
     let mut records = replica.records.clone();
-    let mut submit = |records: &Map, key: &str, named_at_all: bool| {
+    let mut submit = |records: &Map, key: &str, with_idempotency_key: bool| {
         let mut command = replica.command(create(key, |_| {}));
-        command.idempotency = named_at_all.then(|| idempotency_key(key, 1));
+        command.idempotency = with_idempotency_key.then(|| idempotency_key(key, 1));
         crate::apply(records, (1, 99), &command).unwrap()
     };
     records.insert(counted.clone(), encode(&(max - 1)));
@@ -200,14 +201,14 @@ fn expired_idempotency_keys_do_not_count() {
 #[test]
 fn cluster_changes_are_not_deduplicated() {
     let mut replica = Replica::three_nodes();
-    let memories = |replica: &Replica| {
+    let deduplication_records = |replica: &Replica| {
         replica.records.keys().filter(|record| (10..=13).contains(&record[0])).count()
     };
-    let before = memories(&replica);
+    let before = deduplication_records(&replica);
     let mut command = replica.command(create("k", |_| {}));
     command.by = Principal::Cluster;
     command.idempotency = Some(idempotency_key("x", 1));
     assert!(matches!(replica.run(&command).unwrap().receipt, Receipt::Key(_)));
-    assert_eq!(memories(&replica), before);
+    assert_eq!(deduplication_records(&replica), before);
     assert!(matches!(replica.run(&command), Err(Reject::AlreadyExists(_))));
 }

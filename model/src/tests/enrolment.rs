@@ -56,17 +56,17 @@ fn replacement_is_atomic() {
     assert_eq!(standing(&replica, N4), Some(MembershipState::Admitted));
 
     // The node loses its data volume twice but keeps its HSM. It gets a new id each time.
-    let again = |replaced| {
+    let retry = |replaced| {
         apply_to_join(1, 9, move |request| {
             request.name = "n3".into();
             request.replaces = Some(replaced);
         })
     };
     replica.assert_results([
-        (again(N4), "node 5 AwaitingApproval"),
+        (retry(N4), "node 5 AwaitingApproval"),
         (approve(&named(N5, 9, "n3")), "node 5 Admitted"),
-        (again(N4), "node 5 Approved"),
-        (again(N5), "node 6 AwaitingApproval"),
+        (retry(N4), "node 5 Approved"),
+        (retry(N5), "node 6 AwaitingApproval"),
     ]);
     assert_eq!(standing(&replica, N4), Some(MembershipState::Removed));
 }
@@ -134,7 +134,7 @@ fn latest_request_for_a_name_replaces_earlier_ones() {
 }
 
 #[test]
-fn a_grant_has_the_bounds_of_its_token() {
+fn grant_limits_must_match_its_join_token() {
     let mut replica = replica_at_format_3();
     replica.expect_ok(join_token(50, |token| token.name_pattern = Some("kms-*".into())));
     let fitting = |uses| {
@@ -167,20 +167,20 @@ fn a_grant_admits_within_its_bounds() {
     replica.expect_ok(join_token(50, |token| token.uses = 2));
     replica
         .expect_ok(grant(50, |grant| (grant.uses, grant.expires_at) = (2, START_TIME.plus(HOUR))));
-    let refused = "the join token is unknown, expired, used up or not for this node";
+    let rejection = "the join token is unknown, expired, used up or not for this node";
     replica.assert_results([
         (admit_granted(&statement(4)), "the join of node 4 does not exist"),
         (apply_to_join(50, 4, |_| {}), "node 4 AwaitingApproval"),
         (admit_granted(&statement(5)), "the join of node 5 does not exist"),
         (admit_granted(&statement(4)), "node 4 Admitted"),
         (apply_to_join(50, 5, |_| {}), "node 5 AwaitingApproval"),
-        (apply_to_join(50, 6, |_| {}), refused),
+        (apply_to_join(50, 6, |_| {}), rejection),
         (apply_to_join(1, 6, |_| {}), "node 6 AwaitingApproval"),
-        (admit_granted(&statement(6)), refused),
+        (admit_granted(&statement(6)), rejection),
     ]);
     replica.advance_time(HOUR);
     replica.assert_results([
-        (admit_granted(&statement(5)), refused),
+        (admit_granted(&statement(5)), rejection),
         (approve(&statement(5)), "node 5 Admitted"),
     ]);
 }
@@ -188,7 +188,7 @@ fn a_grant_admits_within_its_bounds() {
 #[test]
 fn revoked_join_token_admits_no_node() {
     let mut replica = replica_at_format_3();
-    let refused = "the join token is unknown, expired, used up or not for this node";
+    let rejection = "the join token is unknown, expired, used up or not for this node";
     let revoke = || Change::from(RevokeJoinToken { id: TokenId(id(50)) });
     replica.assert_results([
         (join_token(50, |_| {}), "join token for 9"),
@@ -196,8 +196,8 @@ fn revoked_join_token_admits_no_node() {
         (apply_to_join(50, 4, |_| {}), "node 4 AwaitingApproval"),
         (revoke(), "done"),
         (revoke(), "the join token a5a5a5a5a5a5a5a50000000000000032 does not exist"),
-        (apply_to_join(50, 5, |_| {}), refused),
-        (admit_granted(&statement(4)), refused),
+        (apply_to_join(50, 5, |_| {}), rejection),
+        (admit_granted(&statement(4)), rejection),
     ]);
 }
 

@@ -32,7 +32,7 @@ fn create_under(name: &str, epoch: u32) -> Change {
 }
 
 #[test]
-fn a_kek_is_replaced_without_leaving_a_blob_behind() {
+fn kek_retires_only_after_all_versions_are_rewrapped() {
     let mut replica = Replica::three_nodes();
     replica.assert_results([
         (create("k", |_| {}), "enabled, v1"),
@@ -136,7 +136,7 @@ fn a_newer_proposal_abandons_one_that_was_not_activated() {
 }
 
 #[test]
-fn only_voters_activate() {
+fn only_voters_count_towards_activation() {
     let mut replica = Replica::three_nodes();
     replica.expect_ok(SetStanding { node: N3, standing: MembershipState::Removed });
     replica.expect_ok(propose(2, &ALL));

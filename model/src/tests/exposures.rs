@@ -178,7 +178,7 @@ fn every_stored_wrap_is_counted() {
 }
 
 #[test]
-fn the_policy_of_the_kek_is_patched_within_bounds() {
+fn kek_policy_patch_is_validated() {
     let mut replica = replica_at_format_3();
     assert_eq!(view::kek_policy(&replica.records).unwrap(), KekPolicy::default());
     let none = KekPolicyPatch::default;

@@ -211,18 +211,18 @@ fn compare(file: &str, samples: Vec<Sample>) {
         assert_eq!(reencode(&bytes).as_ref(), Ok(&bytes), "{name}: the encoding must round-trip");
         writeln!(text, "{name} {}", hex::encode(bytes)).expect("writing to a string cannot fail");
     }
-    if std::env::var("GOLDEN").is_ok_and(|verb| verb == "write") {
+    if std::env::var("GOLDEN").is_ok_and(|mode| mode == "write") {
         std::fs::write(&path, &text).expect("the golden file is written");
     }
     let golden = std::fs::read_to_string(&path).expect("the golden file is there");
-    for (found, expected) in text.lines().zip(golden.lines()) {
-        assert_eq!(found, expected, "{file}: the bytes differ from the golden ones");
+    for (actual, expected) in text.lines().zip(golden.lines()) {
+        assert_eq!(actual, expected, "{file}: the bytes differ from the golden ones");
     }
     assert_eq!(text.lines().count(), golden.lines().count(), "{file}: the number of lines differs");
 }
 
 #[test]
-fn records_are_the_golden_ones() {
+fn records_match_golden_files() {
     compare("records.txt", records(samples::history().0));
     compare("records-2.txt", records(samples::format_2_history().0));
     compare("records-3.txt", records(samples::format_3_history().0));
@@ -232,7 +232,7 @@ fn records_are_the_golden_ones() {
 }
 
 #[test]
-fn commands_are_the_golden_ones() {
+fn commands_match_golden_files() {
     compare("commands.txt", commands(samples::commands()));
     compare("commands-2.txt", commands(samples::format_2_commands()));
     compare("commands-3.txt", commands(samples::format_3_commands()));
@@ -259,7 +259,7 @@ fn compare_audited((replica, applied): (super::replica::Replica, Vec<Command>), 
 }
 
 #[test]
-fn the_audit_log_is_the_golden_one() {
+fn audit_log_matches_golden_files() {
     compare_audited(
         super::audit::history(),
         ["commands-audit.txt", "leaves.txt", "records-audit.txt"],
@@ -267,13 +267,13 @@ fn the_audit_log_is_the_golden_one() {
 }
 
 #[test]
-fn the_options_of_issuers_and_sinks_are_the_golden_ones() {
+fn issuer_and_sink_options_match_golden_files() {
     let files = ["commands-options.txt", "leaves-options.txt", "records-options.txt"];
     compare_audited(super::integrations::applied(), files);
 }
 
 #[test]
-fn access_is_the_golden_one() {
+fn access_control_matches_golden_files() {
     let files = ["commands-access.txt", "leaves-access.txt", "records-access.txt"];
     compare_audited(super::access_changes::history(), files);
 }
@@ -286,18 +286,18 @@ fn key_lifecycle_matches_golden_files() {
 }
 
 #[test]
-fn key_changes_of_format_5_are_the_golden_ones() {
+fn format_5_key_changes_match_golden_files() {
     let files = ["commands-keys-5.txt", "leaves-keys-5.txt", "records-keys-5.txt"];
     compare_audited(super::key_format_5::history(), files);
 }
 
 #[test]
-fn outcomes_are_the_golden_ones() {
+fn outcomes_match_golden_file() {
     compare("outcomes.txt", outcomes());
 }
 
 #[test]
-fn statements_are_the_golden_ones() {
+fn statements_match_golden_file() {
     compare("statements.txt", statements());
 }
 
@@ -326,11 +326,15 @@ fn trailing_bytes_are_rejected() {
 }
 
 #[test]
-fn an_unknown_format_is_refused() {
+fn unknown_format_is_rejected() {
     for Sample { name, mut bytes, reencode } in all() {
-        for found in (0..=255).filter(|format| *format != 1) {
-            bytes[0] = found;
-            assert_eq!(reencode(&bytes), Err(RecordDecodeError::Format { found }), "{name}");
+        for actual in (0..=255).filter(|format| *format != 1) {
+            bytes[0] = actual;
+            assert_eq!(
+                reencode(&bytes),
+                Err(RecordDecodeError::Format { found: actual }),
+                "{name}"
+            );
         }
     }
 }

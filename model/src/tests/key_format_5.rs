@@ -32,8 +32,8 @@ fn with_signing_key() -> Replica {
 
 /// Returns whether the signing key needs rotation, and whether a lost HSM exposes it.
 fn follow_up(replica: &Replica) -> (bool, bool) {
-    let found = view::key_follow_up(&replica.records, &replica.key("s")).unwrap();
-    (found.needs_rotation, found.is_exposed)
+    let actual = view::key_follow_up(&replica.records, &replica.key("s")).unwrap();
+    (actual.needs_rotation, actual.is_exposed)
 }
 
 /// Applies each key change that state format 5 added, for the golden files.

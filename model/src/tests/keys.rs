@@ -175,10 +175,10 @@ fn a_scheduled_version_is_destroyed_with_its_key() {
     replica.expect_ok(schedule_destruction("l", Some(Span::from_hours(48))));
     replica.advance_time(DAY);
     assert!(matches!(replica.key("l").state, KeyState::DestructionScheduled { .. }));
-    let died = replica.version("l", V1);
+    let destroyed = replica.version("l", V1);
     replica.advance_time(DAY);
     assert!(matches!(replica.key("l").state, KeyState::Destroyed { .. }));
-    assert_eq!(replica.version("l", V1), died, "a version is destroyed only once");
+    assert_eq!(replica.version("l", V1), destroyed, "a version is destroyed only once");
 }
 
 #[test]
@@ -186,16 +186,16 @@ fn deletion_protection_blocks_destruction() {
     let mut replica = Replica::three_nodes();
     let protect =
         |on| patch("k", KeyPatch { deletion_protection: Some(on), ..KeyPatch::default() });
-    let refused =
+    let rejection =
         "the state does not allow that: the key's deletion protection is on: turn it off first";
     let version =
         Change::from(ScheduleVersionDestruction { target: target("k"), version: V1, after: NONE });
     replica.assert_results([
         (create("k", |new| new.deletion_protection = true), "enabled, v1"),
-        (schedule_destruction("k", None), refused),
-        (version.clone(), refused),
+        (schedule_destruction("k", None), rejection),
+        (version.clone(), rejection),
         (disable("k"), "disabled, v1"),
-        (schedule_destruction("k", None), refused),
+        (schedule_destruction("k", None), rejection),
         (protect(false), "disabled, v1"),
         (version, "v1 destroyed in 24h"),
         (schedule_destruction("k", None), "destroyed in 24h"),
@@ -245,7 +245,7 @@ fn stale_expected_revision_is_rejected() {
 }
 
 #[test]
-fn a_patch_changes_what_it_names() {
+fn patch_changes_only_the_given_fields() {
     let mut replica = Replica::three_nodes();
     let labels = |pairs: &[(&str, Option<&str>)]| -> BTreeMap<Label, Option<Label>> {
         pairs.iter().map(|(name, value)| (label(name), value.map(label))).collect()
@@ -261,10 +261,10 @@ fn a_patch_changes_what_it_names() {
     replica.expect_ok(patch("k", KeyPatch { labels: changed, ..KeyPatch::default() }));
     let expected = [("b", "3"), ("c", "4")].map(|(n, v)| (label(n), label(v)));
     assert_eq!(replica.key("k").labels, expected.into());
-    let anew = labels(&[("e", Some("5"))]);
+    let replacement = labels(&[("e", Some("5"))]);
     replica.expect_ok(patch(
         "k",
-        KeyPatch { clear_labels: true, labels: anew, ..KeyPatch::default() },
+        KeyPatch { clear_labels: true, labels: replacement, ..KeyPatch::default() },
     ));
     assert_eq!(replica.key("k").labels, BTreeMap::from([(label("e"), label("5"))]));
 
@@ -354,7 +354,7 @@ fn oversized_records_are_rejected() {
 }
 
 #[test]
-fn one_tick_destroys_a_bounded_number_and_the_next_goes_on() {
+fn destructions_are_batched_across_ticks() {
     let mut replica = Replica::three_nodes();
     for number in 0..70 {
         replica.expect_ok(create(&format!("k{number}"), |_| {}));

@@ -23,7 +23,7 @@ fn escrowed(replica: &Replica, epoch: u32) -> Vec<KitId> {
 }
 
 #[test]
-fn kits_are_pinned_once_under_a_name_of_their_own() {
+fn kit_registration_is_validated_and_idempotent() {
     let mut replica = replica();
     replica.assert_results([
         (kit(40, |_| {}), "kit kit-40"),
@@ -67,7 +67,7 @@ fn kits_are_pinned_once_under_a_name_of_their_own() {
 }
 
 #[test]
-fn an_epoch_is_escrowed_until_it_is_over() {
+fn escrow_is_deleted_when_an_epoch_ends() {
     let mut replica = replica();
     replica.expect_ok(kit(40, |_| {}));
     replica.expect_ok(kit(41, |_| {}));

@@ -27,18 +27,18 @@ fn hours(count: u64) -> Edit<model_types::Time> {
     Edit::Set(START_TIME.plus(Span::from_hours(count)))
 }
 
-fn with(name: &str, life: LifecyclePatch, alter: impl FnOnce(&mut CreateKey)) -> Change {
+fn with(name: &str, lifecycle: LifecyclePatch, alter: impl FnOnce(&mut CreateKey)) -> Change {
     let mut key = new_key(name);
     alter(&mut key);
-    CreateKeyWith { key, life }.into()
+    CreateKeyWith { key, life: lifecycle }.into()
 }
 
 fn external(name: &str) -> Change {
     create(name, |key| key.traits.origin = Origin::External)
 }
 
-fn amend(name: &str, life: LifecyclePatch) -> Change {
-    AmendKey { target: target(name), patch: KeyPatch::default(), life }.into()
+fn amend(name: &str, lifecycle: LifecyclePatch) -> Change {
+    AmendKey { target: target(name), patch: KeyPatch::default(), life: lifecycle }.into()
 }
 
 fn step(name: &str, version: Option<Version>, step: LifecycleStep) -> Change {
@@ -123,12 +123,12 @@ pub(super) fn history() -> (Replica, Vec<Command>) {
         backup(&elsewhere, "r").into(),
         PatchKeySettings { others, keys }.into(),
     ];
-    let told: Vec<_> = changes.into_iter().map(|change| replica.command(change)).collect();
-    for command in &told {
+    let sequence: Vec<_> = changes.into_iter().map(|change| replica.command(change)).collect();
+    for command in &sequence {
         replica.run(command).unwrap();
     }
     replica.advance_time(MINUTE);
-    (replica, told)
+    (replica, sequence)
 }
 
 #[test]
@@ -165,7 +165,7 @@ proptest! {
         for (number, of_version) in walk {
             let of = |replica: &Replica| {
                 let (key, held) = (replica.key("a"), replica.version("a", V1));
-                if of_version { (held.state.kind(), held.phase) } else { (key.state.kind(), key.life.phase) }
+                if of_version { (held.state.kind(), held.phase) } else { (key.state.kind(), key.lifecycle.phase) }
             };
             let ((before, phase), next) = (of(&replica), &steps[number]);
             let is_allowed = before.allows(next.operation())
@@ -209,9 +209,9 @@ fn dates_activate_deactivate_and_destroy() {
         ),
     ]);
     for expected in [State::Enabled, State::Deactivated, State::Destroyed] {
-        let foreseen = replica.key("p").as_of(replica.now.plus(HOUR)).state;
+        let predicted = replica.key("p").as_of(replica.now.plus(HOUR)).state;
         replica.advance_time(HOUR);
-        assert_eq!((state(&replica, "a"), replica.key("p").state), (expected, foreseen));
+        assert_eq!((state(&replica, "a"), replica.key("p").state), (expected, predicted));
     }
     assert_eq!(replica.version("a", V1).wrapped, None);
     assert!(
@@ -221,7 +221,7 @@ fn dates_activate_deactivate_and_destroy() {
     assert_eq!(state(&replica, "p"), State::Disabled);
     replica.assert_results([(enable("p"), "deactivated, v1")]);
     let transitions = view::transitions(&replica.records, &replica.key("p")).unwrap();
-    let told: Vec<_> = transitions.iter().map(|it| (it.state, it.by.clone())).collect();
+    let sequence: Vec<_> = transitions.iter().map(|it| (it.state, it.by.clone())).collect();
     let expected = [
         (State::PreActive, caller()),
         (State::Enabled, Principal::Cluster),
@@ -229,11 +229,11 @@ fn dates_activate_deactivate_and_destroy() {
         (State::Disabled, Principal::Cluster),
         (State::Deactivated, caller()),
     ];
-    assert_eq!(told, expected);
+    assert_eq!(sequence, expected);
 }
 
 #[test]
-fn the_last_sixteen_transitions_stay() {
+fn history_keeps_the_last_sixteen_transitions() {
     let mut replica = audited();
     for _ in 0..10 {
         replica.assert_results([(disable("k"), "disabled, v1"), (enable("k"), "enabled, v1")]);
@@ -265,9 +265,10 @@ fn largest_key_record_has_room_for_a_compromise() {
 #[test]
 fn a_chosen_primary_stays_until_the_next_rotation_and_replaced_ones_retire() {
     let mut replica = audited();
-    let life = LifecyclePatch { retire_after: Edit::Set(HOUR), jitter: Edit::Set(HOUR), ..NONE };
+    let lifecycle =
+        LifecyclePatch { retire_after: Edit::Set(HOUR), jitter: Edit::Set(HOUR), ..NONE };
     replica.assert_results([
-        (with("a", life, |key| key.rotation_period = Some(DAY)), "enabled, v1"),
+        (with("a", lifecycle, |key| key.rotation_period = Some(DAY)), "enabled, v1"),
         (rotate("a", 1), "enabled, v2"),
         (primary("a", V1), "enabled, v1"),
         (
@@ -299,7 +300,7 @@ fn a_chosen_primary_stays_until_the_next_rotation_and_replaced_ones_retire() {
 }
 
 #[test]
-fn limits_are_exact_and_count_only_what_protects() {
+fn limits_count_only_protecting_operations() {
     let mut replica = audited();
     let protects = encrypt_batch(&replica, &[]);
     let mut processes = protects.clone();
@@ -391,7 +392,7 @@ fn import_key_is_single_use_and_material_expires() {
 }
 
 #[test]
-fn a_restore_adds_and_never_loosens() {
+fn key_restore_adds_versions_but_keeps_restrictions() {
     let mut replica = audited();
     let mut behind = replica.clone();
     replica.expect_ok(rotate("k", 1));
@@ -435,7 +436,7 @@ fn material_that_has_expired_in_a_backup_is_not_restored() {
 }
 
 #[test]
-fn tombstones_keep_a_restored_cluster_as_strict() {
+fn tombstones_reapply_restrictions_after_restore() {
     let mut replica = audited();
     replica.expect_ok(rotate("k", 1));
     let mut restored = replica.clone();
@@ -449,7 +450,7 @@ fn tombstones_keep_a_restored_cluster_as_strict() {
 }
 
 #[test]
-fn a_chain_is_kept_in_parts_and_ends_with_its_version() {
+fn certificate_chain_is_chunked_and_destroyed_with_its_version() {
     let mut replica = audited();
     replica.expect_ok(rotate("k", 1));
     let store = |version, bytes| {
@@ -465,9 +466,9 @@ fn a_chain_is_kept_in_parts_and_ends_with_its_version() {
         (store(V1, 3_501), "v1 enabled"),
     ]);
     let next = |replica: &Replica, after| {
-        let found =
+        let actual =
             view::next_chain(&replica.records, replica.key("k").id, Version(after)).unwrap();
-        found.map(|(version, chain)| (version, chain.len()))
+        actual.map(|(version, chain)| (version, chain.len()))
     };
     assert_eq!(
         [0, 1, 2].map(|after| next(&replica, after)),

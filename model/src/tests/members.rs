@@ -20,16 +20,16 @@ fn join_token_restricts_name_and_zone() {
     replica.expect_ok(join_token(21, |token| token.name_pattern = Some("kms-*".into())));
     replica.expect_ok(join_token(22, |token| token.zone = Some("b".into())));
     let called = |name: &'static str| move |options: &mut JoinOptions| options.name = name.into();
-    let refused = "the join token is unknown, expired, used up or not for this node";
+    let rejection = "the join token is unknown, expired, used up or not for this node";
     replica.assert_results([
-        (request_join(29, 2, |_| {}), refused),
-        (request_join(20, 3, |_| {}), refused),
-        (request_join(20, 2, |options| options.digest = [0; 32]), refused),
+        (request_join(29, 2, |_| {}), rejection),
+        (request_join(20, 3, |_| {}), rejection),
+        (request_join(20, 2, |options| options.digest = [0; 32]), rejection),
         (request_join(20, 2, |_| {}), "node 2 AwaitingApproval"),
-        (request_join(21, 3, |_| {}), refused),
+        (request_join(21, 3, |_| {}), rejection),
         (request_join(21, 3, called("kms-0")), "node 3 AwaitingApproval"),
-        (request_join(22, 4, |_| {}), refused),
-        (request_join(22, 4, |options| options.zone = None), refused),
+        (request_join(22, 4, |_| {}), rejection),
+        (request_join(22, 4, |options| options.zone = None), rejection),
         (request_join(22, 4, |options| options.zone = Some("b".into())), "node 4 AwaitingApproval"),
     ]);
 }
@@ -37,19 +37,19 @@ fn join_token_restricts_name_and_zone() {
 #[test]
 fn a_join_token_is_used_up_and_expires() {
     let mut replica = Replica::single_node();
-    let refused = "the join token is unknown, expired, used up or not for this node";
+    let rejection = "the join token is unknown, expired, used up or not for this node";
     replica.assert_results([
         (join_token(20, |token| token.uses = 1), "join token for 1"),
         (join_token(20, |_| {}), "the join token a5a5a5a5a5a5a5a50000000000000014 exists already"),
         (request_join(20, 2, |_| {}), "node 2 AwaitingApproval"),
-        (request_join(20, 3, |_| {}), refused),
+        (request_join(20, 3, |_| {}), rejection),
         (request_join(20, 2, |_| {}), "node 2 AwaitingApproval"),
-        (request_join(20, 2, |options| options.digest = [0; 32]), refused),
+        (request_join(20, 2, |options| options.digest = [0; 32]), rejection),
         (join_token(21, |token| token.ttl = MINUTE), "join token for 9"),
     ]);
     replica.now = START_TIME.plus(MINUTE);
     replica.assert_results([
-        (request_join(21, 3, |_| {}), refused),
+        (request_join(21, 3, |_| {}), rejection),
         (request_join(20, 2, |_| {}), "node 2 AwaitingApproval"),
     ]);
     assert_eq!(view::join_token(&replica.records, TokenId(id(20))).unwrap().unwrap().uses_left, 0);

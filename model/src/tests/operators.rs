@@ -46,7 +46,7 @@ fn new_operators_must_endorse_all_members_and_kits() {
     replica.expect_ok(grant(1, |_| {}));
     let outdated = "the state does not allow that: the operators have changed in the meantime: prepare the \
          change again";
-    let left_out = |number| {
+    let skipped = |number| {
         let node = format!("node {number} is not in the statement: prepare it again");
         format!("the state does not allow that: {node}")
     };
@@ -59,8 +59,8 @@ fn new_operators_must_endorse_all_members_and_kits() {
         (|statement| statement.number = 2, outdated.into()),
         (|statement| statement.before.threshold = 2, outdated.into()),
         (|statement| statement.after.threshold = 4, "the threshold must be from 1 to the number of operator keys, got 4 of 3".into()),
-        (|statement| statement.vouched.clear(), left_out(1)),
-        (|statement| statement.vouched[2] = [0; 32], left_out(3)),
+        (|statement| statement.vouched.clear(), skipped(1)),
+        (|statement| statement.vouched[2] = [0; 32], skipped(3)),
         (
             |statement| statement.vouched.truncate(3),
             "the state does not allow that: a recovery kit is not in the statement: prepare it again"
@@ -74,8 +74,8 @@ fn new_operators_must_endorse_all_members_and_kits() {
     let cluster = view::cluster(&replica.records).unwrap().unwrap();
     assert_eq!((cluster.operators.threshold, cluster.revision.0), (2, replica.index));
     assert!(view::grant(&replica.records, model_types::TokenId(id(1))).unwrap().is_none());
-    let again = hand_over(&replica, 1, |_| {});
-    assert_eq!(summarize(&replica.submit(again)), outdated);
+    let retry = hand_over(&replica, 1, |_| {});
+    assert_eq!(summarize(&replica.submit(retry)), outdated);
     replica.expect_ok(hand_over(&replica, 2, |statement| statement.after.threshold = 3));
     assert_eq!(view::operators_links(&replica.records).unwrap().len(), 2);
 }

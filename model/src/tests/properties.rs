@@ -29,15 +29,15 @@ pub(super) const NAMES: [&str; 3] = ["a", "b", "c"];
 
 fn change(replica: &Replica, seed: CommandSeed) -> Change {
     let [kind, a, b, c, d, _] = seed.map(u64::from);
-    let small = |number: u64| u32::try_from(number).expect("seed values are single bytes");
+    let to_u32 = |number: u64| u32::try_from(number).expect("seed values are single bytes");
     let name = NAMES[usize::from(seed[1]) % 3];
     let key = view::key(&replica.records, &model_types::Namespace::default(), name).unwrap();
     let primary = key.as_ref().map_or(1, |key| key.primary.0);
     let cluster = view::cluster(&replica.records).unwrap().expect("it was initialised");
     let (active, latest) = (cluster.active_epoch.0, cluster.latest_epoch.0);
     // Choose mostly valid arguments, and occasionally invalid ones.
-    let version = Version(if b % 4 == 0 { small(c % 5) } else { 1 + small(b) % primary });
-    let epoch = if c % 4 == 0 { small(d % 6) } else { active };
+    let version = Version(if b % 4 == 0 { to_u32(c % 5) } else { 1 + to_u32(b) % primary });
+    let epoch = if c % 4 == 0 { to_u32(d % 6) } else { active };
     let revision = (d % 5 == 0).then(|| key.as_ref().map(|key| key.revision)).flatten();
     let mut target = target(name);
     target.revision =
@@ -79,7 +79,7 @@ fn change(replica: &Replica, seed: CommandSeed) -> Change {
             },
         }),
         3 | 4 => {
-            let from = Version(if b % 5 == 0 { small(c % 5) } else { primary });
+            let from = Version(if b % 5 == 0 { to_u32(c % 5) } else { primary });
             Change::from(RotateKey { target, from, wrapped: wrapped(epoch) })
         }
         5 => Change::from(EnableKey { target }),
@@ -97,7 +97,7 @@ fn change(replica: &Replica, seed: CommandSeed) -> Change {
         16 => token(20 + a % 5),
         17 => Change::from(RevokeToken { id: TokenId(id(20 + a % 5)) }),
         18 => join_token(30 + a % 3, |token| {
-            token.uses = small(b % 3);
+            token.uses = to_u32(b % 3);
             token.ttl = Span(c * MINUTE.0);
         }),
         19 => request_join([1, 30, 31][usize::from(seed[2]) % 3], 2 + a % 5, |_| {}),
@@ -120,24 +120,24 @@ fn change(replica: &Replica, seed: CommandSeed) -> Change {
             let nodes: Vec<_> = (1..=b % 6).map(NodeId).collect();
             propose(latest + u32::from(c % 5 != 0), &nodes)
         }
-        24..=27 => acknowledge(if c % 5 == 0 { small(d % 6) } else { latest }, NodeId(1 + a % 4)),
+        24..=27 => acknowledge(if c % 5 == 0 { to_u32(d % 6) } else { latest }, NodeId(1 + a % 4)),
         28 => {
             let outgoing = view::epochs(&replica.records).unwrap().into_iter().find(|epoch| {
                 epoch.epoch.0 != active
                     && view::count_under_epoch(&replica.records, epoch.epoch).unwrap() > 0
             });
-            let from = outgoing.map_or(Epoch(small(b % 6)), |epoch| epoch.epoch);
-            let found =
+            let from = outgoing.map_or(Epoch(to_u32(b % 6)), |epoch| epoch.epoch);
+            let actual =
                 view::versions_under_epoch(&replica.records, from, None, 2 + usize::from(seed[2]))
                     .unwrap();
             let item = |(key, version)| RewrappedVersion { key, version, wrapped: wrapped(epoch) };
-            Change::from(Rewrap { from, items: found.into_iter().map(item).collect() })
+            Change::from(Rewrap { from, items: actual.into_iter().map(item).collect() })
         }
         30 => Change::from(SwitchFormat {
-            to: small(d % 4).try_into().expect("the value is below 4"),
+            to: to_u32(d % 4).try_into().expect("the value is below 4"),
         }),
         31 => kit(40 + a % 3, |kit| {
-            kit.threshold = small(b % 4).try_into().expect("the value is below 4");
+            kit.threshold = to_u32(b % 4).try_into().expect("the value is below 4");
             kit.name = if c % 5 == 0 { "same".into() } else { format!("kit-{a}") };
         }),
         32 => Change::from(DropKit { id: KitId(id(40 + a % 3)) }),
@@ -145,10 +145,10 @@ fn change(replica: &Replica, seed: CommandSeed) -> Change {
             let nodes: Vec<_> = (1..=b % 6).map(NodeId).collect();
             let pinned = view::kits(&replica.records).unwrap();
             let escrow = pinned.iter().map(|kit| (kit_statement(kit).id, vec![9; 384]));
-            let stranger = (d % 5 == 0).then(|| (KitId(id(49)), vec![9; 384]));
+            let unknown_kit = (d % 5 == 0).then(|| (KitId(id(49)), vec![9; 384]));
             Change::from(ProposeEscrowedEpoch {
                 epoch: new_epoch(latest + u32::from(c % 5 != 0), &nodes),
-                escrow: escrow.chain(stranger).collect(),
+                escrow: escrow.chain(unknown_kit).collect(),
             })
         }
         34 => Change::from(PatchKekPolicy {
@@ -156,7 +156,7 @@ fn change(replica: &Replica, seed: CommandSeed) -> Change {
             kek: KekPolicyPatch {
                 rotation_period: Some(Span(b * HOUR.0)),
                 wraps_max: (c % 2 == 0).then_some(40 + d),
-                rewrap_rate: Some(small(c)),
+                rewrap_rate: Some(to_u32(c)),
             },
         }),
         35 => Change::from(EvictLost { node, keys: b }),
@@ -177,10 +177,10 @@ fn change(replica: &Replica, seed: CommandSeed) -> Change {
             0 | 1 => {
                 let epochs = view::epochs(&replica.records).unwrap();
                 let oldest = epochs.iter().find(|epoch| epoch.state == EpochState::Draining);
-                let any = Epoch(1 + small(a) % latest);
+                let any = Epoch(1 + to_u32(a) % latest);
                 Change::from(RetireEpoch { epoch: oldest.map_or(any, |epoch| epoch.epoch) })
             }
-            2 => Change::from(ForgetEpoch { epoch: Epoch(1 + small(a) % latest), node }),
+            2 => Change::from(ForgetEpoch { epoch: Epoch(1 + to_u32(a) % latest), node }),
             _ => Change::from(PatchSettings(SettingsPatch {
                 min_destruction_after: Some(Span(c * HOUR.0)),
                 idempotency_window: Some(Span(d * HOUR.0)),
@@ -208,17 +208,17 @@ pub(super) fn command(replica: &mut Replica, seed: CommandSeed) -> Command {
 /// Returns the records that repeating a cluster-initiated change must not modify: all except the
 /// deduplication records, which may expire, and the cluster record, whose revision changes.
 fn stable_records(records: &Map) -> Map {
-    let memory = |record: &[u8]| (10..=13).contains(&record[0]) || record[0] == 17;
+    let is_volatile = |record: &[u8]| (10..=13).contains(&record[0]) || record[0] == 17;
     records
         .iter()
-        .filter(|(record, _)| !memory(record))
+        .filter(|(record, _)| !is_volatile(record))
         .map(|(record, bytes)| (record.clone(), bytes.clone()))
         .collect()
 }
 
 /// Whether the cluster issues this change itself. Such changes are not deduplicated, so they must
 /// be idempotent.
-fn compares_and_sets(change: &Change) -> bool {
+fn must_be_idempotent(change: &Change) -> bool {
     let own = [
         "Tick",
         "RotateKey",
@@ -336,7 +336,7 @@ fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
 /// rotation could miss that material.
 #[test]
 fn every_change_rejects_material_under_an_inactive_epoch() {
-    let lives = [
+    let histories = [
         (Replica::empty(), samples::commands()),
         (samples::format_2_history().0, samples::format_3_commands()),
         (samples::format_2_history().0, samples::enrolment_commands()),
@@ -349,8 +349,8 @@ fn every_change_rejects_material_under_an_inactive_epoch() {
             samples::successor_commands(),
         ),
     ];
-    let mut brought = std::collections::BTreeSet::new();
-    for (mut replica, commands) in lives {
+    let mut covered = std::collections::BTreeSet::new();
+    for (mut replica, commands) in histories {
         // Use fresh operation ids, so that no command is deduplicated.
         replica.operations = 1_000;
         for command in commands {
@@ -364,11 +364,15 @@ fn every_change_rejects_material_under_an_inactive_epoch() {
                 if blob.epoch == Epoch(other) {
                     continue;
                 }
-                let fits = blob.epoch;
+                let active_epoch = blob.epoch;
                 blob.epoch = Epoch(other);
-                let refused = replica.clone().run(&moved);
-                assert_eq!(refused, Err(Reject::StaleEpoch { active: fits }), "{moved:?}");
-                brought.insert(samples::name(&command.change));
+                let rejection = replica.clone().run(&moved);
+                assert_eq!(
+                    rejection,
+                    Err(Reject::StaleEpoch { active: active_epoch }),
+                    "{moved:?}"
+                );
+                covered.insert(samples::name(&command.change));
             }
             replica.run(&command).expect("the unmodified command is accepted");
         }
@@ -382,7 +386,7 @@ fn every_change_rejects_material_under_an_inactive_epoch() {
         "rotate-key",
         "rotate-succeeded",
     ];
-    assert_eq!(brought, expected.map(String::from).into());
+    assert_eq!(covered, expected.map(String::from).into());
 }
 
 proptest! {
@@ -423,7 +427,7 @@ proptest! {
                         prop_assert_eq!(Ok(receipt), again.map(|answer| answer.receipt));
                     }
                 }
-            } else if compares_and_sets(&command.change) {
+            } else if must_be_idempotent(&command.change) {
                 prop_assert_eq!(stable_records(&replica.records), stable_records(&before), "{:?}", command);
             }
         }

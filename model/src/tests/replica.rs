@@ -92,10 +92,10 @@ impl Replica {
         let (effects, outcome) =
             apply(&self.records, (1, self.index), command).expect("the state is readable");
         if outcome.is_err() {
-            let of_audit =
+            let is_audit_record =
                 |record: &Vec<u8>| (tables::AUDIT_HEAD..=tables::TOKEN_USE).contains(&record[0]);
             assert!(
-                effects.changes.keys().all(of_audit),
+                effects.changes.keys().all(is_audit_record),
                 "a rejection changes only the audit log: {command:?}"
             );
             assert_eq!(effects.changes.is_empty(), effects.leaves.is_empty());
@@ -133,7 +133,7 @@ impl Replica {
     pub(super) fn submit(&mut self, change: impl Into<Change>) -> Result<Receipt, Reject> {
         let change = change.into();
         let command = self.command(change);
-        self.run(&command).map(|answer| answer.receipt)
+        self.run(&command).map(|response| response.receipt)
     }
 
     #[track_caller]
@@ -232,8 +232,8 @@ pub(super) fn check_invariants(records: &Map) {
         queue(&mut destructions, &mut rotating, &key);
     }
     let due = |kind| -> BTreeSet<(Time, KeyId, Version)> {
-        let found = records.scan(&at::all_due(kind), None, usize::MAX).unwrap();
-        found.iter().map(|(record, _)| at::parse_due(record).unwrap()).collect()
+        let actual = records.scan(&at::all_due(kind), None, usize::MAX).unwrap();
+        actual.iter().map(|(record, _)| at::parse_due(record).unwrap()).collect()
     };
     assert_eq!(
         due(ScheduledAction::DestroyKey),
@@ -298,11 +298,11 @@ pub(super) fn check_invariants(records: &Map) {
         let marked = value.windows(WRAPPED_PREFIX.len()).any(|window| window == WRAPPED_PREFIX);
         assert!(!marked || record[0] == VERSION, "wrapped bytes under {record:02x?}");
         match record[0] {
-            ANSWERED => {
+            IDEMPOTENCY => {
                 let by = record[1..].split(|byte| *byte == 0).next().unwrap();
                 *live.entry(by.to_vec()).or_default() += 1;
             }
-            ANSWERED_COUNT => drop(counted.insert(record[1..].to_vec(), decode(value).unwrap())),
+            IDEMPOTENCY_COUNT => drop(counted.insert(record[1..].to_vec(), decode(value).unwrap())),
             _ => {}
         }
     }
@@ -314,7 +314,7 @@ fn check_dates(records: &Map, due: impl Fn(ScheduledAction) -> Queue) {
     let (mut dates, mut retirements, mut materials): (Queue, Queue, Queue) = Default::default();
     for key in view::all_keys(records, None, usize::MAX).unwrap() {
         dates.extend(key.next_transition_at().map(|at| (at, key.id, Version(0))));
-        retirements.extend(key.life.retirement.next_at.map(|at| (at, key.id, Version(0))));
+        retirements.extend(key.lifecycle.retirement.next_at.map(|at| (at, key.id, Version(0))));
         for stored in view::versions(records, key.id, None, usize::MAX).unwrap() {
             materials.extend(stored.material_expires_at().map(|at| (at, key.id, stored.version)));
             assert!(stored.wrapped.is_some() || stored.state != KeyState::Enabled, "{stored:?}");
@@ -336,9 +336,9 @@ fn check_exposures(records: &Map) {
         let counted = view::count_exposed(records, exposure).unwrap();
         assert_eq!(all.len() as u64, counted, "exposed by {}", exposure.node);
         let (mut paged, mut after) = (Vec::new(), None);
-        while let Some(place) = view::exposed(records, exposure, after, 1).unwrap().pop() {
-            paged.push(place);
-            after = Some(place);
+        while let Some(cursor) = view::exposed(records, exposure, after, 1).unwrap().pop() {
+            paged.push(cursor);
+            after = Some(cursor);
         }
         assert_eq!(paged, all, "page by page");
         for view::ExposureCursor { under, key, version } in all {
@@ -353,8 +353,8 @@ fn check_exposures(records: &Map) {
 }
 
 pub(super) const VERSION: u8 = 3;
-pub(super) const ANSWERED: u8 = 11;
-pub(super) const ANSWERED_COUNT: u8 = 13;
+pub(super) const IDEMPOTENCY: u8 = 11;
+pub(super) const IDEMPOTENCY_COUNT: u8 = 13;
 
 type Queue = BTreeSet<(Time, KeyId, Version)>;
 
@@ -390,7 +390,7 @@ fn check_key(
 fn queue(destructions: &mut Queue, rotating: &mut Queue, key: &Key) {
     destructions.extend(key.state.destroy_at().map(|at| (at, key.id, Version(0))));
     if key.state == KeyState::Enabled && !key.traits.is_imported() {
-        let next = key.life.is_worn.then_some(Time(0)).or(key.rotation.map(|it| it.next_at));
+        let next = key.lifecycle.is_worn.then_some(Time(0)).or(key.rotation.map(|it| it.next_at));
         rotating.extend(next.map(|at| (at, key.id, Version(0))));
     }
 }

@@ -416,13 +416,13 @@ fn samples_cover_every_change() {
 fn samples_cover_every_table() {
     // These histories have no recovery (table 23) and no format 3 admissions or CA rotation (tables
     // 29 to 32).
-    let of_3: BTreeSet<u8> = (1..=28).filter(|table| *table != 23).chain([33]).collect();
-    let lives = [
+    let format_3_tables: BTreeSet<u8> = (1..=28).filter(|table| *table != 23).chain([33]).collect();
+    let histories = [
         (history().0, (1..=20).collect()),
         (format_2_history().0, (1..=22).collect()),
-        (format_3_history().0, of_3),
+        (format_3_history().0, format_3_tables),
     ];
-    for (replica, all) in lives {
+    for (replica, all) in histories {
         let tables: BTreeSet<u8> = replica.records.keys().map(|record| record[0]).collect();
         assert_eq!(tables, all, "table 0 is reserved for the storage layer");
     }

@@ -49,15 +49,15 @@ fn one_join_token_and_grant_can_be_kept() {
         replica.expect_ok(join_token(token, |_| {}));
         replica.expect_ok(grant(token, |_| {}));
     }
-    let kept = TokenId(id(51));
-    let granted = view::grant(&replica.records, kept).unwrap();
+    let kept_token = TokenId(id(51));
+    let granted = view::grant(&replica.records, kept_token).unwrap();
     assert!(granted.is_some());
     replica
-        .create_successor(&SuccessionPlan { kept_join_token: Some(kept), ..plan(&replica) })
+        .create_successor(&SuccessionPlan { kept_join_token: Some(kept_token), ..plan(&replica) })
         .unwrap();
     let tokens = view::join_tokens(&replica.records).unwrap();
-    assert_eq!(tokens.iter().map(|token| token.id).collect::<Vec<_>>(), [kept]);
-    assert_eq!(view::grant(&replica.records, kept).unwrap(), granted);
+    assert_eq!(tokens.iter().map(|token| token.id).collect::<Vec<_>>(), [kept_token]);
+    assert_eq!(view::grant(&replica.records, kept_token).unwrap(), granted);
     assert_eq!(view::grant(&replica.records, TokenId(id(50))).unwrap(), None);
 }
 
@@ -70,8 +70,8 @@ fn dropping_credentials_resets_the_first_token() {
     replica.expect_ok(RecordFounding { first_token });
     replica.expect_ok(ClaimFirstToken);
     replica.create_successor(&SuccessionPlan { credentials: dropped(), ..plan(&replica) }).unwrap();
-    let founding = view::bootstrap_record(&replica.records).unwrap().unwrap();
-    assert_eq!((founding.first_token, founding.used), (TokenId(id(77)), false));
+    let bootstrap_record = view::bootstrap_record(&replica.records).unwrap().unwrap();
+    assert_eq!((bootstrap_record.first_token, bootstrap_record.used), (TokenId(id(77)), false));
 }
 
 #[test]
@@ -105,12 +105,12 @@ fn keys_carry_over_but_members_do_not() {
         assert_eq!(replica.version("k", version), before.version("k", version));
     }
     for (epoch, state, stored) in [(1, Draining, true), (2, Active, true), (3, Abandoned, false)] {
-        let found = view::epoch(&replica.records, Epoch(epoch)).unwrap().unwrap();
-        assert_eq!(found.state, state, "epoch {epoch}");
+        let actual = view::epoch(&replica.records, Epoch(epoch)).unwrap().unwrap();
+        assert_eq!(actual.state, state, "epoch {epoch}");
         // The new member also gets the KEK of epoch 2, which wraps no keys yet but is active.
         let expected: Vec<NodeId> = stored.then_some(five).into_iter().collect();
-        assert_eq!(found.shares.keys().copied().collect::<Vec<_>>(), expected, "epoch {epoch}");
-        assert_eq!(found.acknowledged.into_iter().collect::<Vec<_>>(), expected);
+        assert_eq!(actual.shares.keys().copied().collect::<Vec<_>>(), expected, "epoch {epoch}");
+        assert_eq!(actual.acknowledged.into_iter().collect::<Vec<_>>(), expected);
     }
     let succession = view::successions(&replica.records).unwrap().remove(0);
     assert_eq!((succession.from, succession.index), (old.id, before.index));
@@ -136,7 +136,7 @@ fn keys_carry_over_but_members_do_not() {
 }
 
 #[test]
-fn every_key_gets_a_version_under_a_kek_that_the_old_slots_never_held() {
+fn inherited_keys_rotate_under_a_new_kek() {
     let mut replica = Replica::three_nodes();
     for name in ["a", "b", "c", "d"] {
         replica.expect_ok(create(name, |_| {}));
@@ -189,7 +189,7 @@ fn every_key_gets_a_version_under_a_kek_that_the_old_slots_never_held() {
 }
 
 #[test]
-fn keys_that_are_left_out_stay_listed_until_their_owners_act() {
+fn skipped_keys_stay_listed_until_their_owners_act() {
     let mut replica = super::audit::audited();
     for name in ["a", "b", "c"] {
         replica.expect_ok(create(name, |key| key.algorithm = model_types::Algorithm::Aes256Siv));
@@ -197,7 +197,7 @@ fn keys_that_are_left_out_stay_listed_until_their_owners_act() {
     replica.create_successor(&plan(&replica)).unwrap();
     replica.expect_ok(propose(2, &[N4]));
     replica.expect_ok(acknowledge(2, N4));
-    let left_out = |replica: &Replica| {
+    let skipped = |replica: &Replica| {
         let keys = view::skipped_rotations(&replica.records, 9).unwrap();
         keys.iter().map(|key| key.name.to_string()).collect::<Vec<_>>().join(" ")
     };
@@ -207,17 +207,17 @@ fn keys_that_are_left_out_stay_listed_until_their_owners_act() {
             passed: 1,
             items: Vec::new(),
         });
-        assert_eq!(left_out(&replica), listed);
+        assert_eq!(skipped(&replica), listed);
     }
     replica.expect_ok(crate::RotateKey { target: target("a"), from: V1, wrapped: wrapped(2) });
     replica.expect_ok(disable("b"));
     let step = crate::LifecycleStep::Deactivate;
     replica.expect_ok(crate::TakeStep { target: target("c"), version: None, step });
-    assert_eq!(left_out(&replica), "b");
+    assert_eq!(skipped(&replica), "b");
 }
 
 #[test]
-fn a_plan_that_does_not_fit_is_refused() {
+fn invalid_plan_is_rejected() {
     type Case = (&'static str, fn(&mut SuccessionPlan), &'static str);
     let mut replica = Replica::three_nodes();
     replica.expect_ok(create("k", |_| {}));
@@ -239,11 +239,11 @@ fn a_plan_that_does_not_fit_is_refused() {
             "keys are wrapped under epoch 1, and there is no share of it",
         ),
     ];
-    for (says, change, expected) in cases {
+    for (case_name, change, expected) in cases {
         let mut plan = plan(&replica);
         change(&mut plan);
-        let refused = replica.clone().create_successor(&plan).unwrap_err();
-        assert_eq!(refused.to_string(), expected, "{says}");
+        let rejection = replica.clone().create_successor(&plan).unwrap_err();
+        assert_eq!(rejection.to_string(), expected, "{case_name}");
     }
     let empty = crate::create_successor(&Map::new(), &plan(&replica)).unwrap_err();
     assert!(matches!(empty, SuccessionError::Uninitialised));
@@ -283,8 +283,8 @@ fn tombstones_apply_to_restored_keys() {
             let mut plan = newer(&list)(&replica);
             plan.tombstones.as_mut().unwrap().index -= age;
             replica.create_successor(&plan).unwrap();
-            let found = replica.key("k").state.kind().as_str().trim_start_matches("destruction_");
-            assert_eq!(found, expected, "case {number}, {age} older");
+            let actual = replica.key("k").state.kind().as_str().trim_start_matches("destruction_");
+            assert_eq!(actual, expected, "case {number}, {age} older");
             assert_eq!(replica.key("other").state, KeyState::Enabled, "case {number}");
         }
     }
@@ -319,8 +319,8 @@ fn tombstones_apply_to_restored_versions() {
         let list: Vec<_> =
             forbidden.map(|forbidden| tombstone("k", Some(V1), forbidden)).into_iter().collect();
         replica.create_successor(&newer(&list)(&replica)).unwrap();
-        let found = format!("{:?}", replica.version("k", V1).state);
-        assert!(found.starts_with(expected), "{forbidden:?}: {found}");
+        let actual = format!("{:?}", replica.version("k", V1).state);
+        assert!(actual.starts_with(expected), "{forbidden:?}: {actual}");
         assert!(matches!(replica.version("k", V2).state, KeyState::Enabled));
     }
     // Tombstones for keys and versions that were created after the backup are ignored.
@@ -337,10 +337,10 @@ fn tombstones() -> impl Strategy<Value = Tombstones> {
         Just(TombstoneState::DestructionScheduled { at: START_TIME.plus(DAY) }),
         Just(TombstoneState::Destroyed),
     ];
-    let stone = (0..NAMES.len(), prop::option::of(1..4_u32), forbidden).prop_map(
+    let entry = (0..NAMES.len(), prop::option::of(1..4_u32), forbidden).prop_map(
         |(name, version, forbidden)| tombstone(NAMES[name], version.map(Version), forbidden),
     );
-    (prop::collection::vec(stone, 0..4), 0..100_u64).prop_map(|(list, index)| Tombstones {
+    (prop::collection::vec(entry, 0..4), 0..100_u64).prop_map(|(list, index)| Tombstones {
         cluster: None,
         index,
         list,
@@ -349,8 +349,8 @@ fn tombstones() -> impl Strategy<Value = Tombstones> {
 
 /// Returns all key versions, indexed by storage key.
 fn versions(records: &Map) -> BTreeMap<Vec<u8>, KeyVersion> {
-    let of_versions = records.iter().filter(|(record, _)| record[0] == VERSION);
-    of_versions.map(|(record, value)| (record.clone(), trust::decode(value).unwrap())).collect()
+    let version_records = records.iter().filter(|(record, _)| record[0] == VERSION);
+    version_records.map(|(record, value)| (record.clone(), trust::decode(value).unwrap())).collect()
 }
 
 proptest! {

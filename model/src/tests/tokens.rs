@@ -10,11 +10,11 @@ use crate::{
 };
 
 #[test]
-fn a_token_is_made_and_revoked() {
+fn token_is_created_and_revoked() {
     let mut replica = Replica::single_node();
     replica.expect_ok(token(20));
-    let made = view::token_by_digest(&replica.records, &[20; 32]).unwrap().expect("it is found");
-    assert_eq!((made.name.as_str(), made.expires_at), ("t20", Some(START_TIME.plus(DAY))));
+    let created = view::token_by_digest(&replica.records, &[20; 32]).unwrap().expect("it is found");
+    assert_eq!((created.name.as_str(), created.expires_at), ("t20", Some(START_TIME.plus(DAY))));
     assert_eq!(view::tokens(&replica.records).unwrap().len(), 2, "and the bootstrap token");
     let revoke = Change::from(RevokeToken { id: TokenId(id(20)) });
     replica.expect_ok(revoke.clone());
@@ -75,7 +75,7 @@ fn token_ids_and_digests_are_unique() {
 }
 
 #[test]
-fn settings_keep_their_bounds() {
+fn settings_are_range_checked() {
     let mut replica = Replica::single_node();
     let destruction =
         |span| SettingsPatch { min_destruction_after: Some(span), ..SettingsPatch::default() };
@@ -102,7 +102,7 @@ fn settings_keep_their_bounds() {
 }
 
 #[test]
-fn an_id_is_read_as_it_is_written() {
+fn id_text_round_trips() {
     let id = TokenId(id(20));
     assert_eq!(TokenId::parse(&id.to_string()), Some(id));
     for text in ["", "a5", "+5a5a5a5a5a5a5a50000000000000014", "ü5a5a5a5a5a5a5a5000000000000014"] {

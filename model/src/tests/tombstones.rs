@@ -84,7 +84,7 @@ fn a_restore_reproduces_the_state_and_phase_of_keys_and_versions() {
             backup.create_successor(&SuccessionPlan { tombstones, ..plan(&backup) }).unwrap();
             let lifecycle = |replica: &Replica| {
                 let (key, stored) = (replica.key("k"), replica.version("k", V1));
-                (key.state, key.life.phase, stored.state, stored.phase)
+                (key.state, key.lifecycle.phase, stored.state, stored.phase)
             };
             assert_eq!(lifecycle(&backup), lifecycle(&live), "{steps:?} of {version:?}");
         }

@@ -24,13 +24,13 @@ impl<R: Records> ApplyContext<'_, R> {
             self.draft.remove(witness_record_key(WITNESS, witness));
             self.draft.remove(witness_record_key(WITNESSED, witness));
         }
-        let nothing = self.empty_cosignature();
+        let empty = self.empty_cosignature();
         for witness in new {
-            let kept = old.iter().find(|(known, _)| known.vkey == witness.vkey);
+            let previous = old.iter().find(|(known, _)| known.vkey == witness.vkey);
             self.draft.put(witness_record_key(WITNESS, witness), witness);
             self.draft.put(
                 witness_record_key(WITNESSED, witness),
-                kept.map_or(&nothing, |(_, last)| last),
+                previous.map_or(&empty, |(_, last)| last),
             );
         }
         Ok(())

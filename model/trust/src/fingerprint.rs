@@ -46,10 +46,10 @@ mod tests {
 
     #[test]
     fn another_key_has_another_fingerprint() {
-        let shown = fingerprint(&[1; 128], &[9; 3]);
-        assert_eq!(shown.split('-').filter(|group| group.len() == 5).count(), 10);
-        assert_eq!(shown.len(), 59);
-        assert_ne!(shown, fingerprint(&[1; 128], &[9, 9, 8]));
-        assert_ne!(shown, fingerprint(&[1; 127], &[1, 9, 9, 9]), "lengths are part of it");
+        let text = fingerprint(&[1; 128], &[9; 3]);
+        assert_eq!(text.split('-').filter(|group| group.len() == 5).count(), 10);
+        assert_eq!(text.len(), 59);
+        assert_ne!(text, fingerprint(&[1; 128], &[9, 9, 8]));
+        assert_ne!(text, fingerprint(&[1; 127], &[1, 9, 9, 9]), "lengths are part of it");
     }
 }

@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn wildcard_matches_any_substring() {
-        for (pattern, name, fits) in [
+        for (pattern, name, expected) in [
             ("n1", "n1", true),
             ("n1", "n12", false),
             ("kms-*", "kms-0", true),
@@ -98,7 +98,7 @@ mod tests {
             ("*ab*ab*", "abaab", true),
             ("*ü*", "aüb", true),
         ] {
-            assert_eq!(matches(pattern, name), fits, "{pattern} {name}");
+            assert_eq!(matches(pattern, name), expected, "{pattern} {name}");
         }
     }
 

@@ -86,21 +86,21 @@ impl TrustRoot {
     /// Follows a chain of signed operator changes and returns the updated pins. Stops at the first
     /// change that fails verification, and returns that error too.
     pub fn follow_links(&self, links: &[OperatorsLink]) -> (Self, Option<OperatorChainError>) {
-        let mut pinned = self.clone();
+        let mut trust_root = self.clone();
         for link in links {
             let number = decode::<OperatorsStatement>(&link.statement)
                 .map_or(0, |statement| statement.number);
-            if number != pinned.number.saturating_add(1) {
+            if number != trust_root.number.saturating_add(1) {
                 continue;
             }
-            match verify_link(pinned.lineage, pinned.number, &pinned.operators, link) {
-                Ok(statement) => pinned = Self::from_link(pinned.lineage, statement),
-                Err(refused) => {
-                    return (pinned, Some(OperatorChainError { number, cause: refused }));
+            match verify_link(trust_root.lineage, trust_root.number, &trust_root.operators, link) {
+                Ok(statement) => trust_root = Self::from_link(trust_root.lineage, statement),
+                Err(error) => {
+                    return (trust_root, Some(OperatorChainError { number, cause: error }));
                 }
             }
         }
-        (pinned, None)
+        (trust_root, None)
     }
 
     /// Verifies and decodes a member's statement. It must be signed by enough operators, or by the
@@ -211,11 +211,11 @@ impl TrustRoot {
         lineage: impl FnOnce(&T) -> Lineage,
     ) -> Result<T, StatementError> {
         let statement = decode_canonical(bytes)?;
-        let found = lineage(&statement);
-        if found == self.lineage {
+        let actual = lineage(&statement);
+        if actual == self.lineage {
             Ok(statement)
         } else {
-            Err(StatementError::ForeignLineage { found })
+            Err(StatementError::ForeignLineage { found: actual })
         }
     }
 }

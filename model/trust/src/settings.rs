@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_lowering_to_less_than_a_day_loosens() {
+    fn only_lowering_below_a_day_needs_approval() {
         for (in_force, wait, loosens) in [
             (24, 23, true),
             (48, 0, true),
@@ -87,12 +87,12 @@ mod tests {
             (1, 1, false),
             (0, 2, false),
         ] {
-            let found = SafeguardOverride::for_settings(
+            let actual = SafeguardOverride::for_settings(
                 Span::from_hours(in_force),
                 Some(Span::from_hours(wait)),
                 Some(false),
             );
-            assert_eq!(!found.is_empty(), loosens, "from {in_force} h to {wait} h");
+            assert_eq!(!actual.is_empty(), loosens, "from {in_force} h to {wait} h");
         }
     }
 }

@@ -48,19 +48,19 @@ fn node(statement: &MemberStatement, signers: &[&OperatorKey]) -> Node {
     Node { id: statement.node, statement: bytes, signatures }
 }
 
-fn verify(pinned: &TrustRoot, node: &Node) -> Result<MemberStatement, StatementError> {
-    pinned.verify_member(node.id, &node.statement, &node.signatures)
+fn verify(trust_root: &TrustRoot, node: &Node) -> Result<MemberStatement, StatementError> {
+    trust_root.verify_member(node.id, &node.statement, &node.signatures)
 }
 
 #[test]
 fn only_enough_pinned_operators_admit_exactly_this_member() {
-    let (keys, pinned) = operators(3, 2);
+    let (keys, trust_root) = operators(3, 2);
     let (outsiders, _) = operators(2, 1);
     let (a, b) = (&keys[0], &keys[1]);
     let good = statement(4);
-    assert_eq!(verify(&pinned, &node(&good, &[a, b])), Ok(good.clone()));
+    assert_eq!(verify(&trust_root, &node(&good, &[a, b])), Ok(good.clone()));
 
-    let few = |found| Err(StatementError::TooFewSigners { expected: 2, found });
+    let too_few = |actual| Err(StatementError::TooFewSigners { expected: 2, found: actual });
     let mut wrong_signature = node(&good, &[a, b]);
     wrong_signature.signatures[1].bytes[3] ^= 1;
     let mut other_purpose = node(&good, &[a, b]);
@@ -74,13 +74,13 @@ fn only_enough_pinned_operators_admit_exactly_this_member() {
     trailing.statement.push(0);
 
     for (case, node, expected) in [
-        ("nobody signed", node(&good, &[]), few(0)),
-        ("one signed", node(&good, &[a]), few(1)),
-        ("one signed twice", node(&good, &[a, a]), few(1)),
-        ("an unknown key signed", node(&good, &[a, &outsiders[0], &outsiders[1]]), few(1)),
-        ("a signature was changed", wrong_signature, few(1)),
-        ("a signature for something else", other_purpose, few(1)),
-        ("the enrolment key was swapped", swapped_enrolment, few(0)),
+        ("nobody signed", node(&good, &[]), too_few(0)),
+        ("one signed", node(&good, &[a]), too_few(1)),
+        ("one signed twice", node(&good, &[a, a]), too_few(1)),
+        ("an unknown key signed", node(&good, &[a, &outsiders[0], &outsiders[1]]), too_few(1)),
+        ("a signature was changed", wrong_signature, too_few(1)),
+        ("a signature for something else", other_purpose, too_few(1)),
+        ("the enrolment key was swapped", swapped_enrolment, too_few(0)),
         (
             "another lineage",
             node(&foreign, &[a, b]),
@@ -93,13 +93,13 @@ fn only_enough_pinned_operators_admit_exactly_this_member() {
         ),
         ("a byte follows", trailing, Err(StatementError::Malformed)),
     ] {
-        assert_eq!(verify(&pinned, &node), expected, "{case}");
+        assert_eq!(verify(&trust_root, &node), expected, "{case}");
     }
 }
 
 #[test]
 fn grant_signature_replaces_operator_signatures() {
-    let (keys, pinned) = operators(3, 2);
+    let (keys, trust_root) = operators(3, 2);
     let (outsiders, _) = operators(2, 2);
     let (ours, other) = (OperatorKey::generate().unwrap(), OperatorKey::generate().unwrap());
     let bounds = GrantStatement {
@@ -128,17 +128,17 @@ fn grant_signature_replaces_operator_signatures() {
     let purpose = GRANTED_MEMBER;
     let good = statement(4);
     let grant = granted(&bounds, &keys[..2]);
-    let verified = |node: &Node| verify(&pinned, node);
+    let verified = |node: &Node| verify(&trust_root, node);
     assert_eq!(verified(&vouched(&good, grant.clone(), &ours, purpose)), Ok(good.clone()));
 
-    let misfit = MemberStatement { name: "kms-4".into(), ..good.clone() };
+    let wrong_name = MemberStatement { name: "kms-4".into(), ..good.clone() };
     let foreign = GrantStatement { lineage: Lineage([8; 16]), ..bounds.clone() };
-    let few = |found| StatementError::TooFewSigners { expected: 2, found };
+    let too_few = |actual| StatementError::TooFewSigners { expected: 2, found: actual };
     let mut swapped = vouched(&good, grant.clone(), &ours, purpose);
     swapped.statement = MemberStatement { identity: vec![9], ..good.clone() }.to_bytes();
     for (case, node, expected) in [
-        ("one operator", vouched(&good, granted(&bounds, &keys[..1]), &ours, purpose), few(1)),
-        ("strangers", vouched(&good, granted(&bounds, &outsiders), &ours, purpose), few(0)),
+        ("one operator", vouched(&good, granted(&bounds, &keys[..1]), &ours, purpose), too_few(1)),
+        ("strangers", vouched(&good, granted(&bounds, &outsiders), &ours, purpose), too_few(0)),
         (
             "another key",
             vouched(&good, grant.clone(), &other, purpose),
@@ -152,7 +152,7 @@ fn grant_signature_replaces_operator_signatures() {
         ("another statement", swapped, StatementError::BadGrantSignature),
         (
             "another name",
-            vouched(&misfit, grant, &ours, purpose),
+            vouched(&wrong_name, grant, &ours, purpose),
             StatementError::NotGranted("kms-4".into()),
         ),
         (
@@ -167,7 +167,7 @@ fn grant_signature_replaces_operator_signatures() {
 
 #[test]
 fn kit_requires_signatures_on_its_own_statement() {
-    let (keys, pinned) = operators(2, 2);
+    let (keys, trust_root) = operators(2, 2);
     let (outsiders, _) = operators(2, 1);
     let kit = |lineage| KitStatement {
         lineage,
@@ -183,44 +183,49 @@ fn kit_requires_signatures_on_its_own_statement() {
     let good = kit(LINEAGE);
     let bytes = good.to_bytes();
     let signed = sign(KIT, &bytes, &keys);
-    assert_eq!(pinned.verify_kit(&bytes, &signed), Ok(good));
-    let few = |found| Err(StatementError::TooFewSigners { expected: 2, found });
-    assert_eq!(pinned.verify_kit(&bytes, &signed[..1]), few(1));
+    assert_eq!(trust_root.verify_kit(&bytes, &signed), Ok(good));
+    let too_few = |actual| Err(StatementError::TooFewSigners { expected: 2, found: actual });
+    assert_eq!(trust_root.verify_kit(&bytes, &signed[..1]), too_few(1));
     let others = sign(KIT, &bytes, &outsiders);
-    assert_eq!(pinned.verify_kit(&bytes, &others), few(0));
+    assert_eq!(trust_root.verify_kit(&bytes, &others), too_few(0));
     let as_member = sign(MEMBER, &bytes, &keys);
-    assert_eq!(pinned.verify_kit(&bytes, &as_member), few(0));
+    assert_eq!(trust_root.verify_kit(&bytes, &as_member), too_few(0));
     let foreign = kit(Lineage([8; 16])).to_bytes();
     let signed = sign(KIT, &foreign, &keys);
-    let found = Lineage([8; 16]);
-    assert_eq!(pinned.verify_kit(&foreign, &signed), Err(StatementError::ForeignLineage { found }));
+    let actual = Lineage([8; 16]);
+    assert_eq!(
+        trust_root.verify_kit(&foreign, &signed),
+        Err(StatementError::ForeignLineage { found: actual })
+    );
     let longer = [&bytes[..], &[0]].concat();
-    assert_eq!(pinned.verify_kit(&longer, &signed), Err(StatementError::Malformed));
+    assert_eq!(trust_root.verify_kit(&longer, &signed), Err(StatementError::Malformed));
 }
 
 #[test]
 fn zero_threshold_still_requires_a_signature() {
-    let (_, mut pinned) = operators(1, 1);
-    pinned.operators.threshold = 0;
-    let unsigned = verify(&pinned, &node(&statement(1), &[]));
+    let (_, mut trust_root) = operators(1, 1);
+    trust_root.operators.threshold = 0;
+    let unsigned = verify(&trust_root, &node(&statement(1), &[]));
     assert_eq!(unsigned, Err(StatementError::TooFewSigners { expected: 1, found: 0 }));
-    assert!(pinned.operators.check().is_err());
+    assert!(trust_root.operators.check().is_err());
 }
 
 #[test]
 fn signers_are_identified() {
-    let (keys, pinned) = operators(2, 2);
+    let (keys, trust_root) = operators(2, 2);
     let (outsiders, _) = operators(1, 1);
     let bytes = statement(1).to_bytes();
     let signed: Vec<u8> = [&keys[1], &keys[0], &outsiders[0]]
         .iter()
         .flat_map(|key| key.sign(MEMBER, &bytes))
         .collect();
-    let found: Vec<_> = identify_signers(&pinned.operators.keys, MEMBER, &bytes, &signed)
+    let actual: Vec<_> = identify_signers(&trust_root.operators.keys, MEMBER, &bytes, &signed)
         .iter()
         .map(|signature| signature.by)
         .collect();
-    assert_eq!(found, [keys[1].public().0, keys[0].public().0]);
-    assert!(identify_signers(&pinned.operators.keys, MEMBER, &bytes, &signed[..63]).is_empty());
-    assert!(identify_signers(&pinned.operators.keys, MEMBER, &bytes, &signed[128..]).is_empty());
+    assert_eq!(actual, [keys[1].public().0, keys[0].public().0]);
+    assert!(identify_signers(&trust_root.operators.keys, MEMBER, &bytes, &signed[..63]).is_empty());
+    assert!(
+        identify_signers(&trust_root.operators.keys, MEMBER, &bytes, &signed[128..]).is_empty()
+    );
 }

@@ -32,8 +32,8 @@ impl Label {
     /// Validates a label value, which may be empty.
     pub fn value(text: impl Into<String>) -> Result<Self, LabelError> {
         let text = text.into();
-        let fits = text.len() <= LABEL_MAX && is_plain_line(&text);
-        if fits { Ok(Self(text)) } else { Err(LabelError::Text) }
+        let is_valid = text.len() <= LABEL_MAX && is_plain_line(&text);
+        if is_valid { Ok(Self(text)) } else { Err(LabelError::Text) }
     }
 
     pub fn as_str(&self) -> &str {

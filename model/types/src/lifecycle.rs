@@ -77,8 +77,8 @@ impl State {
 
     /// Builds the error message for an operation that this state forbids. The argument names the
     /// key or version.
-    pub fn rejection_message(self, what: &str) -> String {
-        let why = match self {
+    pub fn rejection_message(self, subject: &str) -> String {
+        let reason = match self {
             Self::PendingImport => "has no material: import it first",
             Self::PreActive => "is not active yet: activate it first",
             Self::Enabled => "is enabled",
@@ -89,11 +89,11 @@ impl State {
                 "is compromised, which is final: it only processes, and only with `accept_compromised`"
             }
             Self::DestructionScheduled => {
-                return format!("the destruction of {what} is scheduled: cancel it first");
+                return format!("the destruction of {subject} is scheduled: cancel it first");
             }
             Self::Destroyed => "is destroyed, which is final",
         };
-        format!("{what} {why}")
+        format!("{subject} {reason}")
     }
 }
 

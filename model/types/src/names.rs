@@ -104,8 +104,9 @@ impl KeyName {
         if !first.is_ascii_alphanumeric() {
             return Err(KeyNameError::Start);
         }
-        let fits = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
-        if !text.bytes().all(fits) {
+        let is_valid =
+            |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
+        if !text.bytes().all(is_valid) {
             return Err(KeyNameError::Character);
         }
         Ok(())
@@ -136,8 +137,8 @@ impl NodeName {
     pub fn new(text: impl Into<String>) -> Result<Self, NodeNameError> {
         let text = text.into();
         let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-        let fits = (1..=Self::MAX).contains(&text.len()) && text.chars().all(plain);
-        if fits { Ok(Self(text)) } else { Err(NodeNameError) }
+        let is_valid = (1..=Self::MAX).contains(&text.len()) && text.chars().all(plain);
+        if is_valid { Ok(Self(text)) } else { Err(NodeNameError) }
     }
 }
 
@@ -160,8 +161,8 @@ impl Name {
     pub fn new(text: impl Into<String>) -> Result<Self, NameError> {
         let text = text.into();
         let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
-        let fits = (1..=Self::MAX).contains(&text.len()) && text.bytes().all(plain);
-        if fits && !text.starts_with('-') { Ok(Self(text)) } else { Err(NameError) }
+        let is_valid = (1..=Self::MAX).contains(&text.len()) && text.bytes().all(plain);
+        if is_valid && !text.starts_with('-') { Ok(Self(text)) } else { Err(NameError) }
     }
 }
 

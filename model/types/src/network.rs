@@ -22,8 +22,8 @@ impl Network {
     /// Whether the network contains `address`. An IPv4-mapped IPv6 address is treated as IPv4.
     pub fn contains(self, address: IpAddr) -> bool {
         let (own, other) = (self.address, address.to_canonical());
-        let differing = (bits(own) ^ bits(other)).leading_zeros();
-        own.is_ipv4() == other.is_ipv4() && differing >= u32::from(self.prefix)
+        let common_prefix = (bits(own) ^ bits(other)).leading_zeros();
+        own.is_ipv4() == other.is_ipv4() && common_prefix >= u32::from(self.prefix)
     }
 }
 
@@ -41,12 +41,13 @@ impl FromStr for Network {
     fn from_str(text: &str) -> Result<Self, NetworkError> {
         let (address, prefix) = text.split_once('/').map_or((text, None), |(a, p)| (a, Some(p)));
         let address: IpAddr = address.parse().map_err(|_| NetworkError)?;
-        let whole = if address.is_ipv4() { 32 } else { 128 };
+        let address_bits = if address.is_ipv4() { 32 } else { 128 };
         let is_digits = |text: &&str| text.bytes().all(|byte| byte.is_ascii_digit());
-        let prefix = prefix.map_or(Some(whole), |it| Some(it).filter(is_digits)?.parse().ok());
+        let prefix =
+            prefix.map_or(Some(address_bits), |it| Some(it).filter(is_digits)?.parse().ok());
         // Reject IPv4-mapped networks. They would never match, because `contains` converts such
         // addresses to IPv4.
-        let prefix = prefix.filter(|it| *it <= whole && address == address.to_canonical());
+        let prefix = prefix.filter(|it| *it <= address_bits && address == address.to_canonical());
         Ok(Self { address, prefix: prefix.ok_or(NetworkError)? })
     }
 }
@@ -74,8 +75,8 @@ mod tests {
             ("2001:db8::/32", "2001:db8:1::1", true),
             ("2001:db8::/33", "2001:db8:8000::1", false),
         ] {
-            let found = network.parse::<Network>().unwrap().contains(address.parse().unwrap());
-            assert_eq!(found, contains, "{network} and {address}");
+            let actual = network.parse::<Network>().unwrap().contains(address.parse().unwrap());
+            assert_eq!(actual, contains, "{network} and {address}");
         }
     }
 

@@ -25,16 +25,16 @@ fn compare(page: &str, head: &[&str], rows: impl Iterator<Item = Vec<String>>) {
     let expected = table([head.iter().map(ToString::to_string).collect()].into_iter().chain(rows));
     let text = std::fs::read_to_string(&path).unwrap();
     let (before, rest) = text.split_at(text.find(&format!("\n| {} |", head[0])).unwrap() + 1);
-    let (found, after) = rest.split_at(rest.find("\n\n").unwrap() + 1);
-    if std::env::var("GOLDEN").is_ok_and(|verb| verb == "write") {
+    let (actual, after) = rest.split_at(rest.find("\n\n").unwrap() + 1);
+    if std::env::var("GOLDEN").is_ok_and(|mode| mode == "write") {
         std::fs::write(&path, [before, &expected, after].concat()).unwrap();
     } else {
-        assert_eq!(found, expected, "{page}");
+        assert_eq!(actual, expected, "{page}");
     }
 }
 
 #[test]
-fn the_manual_has_the_lifecycle_and_the_catalogue() {
+fn documented_tables_match_the_code() {
     let cell = |state: &State, operation| match state.rule(operation) {
         StateRule::Allowed => "yes".to_owned(),
         StateRule::IfAccepted => "if accepted".to_owned(),
@@ -56,7 +56,7 @@ fn the_manual_has_the_lifecycle_and_the_catalogue() {
             it.wrapping_schemes().iter().filter(|one| !it.encryption_schemes().contains(one)),
         );
         let notes = [
-            it.messages_max().map(|most| format!("2^{} messages a version", most.ilog2())),
+            it.messages_max().map(|max| format!("2^{} messages a version", max.ilog2())),
             it.is_deterministic().then(|| "deterministic".into()),
             it.is_draft().then(|| "a draft".into()),
         ];
@@ -68,13 +68,17 @@ fn the_manual_has_the_lifecycle_and_the_catalogue() {
         Algorithm::ALL.iter().map(row),
     );
 
-    let row = |what: &KeyUse| {
-        let fits = |purpose: &&Purpose| {
-            Algorithm::ALL
-                .iter()
-                .any(|it| it.purposes().contains(purpose) && what.is_supported_by(*it, **purpose))
+    let row = |key_use: &KeyUse| {
+        let is_valid = |purpose: &&Purpose| {
+            Algorithm::ALL.iter().any(|it| {
+                it.purposes().contains(purpose) && key_use.is_supported_by(*it, **purpose)
+            })
         };
-        vec![what.to_string(), what.operation().to_string(), code(Purpose::ALL.iter().filter(fits))]
+        vec![
+            key_use.to_string(),
+            key_use.operation().to_string(),
+            code(Purpose::ALL.iter().filter(is_valid)),
+        ]
     };
     compare("reference/algorithms.md", &["use", "kind", "purposes"], KeyUse::ALL.iter().map(row));
 }

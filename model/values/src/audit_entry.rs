@@ -83,7 +83,7 @@ impl AuditEntry {
 
     /// Builds the entry for the audit leaf at `index`. `leaf` must be the decoded form of `bytes`.
     pub fn of(index: u64, bytes: &[u8], leaf: Leaf, is_response_lost: bool) -> Self {
-        let (stamp, rests_on) = (leaf.stamp, read_set(&leaf));
+        let (header, rests_on) = (leaf.stamp, read_set(&leaf));
         let non_empty = |text: String| Some(text).filter(|text| !text.is_empty());
         let key = |key: merkle_log::KeyUse| AuditKey {
             name: non_empty(key.name),
@@ -94,17 +94,17 @@ impl AuditEntry {
         };
         let roles = ROLES.iter().enumerate().filter(|(bit, _)| leaf.roles & (1 << bit) != 0);
         let lost = non_empty(leaf.lost.iter().map(u64::to_string).collect::<Vec<_>>().join(","));
-        let is_unknown = is_response_lost && stamp.outcome == Outcome::Released;
+        let is_unknown = is_response_lost && header.outcome == Outcome::Released;
         Self {
             leaf: index,
             bytes: Bytes64(bytes.to_vec()),
-            operation: hex::encode(stamp.operation),
-            attempt: stamp.attempt.into(),
-            at: Time(stamp.at).min(Time::MAX),
-            index: stamp.index,
-            term: stamp.term,
-            outcome: stamp.outcome.as_str().into(),
-            effective: if is_unknown { Self::UNKNOWN } else { stamp.outcome.as_str() }.into(),
+            operation: hex::encode(header.operation),
+            attempt: header.attempt.into(),
+            at: Time(header.at).min(Time::MAX),
+            index: header.index,
+            term: header.term,
+            outcome: header.outcome.as_str().into(),
+            effective: if is_unknown { Self::UNKNOWN } else { header.outcome.as_str() }.into(),
             reason: non_empty(leaf.reason),
             action: leaf.action,
             principal: leaf.who.to_string(),
@@ -117,7 +117,7 @@ impl AuditEntry {
             source: leaf.source.map(|source| source.to_string()).unwrap_or_default(),
             edge: leaf.edge,
             aad: leaf.aad.map(|tag| tag.to_string()),
-            decided_at: Time(stamp.at.saturating_sub(leaf.age)).min(Time::MAX),
+            decided_at: Time(header.at.saturating_sub(leaf.age)).min(Time::MAX),
             again: leaf.again,
             details: leaf
                 .details
@@ -129,17 +129,17 @@ impl AuditEntry {
 }
 
 fn read_set(leaf: &Leaf) -> Vec<AuditAnchor> {
-    let anchor = |what: &str, id, revision| AuditAnchor { what: what.into(), id, revision };
+    let entry = |kind: &str, id, revision| AuditAnchor { what: kind.into(), id, revision };
     let mut all = Vec::new();
     for key in &leaf.keys {
         let id = hex::encode(key.id.unwrap_or_default());
-        all.push(anchor("key", id.clone(), key.revision));
-        all.push(anchor("version", format!("{id}/{}", key.version), key.version_revision));
+        all.push(entry("key", id.clone(), key.revision));
+        all.push(entry("version", format!("{id}/{}", key.version), key.version_revision));
     }
-    all.retain(|anchor| anchor.revision > 0);
+    all.retain(|entry| entry.revision > 0);
     if let AuditActor::Token(id) = leaf.who {
-        all.push(anchor("token", hex::encode(id), 0));
+        all.push(entry("token", hex::encode(id), 0));
     }
-    all.extend(leaf.rests_on.iter().map(|it| anchor(&it.what, it.id.clone(), it.revision)));
+    all.extend(leaf.rests_on.iter().map(|it| entry(&it.what, it.id.clone(), it.revision)));
     all
 }

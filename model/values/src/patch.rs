@@ -38,8 +38,8 @@ impl<T> Patch<T> {
 
 /// `Some` sets the field, and `None` leaves it unchanged.
 impl<T> From<Option<T>> for Patch<T> {
-    fn from(given: Option<T>) -> Self {
-        given.map_or(Self::Keep, Self::Set)
+    fn from(value: Option<T>) -> Self {
+        value.map_or(Self::Keep, Self::Set)
     }
 }
 

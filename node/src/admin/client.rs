@@ -36,7 +36,7 @@ pub(crate) enum AdminClientError {
     #[error("{}: {source}: run this as the user of the server, or as root", socket.display())]
     Denied { socket: PathBuf, source: io::Error },
     #[error("{}: {source}", socket.display())]
-    Broken { socket: PathBuf, source: Box<dyn std::error::Error + Send + Sync> },
+    Transport { socket: PathBuf, source: Box<dyn std::error::Error + Send + Sync> },
     #[error("the server runs an older version, which does not know this command")]
     UnsupportedCommand,
     #[error("{0}")]
@@ -62,7 +62,7 @@ impl AdminClient {
     }
 
     /// Fails if the current user is denied access to the socket. A missing socket is not an error.
-    pub(crate) fn check(&self) -> Result<(), AdminClientError> {
+    pub(crate) fn check_access(&self) -> Result<(), AdminClientError> {
         match SocketPath::new(&self.socket)
             .and_then(|path| std::os::unix::net::UnixStream::connect(path.as_ref()))
         {
@@ -74,10 +74,10 @@ impl AdminClient {
     }
 
     /// Returns the id of the process listening on the socket, or `None` if no server is running.
-    pub(crate) async fn process(&self) -> Result<Option<Pid>, AdminClientError> {
-        self.check()?;
+    pub(crate) async fn server_pid(&self) -> Result<Option<Pid>, AdminClientError> {
+        self.check_access()?;
         let Ok(stream) = self.connect().await else { return Ok(None) };
-        let peer = stream.peer_cred().map_err(self.broken())?;
+        let peer = stream.peer_cred().map_err(self.transport_error())?;
         Ok(peer.pid().and_then(Pid::from_raw))
     }
 
@@ -88,11 +88,11 @@ impl AdminClient {
     /// Like [`AdminClient::node`], but waits for a server that is still starting and generating its
     /// HSM keys.
     pub(crate) async fn wait_for_node(&self) -> Result<NodeView, AdminClientError> {
-        let give_up = Instant::now() + STARTUP_TIMEOUT;
+        let deadline = Instant::now() + STARTUP_TIMEOUT;
         let mut has_warned = false;
         loop {
             match self.node().await {
-                Err(AdminClientError::NoServer { .. }) if Instant::now() < give_up => {
+                Err(AdminClientError::NoServer { .. }) if Instant::now() < deadline => {
                     if !std::mem::replace(&mut has_warned, true) {
                         print_stderr("no server answers yet: waiting for it to start");
                     }
@@ -107,9 +107,9 @@ impl AdminClient {
     /// its certificate shortly after it starts serving. Times out silently, because the node is a
     /// member either way.
     pub(crate) async fn await_ready(&self) {
-        let give_up = Instant::now() + READY_TIMEOUT;
+        let deadline = Instant::now() + READY_TIMEOUT;
         let is_ready = |node: NodeView| node.phase == "serving" && node.ready != Some(false);
-        while Instant::now() < give_up && !self.node().await.is_ok_and(is_ready) {
+        while Instant::now() < deadline && !self.node().await.is_ok_and(is_ready) {
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -120,9 +120,9 @@ impl AdminClient {
 
     pub(crate) async fn bootstrap(
         &self,
-        found: &BootstrapRequest,
+        request: &BootstrapRequest,
     ) -> Result<BootstrapResponse, AdminClientError> {
-        self.call(Method::POST, "/v1/init", found).await
+        self.call(Method::POST, "/v1/init", request).await
     }
 
     /// Starts a join and returns immediately. Poll [`AdminClient::node`] for progress.
@@ -138,7 +138,7 @@ impl AdminClient {
     }
 
     /// Announces that the node is about to stop, and returns whether that is safe yet.
-    pub(crate) async fn leave(&self) -> Result<DrainResponse, AdminClientError> {
+    pub(crate) async fn request_drain(&self) -> Result<DrainResponse, AdminClientError> {
         self.call(Method::POST, "/v1/leave", &()).await
     }
 
@@ -184,22 +184,23 @@ impl AdminClient {
             .map_err(|source| AdminClientError::NoServer { socket: self.socket.clone(), source })?;
         let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
             .await
-            .map_err(self.broken())?;
+            .map_err(self.transport_error())?;
         let driver = tokio::spawn(connection);
-        let body = serde_json::to_vec(body).map_err(self.broken())?;
+        let body = serde_json::to_vec(body).map_err(self.transport_error())?;
         let request = Request::builder()
             .method(method)
             .uri(path)
             .header(header::HOST, "localhost")
             .header(header::CONTENT_TYPE, "application/json")
             .body(Full::new(Bytes::from(body)))
-            .map_err(self.broken())?;
-        let answer = sender.send_request(request).await.map_err(self.broken())?;
-        let status = answer.status();
-        let bytes = answer.into_body().collect().await.map_err(self.broken())?.to_bytes();
+            .map_err(self.transport_error())?;
+        let response = sender.send_request(request).await.map_err(self.transport_error())?;
+        let status = response.status();
+        let bytes =
+            response.into_body().collect().await.map_err(self.transport_error())?.to_bytes();
         driver.abort();
         if status.is_success() {
-            serde_json::from_slice(&bytes).map_err(self.broken())
+            serde_json::from_slice(&bytes).map_err(self.transport_error())
         } else if status == StatusCode::NOT_FOUND {
             Err(AdminClientError::UnsupportedCommand)
         } else {
@@ -212,10 +213,13 @@ impl AdminClient {
         UnixStream::connect(&address).await
     }
 
-    fn broken<E: std::error::Error + Send + Sync + 'static>(
+    fn transport_error<E: std::error::Error + Send + Sync + 'static>(
         &self,
     ) -> impl Fn(E) -> AdminClientError {
         let socket = self.socket.clone();
-        move |source| AdminClientError::Broken { socket: socket.clone(), source: Box::new(source) }
+        move |source| AdminClientError::Transport {
+            socket: socket.clone(),
+            source: Box::new(source),
+        }
     }
 }

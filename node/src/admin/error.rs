@@ -7,8 +7,8 @@ use std::fmt;
 pub(crate) struct AdminError(String);
 
 impl AdminError {
-    pub(crate) fn new(why: impl Into<String>) -> Self {
-        Self(why.into())
+    pub(crate) fn new(message: impl Into<String>) -> Self {
+        Self(message.into())
     }
 }
 

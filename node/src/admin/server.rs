@@ -46,7 +46,7 @@ pub(crate) enum AdminRequest {
     /// A step in taking ownership of an automatically bootstrapped cluster.
     Claim(ClaimRequest, oneshot::Sender<Result<ClaimResponse, AdminError>>),
     /// Asks whether the node can safely stop. `drain` repeats this until it can.
-    Leave(oneshot::Sender<Result<DrainResponse, AdminError>>),
+    Drain(oneshot::Sender<Result<DrainResponse, AdminError>>),
     /// Retries the HSM login with a PIN that was rejected before.
     RetryPin(oneshot::Sender<Result<(), AdminError>>),
     /// Overrides the member that reports that this node lost Raft votes or entries. The reply is
@@ -64,17 +64,17 @@ impl AdminRequest {
     }
 
     /// Replies with an error. It is dropped if the requester has disconnected.
-    pub(crate) fn reject(self, why: impl Into<String>) {
-        let why = AdminError::new(why);
+    pub(crate) fn reject(self, error: impl Into<String>) {
+        let error = AdminError::new(error);
         match self {
-            Self::Prepare(reply) => drop(reply.send(Err(why))),
-            Self::Bootstrap(_, reply) => drop(reply.send(Err(why))),
-            Self::Join(_, reply) | Self::RetryPin(reply) => drop(reply.send(Err(why))),
-            Self::Claim(_, reply) => drop(reply.send(Err(why))),
-            Self::Unfence(reply) => drop(reply.send(Err(why))),
-            Self::NextRecovery(reply) => drop(reply.send(Err(why))),
-            Self::RecoverAccess(_, reply) => drop(reply.send(Err(why))),
-            Self::Leave(reply) => drop(reply.send(Err(why))),
+            Self::Prepare(reply) => drop(reply.send(Err(error))),
+            Self::Bootstrap(_, reply) => drop(reply.send(Err(error))),
+            Self::Join(_, reply) | Self::RetryPin(reply) => drop(reply.send(Err(error))),
+            Self::Claim(_, reply) => drop(reply.send(Err(error))),
+            Self::Unfence(reply) => drop(reply.send(Err(error))),
+            Self::NextRecovery(reply) => drop(reply.send(Err(error))),
+            Self::RecoverAccess(_, reply) => drop(reply.send(Err(error))),
+            Self::Drain(reply) => drop(reply.send(Err(error))),
         }
     }
 }
@@ -107,7 +107,7 @@ async fn serve(path: &Path, admin: AdminState) -> std::io::Result<()> {
         .route("/v1/init", post(bootstrap))
         .route("/v1/join", post(join))
         .route("/v1/claim", post(claim))
-        .route("/v1/leave", post(leave))
+        .route("/v1/leave", post(drain))
         .route("/v1/retry-pin", post(retry_pin))
         .route("/v1/end-doubt", post(unfence))
         .route("/v1/recover-access", get(next_recovery).post(recover_access))
@@ -119,17 +119,17 @@ async fn serve(path: &Path, admin: AdminState) -> std::io::Result<()> {
 /// Binds the socket in a private directory, restricts its mode, then moves it into place. Otherwise
 /// it would be as open as the umask allows between `bind` and `chmod`.
 fn bind_private(path: &Path) -> std::io::Result<UnixListener> {
-    let aside = path.with_extension("new");
-    if aside.exists() {
-        std::fs::remove_dir_all(&aside)?;
+    let temp_dir = path.with_extension("new");
+    if temp_dir.exists() {
+        std::fs::remove_dir_all(&temp_dir)?;
     }
-    std::fs::DirBuilder::new().mode(0o700).create(&aside)?;
-    let fresh = aside.join("s");
-    let address = SocketPath::new(&fresh)?;
+    std::fs::DirBuilder::new().mode(0o700).create(&temp_dir)?;
+    let temp_path = temp_dir.join("s");
+    let address = SocketPath::new(&temp_path)?;
     let listener = UnixListener::bind(&address)?;
-    std::fs::set_permissions(&fresh, std::fs::Permissions::from_mode(0o600))?;
-    std::fs::rename(&fresh, path)?;
-    std::fs::remove_dir(&aside)?;
+    std::fs::set_permissions(&temp_path, std::fs::Permissions::from_mode(0o600))?;
+    std::fs::rename(&temp_path, path)?;
+    std::fs::remove_dir(&temp_dir)?;
     Ok(listener)
 }
 
@@ -146,9 +146,9 @@ async fn prepare(State(admin): State<AdminState>) -> Response {
 
 async fn bootstrap(
     State(admin): State<AdminState>,
-    Json(found): Json<BootstrapRequest>,
+    Json(request): Json<BootstrapRequest>,
 ) -> Response {
-    dispatch(&admin, |reply| AdminRequest::Bootstrap(found, reply)).await
+    dispatch(&admin, |reply| AdminRequest::Bootstrap(request, reply)).await
 }
 
 async fn join(State(admin): State<AdminState>, Json(join): Json<Join>) -> Response {
@@ -159,8 +159,8 @@ async fn claim(State(admin): State<AdminState>, Json(claim): Json<ClaimRequest>)
     dispatch(&admin, |reply| AdminRequest::Claim(claim, reply)).await
 }
 
-async fn leave(State(admin): State<AdminState>) -> Response {
-    dispatch(&admin, AdminRequest::Leave).await
+async fn drain(State(admin): State<AdminState>) -> Response {
+    dispatch(&admin, AdminRequest::Drain).await
 }
 
 async fn retry_pin(State(admin): State<AdminState>) -> Response {
@@ -185,7 +185,7 @@ async fn recover_access(
 async fn log_level(Json(level): Json<Option<String>>) -> Response {
     match level.as_deref().map_or(Ok(()), logging::set_level) {
         Ok(()) => Json(logging::level()).into_response(),
-        Err(why) => (StatusCode::BAD_REQUEST, why.to_string()).into_response(),
+        Err(error) => (StatusCode::BAD_REQUEST, error.to_string()).into_response(),
     }
 }
 
@@ -193,17 +193,17 @@ async fn dispatch<T: serde::Serialize>(
     admin: &AdminState,
     make_request: impl FnOnce(oneshot::Sender<Result<T, AdminError>>) -> AdminRequest,
 ) -> Response {
-    let (reply, answered) = oneshot::channel();
+    let (reply, receiver) = oneshot::channel();
     let sent = admin.requests.send(make_request(reply)).await;
     let outcome = match sent {
-        Ok(()) => answered.await.unwrap_or_else(|_| {
+        Ok(()) => receiver.await.unwrap_or_else(|_| {
             Err(AdminError::new("the server dropped the request without completing it"))
         }),
         Err(_) => Err(AdminError::new(ALREADY_MEMBER)),
     };
     match outcome {
         Ok(value) => Json(value).into_response(),
-        Err(why) => (StatusCode::CONFLICT, why.to_string()).into_response(),
+        Err(error) => (StatusCode::CONFLICT, error.to_string()).into_response(),
     }
 }
 
@@ -212,7 +212,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_socket_is_for_its_owner_and_takes_the_place_of_an_old_one() {
+    async fn socket_is_owner_only_and_replaces_a_stale_one() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("admin.sock");
         for _ in 0..2 {

@@ -47,40 +47,41 @@ impl AuditArchives {
             return Ok(None);
         };
         let (size, level) = (head.tree.size(), head.segment_level);
-        let Some(given) = folder else {
+        let Some(requested_folder) = folder else {
             print_stderr(format_args!(
                 "without --audit, the audit log continues without its {size} earlier leaves"
             ));
             return Ok(None);
         };
-        let folder = Some(AuditArchive::folder(given, log.cluster))
+        let folder = Some(AuditArchive::folder(requested_folder, log.cluster))
             .filter(|it| it.is_dir())
-            .unwrap_or(given.to_owned());
+            .unwrap_or(requested_folder.to_owned());
         let names =
             fs::read_dir(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
-        let mut found: Vec<_> = names
+        let mut archives: Vec<_> = names
             .flatten()
             .filter_map(|it| AuditArchive::parse(it.file_name().to_str()?))
             .collect();
-        let is_right_folder = folder != given || !found.is_empty();
-        found.retain(|it| (log.minimum >> level << level..size).contains(&it.first));
+        let is_right_folder = folder != requested_folder || !archives.is_empty();
+        archives.retain(|it| (log.minimum >> level << level..size).contains(&it.first));
         // Sort so that a segment's complete archive overrides a partial one in the map.
-        found.sort();
-        let files = found.iter().map(|it| (it.first, folder.join(it.name()))).collect();
-        let mut all = Self { oldest: size, files, outdated: Vec::new(), identities, head };
-        for (number, (first, file)) in (1..).zip(&all.files) {
-            print_stderr(format_args!("verifying archive {number} of {}", found.len()));
-            let mut stretches = all.open(*first, records)?.peekable();
-            if stretches.peek().is_none() {
-                all.outdated.push(*first);
+        archives.sort();
+        let files = archives.iter().map(|it| (it.first, folder.join(it.name()))).collect();
+        let mut result = Self { oldest: size, files, outdated: Vec::new(), identities, head };
+        for (number, (first, file)) in (1..).zip(&result.files) {
+            print_stderr(format_args!("verifying archive {number} of {}", archives.len()));
+            let mut batches = result.open(*first, records)?.peekable();
+            if batches.peek().is_none() {
+                result.outdated.push(*first);
             }
-            for stretch in stretches {
-                let wrong =
-                    |why| format!("{}: {why}. Move it away to restore without it", file.display());
-                all.oldest = all.oldest.min(stretch.map_err(wrong)?.first);
+            for batch in batches {
+                let to_error = |reason| {
+                    format!("{}: {reason}. Move it away to restore without it", file.display())
+                };
+                result.oldest = result.oldest.min(batch.map_err(to_error)?.first);
             }
         }
-        if all.files.is_empty() && !is_right_folder {
+        if result.files.is_empty() && !is_right_folder {
             return Err(format!(
                 "{}: it has no archive of cluster {}: name the folder of the scheduled backups, or omit --audit",
                 folder.display(),
@@ -94,9 +95,9 @@ impl AuditArchives {
         };
         print_stderr(format_args!(
             "the restored audit log begins at leaf {}{pruned}",
-            all.oldest.max(log.minimum)
+            result.oldest.max(log.minimum)
         ));
-        Ok(Some(all))
+        Ok(Some(result))
     }
 
     /// Saves the audit records of archives that end before the backup to a file in `directory`, and
@@ -110,22 +111,23 @@ impl AuditArchives {
             return Ok(());
         }
         let path = directory.join(UNVERIFIED_FILE);
-        let unwritten = |error| format!("{}: {error}", path.display());
+        let write_error = |error| format!("{}: {error}", path.display());
         let file =
             fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&path);
-        let mut file = file.map_err(unwritten)?;
+        let mut file = file.map_err(write_error)?;
         for first in &self.outdated {
             let archive = self.files[first].display();
-            let damaged = |why| format!("{archive}: {why}. Move it away to restore without it");
-            let stretches =
-                self.open(*first, records)?.unverified().map_err(text).map_err(damaged)?;
-            for (index, encoded) in stretches.iter().flat_map(LeafBatch::leaves) {
-                let leaf = merkle_log::Leaf::parse(encoded).map_err(text).map_err(damaged)?;
+            let damaged_error =
+                |reason| format!("{archive}: {reason}. Move it away to restore without it");
+            let batches =
+                self.open(*first, records)?.unverified().map_err(text).map_err(damaged_error)?;
+            for (index, encoded) in batches.iter().flat_map(LeafBatch::leaves) {
+                let leaf = merkle_log::Leaf::parse(encoded).map_err(text).map_err(damaged_error)?;
                 let entry = wire::AuditEntry::of(index, encoded, leaf, false);
                 let line = serde_json::to_string(&entry).map_err(text)? + "\n";
-                file.write_all(line.as_bytes()).map_err(unwritten)?;
+                file.write_all(line.as_bytes()).map_err(write_error)?;
             }
-            let end = stretches.last().map_or(*first, LeafBatch::end);
+            let end = batches.last().map_or(*first, LeafBatch::end);
             let last = (first + (1 << self.head.segment_level)).min(self.head.tree.size()) - 1;
             print_stderr(format_args!(
                 "warning: {archive} is older than the backup: leaves {end} to {last} are missing. Without \
@@ -133,12 +135,12 @@ impl AuditArchives {
                 path.display()
             ));
         }
-        file.sync_all().map_err(unwritten)
+        file.sync_all().map_err(write_error)
     }
 
     /// Reads the archived audit records. Any that have become unreadable since verification are
     /// skipped, leaving a gap that is reported.
-    pub(super) fn stretches(&self, records: &impl Records) -> impl Iterator<Item = LeafBatch> {
+    pub(super) fn batches(&self, records: &impl Records) -> impl Iterator<Item = LeafBatch> {
         self.files
             .keys()
             .rev()
@@ -153,6 +155,6 @@ impl AuditArchives {
     ) -> Result<ArchiveReader<impl Read + use<R>>, String> {
         let file = &self.files[&first];
         ArchiveReader::new(backup::open(file, &self.identities)?, first, &self.head, records)
-            .map_err(|why| format!("{}: {why}", file.display()))
+            .map_err(|reason| format!("{}: {reason}", file.display()))
     }
 }

@@ -37,7 +37,7 @@ pub(crate) fn verify(backup: Backup, global: &GlobalOptions) -> ExitCode {
     let Some(Command::Verify(verify)) = backup.command else {
         return CliError::local("there is nothing to verify").report();
     };
-    let shown = verify_backup(&verify).and_then(|verified| {
+    let printed = verify_backup(&verify).and_then(|verified| {
         global.show(&verified, |verified| {
             facts([
                 ("cluster", verified.cluster_id.clone()),
@@ -52,36 +52,37 @@ pub(crate) fn verify(backup: Backup, global: &GlobalOptions) -> ExitCode {
             ])
         })
     });
-    match shown {
+    match printed {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(),
     }
 }
 
 fn verify_backup(Verify { file, identity, scratch }: &Verify) -> Result<BackupReport, CliError> {
-    let wrong = |path: &Path, error: &dyn std::fmt::Display| {
+    let to_error = |path: &Path, error: &dyn std::fmt::Display| {
         CliError::local(format_args!("{}: {error}", path.display()))
     };
     let source = identities(identity).and_then(|it| open(file, &it)).map_err(CliError::local)?;
 
-    let mut aside = tempfile::Builder::new();
-    let aside = aside.prefix("strongroom-verify-");
-    let aside = match scratch {
-        Some(scratch) => aside.tempdir_in(scratch),
-        None => aside.tempdir(),
+    let mut temp_dir = tempfile::Builder::new();
+    let temp_dir = temp_dir.prefix("strongroom-verify-");
+    let temp_dir = match scratch {
+        Some(scratch) => temp_dir.tempdir_in(scratch),
+        None => temp_dir.tempdir(),
     };
-    let aside = aside.map_err(|error| wrong(Path::new("the scratch directory"), &error))?;
-    let (summary, seen) =
-        test_restore(source, aside.path(), summarize).map_err(|error| wrong(file, &error))?;
-    let (cluster, census) = seen.map_err(|error| wrong(file, &error))?;
-    let cluster = check_cluster(cluster, &summary).map_err(|error| wrong(file, &error))?;
+    let temp_dir =
+        temp_dir.map_err(|error| to_error(Path::new("the scratch directory"), &error))?;
+    let (summary, contents) =
+        test_restore(source, temp_dir.path(), summarize).map_err(|error| to_error(file, &error))?;
+    let (cluster, key_counts) = contents.map_err(|error| to_error(file, &error))?;
+    let cluster = check_cluster(cluster, &summary).map_err(|error| to_error(file, &error))?;
     Ok(BackupReport {
         cluster_id: summary.cluster.to_string(),
         lineage_id: summary.lineage.to_string(),
         format: cluster.format,
         index: summary.index,
         term: summary.term,
-        census,
+        census: key_counts,
         records: summary.records,
         bytes: summary.bytes,
         state_digest: summary.digest,
@@ -90,22 +91,23 @@ fn verify_backup(Verify { file, identity, scratch }: &Verify) -> Result<BackupRe
 
 /// Opens a backup file as a decrypting reader.
 pub(crate) fn open(file: &Path, identities: &Identities) -> Result<impl Read + use<>, String> {
-    let wrong = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
-    let source = File::open(file).map_err(|error| wrong(&error))?;
-    let bytes = source.metadata().map_err(|error| wrong(&error))?.len();
+    let to_error = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
+    let source = File::open(file).map_err(|error| to_error(&error))?;
+    let bytes = source.metadata().map_err(|error| to_error(&error))?.len();
     DecryptingReader::start(identities, cli::progress(bytes).wrap_read(source))
-        .map_err(|error| wrong(&error))
+        .map_err(|error| to_error(&error))
 }
 
 pub(crate) fn identities(identity: &Path) -> Result<Identities, String> {
-    let wrong = |path: &Path, error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
-    let secret = files::read(identity).map_err(|unread| unread.to_string())?;
+    let to_error =
+        |path: &Path, error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
+    let secret = files::read(identity).map_err(|read_error| read_error.to_string())?;
     // Check for an encrypted identity file first, because it would not decode as text.
     if secret.starts_with(b"age-encryption.org/") {
-        Err(wrong(identity, &IdentityError::Encrypted))
+        Err(to_error(identity, &IdentityError::Encrypted))
     } else {
-        let secret = files::text(secret).map_err(|why| wrong(identity, &why))?;
-        Identities::parse(&secret).map_err(|error| wrong(identity, &error))
+        let secret = files::text(secret).map_err(|reason| to_error(identity, &reason))?;
+        Identities::parse(&secret).map_err(|error| to_error(identity, &error))
     }
 }
 
@@ -126,5 +128,5 @@ pub(crate) fn check_cluster(
 
 /// Reads the cluster record and counts the user-created keys.
 fn summarize(records: &View<'_>) -> Result<(Option<Cluster>, KeyCounts), model::StateReadError> {
-    Ok((view::cluster(records)?, KeyCounts::of(records)?))
+    Ok((view::cluster(records)?, KeyCounts::count(records)?))
 }

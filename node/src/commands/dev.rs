@@ -38,8 +38,8 @@ pub(crate) async fn run(dev: Dev) -> ExitCode {
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(why) => {
-            print_stderr(format_args!("strongroom dev: {why}"));
+        Err(reason) => {
+            print_stderr(format_args!("strongroom dev: {reason}"));
             ExitCode::from(1)
         }
     }

@@ -44,22 +44,24 @@ enum DrainOutcome {
 pub(crate) async fn run(Drain { config, timeout }: Drain) -> ExitCode {
     let config = match Config::read(&config) {
         Ok(config) => config,
-        Err(wrong) => return exit_code(Err(wrong.to_string())),
+        Err(error) => return exit_code(Err(error.to_string())),
     };
     let admin = AdminClient::new(&config.data_dir);
-    if let Err(why) = admin.check() {
-        return exit_code(Err(why.into()));
+    if let Err(reason) = admin.check_access() {
+        return exit_code(Err(reason.into()));
     }
     // Cap the timeout at one year, so that the deadline cannot overflow.
     let limit = Duration::from(timeout).min(Duration::from_hours(365 * 24));
-    match wait(&admin, Instant::now() + limit, |why| print_stderr(format_args!("waiting: {why}")))
-        .await
+    match wait(&admin, Instant::now() + limit, |reason| {
+        print_stderr(format_args!("waiting: {reason}"))
+    })
+    .await
     {
         DrainOutcome::Granted => {
             print_stderr(format_args!("{} can be stopped safely", config.name))
         }
-        DrainOutcome::NoServer(why) => {
-            print_stderr(format_args!("{} can be stopped: {why}", config.name))
+        DrainOutcome::NoServer(reason) => {
+            print_stderr(format_args!("{} can be stopped: {reason}", config.name))
         }
         DrainOutcome::TimedOut => {
             let name = config.name;
@@ -70,13 +72,17 @@ pub(crate) async fn run(Drain { config, timeout }: Drain) -> ExitCode {
 }
 
 /// Polls until the node can safely stop, reporting the reason for waiting whenever it changes.
-async fn wait(admin: &AdminClient, give_up: Instant, mut report: impl FnMut(&str)) -> DrainOutcome {
+async fn wait(
+    admin: &AdminClient,
+    deadline: Instant,
+    mut report: impl FnMut(&str),
+) -> DrainOutcome {
     let mut reported = None;
     loop {
-        let again = Instant::now() + POLL_INTERVAL;
-        let why = match timeout(RESPONSE_TIMEOUT, admin.leave()).await {
+        let next_poll = Instant::now() + POLL_INTERVAL;
+        let reason = match timeout(RESPONSE_TIMEOUT, admin.request_drain()).await {
             Ok(Ok(DrainResponse { may_go: true, .. })) => return DrainOutcome::Granted,
-            Ok(Ok(DrainResponse { why, .. })) => why.unwrap_or_default(),
+            Ok(Ok(DrainResponse { why: reason, .. })) => reason.unwrap_or_default(),
             Ok(Err(error)) => return DrainOutcome::NoServer(error.to_string()),
             Err(_) => {
                 return DrainOutcome::NoServer(format!(
@@ -84,15 +90,15 @@ async fn wait(admin: &AdminClient, give_up: Instant, mut report: impl FnMut(&str
                 ));
             }
         };
-        if reported.as_ref() != Some(&why) {
-            report(&why);
-            reported = Some(why);
+        if reported.as_ref() != Some(&reason) {
+            report(&reason);
+            reported = Some(reason);
         }
-        if again >= give_up {
-            sleep_until(give_up).await;
+        if next_poll >= deadline {
+            sleep_until(deadline).await;
             return DrainOutcome::TimedOut;
         }
-        sleep_until(again).await;
+        sleep_until(next_poll).await;
     }
 }
 
@@ -109,48 +115,51 @@ mod tests {
     use super::*;
 
     /// Starts a mock admin socket that returns these responses in order.
-    fn server(dir: &Path, answers: impl Into<VecDeque<DrainResponse>>) -> AdminClient {
+    fn server(dir: &Path, responses: impl Into<VecDeque<DrainResponse>>) -> AdminClient {
         let listener = UnixListener::bind(crate::admin::socket(dir)).unwrap();
-        let answers = Arc::new(Mutex::new(answers.into()));
-        let leave = post(move || async move { Json(answers.lock().unwrap().pop_front().unwrap()) });
+        let responses = Arc::new(Mutex::new(responses.into()));
+        let leave =
+            post(move || async move { Json(responses.lock().unwrap().pop_front().unwrap()) });
         let router = Router::new().route("/v1/leave", leave);
         tokio::spawn(async move { axum::serve(listener, router).await });
         AdminClient::new(dir)
     }
 
-    fn waits(why: &str) -> DrainResponse {
-        DrainResponse { may_go: false, why: Some(why.into()) }
+    fn blocked(reason: &str) -> DrainResponse {
+        DrainResponse { may_go: false, why: Some(reason.into()) }
     }
 
     #[tokio::test]
     async fn waits_until_granted_and_reports_each_reason_once() {
         let dir = tempfile::tempdir().unwrap();
-        let answers = [waits("n2"), waits("n2"), DrainResponse { may_go: true, why: None }];
-        let admin = server(dir.path(), answers);
-        let (began, mut reported) = (Instant::now(), Vec::new());
-        let end = wait(&admin, began + Duration::from_mins(1), |why| reported.push(why.to_owned()));
-        assert_eq!(end.await, DrainOutcome::Granted);
+        let responses = [blocked("n2"), blocked("n2"), DrainResponse { may_go: true, why: None }];
+        let admin = server(dir.path(), responses);
+        let (started_at, mut reported) = (Instant::now(), Vec::new());
+        let outcome = wait(&admin, started_at + Duration::from_mins(1), |reason| {
+            reported.push(reason.to_owned())
+        });
+        assert_eq!(outcome.await, DrainOutcome::Granted);
         assert_eq!(reported, ["n2"]);
-        assert!(began.elapsed() >= 2 * POLL_INTERVAL, "the command must pause between polls");
+        assert!(started_at.elapsed() >= 2 * POLL_INTERVAL, "the command must pause between polls");
     }
 
     #[tokio::test]
     async fn stops_waiting_at_the_deadline() {
         let dir = tempfile::tempdir().unwrap();
-        let admin = server(dir.path(), [waits("n2")]);
-        let began = Instant::now();
-        let end = wait(&admin, began + Duration::from_millis(100), |_| ()).await;
-        assert_eq!(end, DrainOutcome::TimedOut);
-        assert!(began.elapsed() < POLL_INTERVAL, "{:?}", began.elapsed());
+        let admin = server(dir.path(), [blocked("n2")]);
+        let started_at = Instant::now();
+        let outcome = wait(&admin, started_at + Duration::from_millis(100), |_| ()).await;
+        assert_eq!(outcome, DrainOutcome::TimedOut);
+        assert!(started_at.elapsed() < POLL_INTERVAL, "{:?}", started_at.elapsed());
     }
 
     #[tokio::test]
-    async fn a_node_without_a_server_may_end_at_once() {
+    async fn drain_succeeds_immediately_without_a_server() {
         let dir = tempfile::tempdir().unwrap();
         let admin = AdminClient::new(dir.path());
-        let began = Instant::now();
-        let end = wait(&admin, began + Duration::from_hours(24), |_| ()).await;
-        assert!(matches!(end, DrainOutcome::NoServer(_)), "{end:?}");
-        assert!(began.elapsed() < POLL_INTERVAL);
+        let started_at = Instant::now();
+        let outcome = wait(&admin, started_at + Duration::from_hours(24), |_| ()).await;
+        assert!(matches!(outcome, DrainOutcome::NoServer(_)), "{outcome:?}");
+        assert!(started_at.elapsed() < POLL_INTERVAL);
     }
 }

@@ -32,7 +32,7 @@ pub(crate) fn run(command: Command, global: &GlobalOptions) -> ExitCode {
         return CliError::local("there is no backup to drill with").report();
     };
     let drilled = combine(&shares).and_then(|kit| drill_backup(&kit, &backup, &identity));
-    let shown = drilled.and_then(|drilled| {
+    let printed = drilled.and_then(|drilled| {
         global.show(&drilled, |drilled| {
             facts([
                 ("kit", drilled.kit.clone()),
@@ -41,7 +41,7 @@ pub(crate) fn run(command: Command, global: &GlobalOptions) -> ExitCode {
             ])
         })
     });
-    match shown {
+    match printed {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(),
     }
@@ -52,20 +52,20 @@ fn drill_backup(
     file: &Path,
     identity: &Path,
 ) -> Result<BackupDrillReport, CliError> {
-    let wrong = |error: String| CliError::local(format_args!("{}: {error}", file.display()));
+    let to_error = |error: String| CliError::local(format_args!("{}: {error}", file.display()));
     let LoadedBackup { records, summary, .. } = super::backup::identities(identity)
         .and_then(|it| read_backup(file, &it))
         .map_err(CliError::local)?;
     let id = KitId(kit.id());
     let mut epochs = Vec::new();
-    for epoch in needed_epochs(&records).map_err(wrong)? {
+    for epoch in needed_epochs(&records).map_err(to_error)? {
         let number = epoch.epoch;
-        let mut escrow = view::escrow(&records, number).map_err(text).map_err(wrong)?;
-        let share = escrow
-            .remove(&id)
-            .ok_or_else(|| wrong(format!("epoch {number} is not wrapped to the kit {id} in it")))?;
+        let mut escrow = view::escrow(&records, number).map_err(text).map_err(to_error)?;
+        let share = escrow.remove(&id).ok_or_else(|| {
+            to_error(format!("epoch {number} is not wrapped to the kit {id} in it"))
+        })?;
         kit.check(&share, &epoch.kek.0, &epoch.canary)
-            .map_err(|error| wrong(format!("epoch {number}: {error}")))?;
+            .map_err(|error| to_error(format!("epoch {number}: {error}")))?;
         epochs.push(number.0);
     }
     let cluster_id = summary.cluster.to_string();

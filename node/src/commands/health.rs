@@ -21,7 +21,7 @@ pub(crate) async fn run(Health { config }: Health) -> ExitCode {
         match (&*node.phase, node.note) {
             _ if serves => Ok(()),
             (phase, None) => Err(format!("the node is {phase}")),
-            (phase, Some(why)) => Err(format!("the node is {phase}: {why}")),
+            (phase, Some(reason)) => Err(format!("the node is {phase}: {reason}")),
         }
     };
     exit_code(phase.await)

@@ -11,7 +11,7 @@ use cli::GlobalOptions;
 use hsm::{Finding, ProbeReport, ProbeVerdict, RejectedPinPolicy};
 use serde_json::json;
 
-use super::shared::{CONFIG, admin_at, block_on, exit_code, offline, text};
+use super::shared::{CONFIG, admin_at, block_on, exit_code, load_offline_config, text};
 use crate::slot;
 
 #[derive(Debug, Subcommand)]
@@ -34,61 +34,62 @@ pub(crate) struct HsmOptions {
 
 pub(crate) fn run(command: &Hsm, global: &GlobalOptions) -> ExitCode {
     match command {
-        Hsm::Probe(of) => probe(of, global),
-        Hsm::EnrolmentKey(of) => block_on(async { exit_code(enrolment_key(of).await) }),
-        Hsm::RetryPin(of) => block_on(async { exit_code(retry_pin(of).await) }),
+        Hsm::Probe(options) => probe(options, global),
+        Hsm::EnrolmentKey(options) => block_on(async { exit_code(enrolment_key(options).await) }),
+        Hsm::RetryPin(options) => block_on(async { exit_code(retry_pin(options).await) }),
     }
 }
 
 /// Tests whether the HSM token is usable, and reports that in the output and the exit code. Logs in
 /// once.
 fn probe(HsmOptions { config }: &HsmOptions, global: &GlobalOptions) -> ExitCode {
-    let probed = offline(config).map_err(String::from).and_then(|config| {
-        slot::token(&config, RejectedPinPolicy::Withhold)
+    let probed = load_offline_config(config).map_err(String::from).and_then(|config| {
+        slot::token(&config, RejectedPinPolicy::NeverRetry)
             .and_then(|(token, _)| hsm::probe(token, &config.name, config.hsm.workers))
             .map_err(|error| format!("the token cannot be used: {error}"))
     });
     let report = match probed {
         Ok(report) => report,
-        Err(why) => return exit_code(Err(why)),
+        Err(reason) => return exit_code(Err(reason)),
     };
     let verdict = report.verdict();
-    let words = match verdict {
+    let summary = match verdict {
         ProbeVerdict::Good => "it will serve",
         ProbeVerdict::Weak => "it will serve, with what is marked weak",
         ProbeVerdict::Bad => "it will not serve: see what is marked BAD",
     };
     let serves = verdict != ProbeVerdict::Bad;
     let document = json!({ "serves": serves, "verdict": verdict, "token": report });
-    let shown = global.show(&document, |_| table(&report, words));
-    match shown {
+    let printed = global.show(&document, |_| table(&report, summary));
+    match printed {
         Ok(()) => ExitCode::from(u8::from(!serves)),
         Err(failure) => failure.report(),
     }
 }
 
-fn table(report: &ProbeReport, words: &str) -> String {
+fn table(report: &ProbeReport, summary: &str) -> String {
     let ProbeReport { kind, label, serial, model, findings } = report;
     let mut text = format!("{kind} token {label:?}, serial {serial:?}, {model}\n\n");
-    for Finding { verdict, what, found } in findings {
+    for Finding { verdict, what: check, found: detail } in findings {
         let mark = match verdict {
             ProbeVerdict::Good => "ok",
             ProbeVerdict::Weak => "weak",
             ProbeVerdict::Bad => "BAD",
         };
-        let _ = writeln!(text, "{mark:5} {what:26} {found}");
+        let _ = writeln!(text, "{mark:5} {check:26} {detail}");
     }
-    text + "\n" + words
+    text + "\n" + summary
 }
 
 /// Retries the HSM login through the running server, or in this process if there is none.
 async fn retry_pin(HsmOptions { config }: &HsmOptions) -> Result<(), String> {
     let admin = admin_at(config)?;
-    if admin.process().await?.is_some() {
+    if admin.server_pid().await?.is_some() {
         admin.retry_pin().await?;
     } else {
-        let slot =
-            slot::log_in(&offline(config)?, RejectedPinPolicy::PresentOnce).await.map_err(text)?;
+        let slot = slot::log_in(&load_offline_config(config)?, RejectedPinPolicy::RetryOnce)
+            .await
+            .map_err(text)?;
         slot.close().await;
     }
     cli::print("the token accepted the PIN").map_err(text)
@@ -96,7 +97,8 @@ async fn retry_pin(HsmOptions { config }: &HsmOptions) -> Result<(), String> {
 
 /// Prints the HSM's public wrapping key, so that a spare HSM can be registered as a recovery kit.
 async fn enrolment_key(HsmOptions { config }: &HsmOptions) -> Result<(), String> {
-    let (slot, keys) = slot::open(&offline(config)?).await.map_err(|error| error.to_string())?;
+    let (slot, keys) =
+        slot::open(&load_offline_config(config)?).await.map_err(|error| error.to_string())?;
     slot.close().await;
     let text = STANDARD.encode(keys.enrolment_spki);
     let lines = text.as_bytes().chunks(64).map(String::from_utf8_lossy).collect::<Vec<_>>();

@@ -91,7 +91,7 @@ pub(crate) async fn run(init: Init) -> ExitCode {
     // error.
     let outcome = match Config::read(&init.config) {
         Ok(config) => bootstrap(init, &config).await.map_err(CommandError::from),
-        Err(wrong) => Err(wrong.into()),
+        Err(error) => Err(error.into()),
     };
     exit_code_with(sysexits, outcome)
 }
@@ -99,10 +99,11 @@ pub(crate) async fn run(init: Init) -> ExitCode {
 async fn bootstrap(init: Init, config: &Config) -> Result<(), String> {
     let admin = AdminClient::new(&config.data_dir);
     init.check()?;
-    admin.check()?;
-    let gathering = if init.renew_grant { Duration::ZERO } else { MEMBERS_TIMEOUT.duration() };
+    admin.check_access()?;
+    let members_timeout =
+        if init.renew_grant { Duration::ZERO } else { MEMBERS_TIMEOUT.duration() };
     let auto_bootstrap =
-        wait_for_auto_bootstrap(&admin, config.bootstrap.is_some(), gathering).await?;
+        wait_for_auto_bootstrap(&admin, config.bootstrap.is_some(), members_timeout).await?;
     let is_missing = |path: &&PathBuf| cli::pem(path).is_none() && !path.exists();
     if let Some(ClaimResponse::Stewardship { made: false, .. }) = auto_bootstrap
         && let Some(missing) = init.operator_keys.iter().find(is_missing)
@@ -114,7 +115,7 @@ async fn bootstrap(init: Init, config: &Config) -> Result<(), String> {
         ));
     }
     let (keys, printed) = init.keys()?;
-    let founding = if auto_bootstrap.is_some() {
+    let bootstrapped = if auto_bootstrap.is_some() {
         if init.minting.is_some() {
             print_stderr(format_args!(
                 "--minting changes nothing: this cluster was bootstrapped with `minting` from \
@@ -130,15 +131,16 @@ async fn bootstrap(init: Init, config: &Config) -> Result<(), String> {
             print_stderr(format_args!("the expected members can join without approval again"));
             return Ok(());
         }
-        let ClaimResponse::Founding(founding) = admin.claim(&ClaimRequest::FirstToken).await?
+        let ClaimResponse::Founding(bootstrapped) = admin.claim(&ClaimRequest::FirstToken).await?
         else {
             return Err("unexpected response from the server".into());
         };
-        founding
+        bootstrapped
     } else {
-        let founding = membership::initialise(&admin, &keys, init.threshold, init.minting).await?;
-        print_stderr(format_args!("created the cluster {} with one node", founding.cluster_id));
-        founding
+        let bootstrapped =
+            membership::initialise(&admin, &keys, init.threshold, init.minting).await?;
+        print_stderr(format_args!("created the cluster {} with one node", bootstrapped.cluster_id));
+        bootstrapped
     };
     print_stderr(format_args!(
         "the bootstrap token has every role: create other tokens, then revoke it"
@@ -146,15 +148,15 @@ async fn bootstrap(init: Init, config: &Config) -> Result<(), String> {
     let is_printed = printed.is_some();
     let address = format!("https://{}", config.api.advertise);
     let operator_key = printed.map(|pem| pem.to_string());
-    let answer = InitOutput { founding, operator_key };
+    let output = InitOutput { founding: bootstrapped, operator_key };
     if init.shell {
-        print_secret(&shell_exports(&answer))?;
+        print_secret(&shell_exports(&output))?;
     } else {
-        print_secret(&(serde_json::to_string_pretty(&answer).map_err(text)? + "\n"))?;
+        print_secret(&(serde_json::to_string_pretty(&output).map_err(text)? + "\n"))?;
     }
     if auto_bootstrap.is_some() && is_printed {
-        take_over(&admin, &keys, &init).await.map_err(|why| {
-            format!("the printed operator key was not installed; run this command again: {why}")
+        take_over(&admin, &keys, &init).await.map_err(|reason| {
+            format!("the printed operator key was not installed; run this command again: {reason}")
         })?;
     }
     admin.await_ready().await;
@@ -165,12 +167,15 @@ async fn bootstrap(init: Init, config: &Config) -> Result<(), String> {
             threshold: init.kit_threshold,
             out,
         };
-        let made = membership::recovery_kit(&address, &answer.founding, &keys, &new).await?;
+        let created_kit = membership::recovery_kit(&address, &output.founding, &keys, &new).await?;
         print_stderr(format_args!(
             "made the recovery kit {}: give each share to a different person",
-            made.id
+            created_kit.id
         ));
-        made.files.iter().for_each(|file| print_stderr(format_args!("  {}", file.display())));
+        created_kit
+            .files
+            .iter()
+            .for_each(|file| print_stderr(format_args!("  {}", file.display())));
     }
     Ok(())
 }
@@ -230,16 +235,17 @@ impl Init {
 /// one.
 async fn wait_for_auto_bootstrap(
     admin: &AdminClient,
-    expects: bool,
-    gathering: Duration,
+    is_configured: bool,
+    members_timeout: Duration,
 ) -> Result<Option<ClaimResponse>, String> {
-    let (give_up, starts) = (Instant::now() + BOOTSTRAP_TIMEOUT, Instant::now() + STARTUP_TIMEOUT);
-    let mut gathered = None;
+    let (deadline, startup_deadline) =
+        (Instant::now() + BOOTSTRAP_TIMEOUT, Instant::now() + STARTUP_TIMEOUT);
+    let mut members_deadline = None;
     let mut reported = None;
     loop {
         let node = match admin.node().await {
             // The server may still be starting.
-            Err(_) if expects && Instant::now() < starts => {
+            Err(_) if is_configured && Instant::now() < startup_deadline => {
                 tokio::time::sleep(POLL_INTERVAL).await;
                 continue;
             }
@@ -249,10 +255,10 @@ async fn wait_for_auto_bootstrap(
         if !node.unattended {
             return Ok(None);
         }
-        let why = match node.phase.as_str() {
+        let reason = match node.phase.as_str() {
             "serving" => {
-                let found = admin.claim(&ClaimRequest::Look).await?;
-                let missing = match &found {
+                let status = admin.claim(&ClaimRequest::Look).await?;
+                let missing = match &status {
                     ClaimResponse::Stewardship { missing, admits: true, .. } => missing.join(", "),
                     ClaimResponse::Stewardship { .. }
                     | ClaimResponse::ToSign(_)
@@ -262,25 +268,27 @@ async fn wait_for_auto_bootstrap(
                 // Wait for all members, because a load balancer may send the user's next command to
                 // any of them.
                 if missing.is_empty() {
-                    return Ok(Some(found));
+                    return Ok(Some(status));
                 }
                 let now = Instant::now();
-                if now >= *gathered.get_or_insert(now + gathering) {
+                if now >= *members_deadline.get_or_insert(now + members_timeout) {
                     print_stderr(format_args!(
                         "warning: not serving yet: {missing}. `strongroom health` on each says why"
                     ));
-                    return Ok(Some(found));
+                    return Ok(Some(status));
                 }
                 format!("not serving yet: {missing}")
             }
             phase => node.note.unwrap_or_else(|| format!("{} is {phase}", node.name)),
         };
-        if Instant::now() >= give_up {
-            return Err(format!("no cluster was bootstrapped within {BOOTSTRAP_TIMEOUT:?}: {why}"));
+        if Instant::now() >= deadline {
+            return Err(format!(
+                "no cluster was bootstrapped within {BOOTSTRAP_TIMEOUT:?}: {reason}"
+            ));
         }
-        if reported.as_ref() != Some(&why) {
-            print_stderr(format_args!("waiting: {why}"));
-            reported = Some(why);
+        if reported.as_ref() != Some(&reason) {
+            print_stderr(format_args!("waiting: {reason}"));
+            reported = Some(reason);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -291,12 +299,12 @@ async fn take_over(admin: &AdminClient, keys: &[OperatorKey], init: &Init) -> Re
     let operators: Vec<String> = keys.iter().map(|key| STANDARD.encode(key.public().0)).collect();
     let (threshold, renew_grant) = (init.threshold, init.renew_grant);
     let prepare = ClaimRequest::Prepare { operators, threshold, renew_grant };
-    let give_up = Instant::now() + TAKEOVER_TIMEOUT;
+    let deadline = Instant::now() + TAKEOVER_TIMEOUT;
     // Retry if a member joined in between, which invalidates the prepared statement. The rejections
     // in `model/src/members/operators.rs` for that case all contain "prepare".
-    while let Err(why) = sign(admin, keys, &prepare).await {
-        if !why.contains("prepare") || Instant::now() >= give_up {
-            return Err(why);
+    while let Err(reason) = sign(admin, keys, &prepare).await {
+        if !reason.contains("prepare") || Instant::now() >= deadline {
+            return Err(reason);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -320,9 +328,10 @@ async fn sign(
         let bytes = STANDARD.decode(text).map_err(|error| error.to_string())?;
         Ok(keys.iter().map(|key| STANDARD.encode(key.sign(domain, &bytes))).collect())
     };
-    let (by_operators, by_grant) = (signed(OPERATORS, operators)?, signed(GRANT, grant)?);
+    let (operator_signatures, grant_signatures) =
+        (signed(OPERATORS, operators)?, signed(GRANT, grant)?);
     let changes = operators.is_some();
-    let takeover = Takeover { to_sign, operators: by_operators, grant: by_grant };
+    let takeover = Takeover { to_sign, operators: operator_signatures, grant: grant_signatures };
     admin.claim(&ClaimRequest::TakeOver(takeover)).await?;
     if changes {
         print_stderr(format_args!(
@@ -335,15 +344,15 @@ async fn sign(
 
 /// Formats the output as shell `export` lines. The CLI accepts PEM text instead of a path in these
 /// variables.
-fn shell_exports(answer: &InitOutput) -> Zeroizing<String> {
+fn shell_exports(output: &InitOutput) -> Zeroizing<String> {
     // No escaping is needed, because none of the values can contain a quote.
     let line = |name: &str, value: &str| format!("export {name}='{}'\n", value.trim_end());
-    let InitOutput { founding, operator_key } = answer;
+    let InitOutput { founding: bootstrapped, operator_key } = output;
     let mut text = Zeroizing::new(String::with_capacity(4096));
-    let addresses = founding.addresses.iter().map(|address| format!("https://{address}"));
+    let addresses = bootstrapped.addresses.iter().map(|address| format!("https://{address}"));
     text.push_str(&line("STRONGROOM_ADDR", &addresses.collect::<Vec<_>>().join(",")));
-    text.push_str(&line("STRONGROOM_TOKEN", &founding.token));
-    text.push_str(&line("STRONGROOM_CACERT", &founding.ca));
+    text.push_str(&line("STRONGROOM_TOKEN", &bootstrapped.token));
+    text.push_str(&line("STRONGROOM_CACERT", &bootstrapped.ca));
     if let Some(key) = operator_key {
         text.push_str(&line("STRONGROOM_OPERATOR_KEY", key));
     }

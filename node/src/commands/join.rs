@@ -83,8 +83,8 @@ async fn request_join(join: Join) -> Result<(), CommandError> {
     let admin = admin_at(&config)?;
     let token = token.read()?;
     let node = admin.wait_for_node().await?;
-    if let (false, true, Some(why)) = (replace, node.removed, &node.note) {
-        return Err(CommandError { message: why.clone(), kind: ExitKind::Removed });
+    if let (false, true, Some(reason)) = (replace, node.removed, &node.note) {
+        return Err(CommandError { message: reason.clone(), kind: ExitKind::Removed });
     }
     if let (false, Some(id)) = (replace, node.node_id) {
         cli::print(&id.to_string()).map_err(text)?;
@@ -96,25 +96,26 @@ async fn request_join(join: Join) -> Result<(), CommandError> {
             "{} joins by itself: its configuration has [bootstrap]",
             node.name
         ));
-        return Ok(follow(&admin, true).await?);
+        return Ok(report_progress(&admin, true).await?);
     }
     let join = admin::Join { token: token.trim().into(), addresses: peers, replace };
     if replace {
         restart_for_replacement(&admin, &join).await?;
     }
     admin.join(&join).await?;
-    Ok(follow(&admin, false).await?)
+    Ok(report_progress(&admin, false).await?)
 }
 
-/// Reports a join's progress until the node is serving. With `for_ever`, failures are not fatal,
+/// Reports a join's progress until the node is serving. With `keeps_retrying`, failures are not fatal,
 /// because an automatic join keeps retrying.
-async fn follow(admin: &AdminClient, for_ever: bool) -> Result<(), String> {
+async fn report_progress(admin: &AdminClient, keeps_retrying: bool) -> Result<(), String> {
     let (mut reported, mut caught_up) = (None, None);
     loop {
         let node = admin.node().await?;
         // A learner is promoted shortly after it catches up, or never if there are enough voters.
-        let learns = node.phase == "joining" && node.node_id.is_some() && node.ready == Some(true);
-        caught_up = learns.then(|| caught_up.unwrap_or_else(Instant::now));
+        let is_ready_learner =
+            node.phase == "joining" && node.node_id.is_some() && node.ready == Some(true);
+        caught_up = is_ready_learner.then(|| caught_up.unwrap_or_else(Instant::now));
         if caught_up.is_some_and(|since| since.elapsed() > PROMOTION_TIMEOUT.duration()) {
             cli::print(&node.node_id.unwrap_or_default().to_string()).map_err(text)?;
             print_stderr(format_args!("{} has caught up, and does not vote yet", node.name));
@@ -133,14 +134,14 @@ async fn follow(admin: &AdminClient, for_ever: bool) -> Result<(), String> {
                     ));
                     return Ok(());
                 }
-                ("uninitialised" | AWAITING_REPLACEMENT, Some(why)) if !for_ever => {
-                    return Err(why.clone());
+                ("uninitialised" | AWAITING_REPLACEMENT, Some(reason)) if !keeps_retrying => {
+                    return Err(reason.clone());
                 }
                 ("awaiting_approval", _) => print_stderr(format_args!(
                     "an operator has to approve {} with the fingerprint\n  {}",
                     node.name, node.fingerprint
                 )),
-                (phase, Some(why)) => print_stderr(format_args!("{phase}: {why}")),
+                (phase, Some(reason)) => print_stderr(format_args!("{phase}: {reason}")),
                 (phase, None) => print_stderr(format_args!("{phase}")),
             }
             reported = Some(current);
@@ -163,17 +164,17 @@ async fn restart_for_replacement(admin: &AdminClient, join: &admin::Join) -> Res
         node.node_id.unwrap_or_default()
     ));
     admin.join(join).await?;
-    let give_up = Instant::now() + RESTART_TIMEOUT;
+    let deadline = Instant::now() + RESTART_TIMEOUT;
     loop {
         tokio::time::sleep(Duration::from_millis(200)).await;
         // The socket is unavailable while the server restarts.
-        let why = match admin.node().await {
+        let reason = match admin.node().await {
             Ok(node) if node.phase == AWAITING_REPLACEMENT => return Ok(()),
             Ok(node) => format!("it is {}", node.phase),
             Err(error) => error.to_string(),
         };
-        if Instant::now() >= give_up {
-            return Err(format!("the server did not start with another slot: {why}"));
+        if Instant::now() >= deadline {
+            return Err(format!("the server did not start with another slot: {reason}"));
         }
     }
 }

@@ -6,7 +6,7 @@ use model::{Records, StateReadError, view};
 use model_types::Namespace;
 use serde::Serialize;
 
-const PAGE: usize = 1000;
+const PAGE_SIZE: usize = 1000;
 
 #[derive(Default, Serialize)]
 pub(super) struct KeyCounts {
@@ -16,15 +16,16 @@ pub(super) struct KeyCounts {
 }
 
 impl KeyCounts {
-    pub(super) fn of(records: &impl Records) -> Result<Self, StateReadError> {
-        let (mut census, mut page) = (Self::default(), view::all_keys(records, None, PAGE)?);
+    pub(super) fn count(records: &impl Records) -> Result<Self, StateReadError> {
+        let (mut key_counts, mut page) =
+            (Self::default(), view::all_keys(records, None, PAGE_SIZE)?);
         while !page.is_empty() {
             for key in page.iter().filter(|key| key.namespace != Namespace::SYSTEM) {
-                census.keys += 1;
-                *census.keys_by_namespace.entry(key.namespace.to_string()).or_default() += 1;
+                key_counts.keys += 1;
+                *key_counts.keys_by_namespace.entry(key.namespace.to_string()).or_default() += 1;
             }
-            page = view::all_keys(records, page.last(), PAGE)?;
+            page = view::all_keys(records, page.last(), PAGE_SIZE)?;
         }
-        Ok(census)
+        Ok(key_counts)
     }
 }

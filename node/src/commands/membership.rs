@@ -32,13 +32,13 @@ pub(crate) async fn initialise(
 ) -> Result<BootstrapResponse, String> {
     let unsigned = admin.prepare().await?;
     if !unsigned.takes_minting {
-        let why = "the server is an older program, or its `format_max` is below 4";
+        let reason = "the server is an older program, or its `format_max` is below 4";
         match minting {
             Some(Minting::Within) => {
-                return Err(format!("--minting within is not possible: {why}"));
+                return Err(format!("--minting within is not possible: {reason}"));
             }
             Some(Minting::Open) => {}
-            None => print_stderr(format_args!("minting will be `open`: {why}")),
+            None => print_stderr(format_args!("minting will be `open`: {reason}")),
         }
     }
     let statement = STANDARD.decode(&unsigned.statement).map_err(|error| error.to_string())?;
@@ -73,12 +73,12 @@ pub(crate) async fn recovery_kit(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    kit::make(&client, operators, new).await.map_err(|error| error.to_string())
+    kit::create_kit(&client, operators, new).await.map_err(|error| error.to_string())
 }
 
 /// Creates a single-use join token for the named node.
 pub(crate) async fn join_token(client: &Client, name: &str) -> Result<String, String> {
-    let wanted = CreateJoinToken {
+    let request = CreateJoinToken {
         name: Some(name.into()),
         name_pattern: None,
         zone: None,
@@ -87,7 +87,7 @@ pub(crate) async fn join_token(client: &Client, name: &str) -> Result<String, St
         ttl: Span::from_millis(15 * 60 * 1000),
         auto_approve: None,
     };
-    let token = client.create_join_token(&wanted).await.map_err(|error| error.to_string())?;
+    let token = client.create_join_token(&request).await.map_err(|error| error.to_string())?;
     Ok(token.token)
 }
 

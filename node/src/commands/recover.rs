@@ -74,7 +74,7 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
         audit_disk: config.audit.dir.clone(),
         ..raft_store::Config::new(dir.replica(&local), node, cluster, lineage)
     };
-    let take = async |slot: &Slot, keys: &NodeKeys| {
+    let load_survivor = async |slot: &Slot, keys: &NodeKeys| {
         let opened = tokio::task::spawn_blocking(move || SurvivingReplica::open(&replica)).await;
         let survivor = opened.map_err(text)??;
         print_stderr(format_args!(
@@ -84,40 +84,40 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
             survivor.committed_index()
         ));
         check_voters_are_gone(&survivor, &local, (slot, keys), &recover.gone).await?;
-        let own = |epoch: &KekEpoch| Ok(epoch.shares.get(&local.node).cloned());
-        let shares = import_keks(slot, &needed_epochs(&survivor)?, own).await?;
+        let own_share = |epoch: &KekEpoch| Ok(epoch.shares.get(&local.node).cloned());
+        let shares = import_keks(slot, &needed_epochs(&survivor)?, own_share).await?;
         Ok::<_, CommandError>((survivor, shares))
     };
-    let (keys, (survivor, shares)) = slot::with(&config, take).await?;
-    let wanted = SuccessorOptions {
+    let (keys, (survivor, shares)) = slot::with(&config, load_survivor).await?;
+    let options = SuccessorOptions {
         operator_keys: recover.operator_keys,
         reason: recover.reason,
         drop_tokens: recover.drop_tokens,
         tombstones: None,
         audit_from: 0,
     };
-    let made = tokio::task::spawn_blocking(move || {
-        let before = Predecessor {
+    let report = tokio::task::spawn_blocking(move || {
+        let predecessor = Predecessor {
             records: &survivor,
             cause: SuccessionCause::Recovered,
             term: survivor.last_term(),
             index: survivor.last_index(),
             last_term: survivor.term(),
         };
-        let successor = plan_successor(&config, &keys, &before, wanted, shares)?;
-        dir.keep_node_file(&local).map_err(text)?;
-        let made = {
+        let successor = plan_successor(&config, &keys, &predecessor, options, shares)?;
+        dir.back_up_node_file(&local).map_err(text)?;
+        let report = {
             let (files, all) = survivor.audit().map_err(text)?;
             let mut leaves =
                 files.segments(all).flat_map(|it| files.batches(it).rev().map_while(Result::ok));
             seed_replica(&dir, &config, successor, &survivor, Some(&mut leaves))?
         };
         survivor.close();
-        let kept = dir.retire_replica(&local).map_err(text)?;
-        print_stderr(format_args!("this node's previous data is kept in {}", kept.display()));
-        Ok::<_, String>(made)
+        let saved_path = dir.retire_replica(&local).map_err(text)?;
+        print_stderr(format_args!("this node's previous data is kept in {}", saved_path.display()));
+        Ok::<_, String>(report)
     });
-    Ok(made.await.map_err(text)??.print()?)
+    Ok(report.await.map_err(text)??.print()?)
 }
 
 /// A voter of the old cluster, other than this node.
@@ -144,8 +144,8 @@ async fn check_voters_are_gone(
     (slot, keys): (&Slot, &NodeKeys),
     gone: &[String],
 ) -> Result<(), String> {
-    let halves = survivor.voters();
-    let others = others(survivor, local.node)?;
+    let voter_sets = survivor.voters();
+    let others = other_voters(survivor, local.node)?;
     if others.is_empty() {
         return Err(
             "this node is the only voter, so it is a quorum: start it instead of recovering".into(),
@@ -155,10 +155,10 @@ async fn check_voters_are_gone(
     let identity = SlotIdentity::new(slot.clone(), keys.identity_spki.clone());
     let peers =
         Peers::new(Arc::new(identity), roster, transport::Options::default()).map_err(text)?;
-    let mut answering = BTreeSet::new();
+    let mut reachable = BTreeSet::new();
     for voter in &others {
         match probe(&peers, voter).await {
-            ProbeResult::Authenticated => drop(answering.insert(voter.node)),
+            ProbeResult::Authenticated => drop(reachable.insert(voter.node)),
             ProbeResult::Unidentified => print_stderr(format_args!(
                 "something at {} accepts connections but did not authenticate as {}: check it \
                  before you continue",
@@ -167,14 +167,16 @@ async fn check_voters_are_gone(
             ProbeResult::Unreachable => {}
         }
     }
-    let there = |node: &NodeId| *node == local.node || answering.contains(node);
-    let quorum =
-        halves.iter().all(|half| half.iter().filter(|node| there(node)).count() > half.len() / 2);
-    let names = |of: &dyn Fn(&Voter) -> bool| {
-        let names: Vec<_> = others.iter().filter(|v| of(v)).map(|v| v.name.as_str()).collect();
+    let is_up = |node: &NodeId| *node == local.node || reachable.contains(node);
+    let quorum = voter_sets
+        .iter()
+        .all(|half| half.iter().filter(|node| is_up(node)).count() > half.len() / 2);
+    let names = |predicate: &dyn Fn(&Voter) -> bool| {
+        let names: Vec<_> =
+            others.iter().filter(|v| predicate(v)).map(|v| v.name.as_str()).collect();
         names.join(",")
     };
-    let responding = names(&|voter| answering.contains(&voter.node));
+    let responding = names(&|voter| reachable.contains(&voter.node));
     if quorum {
         return Err(format!(
             "{responding} responded: with this node that is a quorum. Start this node instead"
@@ -204,7 +206,7 @@ async fn check_voters_are_gone(
     ))
 }
 
-fn others(survivor: &SurvivingReplica, me: NodeId) -> Result<Vec<Voter>, String> {
+fn other_voters(survivor: &SurvivingReplica, me: NodeId) -> Result<Vec<Voter>, String> {
     let voters: BTreeSet<NodeId> = survivor.voters().into_iter().flatten().collect();
     let members = view::members(survivor).map_err(text)?;
     let mut others = Vec::new();

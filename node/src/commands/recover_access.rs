@@ -46,14 +46,14 @@ pub(crate) struct RecoverAccess {
     ttl: Span,
 }
 
-fn ttl(typed: &str) -> Result<Span, String> {
-    let ttl = typed.parse::<Span>().map_err(text)?;
-    let fits = (Span(1_000)..=TTL_MAX).contains(&ttl);
-    fits.then_some(ttl).ok_or_else(|| "it must be from 1s to 24h".to_owned())
+fn ttl(input: &str) -> Result<Span, String> {
+    let ttl = input.parse::<Span>().map_err(text)?;
+    let is_valid = (Span(1_000)..=TTL_MAX).contains(&ttl);
+    is_valid.then_some(ttl).ok_or_else(|| "it must be from 1s to 24h".to_owned())
 }
 
-pub(crate) async fn run(wanted: RecoverAccess) -> ExitCode {
-    let RecoverAccess { config, operator_keys, change, ttl } = wanted;
+pub(crate) async fn run(request: RecoverAccess) -> ExitCode {
+    let RecoverAccess { config, operator_keys, change, ttl } = request;
     let outcome = async {
         let keys = cli::kit::operator_keys(&operator_keys).map_err(text)?;
         match (config, change.as_deref()) {
@@ -75,16 +75,16 @@ async fn recover(
     file: Option<&Path>,
     ttl: Span,
 ) -> Result<(), String> {
-    admin.check()?;
+    admin.check_access()?;
     let NextRecovery { lineage, cluster, number, operators } = admin.next_recovery().await?;
     if let Some(key) = keys.iter().find(|key| !operators.keys.contains(&key.public().0)) {
         let key = hex::encode(key.public().0);
         return Err(format!("{key} is not an operator of this cluster: nothing is signed"));
     }
     if let Some(file) = file
-        && let Ok(found) = read_statement(file)
-        && found.cluster == cluster
-        && matches!(found.allows[..], [SafeguardOverride::RecoverAccess { number: signed }] if signed < number)
+        && let Ok(existing) = read_statement(file)
+        && existing.cluster == cluster
+        && matches!(existing.allows[..], [SafeguardOverride::RecoverAccess { number: signed }] if signed < number)
     {
         return Err(format!(
             "{}: it may have been used already: access was recovered after it was created, and \
@@ -92,13 +92,13 @@ async fn recover(
             file.display()
         ));
     }
-    let wanted = SettingsStatement {
+    let request = SettingsStatement {
         lineage,
         cluster,
         allows: vec![SafeguardOverride::RecoverAccess { number }],
         expires_at: Time(wire::Time::now().0).plus(SIGNATURE_VALIDITY),
     };
-    let (statement, signatures) = collect(&wanted, keys, file).map_err(text)?;
+    let (statement, signatures) = collect(&request, keys, file).map_err(text)?;
     let (count, threshold) = (signatures.0.len() / SIGNATURE_BYTES, operators.threshold);
     if count < usize::from(threshold) {
         let advice = match file {

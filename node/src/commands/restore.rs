@@ -112,62 +112,62 @@ async fn restore_cluster(config: Config, restore: Restore) -> Result<(), Command
         return Err(format!("{dir} belongs to a node already: restore on an empty one").into());
     }
     let needed = needed_epochs(&backup.records)?;
-    let take = async |slot: &Slot, keys: &NodeKeys| {
+    let import = async |slot: &Slot, keys: &NodeKeys| {
         let share = |epoch: &KekEpoch| find_share(&backup.records, keys, kit.as_ref(), epoch);
         import_keks(slot, &needed, share).await.map_err(CommandError::from)
     };
-    let (keys, shares) = slot::with(&config, take).await?;
+    let (keys, shares) = slot::with(&config, import).await?;
     drop(kit);
     print_stderr(format_args!("the HSM can unwrap every key in the backup; building the state"));
     let audit_from = archives.as_ref().map_or(u64::MAX, |it| it.oldest);
-    let wanted =
+    let options =
         SuccessorOptions { operator_keys, reason, drop_tokens: true, tombstones, audit_from };
-    let made = tokio::task::spawn_blocking(move || {
+    let report = tokio::task::spawn_blocking(move || {
         let BackupSummary { index, term, .. } = backup.summary;
         let records = &backup.records;
-        let before =
+        let predecessor =
             Predecessor { records, cause: SuccessionCause::Restored, term, index, last_term: term };
-        let successor = plan_successor(&config, &keys, &before, wanted, shares)?;
+        let successor = plan_successor(&config, &keys, &predecessor, options, shares)?;
         if let Some(archives) = &archives {
             archives.save_unverified(&config.data_dir, records)?;
         }
-        let mut leaves = archives.as_ref().map(|it| it.stretches(records));
+        let mut leaves = archives.as_ref().map(|it| it.batches(records));
         seed_replica(&dir, &config, successor, records, leaves.as_mut().map(|it| it as _))
     });
-    Ok(made.await.map_err(text)??.print()?)
+    Ok(report.await.map_err(text)??.print()?)
 }
 
 pub(crate) fn read_backup(file: &Path, identities: &Identities) -> Result<LoadedBackup, String> {
-    let wrong = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
+    let to_error = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
     let source = backup::open(file, identities)?;
-    let mut reader = BackupReader::new(source).map_err(|error| wrong(&error))?;
+    let mut reader = BackupReader::new(source).map_err(|error| to_error(&error))?;
     let mut records = BTreeMap::new();
-    while let Some(chunk) = reader.next_chunk().map_err(|error| wrong(&error))? {
+    while let Some(chunk) = reader.next_chunk().map_err(|error| to_error(&error))? {
         records.extend(chunk);
     }
-    let summary = reader.summary().ok_or_else(|| wrong(&"the backup is truncated"))?;
-    let cluster = view::cluster(&records).map_err(|error| wrong(&error))?;
-    let cluster = backup::check_cluster(cluster, &summary).map_err(|error| wrong(&error))?;
+    let summary = reader.summary().ok_or_else(|| to_error(&"the backup is truncated"))?;
+    let cluster = view::cluster(&records).map_err(|error| to_error(&error))?;
+    let cluster = backup::check_cluster(cluster, &summary).map_err(|error| to_error(&error))?;
     Ok(LoadedBackup { records, summary, cluster })
 }
 
 fn read_tombstones(file: &Path, cluster: &Cluster) -> Result<Tombstones, String> {
-    let wrong = |error: String| format!("{}: {error}", file.display());
+    let to_error = |error: String| format!("{}: {error}", file.display());
     let read = files::read_text(file).map_err(text)?;
-    let signed = SignedStatement::parse(&read).map_err(|error| wrong(error.to_string()))?;
+    let signed = SignedStatement::parse(&read).map_err(|error| to_error(error.to_string()))?;
     let operators: Vec<_> = cluster.operators.keys.iter().copied().map(OperatorPublic).collect();
     let threshold = usize::from(cluster.operators.threshold);
     let statement = signed.verify(TOMBSTONES, &operators, threshold);
-    let statement = statement.map_err(|error| wrong(error.to_string()))?;
+    let statement = statement.map_err(|error| to_error(error.to_string()))?;
     let list: wire::Tombstones =
-        serde_json::from_slice(statement).map_err(|error| wrong(error.to_string()))?;
+        serde_json::from_slice(statement).map_err(|error| to_error(error.to_string()))?;
     if Lineage::parse(&list.lineage_id) != Some(cluster.lineage) {
-        return Err(wrong("the tombstones belong to another lineage than the backup".into()));
+        return Err(to_error("the tombstones belong to another lineage than the backup".into()));
     }
-    check_tombstone_version(&list, cluster).map_err(wrong)?;
-    let malformed = || wrong("it contains a malformed tombstone".into());
-    let stones = list.tombstones.iter().map(|stone| {
-        let forbidden = match (stone.state, stone.destroy_at) {
+    check_tombstone_version(&list, cluster).map_err(to_error)?;
+    let malformed = || to_error("it contains a malformed tombstone".into());
+    let entries = list.tombstones.iter().map(|tombstone| {
+        let forbidden = match (tombstone.state, tombstone.destroy_at) {
             (wire::TombstoneState::Disabled, _) => TombstoneState::Disabled,
             (wire::TombstoneState::Destroyed, _) => TombstoneState::Destroyed,
             (wire::TombstoneState::DestructionScheduled, Some(at)) => {
@@ -178,21 +178,22 @@ fn read_tombstones(file: &Path, cluster: &Cluster) -> Result<Tombstones, String>
                 return None;
             }
         };
-        let key = KeyId::parse(&stone.key_id)?;
-        let final_phase = match stone.compromised.clone() {
+        let key = KeyId::parse(&tombstone.key_id)?;
+        let final_phase = match tombstone.compromised.clone() {
             Some(wire::Compromise { at, occurred_at, reason }) => {
                 let (at, occurred_at) = (Time(at.0), occurred_at.map(|at| Time(at.0)));
                 Some(Phase::Compromised(Box::new(Compromise { at, occurred_at, reason })))
             }
-            None => stone.deactivated.then_some(Phase::Deactivated),
+            None => tombstone.deactivated.then_some(Phase::Deactivated),
         };
-        let (version, still_processes) = (stone.version.map(Version), stone.still_processes);
+        let (version, still_processes) =
+            (tombstone.version.map(Version), tombstone.still_processes);
         Some(Tombstone { key, version, forbidden, final_phase, still_processes })
     });
     Ok(Tombstones {
         cluster: model_types::ClusterId::parse(&list.cluster_id),
         index: list.index,
-        list: stones.collect::<Option<_>>().ok_or_else(malformed)?,
+        list: entries.collect::<Option<_>>().ok_or_else(malformed)?,
     })
 }
 
@@ -210,7 +211,7 @@ fn check_tombstone_version(list: &wire::Tombstones, cluster: &Cluster) -> Result
         _ if cluster.format < LIFECYCLE_FORMAT => "a backup from before format 4",
         _ => return Ok(()),
     };
-    if list.tombstones.iter().any(|stone| stone.state != wire::TombstoneState::Destroyed) {
+    if list.tombstones.iter().any(|tombstone| tombstone.state != wire::TombstoneState::Destroyed) {
         print_stderr(format_args!(
             "warning: with {cause}, keys that were compromised or deactivated after the backup are \
              only disabled: mark them again before you enable any key"
@@ -236,7 +237,7 @@ fn find_share(
 ) -> Result<Option<Vec<u8>>, String> {
     for member in view::members(records).map_err(text)? {
         let statement: Option<MemberStatement> = trust::decode(&member.statement).ok();
-        let own = statement.is_some_and(|said| said.enrolment == keys.enrolment_spki);
+        let own = statement.is_some_and(|decoded| decoded.enrolment == keys.enrolment_spki);
         if let Some(share) = epoch.shares.get(&member.node).filter(|_| own) {
             return Ok(Some(share.clone()));
         }

@@ -21,20 +21,20 @@ pub(crate) struct Server {
 }
 
 pub(crate) fn run(Server { config: file, sysexits }: &Server) -> ExitCode {
-    let refused = |why: String, ending| {
-        print_stderr(why);
-        sysexits.code(ending)
+    let fail = |message: String, kind| {
+        print_stderr(message);
+        sysexits.code(kind)
     };
     let config = match Config::read(file) {
         Ok(config) => config,
-        Err(wrong) => return refused(wrong.to_string(), ExitKind::Configuration),
+        Err(config_error) => return fail(config_error.to_string(), ExitKind::Configuration),
     };
     if let Err(error) = environment::apply(&config.hsm.environment) {
-        let why = format!("strongroom server: [hsm.environment] cannot be applied: {error}");
-        return refused(why, ExitKind::Configuration);
+        let message = format!("strongroom server: [hsm.environment] cannot be applied: {error}");
+        return fail(message, ExitKind::Configuration);
     }
     if let Err(error) = logging::start(&config.log) {
-        return refused(format!("strongroom server: {error}"), ExitKind::Configuration);
+        return fail(format!("strongroom server: {error}"), ExitKind::Configuration);
     }
     config.warn();
     metrics::init();

@@ -25,13 +25,13 @@ pub(super) fn run_offline<F: Future<Output = Result<(), CommandError>>>(
     sysexits: Sysexits,
     command: impl FnOnce(Config) -> F,
 ) -> ExitCode {
-    let config = offline(file).and_then(|config| {
+    let config = load_offline_config(file).and_then(|config| {
         logging::start(&LogConfig { file: None, ..config.log.clone() }).map_err(text)?;
         Ok(config)
     });
     let config = match config {
         Ok(config) => config,
-        Err(failed) => return exit_code_with(sysexits, Err(failed)),
+        Err(error) => return exit_code_with(sysexits, Err(error)),
     };
     config.warn();
     let dir = config.data_dir.display().to_string();
@@ -48,7 +48,7 @@ pub(super) fn run_offline<F: Future<Output = Result<(), CommandError>>>(
     code
 }
 
-pub(super) fn offline(file: &Path) -> Result<Config, CommandError> {
+pub(super) fn load_offline_config(file: &Path) -> Result<Config, CommandError> {
     let config = Config::read(file)?;
     environment::apply(&config.hsm.environment).map_err(|error| CommandError {
         message: format!("[hsm.environment] cannot be applied: {error}"),
@@ -70,9 +70,9 @@ pub(super) fn exit_code(outcome: Result<(), String>) -> ExitCode {
 pub(super) fn exit_code_with(sysexits: Sysexits, outcome: Result<(), CommandError>) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(CommandError { message: why, kind: ending }) => {
-            print_stderr(format_args!("strongroom: {why}"));
-            sysexits.code(ending)
+        Err(CommandError { message, kind }) => {
+            print_stderr(format_args!("strongroom: {message}"));
+            sysexits.code(kind)
         }
     }
 }
@@ -90,10 +90,10 @@ pub(super) fn block_on(future: impl Future<Output = ExitCode>) -> ExitCode {
 }
 
 /// Prints a secret that is shown only once. Unlike for other output, a closed pipe is an error.
-pub(super) fn print_secret(answer: &str) -> Result<(), String> {
+pub(super) fn print_secret(secret: &str) -> Result<(), String> {
     use std::io::Write as _;
     let mut stdout = std::io::stdout().lock();
-    let written = stdout.write_all(answer.as_bytes()).and_then(|()| stdout.flush());
+    let written = stdout.write_all(secret.as_bytes()).and_then(|()| stdout.flush());
     written.map_err(|error| format!("cannot write the output, which is shown only once: {error}"))
 }
 

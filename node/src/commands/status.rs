@@ -17,15 +17,16 @@ pub(super) async fn run(status: Status, config: &Path, global: GlobalOptions) ->
 }
 
 async fn local_node(file: &Path) -> LocalNode {
-    let silent = |name, why| LocalNode { name, phase: "-".into(), node_id: None, note: Some(why) };
+    let unavailable =
+        |name, reason| LocalNode { name, phase: "-".into(), node_id: None, note: Some(reason) };
     let config = match Config::read(file).map_err(text) {
         Ok(config) => config,
-        Err(why) => return silent(file.display().to_string(), why),
+        Err(reason) => return unavailable(file.display().to_string(), reason),
     };
     match AdminClient::new(&config.data_dir).node().await {
         Ok(node) => {
             LocalNode { name: node.name, phase: node.phase, node_id: node.node_id, note: node.note }
         }
-        Err(why) => silent(config.name, why.to_string()),
+        Err(reason) => unavailable(config.name, reason.to_string()),
     }
 }

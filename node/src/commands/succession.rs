@@ -55,7 +55,7 @@ pub(crate) struct PlannedSuccessor {
     token: Option<String>,
     authority_pem: Option<String>,
     from: String,
-    census: KeyCounts,
+    key_counts: KeyCounts,
 }
 
 /// The JSON output of a successful `restore` or `recover`.
@@ -82,9 +82,9 @@ pub(crate) fn needed_epochs(records: &impl Records) -> Result<Vec<KekEpoch>, Str
         view::cluster(records).map_err(text)?.ok_or("the state contains no cluster record")?;
     let mut needed = Vec::new();
     for epoch in view::epochs(records).map_err(text)? {
-        let over = matches!(epoch.state, EpochState::Retired | EpochState::Abandoned);
-        let under = view::count_under_epoch(records, epoch.epoch).map_err(text)?;
-        if !over && (epoch.epoch == cluster.active_epoch || under > 0) {
+        let is_retired = matches!(epoch.state, EpochState::Retired | EpochState::Abandoned);
+        let version_count = view::count_under_epoch(records, epoch.epoch).map_err(text)?;
+        if !is_retired && (epoch.epoch == cluster.active_epoch || version_count > 0) {
             needed.push(epoch);
         }
     }
@@ -102,14 +102,14 @@ pub(crate) async fn import_keks(
     for epoch in needed {
         let kek = hsm::KekId(epoch.kek.0);
         let number = epoch.epoch;
-        let held = slot.has_kek(kek).await.map_err(|error| format!("the slot: {error}"))?;
+        let has_kek = slot.has_kek(kek).await.map_err(|error| format!("the slot: {error}"))?;
         let share = share(epoch)?;
         match &share {
-            Some(share) if !held => slot
+            Some(share) if !has_kek => slot
                 .import_kek(kek, share.clone(), epoch.canary.clone())
                 .await
                 .map_err(|error| format!("the share of epoch {number}: {error}"))?,
-            None if !held => {
+            None if !has_kek => {
                 return Err(format!(
                     "keys are wrapped under epoch {number} of the KEK, but neither this slot nor \
                      a supplied recovery kit has a share of it"
@@ -126,27 +126,27 @@ pub(crate) async fn import_keks(
 pub(crate) fn plan_successor<R: Records>(
     config: &Config,
     keys: &NodeKeys,
-    before: &Predecessor<'_, R>,
-    wanted: SuccessorOptions,
+    predecessor: &Predecessor<'_, R>,
+    options: SuccessorOptions,
     shares: BTreeMap<Epoch, Vec<u8>>,
 ) -> Result<PlannedSuccessor, String> {
-    let cluster = view::cluster(before.records)
+    let cluster = view::cluster(predecessor.records)
         .map_err(text)?
         .ok_or("the state contains no cluster record")?;
     // Do not create a replica in a state format that this node's `format_max` would prevent it from
     // opening.
-    let (format, most) = (cluster.format.max(SUCCESSION_FORMAT), config.format_max);
-    if format > most {
+    let (format, format_max) = (cluster.format.max(SUCCESSION_FORMAT), config.format_max);
+    if format > format_max {
         return Err(format!(
-            "the new cluster begins at format {format}, and `format_max` in [node] is {most}: raise \
+            "the new cluster begins at format {format}, and `format_max` in [node] is {format_max}: raise \
              it. Nothing was changed"
         ));
     }
-    let links = view::operators_links(before.records).map_err(text)?;
+    let links = view::operators_links(predecessor.records).map_err(text)?;
     let pinned = TrustRoot::latest(cluster.lineage, cluster.operators.clone(), &links);
-    let member = first_member(config, keys, &pinned, cluster.next_node, &wanted.operator_keys)?;
+    let member = first_member(config, keys, &pinned, cluster.next_node, &options.operator_keys)?;
     let environment = Environment::system();
-    let (callers, token) = if wanted.drop_tokens {
+    let (credentials, token) = if options.drop_tokens {
         let (token, text) = bootstrap_token(&environment).map_err(text)?;
         (CredentialHandling::Dropped { bootstrap: Box::new(token) }, Some(text))
     } else {
@@ -154,33 +154,33 @@ pub(crate) fn plan_successor<R: Records>(
     };
     // If API tokens are kept, also keep the auto-bootstrap join token, so that the expected members
     // can rejoin.
-    let admits =
-        matches!(callers, CredentialHandling::Kept).then(|| auto_join_token_id(cluster.lineage));
+    let kept_join_token = matches!(credentials, CredentialHandling::Kept)
+        .then(|| auto_join_token_id(cluster.lineage));
     let plan = SuccessionPlan {
-        cause: before.cause,
+        cause: predecessor.cause,
         cluster: new_cluster_id(&environment).map_err(text)?,
         member,
-        reason: wanted.reason,
-        term: before.term,
-        index: before.index,
-        revision: Revision(before.index + 1),
+        reason: options.reason,
+        term: predecessor.term,
+        index: predecessor.index,
+        revision: Revision(predecessor.index + 1),
         at: environment.now(),
         shares,
-        credentials: callers,
-        kept_join_token: admits,
-        tombstones: wanted.tombstones,
-        audit_from: wanted.audit_from,
+        credentials,
+        kept_join_token,
+        tombstones: options.tombstones,
+        audit_from: options.audit_from,
     };
-    let changes = model::create_successor(before.records, &plan).map_err(text)?;
-    let authority = view::authority(before.records).map_err(text)?;
+    let changes = model::create_successor(predecessor.records, &plan).map_err(text)?;
+    let authority = view::authority(predecessor.records).map_err(text)?;
     Ok(PlannedSuccessor {
         changes,
         pinned,
-        last_term: before.last_term,
+        last_term: predecessor.last_term,
         token,
         authority_pem: authority.map(|authority| authority.certificate_pem),
         from: cluster.id.to_string(),
-        census: KeyCounts::of(before.records).map_err(text)?,
+        key_counts: KeyCounts::count(predecessor.records).map_err(text)?,
         plan,
     })
 }
@@ -219,8 +219,8 @@ fn first_member(
         standing: MembershipState::Admitted,
         joined_at: Time::default(),
     };
-    member.verified(pinned).map_err(|refused| {
-        format!("{refused}: name the keys of the cluster's own operators with --operator-key")
+    member.verified(pinned).map_err(|error| {
+        format!("{error}: name the keys of the cluster's own operators with --operator-key")
     })?;
     Ok(member)
 }
@@ -234,8 +234,16 @@ pub(crate) fn seed_replica(
     records: &impl Records,
     leaves: Option<&mut dyn Iterator<Item = raft_store::LeafBatch>>,
 ) -> Result<SuccessorReport, String> {
-    let PlannedSuccessor { plan, changes, pinned, last_term, token, authority_pem, from, census } =
-        successor;
+    let PlannedSuccessor {
+        plan,
+        changes,
+        pinned,
+        last_term,
+        token,
+        authority_pem,
+        from,
+        key_counts,
+    } = successor;
     let node = plan.member.node;
     let local = LocalMembership {
         node,
@@ -263,8 +271,8 @@ pub(crate) fn seed_replica(
     let seeded = raft_store::seed_replica(&replica, at, records, &changes).map_err(text)?;
     if let Some(leaves) = leaves {
         print_stderr(format_args!("copying the audit log"));
-        for lacking in raft_store::seed_leaves(&replica, records, leaves).map_err(text)? {
-            let (first, last) = (lacking.start, lacking.end - 1);
+        for missing in raft_store::seed_leaves(&replica, records, leaves).map_err(text)? {
+            let (first, last) = (missing.start, missing.end - 1);
             print_stderr(format_args!(
                 "leaves {first} to {last} are not copied: they are missing or damaged, or do not \
                  fit on the disk"
@@ -283,7 +291,7 @@ pub(crate) fn seed_replica(
         from_cluster_id: from,
         from_index: plan.index,
         state_digest: seeded.digest,
-        census,
+        census: key_counts,
         ca: authority_pem.filter(|_| token.is_some()),
         token,
     })

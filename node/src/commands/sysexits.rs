@@ -34,8 +34,8 @@ pub(crate) enum ExitKind {
 }
 
 impl Sysexits {
-    pub(crate) fn code(self, ending: ExitKind) -> ExitCode {
-        ExitCode::from(if self.sysexits { ending as u8 } else { 1 })
+    pub(crate) fn code(self, kind: ExitKind) -> ExitCode {
+        ExitCode::from(if self.sysexits { kind as u8 } else { 1 })
     }
 }
 
@@ -47,14 +47,14 @@ pub(crate) struct CommandError {
 }
 
 impl From<String> for CommandError {
-    fn from(why: String) -> Self {
-        Self { message: why, kind: ExitKind::Transient }
+    fn from(message: String) -> Self {
+        Self { message, kind: ExitKind::Transient }
     }
 }
 
 impl From<CommandError> for String {
-    fn from(failed: CommandError) -> Self {
-        failed.message
+    fn from(error: CommandError) -> Self {
+        error.message
     }
 }
 
@@ -65,8 +65,8 @@ impl From<AdminClientError> for CommandError {
 }
 
 impl From<ConfigError> for CommandError {
-    fn from(wrong: ConfigError) -> Self {
-        Self { message: wrong.to_string(), kind: ExitKind::Configuration }
+    fn from(error: ConfigError) -> Self {
+        Self { message: error.to_string(), kind: ExitKind::Configuration }
     }
 }
 
@@ -94,7 +94,7 @@ impl ExitKind {
             DataDirError::Io { .. } | DataDirError::InUse(_) => Self::Transient,
             DataDirError::Unreadable { .. }
             | DataDirError::Foreign { .. }
-            | DataDirError::NotOurs(_) => Self::Data,
+            | DataDirError::NotADataDir(_) => Self::Data,
         }
     }
 
@@ -107,8 +107,8 @@ impl ExitKind {
         match error {
             OpenError::WrongPin
             | OpenError::PinRefused(_)
-            | OpenError::LastTry
-            | OpenError::Unanswered => Self::Slot,
+            | OpenError::FinalAttempt
+            | OpenError::LoginInterrupted => Self::Slot,
             OpenError::Damaged { .. } => Self::Data,
             OpenError::NotAModule { .. }
             | OpenError::Ambiguous { .. }
@@ -116,7 +116,7 @@ impl ExitKind {
             | OpenError::Refused(_) => Self::Configuration,
             OpenError::MissingLibrary { .. }
             | OpenError::NoSuchToken { .. }
-            | OpenError::Tries { .. }
+            | OpenError::PinHistoryFile { .. }
             | OpenError::Unusable { .. } => Self::Transient,
         }
     }

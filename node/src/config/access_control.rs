@@ -58,7 +58,7 @@ fn kubernetes<'a>(
 /// Checks that a URL is safe to send tokens to. HTTPS URLs bypass `Url::parse`, which would load
 /// the system trust store, and that may be missing.
 fn private_url(text: &str) -> Result<String, InvalidValue> {
-    let fits = text.parse::<Uri>().is_ok_and(|uri| match uri.scheme_str() {
+    let is_valid = text.parse::<Uri>().is_ok_and(|uri| match uri.scheme_str() {
         Some("https") => {
             uri.authority().and_then(|it| AllowedHosts::parse_entry(it.as_str())).is_some()
         }
@@ -68,5 +68,5 @@ fn private_url(text: &str) -> Result<String, InvalidValue> {
     });
     let reason =
         "must be an https URL such as https://kubernetes.default.svc; http is for loopback only";
-    fits.then(|| text.to_owned()).ok_or(reason.into())
+    is_valid.then(|| text.to_owned()).ok_or(reason.into())
 }

@@ -18,7 +18,7 @@ const _: () = assert!(
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct AuditConfig {
-    pub(crate) shape: Option<AuditLogOptions>,
+    pub(crate) log_options: Option<AuditLogOptions>,
     /// The audit log's directory, if it is on a separate disk.
     pub(crate) dir: Option<PathBuf>,
     size_max: Option<u64>,
@@ -47,18 +47,18 @@ impl AuditConfig {
             .clone()
             .filter(|it| it.parent().is_some())
             .unwrap_or_else(|| data_dir.join("audit-files"));
-        let guarded = dir.into_iter().chain([data_dir.to_owned()]).collect();
+        let data_directories = dir.into_iter().chain([data_dir.to_owned()]).collect();
         // Set the file sinks' free-space limit between the level at which the audit log frees space
         // and the one at which changes are rejected.
         let folder = SinkDirectory {
             allowed_root: files.unwrap_or_else(|| home.clone()),
             base: home,
-            data_directories: guarded,
+            data_directories,
             free_min: reserve / 2 * 3,
         };
         audit_service::AuditOptions {
             bytes_max,
-            folder,
+            sink_directory: folder,
             hosts,
             proxy,
             witness_proxy,
@@ -72,10 +72,12 @@ pub(super) fn read<'a>(
     root: &mut Section<'a>,
     proxy: Option<Proxy>,
 ) -> AuditConfig {
-    let (mut section, usual) = (reader.section(root, "audit", false), AuditLogOptions::default());
+    let (mut section, defaults) =
+        (reader.section(root, "audit", false), AuditLogOptions::default());
     let name = reader.optional(&mut section, "name", |text| {
-        let fits = merkle_log::is_name(text) && text.len() <= 128;
-        fits.then(|| text.to_owned())
+        let is_valid = merkle_log::is_name(text) && text.len() <= 128;
+        is_valid
+            .then(|| text.to_owned())
             .ok_or("must be 1 to 128 visible ASCII characters without `+`".into())
     });
     let level = reader.optional(&mut section, "segment_leaves", |text| {
@@ -102,11 +104,11 @@ pub(super) fn read<'a>(
     let client_certificate = chain.zip(key).map(|(chain, key)| ClientCertificate { chain, key });
     reader.finish(section);
     let shape = AuditLogOptions {
-        name: name.unwrap_or(usual.name),
-        segment_level: level.unwrap_or(usual.segment_level),
+        name: name.unwrap_or(defaults.name),
+        segment_level: level.unwrap_or(defaults.segment_level),
     };
     AuditConfig {
-        shape: (!UNAUDITED).then_some(shape),
+        log_options: (!UNAUDITED).then_some(shape),
         dir,
         size_max,
         files,

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use model_types::Minting;
 
 use super::reader::{ConfigReader, Section};
-use super::values::{host_and_port, path, word};
+use super::values::{host_and_port, identifier, path};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct BootstrapConfig {
@@ -39,7 +39,7 @@ pub(super) fn read<'a>(
 ) -> Option<BootstrapConfig> {
     let mut section = reader.section(root, "bootstrap", true);
     let line = section.line();
-    let names = reader.list(&mut section, "expect", word);
+    let names = reader.list(&mut section, "expect", identifier);
     let addresses = reader.list(&mut section, "peers", host_and_port);
     let secret_file = reader.required(&mut section, "secret_file", path);
     let operators_file = reader.optional(&mut section, "operators_file", path);
@@ -56,20 +56,20 @@ pub(super) fn read<'a>(
         }
         (None, None) => None,
         (Some(_), None) | (None, Some(_)) => {
-            let why = "[bootstrap]: `operators_file` and `grant_file` are needed together: `strongroom \
+            let reason = "[bootstrap]: `operators_file` and `grant_file` are needed together: `strongroom \
                        operator grant` writes both";
-            reader.add_error(line, why);
+            reader.add_error(line, reason);
             None
         }
     };
     let (names, addresses) = names.zip(addresses)?;
     if names.len() != addresses.len() {
         let (names, addresses) = (names.len(), addresses.len());
-        let why = format!(
+        let reason = format!(
             "[bootstrap]: {names} names in `expect`, {addresses} addresses in `peers`: the \
                  lists must have the same length"
         );
-        reader.add_error(line, why);
+        reader.add_error(line, reason);
         return None;
     }
     let count = names.len();
@@ -81,10 +81,10 @@ pub(super) fn read<'a>(
         && let Some((other, _)) = expect.iter().find(|(_, address)| *address == advertise)
         && other != name
     {
-        let why = format!(
+        let reason = format!(
             "[bootstrap]: `peers` has this node's address for {other}, and `name` in [node] is {name}"
         );
-        reader.add_error(line, why);
+        reader.add_error(line, reason);
     }
     Some(BootstrapConfig { expect, secret_file: secret_file?, operators, token_file, minting })
 }

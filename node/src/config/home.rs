@@ -71,13 +71,13 @@ mod tests {
         }
         assert_eq!(expand("~kms/data"), Err(HomeExpansionError::OtherUser("~kms".into())));
         for home in [None, Some(""), Some("relative")] {
-            let refused = super::expand("~/data", home.map(OsString::from));
-            assert_eq!(refused, Err(HomeExpansionError::Unset("~".into())));
+            let result = super::expand("~/data", home.map(OsString::from));
+            assert_eq!(result, Err(HomeExpansionError::Unset("~".into())));
         }
     }
 
     #[test]
-    fn only_what_is_there_counts_as_data() {
+    fn only_files_and_non_empty_directories_count_as_data() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);
         fs::create_dir_all(path("~/empty")).unwrap();

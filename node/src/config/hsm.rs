@@ -82,9 +82,9 @@ fn pkcs11<'a>(reader: &mut ConfigReader<'a>, section: &mut Section<'a>) -> Optio
     };
     let pin = match (protected, pin_file) {
         (true, Some(_)) => {
-            let why = "hsm.pin_file must not be set: with `protected_authentication` the PIN is typed \
+            let reason = "hsm.pin_file must not be set: with `protected_authentication` the PIN is typed \
                  at the device";
-            reader.add_error(section.line(), why);
+            reader.add_error(section.line(), reason);
             None
         }
         (true, None) => Some(PinSource::Protected),

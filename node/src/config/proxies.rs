@@ -21,20 +21,21 @@ impl ProxyConfig {
         }
     }
 
-    pub(super) fn trusts_everybody(&self) -> bool {
+    pub(super) fn trusts_all_addresses(&self) -> bool {
         self.trusted.iter().any(|network| network.to_string().ends_with("/0"))
     }
 }
 
 pub(super) fn read<'a>(reader: &mut ConfigReader<'a>, section: &mut Section<'a>) -> ProxyConfig {
     let trusted = reader.optional_list(section, "trusted_proxies", |text| {
-        text.parse::<Network>().map_err(|why| why.to_string().into())
+        text.parse::<Network>().map_err(|reason| reason.to_string().into())
     });
     let proxy_protocol = reader.flag(section, "proxy_protocol");
     let trusted = trusted.unwrap_or_default();
     if proxy_protocol && trusted.is_empty() {
-        let why = "[api]: `proxy_protocol` needs `trusted_proxies`, the addresses of the balancers";
-        reader.add_error(section.line(), why);
+        let reason =
+            "[api]: `proxy_protocol` needs `trusted_proxies`, the addresses of the balancers";
+        reader.add_error(section.line(), reason);
     }
     ProxyConfig { trusted, proxy_protocol }
 }

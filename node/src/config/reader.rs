@@ -86,10 +86,10 @@ impl<'a> ConfigReader<'a> {
                 match value.get_ref() {
                     DeValue::Table(table) => section.table = Some(table.clone()),
                     other => {
-                        let found = other.type_str();
+                        let actual_type = other.type_str();
                         self.add_error(
                             section.line,
-                            format!("{name}: expected a table, got {found}"),
+                            format!("{name}: expected a table, got {actual_type}"),
                         );
                     }
                 }
@@ -121,8 +121,8 @@ impl<'a> ConfigReader<'a> {
         default: &str,
         parse: impl Fn(&str) -> Result<T, InvalidValue>,
     ) -> T {
-        let default =
-            parse(default).unwrap_or_else(|why| unreachable!("the default is allowed, but {why}"));
+        let default = parse(default)
+            .unwrap_or_else(|reason| unreachable!("the default is allowed, but {reason}"));
         self.optional(section, key, parse).unwrap_or(default)
     }
 
@@ -139,16 +139,16 @@ impl<'a> ConfigReader<'a> {
             DeValue::String(text) => text.to_string(),
             DeValue::Integer(number) => number.to_string(),
             other => {
-                let (path, found) = (section.path(key), other.type_str());
-                self.add_error(line, format!("{path}: expected a string, got {found}"));
+                let (path, actual_type) = (section.path(key), other.type_str());
+                self.add_error(line, format!("{path}: expected a string, got {actual_type}"));
                 return None;
             }
         };
         match parse(&text) {
             Ok(value) => Some(value),
-            Err(why) => {
+            Err(reason) => {
                 let path = section.path(key);
-                self.add_error(line, format!("{path} {why}"));
+                self.add_error(line, format!("{path} {reason}"));
                 None
             }
         }
@@ -197,8 +197,8 @@ impl<'a> ConfigReader<'a> {
             };
             match parsed {
                 Ok(parsed) => list.push(parsed),
-                Err(why) => {
-                    self.add_error(self.line_of(entry.span().start), format!("{path}: {why}"));
+                Err(reason) => {
+                    self.add_error(self.line_of(entry.span().start), format!("{path}: {reason}"));
                     all = false;
                 }
             }
@@ -234,10 +234,10 @@ impl<'a> ConfigReader<'a> {
         let entries: Vec<_> = match value.get_ref() {
             DeValue::Table(table) => table.iter().collect(),
             other => {
-                let (line, found) = (self.line_of(value.span().start), other.type_str());
+                let (line, actual_type) = (self.line_of(value.span().start), other.type_str());
                 self.add_error(
                     line,
-                    format!("{}: expected a table, got {found}", section.path(key)),
+                    format!("{}: expected a table, got {actual_type}", section.path(key)),
                 );
                 return strings;
             }
@@ -261,10 +261,13 @@ impl<'a> ConfigReader<'a> {
                     strings.insert(name.get_ref().to_string(), text.to_string());
                 }
                 other => {
-                    let (line, found) = (self.line_of(value.span().start), other.type_str());
+                    let (line, actual_type) = (self.line_of(value.span().start), other.type_str());
                     let path = section.path(key);
                     let name = name.get_ref();
-                    self.add_error(line, format!("{path}.{name}: expected a string, got {found}"));
+                    self.add_error(
+                        line,
+                        format!("{path}.{name}: expected a string, got {actual_type}"),
+                    );
                 }
             }
         }
@@ -282,7 +285,7 @@ impl<'a> ConfigReader<'a> {
             if !section.known_keys.contains(key.get_ref().as_ref()) {
                 let line = self.line_of(key.span().start);
                 let key = key.get_ref();
-                let place = if section.name.is_empty() {
+                let prefix = if section.name.is_empty() {
                     String::new()
                 } else {
                     format!("{}.", section.name)
@@ -290,7 +293,7 @@ impl<'a> ConfigReader<'a> {
                 let known = known.join(", ");
                 self.add_error(
                     line,
-                    format!("{place}{key} is unknown; the known keys are {known}"),
+                    format!("{prefix}{key} is unknown; the known keys are {known}"),
                 );
             }
         }

@@ -30,7 +30,7 @@ fn reasons(text: &str) -> Vec<(usize, String)> {
 }
 
 #[test]
-fn a_good_file_is_read_whole() {
+fn valid_file_is_parsed_with_defaults() {
     let config = Config::parse(GOOD, Path::new("f")).unwrap();
     assert_eq!(config.name, "n1");
     assert_eq!(config.api.advertise, "127.0.0.1:8443");
@@ -45,12 +45,12 @@ fn a_good_file_is_read_whole() {
     assert_eq!(config.reserve, 512 << 20);
     assert_eq!(config.scrub_interval, Duration::from_hours(24));
     assert_eq!(config.format_max, FORMAT);
-    let older = GOOD.replace("[api]", "format_max = 1\n[api]");
-    assert_eq!(Config::parse(&older, Path::new("f")).unwrap().format_max, 1);
+    let capped = GOOD.replace("[api]", "format_max = 1\n[api]");
+    assert_eq!(Config::parse(&capped, Path::new("f")).unwrap().format_max, 1);
     for unknown in ["0", "99", "\"new\""] {
         let text = GOOD.replace("[api]", &format!("format_max = {unknown}\n[api]"));
-        let why = format!("node.format_max must be from 1 to {FORMAT}");
-        assert_eq!(reasons(&text), [(6, why)]);
+        let reason = format!("node.format_max must be from 1 to {FORMAT}");
+        assert_eq!(reasons(&text), [(6, reason)]);
     }
 }
 
@@ -75,8 +75,8 @@ fn sizes_have_units() {
     let with = |interval: &str| format!("{GOOD}[storage]\nscrub_interval = \"{interval}\"\n");
     let hour = Config::parse(&with("1h"), Path::new("f")).unwrap();
     assert_eq!(hour.scrub_interval, Duration::from_hours(1));
-    let why = "storage.scrub_interval must be a duration of at least \"1m\", such as \"24h\"";
-    assert!(reasons(&with("59s"))[0].1.contains(why), "{:?}", reasons(&with("59s")));
+    let reason = "storage.scrub_interval must be a duration of at least \"1m\", such as \"24h\"";
+    assert!(reasons(&with("59s"))[0].1.contains(reason), "{:?}", reasons(&with("59s")));
     assert_eq!(reasons(&with("daily")).len(), 1);
 }
 
@@ -99,7 +99,7 @@ fn capital_m_means_months_and_warns() {
             let interval = if section == "[backup]" { "" } else { "\ninterval = \"6h\"" };
             let text = text.replace("[backup]", &format!("[backup]{interval}"));
             let text = text.replace(section, &format!("{section}\n{name} = \"{span}\""));
-            Config::parse(&text, Path::new("f")).unwrap().long_spans()
+            Config::parse(&text, Path::new("f")).unwrap().suspicious_durations()
         };
         assert_eq!(with("30M"), [(path, "2years 6months 1h 26m 24s".to_owned())]);
         assert_eq!(with("30m"), []);
@@ -113,13 +113,13 @@ fn the_cache_is_bounded() {
     assert_eq!(config.cache, CacheOptions::default());
     let config = Config::parse(&with("keys = 0\nage = \"30s\""), Path::new("f")).unwrap();
     assert_eq!(config.cache, CacheOptions { keys: 0, age: Duration::from_secs(30) });
-    for (text, why) in [
+    for (text, reason) in [
         ("keys = 1000001", "cache.keys must be from 0 to 1000000"),
         ("keys = -1", "cache.keys must be from 0 to 1000000"),
         ("age = \"25h\"", "cache.age must be a duration up to \"24h\", such as \"5m\""),
         ("age = \"0s\"", "cache.age must be a duration up to \"24h\", such as \"5m\""),
     ] {
-        assert_eq!(reasons(&with(text)), [(23, why.to_owned())], "{text}");
+        assert_eq!(reasons(&with(text)), [(23, reason.to_owned())], "{text}");
     }
 }
 
@@ -195,7 +195,7 @@ fn pkcs11_pin_and_accept_settings_are_validated() {
 }
 
 #[test]
-fn backups_are_configured_whole_or_not_at_all() {
+fn backup_section_is_validated() {
     let key = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
     let section = |rest: &str| format!("{GOOD}[backup]\ninterval = \"6h\"\n{rest}");
     let good = section(&format!("folder = \"/b\"\nrecipients = [\"{key}\"]\n"));
@@ -229,7 +229,10 @@ fn proxies_are_trusted_by_their_networks() {
     let some = proxies("trusted_proxies = [\"10.0.0.0/20\", \"::1\"]\nproxy_protocol = true");
     let options = some.serve_options();
     assert!(options.trusted_proxies.len() == 2 && options.proxy_protocol);
-    assert!(!some.trusts_everybody() && proxies("trusted_proxies = [\"::/0\"]").trusts_everybody());
+    assert!(
+        !some.trusts_all_addresses()
+            && proxies("trusted_proxies = [\"::/0\"]").trusts_all_addresses()
+    );
     for (keys, expected) in [
         ("trusted_proxies = [\"balancer\"]", "api.trusted_proxies: must be an IP address, or a"),
         ("proxy_protocol = true", "`proxy_protocol` needs `trusted_proxies`"),
@@ -277,8 +280,8 @@ fn bootstrap_minting_defaults_to_within() {
         |key| Config::parse(&with(key), Path::new("f")).unwrap().bootstrap.unwrap().minting;
     assert_eq!(minting(""), model_types::Minting::Within);
     assert_eq!(minting("minting = \"open\""), model_types::Minting::Open);
-    let why = "bootstrap.minting must be \"within\" or \"open\"";
-    assert_eq!(reasons(&with("minting = \"closed\""))[0].1, why);
+    let reason = "bootstrap.minting must be \"within\" or \"open\"";
+    assert_eq!(reasons(&with("minting = \"closed\""))[0].1, reason);
 }
 
 #[test]

@@ -23,7 +23,7 @@ impl fmt::Display for InvalidValue {
     }
 }
 
-pub(super) fn word(text: &str) -> Result<String, InvalidValue> {
+pub(super) fn identifier(text: &str) -> Result<String, InvalidValue> {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if (1..=63).contains(&text.len()) && text.chars().all(plain) {
         Ok(text.to_owned())
@@ -36,7 +36,7 @@ pub(super) fn path(text: &str) -> Result<PathBuf, InvalidValue> {
     if text.is_empty() {
         return Err("must not be empty".into());
     }
-    home::expand(text, std::env::var_os("HOME")).map_err(|why| why.to_string().into())
+    home::expand(text, std::env::var_os("HOME")).map_err(|reason| reason.to_string().into())
 }
 
 pub(super) fn address(text: &str) -> Result<SocketAddr, InvalidValue> {
@@ -60,7 +60,7 @@ pub(super) fn allowed_host(text: &str) -> Result<(String, Option<u16>), InvalidV
 pub(super) fn name_and_address(text: &str) -> Result<(String, String), InvalidValue> {
     let (name, address) =
         text.split_once('=').ok_or("must be a name and an address, such as kms-2=10.0.0.2:8444")?;
-    Ok((word(name)?, host_and_port(address)?))
+    Ok((identifier(name)?, host_and_port(address)?))
 }
 
 /// Parses a DNS name or IP address for use in a certificate.

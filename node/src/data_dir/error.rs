@@ -11,8 +11,8 @@ pub(crate) enum DataDirError {
     Io { path: PathBuf, source: io::Error },
     #[error("{} is in use by another strongroom server", .0.display())]
     InUse(PathBuf),
-    #[error("{}: {why}", path.display())]
-    Unreadable { path: PathBuf, why: String },
+    #[error("{}: {reason}", path.display())]
+    Unreadable { path: PathBuf, reason: String },
     #[error(
         "{} belongs to the node {found:?}, but this configuration names {expected:?}: correct \
          `node.name` or `node.data_dir`", path.display()
@@ -22,5 +22,5 @@ pub(crate) enum DataDirError {
         "{} is not empty and holds no node.json: it is not a data directory of strongroom. Name an \
          empty directory", .0.display()
     )]
-    NotOurs(PathBuf),
+    NotADataDir(PathBuf),
 }

@@ -47,7 +47,7 @@ struct NodeFile {
     threshold: u16,
     /// The number of operator changes so far. `vouched` lists the earlier signed statements that
     /// the current operators endorse.
-    #[serde(default, skip_serializing_if = "never")]
+    #[serde(default, skip_serializing_if = "is_zero")]
     operators_number: u32,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     vouched: Vec<String>,
@@ -64,7 +64,7 @@ struct FormatHeader {
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-fn never(number: &u32) -> bool {
+fn is_zero(number: &u32) -> bool {
     *number == 0
 }
 
@@ -95,11 +95,12 @@ impl LocalMembership {
         if let Ok(FormatHeader { format }) = serde_json::from_slice(&text)
             && format > FORMAT
         {
-            let why = format!("it has format {format}, this program reads format {FORMAT}");
-            return Err(DataDirError::Unreadable { path, why });
+            let reason = format!("it has format {format}, this program reads format {FORMAT}");
+            return Err(DataDirError::Unreadable { path, reason });
         }
-        let document: NodeFile = serde_json::from_slice(&text)
-            .map_err(|why| DataDirError::Unreadable { path: path.clone(), why: why.to_string() })?;
+        let document: NodeFile = serde_json::from_slice(&text).map_err(|reason| {
+            DataDirError::Unreadable { path: path.clone(), reason: reason.to_string() }
+        })?;
         if document.name != name {
             let expected = name.to_owned();
             return Err(DataDirError::Foreign { path, found: document.name, expected });
@@ -107,8 +108,8 @@ impl LocalMembership {
         match Self::from_document(document) {
             Some(local) => Ok(Some(local)),
             None => {
-                let why = format!("it is not of format {FORMAT}, or a field is malformed");
-                Err(DataDirError::Unreadable { path, why })
+                let reason = format!("it is not of format {FORMAT}, or a field is malformed");
+                Err(DataDirError::Unreadable { path, reason })
             }
         }
     }
@@ -119,16 +120,16 @@ impl LocalMembership {
         let text = serde_json::to_vec_pretty(&self.to_document())
             .expect("the node file always serializes");
         let write = || {
-            let fresh = dir.join("node.json.tmp");
+            let temp_path = dir.join("node.json.tmp");
             let mut file = OpenOptions::new()
                 .create(true)
                 .truncate(true)
                 .write(true)
                 .mode(0o600)
-                .open(&fresh)?;
+                .open(&temp_path)?;
             file.write_all(&text)?;
             file.sync_all()?;
-            fs::rename(&fresh, &path)?;
+            fs::rename(&temp_path, &path)?;
             File::open(dir)?.sync_all()
         };
         write().map_err(|source| DataDirError::Io { path: path.clone(), source })

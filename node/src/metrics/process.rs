@@ -56,8 +56,8 @@ pub(super) fn measure() {
         // Exclude the descriptor used to list this directory.
         OPEN_FDS.set(open.count().saturating_sub(1));
     }
-    if let Some(most) = getrlimit(Resource::Nofile).current {
-        MAX_FDS.set(most);
+    if let Some(limit) = getrlimit(Resource::Nofile).current {
+        MAX_FDS.set(limit);
     }
 }
 
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_may_have_anything_in_it() {
+    fn process_name_may_contain_spaces_and_parentheses() {
         let line = "7 (a) b (c) S 1 7 7 0 -1 4194304 100 0 0 0 250 50 0 0 20 0 12 0 4242 8192 3 184467 1\n";
         let expected = Stat {
             cpu_ticks: 300,

@@ -10,7 +10,7 @@ use raft_store::Replica;
 use tokio::sync::{mpsc, oneshot};
 
 use super::recovery;
-use crate::admin::base64::{decoded, encoded, operators, signatures};
+use crate::admin::base64::{decode, encode, operators, signatures};
 use crate::admin::{
     ALREADY_MEMBER, AdminError, AdminRequest, BootstrapResponse, ClaimRequest, ClaimResponse,
     DrainResponse, Takeover, ToSign,
@@ -35,15 +35,15 @@ pub(super) async fn handle_requests(
             }
             AdminRequest::RetryPin(reply) => retry_pin(slot, reply),
             AdminRequest::Unfence(reply) => {
-                let ended = replica.lift_fence().await.map(|by| by.map(|by| by.0));
-                let _ = reply.send(ended.map_err(AdminError::from));
+                let unfenced = replica.lift_fence().await.map(|by| by.map(|by| by.0));
+                let _ = reply.send(unfenced.map_err(AdminError::from));
             }
-            AdminRequest::Leave(reply) => {
+            AdminRequest::Drain(reply) => {
                 let cluster = cluster.clone();
                 tokio::spawn(async move {
                     let result = cluster.drain.request_drain().await;
-                    let why = result.err().map(|waits| waits.why.unwrap_or_default());
-                    let _ = reply.send(Ok(DrainResponse { may_go: why.is_none(), why }));
+                    let reason = result.err().map(|blockers| blockers.why.unwrap_or_default());
+                    let _ = reply.send(Ok(DrainResponse { may_go: reason.is_none(), why: reason }));
                 });
             }
             AdminRequest::Claim(claim, reply) => {
@@ -92,8 +92,8 @@ async fn handle_claim(
     let takeover = &cluster.takeover;
     match claim {
         ClaimRequest::Look => match takeover.status().await? {
-            Some(TakeoverStatus { has_derived_operator: made, admits, missing, .. }) => {
-                Ok(ClaimResponse::Stewardship { made, admits, missing })
+            Some(TakeoverStatus { has_derived_operator, admits, missing, .. }) => {
+                Ok(ClaimResponse::Stewardship { made: has_derived_operator, admits, missing })
             }
             None => Err(AdminError::new(ALREADY_MEMBER)),
         },
@@ -101,11 +101,11 @@ async fn handle_claim(
             let after = operators(&keys, threshold)?;
             let TakeoverStatements { operators, grant } =
                 takeover.prepare(after, renew_grant).await?;
-            let (operators, grant) = (operators.map(encoded), grant.map(encoded));
+            let (operators, grant) = (operators.map(encode), grant.map(encode));
             Ok(ClaimResponse::ToSign(ToSign { operators, grant }))
         }
         ClaimRequest::TakeOver(Takeover { to_sign, operators, grant }) => {
-            let bytes = |text: Option<String>| text.as_deref().map(decoded).transpose();
+            let bytes = |text: Option<String>| text.as_deref().map(decode).transpose();
             let unsigned = TakeoverStatements {
                 operators: bytes(to_sign.operators)?,
                 grant: bytes(to_sign.grant)?,

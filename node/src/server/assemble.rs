@@ -32,7 +32,7 @@ const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An assembled cluster member, which serves its peers but not yet API clients.
 pub(super) struct AssembledNode {
-    pub(super) local: LocalMembership,
+    pub(super) local_membership: LocalMembership,
     pub(super) roster: Arc<Roster>,
     pub(super) replica: Replica,
     pub(super) keys: KeyService,
@@ -46,10 +46,10 @@ pub(super) struct AssembledNode {
 
 pub(super) async fn assemble(
     node: &NodeContext,
-    begin: StartMode,
+    start_mode: StartMode,
     listener: TcpListener,
 ) -> Result<AssembledNode, ServerError> {
-    let local = local(&begin, node);
+    let local = local_membership(&start_mode, node);
     let (phase, node_id) = ("recovering", Some(local.node.0));
     node.stage.send_replace(LifecycleState { phase, node_id, ..LifecycleState::default() });
 
@@ -61,7 +61,7 @@ pub(super) async fn assemble(
     let service = Arc::new(PeerRouter::default());
 
     let config = replica_config(node, &local);
-    let recovered = match &begin {
+    let recovered = match &start_mode {
         StartMode::Resume(_) => {
             RecoveredReplica::open(config, peers.clone(), roster.clone()).await?
         }
@@ -71,7 +71,7 @@ pub(super) async fn assemble(
     };
     // Persist the membership before taking part in Raft, so that after a crash the node restarts as
     // this member.
-    if let StartMode::Join { before, .. } = &begin {
+    if let StartMode::Join { before, .. } = &start_mode {
         match before {
             None => node.dir.write(&local)?,
             Some(before) => {
@@ -80,35 +80,35 @@ pub(super) async fn assemble(
                 info!(%was, %kept, "moved the replaced member's data aside");
             }
         }
-        node.dir.finish()?;
+        node.dir.mark_finished()?;
     }
     roster.attach(recovered.state());
     // Serve peers before starting the replica, because nodes that start together query each other.
-    let wire = serve_peers(&recovered, listener, peers.clone(), Arc::clone(&service))?;
+    let peer_listener = serve_peers(&recovered, listener, peers.clone(), Arc::clone(&service))?;
     let (replica, report) = recovered.start().await?;
     info!(?report, "the Raft replica has started");
 
-    if let StartMode::Bootstrap { founded, minting, answer: reply } = begin {
+    if let StartMode::Bootstrap { plan, minting, reply } = start_mode {
         let format = node.config.format_max;
         cluster_service::start(
             &node.environment,
             &replica,
-            &founded,
+            &plan,
             format,
             minting,
             BOOTSTRAP_TIMEOUT,
         )
         .await?;
         node.dir.write(&local)?;
-        node.dir.finish()?;
+        node.dir.mark_finished()?;
         if let Some(reply) = reply {
-            let _ = reply.send(Ok(bootstrap_response(&founded)));
+            let _ = reply.send(Ok(bootstrap_response(&plan)));
         }
     }
 
     let pipeline = Pipeline::new(
         replica.clone(),
-        info(node, &local),
+        node_info(node, &local),
         roster.lineage(),
         node.environment.clone(),
     );
@@ -121,11 +121,11 @@ pub(super) async fn assemble(
         unwrapper.clone(),
         node.config.cache,
     );
-    let pins = Arc::clone(&roster);
+    let trusted_roster = Arc::clone(&roster);
     let members = audit_service::AuditPeers {
         peers: peers.clone(),
         addresses: roster.clone(),
-        operators: Arc::new(move || pins.pinned()),
+        operators: Arc::new(move || trusted_roster.pinned()),
     };
     let options = node.config.audit.options(&node.config.data_dir, node.config.reserve);
     let handles = audit_service::AuditHandles {
@@ -136,8 +136,8 @@ pub(super) async fn assemble(
         replica: replica.clone(),
     };
     let audit = AuditService::new(handles, unwrapper.clone(), members, options);
-    let pins = Arc::clone(&roster);
-    let operators = Arc::new(move || TrustRoot::clone(&pins.pinned()));
+    let trusted_roster = Arc::clone(&roster);
+    let operators = Arc::new(move || TrustRoot::clone(&trusted_roster.pinned()));
     let access = AccessService::new(
         pipeline.local.clone(),
         pipeline.requests.clone(),
@@ -162,7 +162,7 @@ pub(super) async fn assemble(
         },
     );
     match node.auto_bootstrap() {
-        Ok(Some(installation)) => cluster.auto_admission.configure(installation),
+        Ok(Some(auto_bootstrap)) => cluster.auto_admission.configure(auto_bootstrap),
         Ok(None) => {}
         // Unreadable bootstrap files do not prevent an existing member from serving.
         Err(error) => warn!(%error, "this node cannot admit expected members automatically"),
@@ -185,7 +185,7 @@ pub(super) async fn assemble(
         router.clone(),
     );
     Ok(AssembledNode {
-        local,
+        local_membership: local,
         roster,
         replica,
         keys,
@@ -194,7 +194,7 @@ pub(super) async fn assemble(
         cluster,
         gateway,
         router,
-        peer_listener: wire,
+        peer_listener,
     })
 }
 
@@ -217,16 +217,16 @@ fn serve_peers(
     Ok(ListenerTask { stop, task })
 }
 
-fn local(begin: &StartMode, node: &NodeContext) -> LocalMembership {
+fn local_membership(start_mode: &StartMode, node: &NodeContext) -> LocalMembership {
     let name = node.config.name.clone();
-    match begin {
+    match start_mode {
         StartMode::Resume(local) => local.clone(),
-        StartMode::Bootstrap { founded, .. } => LocalMembership {
-            node: founded.member.node,
+        StartMode::Bootstrap { plan, .. } => LocalMembership {
+            node: plan.member.node,
             name,
-            cluster: founded.cluster,
-            pinned: founded.pinned.clone(),
-            seeds: vec![founded.member.clone()],
+            cluster: plan.cluster,
+            pinned: plan.pinned.clone(),
+            seeds: vec![plan.member.clone()],
             replica: REPLICA.into(),
         },
         StartMode::Join { admitted, .. } => LocalMembership {
@@ -235,19 +235,19 @@ fn local(begin: &StartMode, node: &NodeContext) -> LocalMembership {
             cluster: admitted.cluster,
             pinned: admitted.pinned.clone(),
             seeds: admitted.members.clone(),
-            replica: node.dir.free_replica(admitted.node),
+            replica: node.dir.unused_replica_name(admitted.node),
         },
     }
 }
 
-fn info(node: &NodeContext, local: &LocalMembership) -> NodeInfo {
+fn node_info(node: &NodeContext, local: &LocalMembership) -> NodeInfo {
     NodeInfo {
         id: local.node,
         name: local.name.clone(),
         api_address: node.config.api.advertise.clone(),
         peer_address: node.config.peers.advertise.clone(),
         zone: node.config.zone.clone(),
-        audit: node.config.audit.shape.clone(),
+        audit: node.config.audit.log_options.clone(),
         version: env!("CARGO_PKG_VERSION").into(),
         format_max: node.config.format_max,
     }
@@ -268,13 +268,13 @@ fn replica_config(node: &NodeContext, local: &LocalMembership) -> raft_store::Co
 }
 
 /// Builds the response to `init` after a successful bootstrap.
-fn bootstrap_response(founded: &BootstrapPlan) -> BootstrapResponse {
+fn bootstrap_response(plan: &BootstrapPlan) -> BootstrapResponse {
     BootstrapResponse {
-        node_id: founded.member.node.0,
-        cluster_id: founded.cluster.to_string(),
-        lineage_id: founded.pinned.lineage.to_string(),
-        token: founded.token.clone(),
-        ca: founded.authority_pem.clone(),
-        addresses: vec![founded.member.api_address.clone()],
+        node_id: plan.member.node.0,
+        cluster_id: plan.cluster.to_string(),
+        lineage_id: plan.pinned.lineage.to_string(),
+        token: plan.token.clone(),
+        ca: plan.authority_pem.clone(),
+        addresses: vec![plan.member.api_address.clone()],
     }
 }

@@ -30,15 +30,15 @@ pub(super) async fn bootstrap_or_join(
     peers_listener: &TcpListener,
 ) -> StartMode {
     loop {
-        let begun = match node.auto_bootstrap() {
-            Ok(Some(installation)) => discover_cluster(node, installation, peers_listener).await,
+        let result = match node.auto_bootstrap() {
+            Ok(Some(settings)) => discover_cluster(node, settings, peers_listener).await,
             Ok(None) => std::future::pending().await,
-            Err(why) => Err(why.into()),
+            Err(reason) => Err(reason.into()),
         };
-        match begun {
-            Ok(begin) => return begin,
+        match result {
+            Ok(start_mode) => return start_mode,
             // Keep retrying: a Kubernetes Secret may be created after the pod starts.
-            Err(why) => report_waiting(node, why.to_string(), false),
+            Err(reason) => report_waiting(node, reason.to_string(), false),
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -48,96 +48,95 @@ pub(super) async fn bootstrap_or_join(
 /// their polls meanwhile.
 async fn discover_cluster(
     node: &NodeContext,
-    installation: Arc<AutoBootstrap>,
+    settings: Arc<AutoBootstrap>,
     peers_listener: &TcpListener,
 ) -> Result<StartMode, ServerError> {
     let returning = is_returning(node);
     let spki = node.keys.identity_spki.clone();
     let peers = cluster_service::non_member_transport(&node.slot, &node.keys, node.budget.peers())?;
     let name = node.config.name.clone();
-    let candidate = GreetingServer::new(name, Arc::clone(&installation), spki.clone(), returning);
+    let greeting_server = GreetingServer::new(name, Arc::clone(&settings), spki.clone(), returning);
     let listener = duplicate_listener(peers_listener)?;
     let stop = CancellationToken::new();
     // Stop the peer listener when this future completes or is dropped.
-    let _stops = stop.clone().drop_guard();
+    let _stop_guard = stop.clone().drop_guard();
     let serving = tokio::spawn({
         let (peers, stop) = (peers.clone(), stop.clone());
-        async move { peers.serve(listener, Arc::new(candidate), stop).await }
+        async move { peers.serve(listener, Arc::new(greeting_server), stop).await }
     });
     let volume = if returning { VolumeState::Returning } else { VolumeState::Empty };
-    let begin = loop {
-        if !node.auto_bootstrap()?.is_some_and(|fresh| fresh.has_same_config(&installation)) {
+    let start_mode = loop {
+        if !node.auto_bootstrap()?.is_some_and(|fresh| fresh.has_same_config(&settings)) {
             return Err(ServerError::BootstrapFilesChanged);
         }
         let name = &node.config.name;
-        match cluster_service::next_bootstrap_step(&peers, &spki, &installation, name, volume).await
-        {
-            BootstrapStep::Bootstrap => match bootstrap(node, &installation).await {
-                Ok(begin) => break begin,
-                Err(why) => {
-                    report_waiting(node, why.to_string(), false);
+        match cluster_service::next_bootstrap_step(&peers, &spki, &settings, name, volume).await {
+            BootstrapStep::Bootstrap => match bootstrap(node, &settings).await {
+                Ok(start_mode) => break start_mode,
+                Err(reason) => {
+                    report_waiting(node, reason.to_string(), false);
                     tokio::time::sleep(RETRY_DELAY.duration()).await;
                 }
             },
             BootstrapStep::Join { token, addresses } => {
                 node.set_phase("joining", None);
                 node.dir.mark_unfinished()?;
-                let wanted = Join { token: token.to_string(), addresses, replace: true };
-                if let Some(begin) = join(node, &wanted, Instant::now() + JOIN_TIMEOUT).await {
-                    break begin;
+                let join_request = Join { token: token.to_string(), addresses, replace: true };
+                if let Some(start_mode) =
+                    join(node, &join_request, Instant::now() + JOIN_TIMEOUT).await
+                {
+                    break start_mode;
                 }
             }
-            BootstrapStep::Wait { why, cluster_exists: elsewhere } => {
-                report_waiting(node, why, elsewhere)
+            BootstrapStep::Wait { reason, cluster_exists } => {
+                report_waiting(node, reason, cluster_exists)
             }
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     };
     stop.cancel();
     let _ = serving.await;
-    Ok(begin)
+    Ok(start_mode)
 }
 
-async fn bootstrap(
-    node: &NodeContext,
-    installation: &AutoBootstrap,
-) -> Result<StartMode, ServerError> {
+async fn bootstrap(node: &NodeContext, settings: &AutoBootstrap) -> Result<StartMode, ServerError> {
     let file = node.config.bootstrap.as_ref().and_then(|it| it.token_file.as_ref());
     // Check that the token file is writable first, because every retry would create more keys in
     // the HSM.
     if let Some(file) = file {
         bootstrap_files::write_token("", file)?;
     }
-    let founded =
-        cluster_service::plan_auto_bootstrap(&node.slot, &node.newcomer(false), installation)
+    let plan =
+        cluster_service::plan_auto_bootstrap(&node.slot, &node.joining_node(false), settings)
             .await?;
     node.dir.mark_unfinished()?;
     if let Some(file) = file {
-        bootstrap_files::write_token(&founded.token, file)?;
+        bootstrap_files::write_token(&plan.token, file)?;
     }
-    info!(cluster = %founded.cluster, "every expected member is empty: this node bootstraps the cluster");
+    info!(cluster = %plan.cluster, "every expected member is empty: this node bootstraps the cluster");
     let minting = node.config.bootstrap.as_ref().map_or(Minting::Within, |it| it.minting);
-    Ok(StartMode::Bootstrap { founded: Box::new(founded), minting, answer: None })
+    Ok(StartMode::Bootstrap { plan: Box::new(plan), minting, reply: None })
 }
 
 /// Returns whether this node's volume has ever belonged to a cluster.
 fn is_returning(node: &NodeContext) -> bool {
-    node.lost.is_some() || node.dir.was_ever_member()
+    node.replaced_membership.is_some() || node.dir.was_ever_member()
 }
 
-fn report_waiting(node: &NodeContext, why: String, elsewhere: bool) {
+fn report_waiting(node: &NodeContext, why: String, cluster_exists: bool) {
     let is_new = node.stage.borrow().note.as_ref() != Some(&why);
     if is_new {
-        if elsewhere {
+        if cluster_exists {
             warn!(why, "waiting for a cluster")
         } else {
             info!(why, "waiting for a cluster")
         }
     }
-    let phase = if node.lost.is_some() { AWAITING_REPLACEMENT } else { "uninitialised" };
+    let phase =
+        if node.replaced_membership.is_some() { AWAITING_REPLACEMENT } else { "uninitialised" };
     node.stage.send_modify(|stage| {
         // A former member must hold up a rolling deployment until it has rejoined.
-        let settled = !elsewhere && !is_returning(node);
+        let settled = !cluster_exists && !is_returning(node);
         (stage.phase, stage.note, stage.settled) = (phase, Some(why), settled);
     });
 }

@@ -29,7 +29,7 @@ pub(super) struct StartupContext<'a> {
     pub(super) api: &'a TcpListener,
     pub(super) connections_max: usize,
     pub(super) certificate: &'a ApiCertificate,
-    pub(super) asks: &'a mpsc::Sender<AdminRequest>,
+    pub(super) request_sender: &'a mpsc::Sender<AdminRequest>,
 }
 
 /// Opens the HSM, waiting for a correct PIN if needed. Returns `None` on shutdown.
@@ -44,16 +44,16 @@ pub(super) async fn open_slot(
         opened => return Ok(Some(opened?)),
     };
     print_exit_reason(format_args!("strongroom server: {why}"));
-    let answering = InterimListeners::begin(node)?;
+    let listeners = InterimListeners::start(node)?;
     let opened = loop {
         warn!(why, "the node waits for another PIN");
-        answering.stage.send_modify(|stage| stage.note = Some(why.clone()));
-        let (refused_pin, reply) = tokio::select! {
+        listeners.stage.send_modify(|stage| stage.note = Some(why.clone()));
+        let (pin_policy, reply) = tokio::select! {
             () = stop.cancelled() => break None,
-            () = pin_file.changed() => (RejectedPinPolicy::Withhold, None),
-            reply = next_retry_request(requests, &why) => (RejectedPinPolicy::PresentOnce, Some(reply)),
+            () = pin_file.changed() => (RejectedPinPolicy::NeverRetry, None),
+            reply = next_retry_request(requests, &why) => (RejectedPinPolicy::RetryOnce, Some(reply)),
         };
-        let opened = slot::open_with(node.config, refused_pin).await;
+        let opened = slot::open_with(node.config, pin_policy).await;
         if let Some(reply) = reply {
             let result =
                 opened.as_ref().map(drop).map_err(|error| AdminError::new(error.to_string()));
@@ -67,7 +67,7 @@ pub(super) async fn open_slot(
             opened => break Some(opened?),
         }
     };
-    answering.end().await;
+    listeners.shutdown().await;
     if opened.is_some() {
         info!("the token accepted the PIN");
     }
@@ -77,12 +77,12 @@ pub(super) async fn open_slot(
 /// Waits for a `retry-pin` request, replying to other admin requests in the meantime.
 async fn next_retry_request(
     requests: &mut mpsc::Receiver<AdminRequest>,
-    why: &str,
+    reason: &str,
 ) -> oneshot::Sender<Result<(), AdminError>> {
     while let Some(request) = requests.recv().await {
         match request {
             AdminRequest::RetryPin(reply) => return reply,
-            AdminRequest::Leave(reply) => drop(reply.send(Ok(DRAIN_GRANTED))),
+            AdminRequest::Drain(reply) => drop(reply.send(Ok(DRAIN_GRANTED))),
             request @ (AdminRequest::Prepare(_)
             | AdminRequest::Bootstrap(..)
             | AdminRequest::Join(..)
@@ -90,7 +90,7 @@ async fn next_retry_request(
             | AdminRequest::NextRecovery(_)
             | AdminRequest::RecoverAccess(..)
             | AdminRequest::Unfence(_)) => {
-                request.reject(why);
+                request.reject(reason);
             }
         }
     }
@@ -105,15 +105,23 @@ struct InterimListeners {
 }
 
 impl InterimListeners {
-    fn begin(node: &StartupContext<'_>) -> Result<Self, ServerError> {
-        let StartupContext { config, dir, local, api, connections_max, certificate, asks } = node;
+    fn start(node: &StartupContext<'_>) -> Result<Self, ServerError> {
+        let StartupContext {
+            config,
+            dir,
+            local,
+            api,
+            connections_max,
+            certificate,
+            request_sender,
+        } = node;
         if config.tls.is_none() {
             // Use the saved cluster-issued certificate, if there is one, because clients trust it.
             let files = dir.certificate();
             let _ = certificate.replace_from_files(&files.certificate, &files.key);
         }
         let node_id = local.map(|local| local.node.0);
-        let (stage, seen) = watch::channel(LifecycleState {
+        let (stage, stage_receiver) = watch::channel(LifecycleState {
             phase: AWAITING_PIN,
             node_id,
             ..LifecycleState::default()
@@ -122,21 +130,21 @@ impl InterimListeners {
             name: config.name.clone(),
             fingerprint: String::new(),
             unattended: config.bootstrap.is_some(),
-            stage: seen,
-            requests: (*asks).clone(),
+            stage: stage_receiver,
+            requests: (*request_sender).clone(),
         };
-        let waiting = StartupApi {
+        let startup_api = StartupApi {
             kind: slot::kind(config),
             slot: None,
             stage: stage.subscribe(),
             connections_max: *connections_max,
         };
-        let api = waiting.serve(api, certificate, &config.api_proxies)?;
+        let api = startup_api.serve(api, certificate, &config.api_proxies)?;
         let admin = admin::spawn(admin::socket(&config.data_dir), admin);
         Ok(Self { stage, api, admin })
     }
 
-    async fn end(self) {
+    async fn shutdown(self) {
         self.admin.abort();
         self.api.shutdown().await;
     }

@@ -46,16 +46,16 @@ pub(super) fn read(
     let authorized = match &bootstrap.operators {
         None => None,
         Some(files) => {
-            let wrong = |path: &Path| {
+            let to_error = |path: &Path| {
                 let path = path.to_path_buf();
                 move |source| BootstrapFileError::Operators { path, source }
             };
             let (operators, grant) = (&files.operators_file, &files.grant_file);
             let OperatorsFile { threshold, operators: keys } =
                 OperatorsFile::parse(&file("operators_file", operators)?)
-                    .map_err(wrong(operators))?;
+                    .map_err(to_error(operators))?;
             let GrantFile { statement, signatures, names, names_signatures } =
-                GrantFile::parse(&file("grant_file", grant)?).map_err(wrong(grant))?;
+                GrantFile::parse(&file("grant_file", grant)?).map_err(to_error(grant))?;
             let [signatures, names_signatures] = [signatures, names_signatures]
                 .map(|all| all.into_iter().map(|(by, bytes)| Signature { by, bytes }).collect());
             Some(OperatorAuthorization {
@@ -70,10 +70,10 @@ pub(super) fn read(
 }
 
 fn file(key: &'static str, path: &Path) -> Result<Zeroizing<String>, BootstrapFileError> {
-    files::read_text(path).map_err(|FileReadError { path, kind: why }| BootstrapFileError::File {
+    files::read_text(path).map_err(|FileReadError { path, kind }| BootstrapFileError::File {
         key,
         path,
-        source: why,
+        source: kind,
     })
 }
 

@@ -32,14 +32,14 @@ pub(super) async fn install_issued(
 ) {
     let mut issued = certificates.issued();
     loop {
-        let now = issued.borrow_and_update().clone();
-        if let Some(now) = now {
-            let kept = secret_file::write(&files.key, now.key_pem.as_bytes())
-                .and_then(|()| std::fs::write(&files.certificate, &now.chain_pem));
-            if let Err(error) = kept {
+        let current = issued.borrow_and_update().clone();
+        if let Some(current) = current {
+            let saved = secret_file::write(&files.key, current.key_pem.as_bytes())
+                .and_then(|()| std::fs::write(&files.certificate, &current.chain_pem));
+            if let Err(error) = saved {
                 warn!(%error, "cannot save the issued certificate for the next start");
             }
-            match certificate.replace(&now.chain_pem, &now.key_pem) {
+            match certificate.replace(&current.chain_pem, &current.key_pem) {
                 Ok(()) => certificates.mark_installed(),
                 Err(why) => warn!(%why, "cannot install the issued certificate"),
             }
@@ -58,9 +58,9 @@ pub(super) fn load_and_watch(
     warnings: &Warnings,
 ) -> Result<ApiCertificate, CertificateError> {
     // Record the file stamps before reading, so that a concurrent change triggers a reload.
-    let seen = file_stamps(files);
+    let loaded_stamps = file_stamps(files);
     let certificate = ApiCertificate::from_files(&files.certificate, &files.key)?;
-    tokio::spawn(reload(files.clone(), certificate.clone(), seen, warnings.clone()));
+    tokio::spawn(reload(files.clone(), certificate.clone(), loaded_stamps, warnings.clone()));
     Ok(certificate)
 }
 
@@ -77,20 +77,20 @@ fn file_stamps(files: &TlsFiles) -> FileStamps {
 async fn reload(
     files: TlsFiles,
     certificate: ApiCertificate,
-    mut seen: FileStamps,
+    mut loaded_stamps: FileStamps,
     warnings: Warnings,
 ) {
     loop {
         tokio::time::sleep(RELOAD_INTERVAL).await;
-        let now = file_stamps(&files);
-        if now == seen {
+        let current = file_stamps(&files);
+        if current == loaded_stamps {
             // Clear any warning: the last good files may have been put back.
             warnings.report(WarningKind::Tls, Ok::<_, CertificateError>(()));
             continue;
         }
         let replaced = certificate.replace_from_files(&files.certificate, &files.key);
         if replaced.is_ok() {
-            seen = now;
+            loaded_stamps = current;
             info!("reloaded the TLS certificate");
         }
         // The two files are not replaced atomically, so a failed load is retried at the next check.
@@ -106,15 +106,16 @@ mod tests {
 
     /// Replaces the certificate and key by renaming new files over them, as Kubernetes does.
     fn renew(dir: &Path, files: &TlsFiles) -> Vec<u8> {
-        let made = rcgen::generate_simple_self_signed(["n1".to_owned()]).unwrap();
-        for (path, pem) in
-            [(&files.certificate, made.cert.pem()), (&files.key, made.signing_key.serialize_pem())]
-        {
-            let aside = dir.join("aside");
-            std::fs::write(&aside, pem).unwrap();
-            std::fs::rename(&aside, path).unwrap();
+        let generated = rcgen::generate_simple_self_signed(["n1".to_owned()]).unwrap();
+        for (path, pem) in [
+            (&files.certificate, generated.cert.pem()),
+            (&files.key, generated.signing_key.serialize_pem()),
+        ] {
+            let temp_path = dir.join("aside");
+            std::fs::write(&temp_path, pem).unwrap();
+            std::fs::rename(&temp_path, path).unwrap();
         }
-        made.cert.der().to_vec()
+        generated.cert.der().to_vec()
     }
 
     #[tokio::test(start_paused = true)]
@@ -132,10 +133,10 @@ mod tests {
             assert_eq!(certificate.der(), next);
         }
         // Without its key file, the current certificate must stay in use.
-        let kept = certificate.der();
+        let saved = certificate.der();
         std::fs::remove_file(&files.key).unwrap();
         tokio::time::sleep(RELOAD_INTERVAL * 2).await;
-        assert_eq!(certificate.der(), kept);
+        assert_eq!(certificate.der(), saved);
         assert!(warnings.lines()[0].contains("tls.key"), "{:?}", warnings.lines());
         renew(dir.path(), &files);
         tokio::time::sleep(RELOAD_INTERVAL * 2).await;

@@ -25,48 +25,48 @@ pub(super) struct DescriptorBudget {
 
 #[derive(Debug, Error)]
 #[error(
-    "the process may open {limit} files, fewer than {wanted}: raise the hard limit (`ulimit -Hn`, `LimitNOFILE`) \
+    "the process may open {limit} files, fewer than {required}: raise the hard limit (`ulimit -Hn`, `LimitNOFILE`) \
      to 16384 or more"
 )]
 pub(crate) struct TooFewDescriptors {
     limit: usize,
-    wanted: usize,
+    required: usize,
 }
 
 impl DescriptorBudget {
     /// Raises the soft descriptor limit to the hard limit, and divides it among the listeners.
     pub(super) fn claim() -> Result<Self, TooFewDescriptors> {
         let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-        let wanted = maximum.or(current.map(|current| current.max(AMPLE_DESCRIPTORS)));
-        let raised = setrlimit(Resource::Nofile, Rlimit { current: wanted, maximum });
-        let limit = if raised.is_ok() { wanted } else { current };
+        let target = maximum.or(current.map(|current| current.max(AMPLE_DESCRIPTORS)));
+        let raised = setrlimit(Resource::Nofile, Rlimit { current: target, maximum });
+        let limit = if raised.is_ok() { target } else { current };
         Self::from_limit(limit.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX))
     }
 
     fn from_limit(limit: usize) -> Result<Self, TooFewDescriptors> {
         if limit < MIN_DESCRIPTORS {
-            return Err(TooFewDescriptors { limit, wanted: MIN_DESCRIPTORS });
+            return Err(TooFewDescriptors { limit, required: MIN_DESCRIPTORS });
         }
         let shared = limit - reserve(limit);
         let (full, api) =
             (transport::Options::default(), gateway::listener::ServeOptions::default());
         let handshakes = (shared / 12).min(full.handshakes_max);
-        let strangers = (shared / 20).min(full.non_members_max);
+        let unauthenticated = (shared / 20).min(full.non_members_max);
         let metrics = (shared / 20).min(64);
         // Keep an eighth spare, because evicted connections take a moment to close.
-        let left = shared - shared / 8 - 2 * handshakes - strangers - metrics;
+        let remaining = shared - shared / 8 - 2 * handshakes - unauthenticated - metrics;
         Ok(Self {
             limit,
-            api: left.min(api.connections_max),
+            api: remaining.min(api.connections_max),
             metrics,
             handshakes,
-            unauthenticated: strangers,
+            unauthenticated,
         })
     }
 
     pub(super) fn check_recommended(&self) -> Result<(), TooFewDescriptors> {
         if self.limit < RECOMMENDED_DESCRIPTORS {
-            Err(TooFewDescriptors { limit: self.limit, wanted: RECOMMENDED_DESCRIPTORS })
+            Err(TooFewDescriptors { limit: self.limit, required: RECOMMENDED_DESCRIPTORS })
         } else {
             Ok(())
         }
@@ -95,9 +95,9 @@ mod tests {
     #[test]
     fn all_listeners_together_leave_the_reserve() {
         for limit in (MIN_DESCRIPTORS..20_000).chain([usize::MAX]) {
-            let DescriptorBudget { api, metrics, handshakes, unauthenticated: strangers, .. } =
+            let DescriptorBudget { api, metrics, handshakes, unauthenticated, .. } =
                 DescriptorBudget::from_limit(limit).unwrap();
-            let open = [api, metrics, handshakes, handshakes, strangers]
+            let open = [api, metrics, handshakes, handshakes, unauthenticated]
                 .map(ConnectionLimiter::descriptors);
             assert!(open.iter().sum::<usize>() <= limit - reserve(limit), "{limit}: {open:?}");
         }

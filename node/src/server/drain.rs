@@ -23,23 +23,24 @@ const STORAGE_CLOSE_TIME: Duration = Duration::from_secs(2);
 const SERVE_TIMEOUT: Duration = DRAIN_TIMEOUT.saturating_sub(STORAGE_CLOSE_TIME);
 
 pub(super) async fn drain(slot: Slot, member: AssembledNode, mut running: RunningTasks) {
-    let AssembledNode { cluster, replica, peer_listener: wire, .. } = member;
+    let AssembledNode { cluster, replica, peer_listener, .. } = member;
     info!("draining");
-    let began = Instant::now();
+    let started_at = Instant::now();
     cluster.condition.drain();
-    let known = timeout_at(began + LOAD_BALANCER_TIMEOUT, wait_for_load_balancers(&cluster));
-    let handed = timeout_at(began + SERVE_TIMEOUT, hand_over(&cluster));
-    let _ = tokio::join!(known, handed);
-    if timeout_at(began + SERVE_TIMEOUT, running.api.shutdown()).await.is_err() {
+    let deregistered =
+        timeout_at(started_at + LOAD_BALANCER_TIMEOUT, wait_for_load_balancers(&cluster));
+    let transferred = timeout_at(started_at + SERVE_TIMEOUT, hand_over(&cluster));
+    let _ = tokio::join!(deregistered, transferred);
+    if timeout_at(started_at + SERVE_TIMEOUT, running.api.shutdown()).await.is_err() {
         warn!("abandoning the requests that are still in progress");
     }
-    running.loops_stop.cancel();
-    let _ = running.ending.send(true);
-    while running.loops.join_next().await.is_some() {}
-    for task in running.cluster_loops {
+    running.tasks_stop.cancel();
+    let _ = running.cluster_tasks_stop.send(true);
+    while running.tasks.join_next().await.is_some() {}
+    for task in running.cluster_tasks {
         let _ = task.await;
     }
-    wire.shutdown().await;
+    peer_listener.shutdown().await;
     replica.stop().await;
     slot.close().await;
     info!("stopped");

@@ -18,8 +18,8 @@ use crate::tls::CertificateError;
 
 #[derive(Debug, Error)]
 pub(crate) enum ServerError {
-    #[error("{what}.listen {address} cannot be used: {source}")]
-    Listen { what: &'static str, address: SocketAddr, source: io::Error },
+    #[error("{section}.listen {address} cannot be used: {source}")]
+    Listen { section: &'static str, address: SocketAddr, source: io::Error },
     #[error(transparent)]
     DataDir(#[from] DataDirError),
     #[error(

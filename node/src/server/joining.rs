@@ -9,7 +9,7 @@ use crate::admin::{AWAITING_REPLACEMENT, Join};
 
 /// Requests admission until it is granted or rejected. A rejection leaves the node unchanged.
 pub(super) async fn join(node: &NodeContext, join: &Join, deadline: Instant) -> Option<StartMode> {
-    let me = node.newcomer(join.replace);
+    let me = node.joining_node(join.replace);
     let admitted = cluster_service::join(
         &node.slot,
         &join.token,
@@ -17,7 +17,7 @@ pub(super) async fn join(node: &NodeContext, join: &Join, deadline: Instant) -> 
         &me,
         deadline,
         |progress| match progress {
-            JoinProgress::Waiting { why } => {
+            JoinProgress::Waiting { reason: why } => {
                 info!(%why, "waiting for a member to answer");
                 node.set_phase("joining", Some(why));
             }
@@ -30,12 +30,17 @@ pub(super) async fn join(node: &NodeContext, join: &Join, deadline: Instant) -> 
     .await;
     match admitted {
         Ok(admitted) => {
-            let (admitted, before) = (Box::new(admitted), node.lost.clone().map(Box::new));
+            let (admitted, before) =
+                (Box::new(admitted), node.replaced_membership.clone().map(Box::new));
             Some(StartMode::Join { admitted, before })
         }
         Err(error) => {
             warn!(%error, "this node was not admitted");
-            let phase = if node.lost.is_some() { AWAITING_REPLACEMENT } else { "uninitialised" };
+            let phase = if node.replaced_membership.is_some() {
+                AWAITING_REPLACEMENT
+            } else {
+                "uninitialised"
+            };
             node.set_phase(phase, Some(error.to_string()));
             None
         }

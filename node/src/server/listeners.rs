@@ -23,9 +23,9 @@ impl ListenerTask {
     }
 }
 
-/// Binds an endpoint. `what` is its configuration section, for error messages.
+/// Binds an endpoint. `section` is its configuration section, for error messages.
 pub(super) async fn bind(
-    what: &'static str,
+    section: &'static str,
     endpoint: &Endpoint,
 ) -> Result<TcpListener, ServerError> {
     let address = endpoint.listen;
@@ -37,7 +37,7 @@ pub(super) async fn bind(
     {
         bound = TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port())).await;
     }
-    bound.map_err(|source| ServerError::Listen { what, address, source })
+    bound.map_err(|source| ServerError::Listen { section, address, source })
 }
 
 /// Duplicates a listener, so that the socket stays open while one server hands over to the next.

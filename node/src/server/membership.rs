@@ -16,7 +16,7 @@ use super::failure::ServerError;
 use super::joining::join;
 use super::node::{NodeContext, StartMode, hsm_mismatch_message};
 use super::waiting::StartupApi;
-use crate::admin::base64::{encoded, operators, signatures};
+use crate::admin::base64::{encode, operators, signatures};
 use crate::admin::{AdminError, AdminRequest, BootstrapRequest, BootstrapStatement, DrainResponse};
 use crate::config::Config;
 use crate::slot;
@@ -36,24 +36,24 @@ pub(super) async fn wait_for_membership(
     stop: &CancellationToken,
 ) -> Result<Option<StartMode>, ServerError> {
     let (kind, stage) = (slot::kind(&node.config), node.stage.subscribe());
-    let waiting =
+    let startup_api =
         StartupApi { kind, slot: Some(node.slot.clone()), stage, connections_max: node.budget.api };
-    let answering = waiting.serve(api, &node.certificate, &node.config.api_proxies)?;
-    let begin = begin(node, peers, requests, stop).await;
-    answering.shutdown().await;
-    Ok(begin)
+    let server_task = startup_api.serve(api, &node.certificate, &node.config.api_proxies)?;
+    let start_mode = wait_for_start_mode(node, peers, requests, stop).await;
+    server_task.shutdown().await;
+    Ok(start_mode)
 }
 
 /// Waits for an `init` or `join` command, or for an automatic bootstrap. Returns `None` on
 /// shutdown.
-async fn begin(
+async fn wait_for_start_mode(
     node: &NodeContext,
     peers: &TcpListener,
     requests: &mut mpsc::Receiver<AdminRequest>,
     stop: &CancellationToken,
 ) -> Option<StartMode> {
     let Config { file, api, peers: own, bootstrap, .. } = &node.config;
-    if bootstrap.is_none() && node.lost.is_none() {
+    if bootstrap.is_none() && node.replaced_membership.is_none() {
         info!(
             api = %api.listen, peers = %own.listen,
             "this node belongs to no cluster yet: `strongroom init --operator-key FILE --config \
@@ -68,13 +68,13 @@ async fn begin(
             Some(request) => request,
             None => tokio::select! {
                 request = requests.recv() => request?,
-                begin = &mut automatic => return Some(begin),
+                start_mode = &mut automatic => return Some(start_mode),
                 () = stop.cancelled() => return None,
             },
         };
-        if let Some(lost) = &node.lost
+        if let Some(lost) = &node.replaced_membership
             && !request.replaces()
-            && !matches!(request, AdminRequest::Leave(_) | AdminRequest::RetryPin(_))
+            && !matches!(request, AdminRequest::Drain(_) | AdminRequest::RetryPin(_))
         {
             request.reject(hsm_mismatch_message(lost));
             continue;
@@ -89,22 +89,27 @@ async fn begin(
                 );
             }
             AdminRequest::Prepare(reply) => {
-                let made =
-                    cluster_service::prepare(&node.environment, &node.slot, &node.newcomer(false))
-                        .await;
-                let made = made.map(|made| prepared.insert(made));
+                let result = cluster_service::prepare(
+                    &node.environment,
+                    &node.slot,
+                    &node.joining_node(false),
+                )
+                .await;
+                let result = result.map(|result| prepared.insert(result));
                 let _ = reply.send(
-                    made.map(|made| bootstrap_statement(node, made)).map_err(AdminError::from),
+                    result
+                        .map(|result| bootstrap_statement(node, result))
+                        .map_err(AdminError::from),
                 );
             }
-            AdminRequest::Bootstrap(found, reply) => {
-                match bootstrap_cluster(node, prepared.as_ref(), &found).await {
-                    Ok(founded) => {
-                        let (founded, reply) = (Box::new(founded), Some(reply));
-                        let minting = found.minting.unwrap_or(Minting::Within);
-                        return Some(StartMode::Bootstrap { founded, minting, answer: reply });
+            AdminRequest::Bootstrap(bootstrap_request, reply) => {
+                match bootstrap_cluster(node, prepared.as_ref(), &bootstrap_request).await {
+                    Ok(plan) => {
+                        let (plan, reply) = (Box::new(plan), Some(reply));
+                        let minting = bootstrap_request.minting.unwrap_or(Minting::Within);
+                        return Some(StartMode::Bootstrap { plan, minting, reply });
                     }
-                    Err(why) => drop(reply.send(Err(why))),
+                    Err(reason) => drop(reply.send(Err(reason))),
                 }
             }
             request @ (AdminRequest::Claim(..)
@@ -115,24 +120,24 @@ async fn begin(
             }
             AdminRequest::RetryPin(reply) => admin_requests::retry_pin(&node.slot, reply),
             // A node that is not a member can always stop safely.
-            AdminRequest::Leave(reply) => drop(reply.send(Ok(DRAIN_GRANTED))),
-            AdminRequest::Join(wanted, reply) => {
+            AdminRequest::Drain(reply) => drop(reply.send(Ok(DRAIN_GRANTED))),
+            AdminRequest::Join(join_request, reply) => {
                 node.set_phase("joining", None);
                 let _ = reply.send(Ok(()));
-                let joining = join(node, &wanted, Instant::now() + JOIN_TIMEOUT);
+                let joining = join(node, &join_request, Instant::now() + JOIN_TIMEOUT);
                 tokio::pin!(joining);
                 while next.is_none() {
                     tokio::select! {
-                        begin = &mut joining => match begin {
+                        start_mode = &mut joining => match start_mode {
                             None => break,
-                            begin => return begin,
+                            start_mode => return start_mode,
                         },
                         () = stop.cancelled() => return None,
                         // A new join request replaces the current one, because it may have a
                         // corrected address or token.
                         request = requests.recv() => match request? {
                             request @ AdminRequest::Join(..) => next = Some(request),
-                            AdminRequest::Leave(reply) => drop(reply.send(Ok(DRAIN_GRANTED))),
+                            AdminRequest::Drain(reply) => drop(reply.send(Ok(DRAIN_GRANTED))),
                             AdminRequest::RetryPin(reply) => admin_requests::retry_pin(&node.slot, reply),
                             request @ (AdminRequest::Prepare(_)
                             | AdminRequest::Bootstrap(..)
@@ -153,7 +158,7 @@ async fn begin(
 fn bootstrap_statement(node: &NodeContext, prepared: &PreparedBootstrap) -> BootstrapStatement {
     let statement = &prepared.statement;
     BootstrapStatement {
-        statement: encoded(statement.to_bytes()),
+        statement: encode(statement.to_bytes()),
         fingerprint: statement.fingerprint(),
         takes_minting: node.config.format_max >= MINTING_FORMAT,
     }
@@ -162,12 +167,12 @@ fn bootstrap_statement(node: &NodeContext, prepared: &PreparedBootstrap) -> Boot
 async fn bootstrap_cluster(
     node: &NodeContext,
     prepared: Option<&PreparedBootstrap>,
-    found: &BootstrapRequest,
+    request: &BootstrapRequest,
 ) -> Result<BootstrapPlan, AdminError> {
     let prepared = prepared.ok_or_else(|| AdminError::new("nothing was prepared to be signed"))?;
-    let operators = operators(&found.operators, found.threshold)?;
-    let (signatures, newcomer) = (signatures(&found.signatures)?, node.newcomer(false));
-    let founded = cluster_service::plan_bootstrap(
+    let operators = operators(&request.operators, request.threshold)?;
+    let (signatures, newcomer) = (signatures(&request.signatures)?, node.joining_node(false));
+    let plan = cluster_service::plan_bootstrap(
         &node.environment,
         &node.slot,
         &newcomer,
@@ -175,5 +180,5 @@ async fn bootstrap_cluster(
         operators,
         &signatures,
     );
-    Ok(founded.await?)
+    Ok(plan.await?)
 }

@@ -25,7 +25,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 pub(super) async fn serve(address: SocketAddr, connections_max: usize) -> Result<(), ServerError> {
     let listener = TcpListener::bind(address).await.map_err(|source| ServerError::Listen {
-        what: "admin",
+        section: "admin",
         address,
         source,
     })?;

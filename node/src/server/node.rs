@@ -27,7 +27,7 @@ pub(super) struct NodeContext {
     /// The injected clock and random number generator.
     pub(super) environment: Environment,
     /// The membership found on disk, if it belongs to a different HSM than the configured one.
-    pub(super) lost: Option<LocalMembership>,
+    pub(super) replaced_membership: Option<LocalMembership>,
     /// Non-fatal problems to show in the node's status.
     pub(super) warnings: Warnings,
     /// The expected members, from the `[bootstrap]` section.
@@ -39,10 +39,10 @@ pub(super) struct NodeContext {
 pub(super) enum StartMode {
     Resume(LocalMembership),
     Bootstrap {
-        founded: Box<BootstrapPlan>,
+        plan: Box<BootstrapPlan>,
         minting: Minting,
         /// The reply channel of the `init` request, or `None` for an automatic bootstrap.
-        answer: Option<oneshot::Sender<Result<BootstrapResponse, AdminError>>>,
+        reply: Option<oneshot::Sender<Result<BootstrapResponse, AdminError>>>,
     },
     /// Joins a cluster, replacing the member whose data is on disk, if any.
     Join {
@@ -52,7 +52,7 @@ pub(super) enum StartMode {
 }
 
 impl NodeContext {
-    pub(super) fn newcomer(&self, replace: bool) -> JoiningNode {
+    pub(super) fn joining_node(&self, replace: bool) -> JoiningNode {
         JoiningNode {
             name: self.config.name.clone(),
             api_address: self.config.api.advertise.clone(),

@@ -50,19 +50,19 @@ pub(super) async fn open(
     warnings.report(WarningKind::OpenFiles, budget.check_recommended());
     let certificate = match &config.tls {
         Some(files) => certificate::load_and_watch(files, &warnings)?,
-        None => ApiCertificate::provisional(host(&config.api.advertise))?,
+        None => ApiCertificate::self_signed(host(&config.api.advertise))?,
     };
-    let (asks, mut requests) = mpsc::channel(4);
-    let slotless = StartupContext {
+    let (request_sender, mut requests) = mpsc::channel(4);
+    let startup = StartupContext {
         config: &config,
         dir: &dir,
         local: local.as_ref(),
         api: &api,
         connections_max: budget.api,
         certificate: &certificate,
-        asks: &asks,
+        request_sender: &request_sender,
     };
-    let Some((slot, keys)) = open_slot(&slotless, &mut requests, stop).await? else {
+    let Some((slot, keys)) = open_slot(&startup, &mut requests, stop).await? else {
         return Ok(None);
     };
 
@@ -84,17 +84,24 @@ pub(super) async fn open(
         Some(local) if local.matches_identity(&keys.identity_spki) => (Some(local), None),
         lost => (None, lost),
     };
-    let (stage, seen) = watch::channel(first_stage(&config, local.as_ref(), lost.as_ref()));
+    let (stage, stage_receiver) =
+        watch::channel(initial_state(&config, local.as_ref(), lost.as_ref()));
     let (name, unattended) = (config.name.clone(), config.bootstrap.is_some());
-    let admin = AdminState { name, fingerprint, unattended, stage: seen, requests: asks };
+    let admin = AdminState {
+        name,
+        fingerprint,
+        unattended,
+        stage: stage_receiver,
+        requests: request_sender,
+    };
     admin::spawn(admin::socket(&config.data_dir), admin);
 
     let expect = config.bootstrap.as_ref().map(|it| it.expect.clone()).unwrap_or_default();
-    let (expecting, expected) = watch::channel(expect);
+    let (expected_sender, expected) = watch::channel(expect);
     if config.bootstrap.is_some() {
         tokio::spawn(bootstrap_files::watch_expected_members(
             config.clone(),
-            expecting,
+            expected_sender,
             stop.clone(),
         ));
     }
@@ -107,7 +114,7 @@ pub(super) async fn open(
         certificate,
         stage,
         environment,
-        lost,
+        replaced_membership: lost,
         warnings,
         expected,
         budget,
@@ -115,7 +122,7 @@ pub(super) async fn open(
     Ok(Some(OpenedNode { node, local, api, peers, requests }))
 }
 
-fn first_stage(
+fn initial_state(
     config: &Config,
     local: Option<&LocalMembership>,
     lost: Option<&LocalMembership>,

@@ -48,7 +48,7 @@ impl ServiceHandlers {
                 Ok(api::serve_forwarded(&self.router, request).await)
             }
             Ok(_) => Err(PeerRejection::Invalid("requests of this form end with format 4".into())),
-            Err(broken) => Err(PeerRejection::Unavailable(broken.to_string())),
+            Err(error) => Err(PeerRejection::Unavailable(error.to_string())),
         }
     }
 }
@@ -62,12 +62,11 @@ impl PeerRouter {
         &self,
         local: pipeline::LocalState,
         members: PeerHandler,
-        ledger: AuditService,
+        audit: AuditService,
         services: Services,
         router: Router,
     ) {
-        let _ =
-            self.handlers.set(ServiceHandlers { local, members, audit: ledger, services, router });
+        let _ = self.handlers.set(ServiceHandlers { local, members, audit, services, router });
     }
 
     fn raft(&self) -> Result<&RaftHandler, PeerRejection> {
@@ -81,10 +80,10 @@ impl PeerRouter {
     async fn route(
         &self,
         from: PeerCaller,
-        lane: Channel,
+        channel: Channel,
         request: Bytes,
     ) -> Result<Bytes, PeerRejection> {
-        match (lane, from) {
+        match (channel, from) {
             (Channel::Forward, PeerCaller::Member(node)) => match request.first() {
                 Some(&REQUEST_PREFIX) => Ok(gateway::serve_forwarded(
                     &self.handlers()?.services,
@@ -125,15 +124,15 @@ impl Service for PeerRouter {
     fn call(
         &self,
         from: PeerCaller,
-        lane: Channel,
+        channel: Channel,
         request: Bytes,
     ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
         Box::pin(async move {
-            if lane == Channel::Raft {
-                return self.raft()?.call(from, lane, request).await;
+            if channel == Channel::Raft {
+                return self.raft()?.call(from, channel, request).await;
             }
             // Contain panics, so that one bad message cannot crash each node that it is retried on.
-            let reply = pin!(self.route(from, lane, request));
+            let reply = pin!(self.route(from, channel, request));
             match panics::contain_future(reply).await {
                 Ok(reply) => reply,
                 // Keep unwinding, so that the sender sees an unknown outcome instead of a

@@ -8,7 +8,7 @@ use crate::admin::{AdminError, NextRecovery, RecoveredToken, SignedRecovery};
 
 pub(super) async fn next(dispatcher: &Dispatcher<Services>) -> Result<NextRecovery, AdminError> {
     let RecoveryParameters { cluster, pinned, number } =
-        dispatcher.next_recovery().await.map_err(refused)?;
+        dispatcher.next_recovery().await.map_err(to_admin_error)?;
     Ok(NextRecovery { lineage: pinned.lineage, cluster, number, operators: pinned.operators })
 }
 
@@ -17,12 +17,13 @@ pub(super) async fn recover(
     SignedRecovery { statement, signatures, ttl }: SignedRecovery,
 ) -> Result<RecoveredToken, AdminError> {
     let consent = OperatorConsent { statement: statement.0, signatures: signatures.0 };
-    let (id, token) = dispatcher.recover_access(consent, Span(ttl.0)).await.map_err(refused)?;
+    let (id, token) =
+        dispatcher.recover_access(consent, Span(ttl.0)).await.map_err(to_admin_error)?;
     Ok(RecoveredToken { id: id.to_string(), token: token.to_string() })
 }
 
-fn refused(refusal: GatewayError) -> AdminError {
-    AdminError::new(match refusal {
+fn to_admin_error(gateway_error: GatewayError) -> AdminError {
+    AdminError::new(match gateway_error {
         GatewayError::Service(error) => error.to_string(),
         GatewayError::Redirect { address } => {
             format!("run this on the leader, which answers at {address}")
@@ -30,7 +31,7 @@ fn refused(refusal: GatewayError) -> AdminError {
         GatewayError::TooManyFailures
         | GatewayError::MissingCredential
         | GatewayError::Body(_)
-        | GatewayError::NotServed
+        | GatewayError::UnsupportedByLeader
         | GatewayError::LegacyResponse(_) => {
             "the leader runs an older program, which does not know this command".to_owned()
         }

@@ -28,7 +28,7 @@ pub(super) async fn sync_node_file(
         let changed = |members: &Vec<_>| *members != local.seeds || *pinned != local.pinned;
         if !joined && cluster.condition.has_joined() {
             joined = true;
-            if let Err(error) = dir.forget_former() {
+            if let Err(error) = dir.delete_former_data() {
                 warn!(%error, "cannot delete the data of this node's previous membership");
             }
         }

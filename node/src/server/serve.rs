@@ -42,11 +42,11 @@ pub(super) enum StopReason {
 /// The API listener and background tasks of a serving member.
 pub(super) struct RunningTasks {
     pub(super) api: ListenerTask,
-    pub(super) loops: JoinSet<()>,
-    pub(super) loops_stop: CancellationToken,
-    pub(super) cluster_loops: Vec<JoinHandle<()>>,
+    pub(super) tasks: JoinSet<()>,
+    pub(super) tasks_stop: CancellationToken,
+    pub(super) cluster_tasks: Vec<JoinHandle<()>>,
     /// Signals the cluster service's background tasks to stop.
-    pub(super) ending: watch::Sender<bool>,
+    pub(super) cluster_tasks_stop: watch::Sender<bool>,
 }
 
 pub(super) fn serve(
@@ -54,45 +54,46 @@ pub(super) fn serve(
     member: &AssembledNode,
     api: TcpListener,
 ) -> Result<RunningTasks, ServerError> {
-    let AssembledNode { local, roster, keys, cluster, gateway, router, .. } = member;
-    let (ending, ended) = watch::channel(false);
-    let cluster_loops = cluster.run(&options(node), &ended);
+    let AssembledNode { local_membership: local, roster, keys, cluster, gateway, router, .. } =
+        member;
+    let (cluster_tasks_stop, stop_receiver) = watch::channel(false);
+    let cluster_tasks = cluster.run(&options(node), &stop_receiver);
 
-    let (mut loops, loops_stop) = (JoinSet::new(), CancellationToken::new());
-    let (keys, stop) = (keys.clone(), loops_stop.clone());
-    loops.spawn(async move {
+    let (mut tasks, tasks_stop) = (JoinSet::new(), CancellationToken::new());
+    let (keys, stop) = (keys.clone(), tasks_stop.clone());
+    tasks.spawn(async move {
         stop.run_until_cancelled_owned(keys.run_maintenance()).await;
     });
-    let (access, stop) = (member.access.clone(), loops_stop.clone());
-    loops.spawn(async move {
+    let (access, stop) = (member.access.clone(), tasks_stop.clone());
+    tasks.spawn(async move {
         stop.run_until_cancelled_owned(access.run_background_tasks()).await;
     });
-    let (warnings, stop) = (node.warnings.clone(), loops_stop.clone());
-    let warn = move |trouble: Option<&str>| {
-        warnings.report(cluster_service::WarningKind::Audit, trouble.map_or(Ok(()), Err));
+    let (warnings, stop) = (node.warnings.clone(), tasks_stop.clone());
+    let warn = move |problem: Option<&str>| {
+        warnings.report(cluster_service::WarningKind::Audit, problem.map_or(Ok(()), Err));
     };
-    let ledger = member.audit.clone().run_background_tasks(Box::new(warn));
-    loops.spawn(async move {
-        stop.run_until_cancelled_owned(ledger).await;
+    let audit_tasks = member.audit.clone().run_background_tasks(Box::new(warn));
+    tasks.spawn(async move {
+        stop.run_until_cancelled_owned(audit_tasks).await;
     });
     if node.config.tls.is_none() {
-        let (certificates, stop) = (cluster.certificates.clone(), loops_stop.clone());
+        let (certificates, stop) = (cluster.certificates.clone(), tasks_stop.clone());
         let (files, certificate) = (node.dir.certificate(), node.certificate.clone());
-        loops.spawn(certificate::install_issued(certificates, files, certificate, stop));
+        tasks.spawn(certificate::install_issued(certificates, files, certificate, stop));
     }
     let (roster, dir) = (Arc::clone(roster), Arc::clone(&node.dir));
-    loops.spawn(seeds::sync_node_file(
+    tasks.spawn(seeds::sync_node_file(
         cluster.clone(),
         roster,
         dir,
         local.clone(),
-        loops_stop.clone(),
+        tasks_stop.clone(),
     ));
-    loops.spawn(stage::publish_status(
+    tasks.spawn(stage::publish_status(
         cluster.clone(),
         node.config.peers.advertise.clone(),
         node.stage.clone(),
-        loops_stop.clone(),
+        tasks_stop.clone(),
     ));
 
     let (stop, requests) = (CancellationToken::new(), gateway.dispatcher().clone());
@@ -105,11 +106,11 @@ pub(super) fn serve(
     };
     let protocol = RestProtocol { gateway: Some(gateway.clone()) };
     let server = Arc::new(HttpServer::new(router.clone(), protocol, &options));
-    let answering =
+    let server_task =
         gateway::listener::serve(api, tls, server, Arc::new(gateway.clone()), stopped, options);
-    let api = ListenerTask { stop, task: tokio::spawn(answering) };
+    let api = ListenerTask { stop, task: tokio::spawn(server_task) };
     info!(node = %local.node, cluster = %local.cluster, "serving");
-    Ok(RunningTasks { api, loops, loops_stop, cluster_loops, ending })
+    Ok(RunningTasks { api, tasks, tasks_stop, cluster_tasks, cluster_tasks_stop })
 }
 
 fn options(node: &NodeContext) -> cluster_service::TaskOptions {
@@ -144,8 +145,8 @@ pub(super) async fn wait_for_stop(
             RejoinReason::Removed => StopReason::Removed,
             RejoinReason::BootstrapFailed => StopReason::BootstrapAbandoned,
         },
-        why = cluster.condition.wait_until_removed_for(REMOVED_EXIT_DELAY.duration()), if sysexits => StopReason::RemovedPermanently(why),
+        reason = cluster.condition.wait_until_removed_for(REMOVED_EXIT_DELAY.duration()), if sysexits => StopReason::RemovedPermanently(reason),
         // A fatal replica error stops the server without a drain.
-        why = replica.fatal() => return Err(ServerError::Fatal(why)),
+        reason = replica.fatal() => return Err(ServerError::Fatal(reason)),
     })
 }

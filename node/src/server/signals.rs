@@ -22,7 +22,7 @@ const SHUTDOWN_SIGNALS: [i32; 3] = [3, 24, 30];
 const IGNORED: [i32; 9] = [1, 10, 12, 14, 16, 25, 26, 27, 29];
 const REAL_TIME: std::ops::RangeInclusive<i32> = 34..=64;
 
-pub(super) fn end_on_signals(stop: &CancellationToken) -> io::Result<()> {
+pub(super) fn shut_down_on_signals(stop: &CancellationToken) -> io::Result<()> {
     let end = [SignalKind::interrupt(), SignalKind::terminate()];
     for kind in end.into_iter().chain(SHUTDOWN_SIGNALS.map(SignalKind::from_raw)) {
         let mut signal = signal(kind)?;
@@ -61,8 +61,8 @@ pub(super) fn reload_on_hangup(
             // If reopening fails, logging continues in the old file.
             warnings.report(WarningKind::LogFile, logging::reopen());
             match Config::read(&config.file) {
-                Ok(now) => match logging::set_level(&now.log.level) {
-                    Ok(()) => info!(level = now.log.level, "reloaded"),
+                Ok(reloaded) => match logging::set_level(&reloaded.log.level) {
+                    Ok(()) => info!(level = reloaded.log.level, "reloaded"),
                     Err(error) => warn!(%error, "cannot change the log level"),
                 },
                 Err(wrong) => warn!(%wrong, "the configuration is not reloaded"),

@@ -21,7 +21,7 @@ pub(super) async fn publish_status(
     stage: watch::Sender<LifecycleState>,
     stop: CancellationToken,
 ) {
-    let (mut leader, began) = (cluster.leadership.watch(), Instant::now());
+    let (mut leader, started_at) = (cluster.leadership.watch(), Instant::now());
     loop {
         let health = cluster.condition.health();
         let phase = match health.phase {
@@ -32,7 +32,7 @@ pub(super) async fn publish_status(
         };
         let unreached = health.phase == Phase::Joining
             && health.leader.is_none()
-            && began.elapsed() > LEADER_CONTACT_TIMEOUT.duration();
+            && started_at.elapsed() > LEADER_CONTACT_TIMEOUT.duration();
         let note = cluster.condition.exclusion_reason().map(str::to_owned);
         let note = note.or_else(|| cluster.condition.fence_reason()).or_else(|| {
             unreached.then(|| {
@@ -42,7 +42,7 @@ pub(super) async fn publish_status(
                 )
             })
         });
-        let note = note.or_else(|| cluster.condition.why_not_ready());
+        let note = note.or_else(|| cluster.condition.not_ready_reason());
         let ready = cluster.condition.is_ready();
         let node_id = Some(health.node_id.0);
         let removed = health.removed;

@@ -70,8 +70,12 @@ impl StartupApi {
     }
 }
 
-async fn settled(State(waiting): State<StartupApi>) -> StatusCode {
-    if waiting.stage.borrow().settled { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
+async fn settled(State(startup_api): State<StartupApi>) -> StatusCode {
+    if startup_api.stage.borrow().settled {
+        StatusCode::OK
+    } else {
+        StatusCode::SERVICE_UNAVAILABLE
+    }
 }
 
 async fn health(State(StartupApi { kind, slot, stage, .. }): State<StartupApi>) -> Response {
@@ -98,13 +102,13 @@ async fn health(State(StartupApi { kind, slot, stage, .. }): State<StartupApi>) 
     (StatusCode::SERVICE_UNAVAILABLE, Json(health)).into_response()
 }
 
-async fn no_leader(State(waiting): State<StartupApi>) -> Response {
-    let why = if waiting.stage.borrow().phase == AWAITING_PIN {
+async fn no_leader(State(startup_api): State<StartupApi>) -> Response {
+    let reason = if startup_api.stage.borrow().phase == AWAITING_PIN {
         "this node waits for the PIN of its HSM slot"
     } else {
         "this node belongs to no cluster yet"
     };
-    let problem = Problem::new(Code::NoLeader).detail(why);
+    let problem = Problem::new(Code::NoLeader).detail(reason);
     // Close the connection, so that a retry through a load balancer can reach another node.
     let headers = [
         (header::CONTENT_TYPE, "application/problem+json"),

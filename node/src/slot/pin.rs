@@ -17,39 +17,41 @@ use crate::secret_file;
 pub(crate) struct TokenPin {
     pub(crate) pin: SecretString,
     /// Whether the node generated this PIN itself.
-    pub(crate) own: bool,
+    pub(crate) is_generated: bool,
 }
 
 pub(crate) fn resolve(
     token: &Path,
     configured: &Path,
-    own: Option<&Path>,
+    generated_file: Option<&Path>,
 ) -> Result<TokenPin, OpenError> {
-    let Some(own) = own else { return Ok(TokenPin { pin: read(token, configured)?, own: false }) };
+    let Some(generated_file) = generated_file else {
+        return Ok(TokenPin { pin: read(token, configured)?, is_generated: false });
+    };
     if configured.exists() {
         let pin = read(token, configured)?;
-        if own.exists() {
-            switch_to_configured(token, own, &pin)?;
+        if generated_file.exists() {
+            switch_to_configured(token, generated_file, &pin)?;
         }
-        return Ok(TokenPin { pin, own: false });
+        return Ok(TokenPin { pin, is_generated: false });
     }
-    if !own.exists() {
+    if !generated_file.exists() {
         if token.exists() {
             let reason = "it is missing, but the token exists and opens only with its original PIN";
             return Err(OpenError::PinFile { path: configured.into(), reason: reason.into() });
         }
-        generate(own)?;
+        generate(generated_file)?;
     }
-    Ok(TokenPin { pin: read_pin(own)?, own: true })
+    Ok(TokenPin { pin: read_pin(generated_file)?, is_generated: true })
 }
 
 /// Reads the configured PIN. Version 0.1 treated a byte-order mark as part of the PIN, so that form
 /// is still used if the token needs it.
 fn read(token: &Path, configured: &Path) -> Result<SecretString, OpenError> {
-    let PinFile { pin, legacy_pin: older } = PinFile::read(configured)?;
-    let Some(older) = older.filter(|_| token.exists()) else { return pin };
+    let PinFile { pin, legacy_pin } = PinFile::read(configured)?;
+    let Some(legacy_pin) = legacy_pin.filter(|_| token.exists()) else { return pin };
     if pin.as_ref().is_ok_and(|pin| check_pin(token, pin).is_ok())
-        || check_pin(token, &older).is_err()
+        || check_pin(token, &legacy_pin).is_err()
     {
         return pin;
     }
@@ -58,36 +60,42 @@ fn read(token: &Path, configured: &Path) -> Result<SecretString, OpenError> {
         "the token opens only with all bytes of its PIN file, including invisible characters \
          that an editor added: do not change the file"
     );
-    Ok(older)
+    Ok(legacy_pin)
 }
 
 /// Re-encrypts the token under the configured PIN and deletes the generated one. Safe to repeat
 /// after a crash.
-fn switch_to_configured(token: &Path, own: &Path, pin: &SecretString) -> Result<(), OpenError> {
+fn switch_to_configured(
+    token: &Path,
+    generated_file: &Path,
+    pin: &SecretString,
+) -> Result<(), OpenError> {
     if token.exists() {
-        match change_pin(token.into(), &read_pin(own)?, pin) {
+        match change_pin(token.into(), &read_pin(generated_file)?, pin) {
             Ok(()) => tracing::info!("re-encrypted the token under the configured PIN"),
             // An earlier run changed the PIN, but crashed before deleting the old PIN file.
             Err(OpenError::WrongPin) => {}
             Err(error) => return Err(error),
         }
     }
-    fs::remove_file(own)
-        .map_err(|error| OpenError::PinFile { path: own.into(), reason: error.to_string() })
+    fs::remove_file(generated_file).map_err(|error| OpenError::PinFile {
+        path: generated_file.into(),
+        reason: error.to_string(),
+    })
 }
 
-fn generate(own: &Path) -> Result<(), OpenError> {
-    let failed = |reason: String| OpenError::PinFile { path: own.into(), reason };
+fn generate(generated_file: &Path) -> Result<(), OpenError> {
+    let failed = |reason: String| OpenError::PinFile { path: generated_file.into(), reason };
     let pin = SecretBytes::random(24).map_err(|error| failed(error.to_string()))?;
     let text = pin.expose(|bytes| zeroize::Zeroizing::new(hex::encode(bytes)));
     // Write atomically: a truncated PIN file would make the token impossible to open.
-    let fresh = own.with_extension("new");
-    let written = secret_file::write(&fresh, text.as_bytes())
-        .and_then(|()| fs::File::open(&fresh)?.sync_all())
-        .and_then(|()| fs::rename(&fresh, own));
+    let temp_path = generated_file.with_extension("new");
+    let written = secret_file::write(&temp_path, text.as_bytes())
+        .and_then(|()| fs::File::open(&temp_path)?.sync_all())
+        .and_then(|()| fs::rename(&temp_path, generated_file));
     written.map_err(|error| failed(error.to_string()))?;
     tracing::warn!(
-        file = %own.display(),
+        file = %generated_file.display(),
         "no PIN is configured: the node generated one and stored it next to its token. Anyone \
          with access to this volume has every key"
     );
@@ -133,13 +141,13 @@ mod tests {
     #[tokio::test]
     async fn a_configured_pin_takes_over_and_a_token_is_never_replaced() {
         let dir = tempfile::tempdir().unwrap();
-        let [token, configured, own] =
+        let [token, configured, generated_file] =
             ["token", "secret-pin", "pin"].map(|name| dir.path().join(name));
-        let pin = || resolve(&token, &configured, Some(&own));
+        let pin = || resolve(&token, &configured, Some(&generated_file));
 
-        let made = pin().unwrap();
-        assert!(made.own);
-        let first = serial(&token, made.pin).await;
+        let generated = pin().unwrap();
+        assert!(generated.is_generated);
+        let first = serial(&token, generated.pin).await;
         assert_eq!(
             serial(&token, pin().unwrap().pin).await,
             first,
@@ -147,24 +155,24 @@ mod tests {
         );
 
         fs::write(&configured, "1234\n").unwrap();
-        let kept = fs::read(&own).unwrap();
+        let saved_pin = fs::read(&generated_file).unwrap();
         let now = pin().unwrap();
-        assert_eq!((now.pin.expose_secret(), now.own), ("1234", false));
+        assert_eq!((now.pin.expose_secret(), now.is_generated), ("1234", false));
         assert_eq!(
             serial(&token, now.pin).await,
             first,
             "the token must be re-encrypted, not recreated"
         );
-        assert!(!own.exists());
+        assert!(!generated_file.exists());
         // Simulate a crash before the generated PIN file was deleted.
-        fs::write(&own, kept).unwrap();
+        fs::write(&generated_file, saved_pin).unwrap();
         assert_eq!(serial(&token, pin().unwrap().pin).await, first);
-        assert!(!own.exists());
+        assert!(!generated_file.exists());
 
         fs::remove_file(&configured).unwrap();
-        let refused = pin().err().unwrap().to_string();
-        assert!(refused.contains("the token exists"), "{refused}");
-        assert!(!own.exists() && token.exists());
+        let error = pin().err().unwrap().to_string();
+        assert!(error.contains("the token exists"), "{error}");
+        assert!(!generated_file.exists() && token.exists());
         assert!(resolve(&token, &configured, None).is_err());
     }
 }

@@ -15,7 +15,7 @@ pub(crate) struct PinFileWatch {
     /// The PIN file, or `None` if the PIN is entered on the device.
     path: Option<PathBuf>,
     /// The digest of the file's last known content, or `None` if it was unreadable.
-    seen: Option<[u8; 32]>,
+    last_digest: Option<[u8; 32]>,
 }
 
 impl PinFileWatch {
@@ -26,8 +26,8 @@ impl PinFileWatch {
             | Token::Pkcs11 { pin: PinSource::File(path), .. } => Some(path.clone()),
             Token::Pkcs11 { pin: PinSource::Protected, .. } => None,
         };
-        let mut watch = Self { path, seen: None };
-        watch.seen = watch.digest();
+        let mut watch = Self { path, last_digest: None };
+        watch.last_digest = watch.digest();
         watch
     }
 
@@ -36,8 +36,8 @@ impl PinFileWatch {
         loop {
             sleep(POLL_INTERVAL).await;
             let now = self.digest();
-            if now != self.seen {
-                self.seen = now;
+            if now != self.last_digest {
+                self.last_digest = now;
                 return;
             }
         }

@@ -10,7 +10,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use super::*;
 
 #[test]
-fn a_chain_ends_with_the_first_of_its_certificates() {
+fn chain_expires_with_its_earliest_certificate() {
     let until = |year: i32| {
         let mut params = CertificateParams::new(["n1".to_owned()]).unwrap();
         params.not_before = rcgen::date_time_ymd(2029, 12, 31);
@@ -35,14 +35,16 @@ fn client_identity(owner: &KeyPair, signer: &KeyPair, is_unusual: bool) -> Certi
 fn client(
     server: &ApiCertificate,
     version: &'static SupportedProtocolVersion,
-    shown: Option<CertifiedKey>,
+    identity: Option<CertifiedKey>,
 ) -> TlsConnector {
     let mut roots = RootCertStore::empty();
     roots.add(server.der().into()).unwrap();
     let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
     let builder = builder.with_protocol_versions(&[version]).unwrap().with_root_certificates(roots);
-    TlsConnector::from(Arc::new(match shown {
-        Some(shown) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(shown))),
+    TlsConnector::from(Arc::new(match identity {
+        Some(identity) => {
+            builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity)))
+        }
         None => builder.with_no_client_auth(),
     }))
 }
@@ -64,8 +66,8 @@ async fn received(server: ServerConfig, client: &TlsConnector) -> Option<usize> 
 }
 
 #[tokio::test]
-async fn a_client_shows_any_certificate_whose_key_it_has_or_none() {
-    let server = ApiCertificate::provisional("n1").unwrap();
+async fn client_certificate_is_optional_but_needs_its_private_key() {
+    let server = ApiCertificate::self_signed("n1").unwrap();
     let tls = server.server_config(|| true).unwrap();
     let (own, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
     for version in [&TLS12, &TLS13] {
@@ -81,14 +83,14 @@ async fn a_client_shows_any_certificate_whose_key_it_has_or_none() {
 }
 
 #[tokio::test]
-async fn a_client_is_asked_once_certificates_are_wanted_though_it_could_resume() {
-    let (server, key) = (ApiCertificate::provisional("n1").unwrap(), KeyPair::generate().unwrap());
+async fn session_resumption_does_not_skip_the_certificate_request() {
+    let (server, key) = (ApiCertificate::self_signed("n1").unwrap(), KeyPair::generate().unwrap());
     for version in [&TLS12, &TLS13] {
-        let wanted = AtomicBool::new(false);
-        let tls = server.server_config(|| wanted.load(Relaxed)).unwrap();
+        let wants_certificates = AtomicBool::new(false);
+        let tls = server.server_config(|| wants_certificates.load(Relaxed)).unwrap();
         let client = client(&server, version, Some(client_identity(&key, &key, false)));
         assert_eq!(received(tls(), &client).await, Some(0));
-        wanted.store(true, Relaxed);
+        wants_certificates.store(true, Relaxed);
         for _ in 0..2 {
             assert_eq!(received(tls(), &client).await, Some(1), "{version:?}");
         }

@@ -110,7 +110,7 @@ fn verify_path(
     };
     let check =
         |path: &VerifiedPath<'_>| check_path(&originals(path).ok_or(webpki::Error::BadDer)?);
-    let found = end_entity.verify_for_usage(
+    let result = end_entity.verify_for_usage(
         &algorithms,
         &anchors,
         &intermediates,
@@ -119,7 +119,7 @@ fn verify_path(
         None,
         Some(&|path| check(path).map(drop)),
     );
-    found
+    result
         .and_then(|path| check(&path))
         .map_err(|error| map_webpki_error(&error).unwrap_or(CredentialError::Chain))
 }

@@ -70,8 +70,8 @@ pub(crate) fn time(claims: &Value, name: &'static str) -> Result<Time, Credentia
 /// Looks up a claim by name, by a dotted path such as `realm_access.roles`, or by a JSON pointer.
 /// Returns `null` if it is absent.
 pub(crate) fn claim<'a>(claims: &'a Value, name: &str) -> &'a Value {
-    let found = if name.starts_with('/') { claims.pointer(name) } else { at_path(claims, name) };
-    found.unwrap_or(&Value::Null)
+    let result = if name.starts_with('/') { claims.pointer(name) } else { at_path(claims, name) };
+    result.unwrap_or(&Value::Null)
 }
 
 /// Resolves a dotted claim path. Names such as `kubernetes.io` contain dots themselves, so the

@@ -73,8 +73,8 @@ pub fn read_keys(
 
 /// Converts a verification key to a JWK.
 pub fn write_key(key: &JwtKey) -> Value {
-    let shape = JwtKeyType::for_algorithm(key.algorithm);
-    let (kty, curve) = shape.kty_and_crv();
+    let key_type = JwtKeyType::for_algorithm(key.algorithm);
+    let (kty, curve) = key_type.kty_and_crv();
     let mut jwk = json!({"kty": kty, "use": "sig", "alg": key.algorithm.to_string()});
     if let Some(curve) = curve {
         jwk["crv"] = curve.into();
@@ -82,7 +82,7 @@ pub fn write_key(key: &JwtKey) -> Value {
     if let Some(kid) = &key.kid {
         jwk["kid"] = kid.as_str().into();
     }
-    let numbers: Vec<(&str, &[u8])> = match shape {
+    let numbers: Vec<(&str, &[u8])> = match key_type {
         JwtKeyType::Rsa(_) => vec![("n", &key.public), ("e", &key.exponent)],
         JwtKeyType::Ec { bytes, .. } => {
             let coordinates = key.public.get(1..).unwrap_or_default().chunks(bytes);
@@ -113,19 +113,20 @@ fn algorithm(
     jwk: &Value,
     allowed: &BTreeSet<JwtAlgorithm>,
 ) -> Result<JwtAlgorithm, IssuerConfigError> {
-    let fits = |algorithm: &JwtAlgorithm| {
+    let matches_key_type = |algorithm: &JwtAlgorithm| {
         let (kty, curve) = JwtKeyType::for_algorithm(*algorithm).kty_and_crv();
         jwk["kty"] == kty && curve.is_none_or(|curve| jwk["crv"] == curve)
     };
-    let mut fitting: Vec<_> = JwtAlgorithm::ALL.iter().copied().filter(fits).collect();
-    if fitting.is_empty() {
+    let mut candidates: Vec<_> =
+        JwtAlgorithm::ALL.iter().copied().filter(matches_key_type).collect();
+    if candidates.is_empty() {
         return Err(IssuerConfigError::KeyType);
     }
     if !jwk["alg"].is_null() {
-        let named = jwk["alg"].as_str().and_then(|word| word.parse().ok());
-        fitting = vec![named.filter(fits).ok_or(IssuerConfigError::Algorithm)?];
+        let named = jwk["alg"].as_str().and_then(|name| name.parse().ok());
+        candidates = vec![named.filter(matches_key_type).ok_or(IssuerConfigError::Algorithm)?];
     }
-    fitting.into_iter().find(|it| allowed.contains(it)).ok_or(IssuerConfigError::NotAllowed)
+    candidates.into_iter().find(|it| allowed.contains(it)).ok_or(IssuerConfigError::NotAllowed)
 }
 
 fn kid(value: &Value) -> Result<Option<String>, IssuerConfigError> {

@@ -48,13 +48,13 @@ impl<'a> Jwt<'a> {
         let object = |part| json::object(&decode(part)?).ok_or(CredentialError::Malformed);
 
         let header = object(header)?;
-        let algorithm = header["alg"].as_str().and_then(|word| word.parse().ok());
+        let algorithm = header["alg"].as_str().and_then(|name| name.parse().ok());
         let algorithm = algorithm.ok_or(CredentialError::Algorithm)?;
         let forbidden = FORBIDDEN_HEADERS.into_iter().find(|member| header.get(member).is_some());
         let nested = is_media_type(&header["cty"], "jwt").then_some("cty");
-        let notice =
+        let event_type =
             EVENT_TOKEN_TYPES.iter().any(|it| is_media_type(&header["typ"], it)).then_some("typ");
-        if let Some(member) = forbidden.or(nested).or(notice) {
+        if let Some(member) = forbidden.or(nested).or(event_type) {
             return Err(CredentialError::Header(member));
         }
         let text_of =
@@ -110,16 +110,18 @@ impl<'a> Jwt<'a> {
     }
 
     fn signer(&self, rules: &JwtRules, keys: &[JwtKey]) -> Result<usize, CredentialError> {
-        let is_named = |key: &JwtKey| self.kid.is_none() || key.kid == self.kid;
-        let is_fit = |key: &JwtKey| is_named(key) && key.algorithm == self.algorithm;
-        if !keys.iter().any(is_named) {
+        let matches_kid = |key: &JwtKey| self.kid.is_none() || key.kid == self.kid;
+        let is_candidate = |key: &JwtKey| matches_kid(key) && key.algorithm == self.algorithm;
+        if !keys.iter().any(matches_kid) {
             return Err(CredentialError::UnknownKey);
         }
-        if !(rules.algorithms.contains(&self.algorithm) && keys.iter().any(is_fit)) {
+        if !(rules.algorithms.contains(&self.algorithm) && keys.iter().any(is_candidate)) {
             return Err(CredentialError::Algorithm);
         }
         keys.iter()
-            .position(|key| is_fit(key) && signature::verifies(key, self.signed, &self.signature))
+            .position(|key| {
+                is_candidate(key) && signature::verifies(key, self.signed, &self.signature)
+            })
             .ok_or(CredentialError::Signature)
     }
 }

@@ -56,13 +56,13 @@ fn alternative_name(leaf: &X509Certificate<'_>, source: SubjectSource) -> Option
     if names.iter().any(|name| matches!(name, GeneralName::Invalid(..))) {
         return None;
     }
-    let of_kind = names.iter().filter_map(|name| match (source, name) {
+    let matching = names.iter().filter_map(|name| match (source, name) {
         (SubjectSource::Uri, GeneralName::URI(text))
         | (SubjectSource::Dns, GeneralName::DNSName(text))
         | (SubjectSource::Email, GeneralName::RFC822Name(text)) => Some(*text),
         _ => None,
     });
-    only(of_kind).filter(|text| text.is_ascii()).map(str::to_owned)
+    only(matching).filter(|text| text.is_ascii()).map(str::to_owned)
 }
 
 /// Whether `uri` is a canonical SPIFFE ID in this trust domain (SPIFFE-ID, section 2). `..` and `%`

@@ -66,7 +66,7 @@ impl AttributeSet {
 
     /// Returns the names of the context attributes in this set.
     pub fn names(self) -> impl Iterator<Item = &'static str> {
-        Self::NAMES.into_iter().filter(move |(one, _)| self.contains(*one)).map(|(_, name)| name)
+        Self::NAMES.into_iter().filter(move |(item, _)| self.contains(*item)).map(|(_, name)| name)
     }
 
     /// Returns the flags for a context attribute, or the empty set if the attribute is constant or
@@ -76,7 +76,7 @@ impl AttributeSet {
             "aad" => Self::AAD | Self::AAD_TEXT,
             "aad_pairs" => Self::AAD | Self::AAD_PAIRS,
             "aad_sha256" => Self::AAD | Self::AAD_SHA256,
-            _ => Self::NAMES.iter().find(|one| one.1 == name).map_or(Self(0), |one| one.0),
+            _ => Self::NAMES.iter().find(|item| item.1 == name).map_or(Self(0), |item| item.0),
         }
     }
 

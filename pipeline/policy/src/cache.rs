@@ -70,16 +70,16 @@ impl VerdictCache {
         if self.is_disabled.load(Relaxed) || key.push_query(query).is_none() {
             return slice::decide(query);
         }
-        let (plan_length, is_fresh) =
-            (key.length, |one: &Statement| one.mentions().contains(AttributeSet::AAD));
+        let (plan_length, reads_aad) =
+            (key.length, |item: &Statement| item.mentions().contains(AttributeSet::AAD));
         let plan = self.plans.get(key.as_bytes()).unwrap_or_else(|| {
-            let cached = Slice::new(query, |one| !is_fresh(one)).needs;
-            let fresh = Slice::new(query, is_fresh);
-            let bytes = fresh.heap_bytes();
+            let cached = Slice::new(query, |item| !reads_aad(item)).needs;
+            let aad_slice = Slice::new(query, reads_aad);
+            let bytes = aad_slice.heap_bytes();
             let plan = EvaluationPlan {
-                needs: cached.union(fresh.needs),
+                needs: cached.union(aad_slice.needs),
                 projected: cached.mentions,
-                uncached: fresh,
+                uncached: aad_slice,
             };
             self.plans.insert(key.as_bytes(), plan, bytes)
         });
@@ -92,7 +92,7 @@ impl VerdictCache {
         let cached = self.outcomes.get(key.as_bytes());
         let is_hit = cached.is_some();
         let mut outcome = cached.unwrap_or_else(|| {
-            let slice = Slice::new(query, |one| !is_fresh(one));
+            let slice = Slice::new(query, |item| !reads_aad(item));
             evaluated += slice.len();
             let mut outcome = slice.evaluate(query, &unconditional_matches(query), entities);
             outcome.entries.shrink_to_fit();
@@ -190,7 +190,7 @@ impl CacheKey {
                 IpAddr::V6(address) => self.push_with_length(&address.octets())?,
             }
         }
-        let making = context.new_key.map_or([0; 3], |(algorithm, purpose, export)| {
+        let new_key = context.new_key.map_or([0; 3], |(algorithm, purpose, export)| {
             [algorithm as u8 + 1, purpose as u8 + 1, export as u8 + 1]
         });
         let values: [(AttributeSet, &[u8]); 8] = [
@@ -198,12 +198,15 @@ impl CacheKey {
             (AttributeSet::FORWARDED, &[context.is_forwarded.into()]),
             (AttributeSet::VERSION, &context.version.to_le_bytes()),
             (AttributeSet::SEALED, &[context.is_sealed.into()]),
-            (AttributeSet::ALGORITHM, &making[..1]),
-            (AttributeSet::PURPOSE, &making[1..2]),
-            (AttributeSet::EXPORT, &making[2..]),
+            (AttributeSet::ALGORITHM, &new_key[..1]),
+            (AttributeSet::PURPOSE, &new_key[1..2]),
+            (AttributeSet::EXPORT, &new_key[2..]),
             (AttributeSet::ROLES, &[context.granted_roles.bits()]),
         ];
-        values.iter().filter(|one| mentions.contains(one.0)).try_for_each(|one| self.push(one.1))
+        values
+            .iter()
+            .filter(|item| mentions.contains(item.0))
+            .try_for_each(|item| self.push(item.1))
     }
 
     fn push_with_length(&mut self, bytes: &[u8]) -> Option<()> {

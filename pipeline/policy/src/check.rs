@@ -35,25 +35,25 @@ pub(crate) static VALIDATOR: LazyLock<Validator> = LazyLock::new(|| {
 /// Cedar checks each statement against every action. That takes milliseconds, and far longer in the
 /// worst case, so do not call this on an async worker thread.
 pub fn check(scope: &Scope, text: &str) -> Result<(), Vec<PolicyDiagnostic>> {
-    let mut faults = match syntax::parse(text) {
+    let mut diagnostics = match syntax::parse(text) {
         Ok(statements) => on_own_stack(|| {
             let each = statements
                 .into_iter()
-                .flat_map(|one| check_statement(scope, text, &Statement::new(one)));
+                .flat_map(|item| check_statement(scope, text, &Statement::new(item)));
             each.take(DIAGNOSTICS_MAX).collect()
         }),
-        Err(faults) => faults,
+        Err(diagnostics) => diagnostics,
     };
-    faults.sort();
-    faults.dedup();
-    faults.truncate(DIAGNOSTICS_MAX);
-    if faults.is_empty() { Ok(()) } else { Err(faults) }
+    diagnostics.sort();
+    diagnostics.dedup();
+    diagnostics.truncate(DIAGNOSTICS_MAX);
+    if diagnostics.is_empty() { Ok(()) } else { Err(diagnostics) }
 }
 
 fn check_statement(scope: &Scope, text: &str, statement: &Statement) -> Vec<PolicyDiagnostic> {
     let cedar = &statement.cedar;
     let offset = start(cedar.loc());
-    let mut faults = schema_errors(statement);
+    let mut diagnostics = schema_errors(statement);
     for uid in [
         cedar.principal_constraint().as_inner().get_euid(),
         cedar.resource_constraint().as_inner().get_euid(),
@@ -62,7 +62,7 @@ fn check_statement(scope: &Scope, text: &str, statement: &Statement) -> Vec<Poli
     .flatten()
     {
         let offset = uid.loc().map_or(offset, Loc::start);
-        faults.extend(
+        diagnostics.extend(
             impossible_entity(scope, uid).map(|message| PolicyDiagnostic::new(offset, message)),
         );
     }
@@ -70,47 +70,48 @@ fn check_statement(scope: &Scope, text: &str, statement: &Statement) -> Vec<Poli
     // policies by searching their text.
     let is_hidden = |named: &PrincipalMatcher| matches!(named, PrincipalMatcher::One(PrincipalKind::Service, id) if id.starts_with("machine/") && !text.contains(&**id));
     if statement.named().any(is_hidden) {
-        faults.push(PolicyDiagnostic::new(offset, "write the id of a machine without escapes"));
+        diagnostics
+            .push(PolicyDiagnostic::new(offset, "write the id of a machine without escapes"));
     }
     // Report a statement that never applies only if it has no other error, which would be the
     // actual cause.
-    if faults.is_empty() {
-        faults.extend(
+    if diagnostics.is_empty() {
+        diagnostics.extend(
             never_applies(scope, statement).map(|message| PolicyDiagnostic::new(offset, message)),
         );
     }
     for (name, annotation) in cedar.annotations() {
         if !matches!(name.as_ref(), "id" | "description") {
             let message = format!("the only annotations are @id and @description, got @{name}");
-            faults.push(PolicyDiagnostic::new(
+            diagnostics.push(PolicyDiagnostic::new(
                 annotation.loc.as_ref().map_or(offset, Loc::start),
                 message,
             ));
         }
     }
-    faults.sort();
+    diagnostics.sort();
     // Cedar reports the same error once for each action and principal type.
-    faults.dedup_by_key(|fault| fault.offset);
-    faults
+    diagnostics.dedup_by_key(|diagnostic| diagnostic.offset);
+    diagnostics
 }
 
 fn schema_errors(statement: &Statement) -> Vec<PolicyDiagnostic> {
     let is_not_only_on_keys = statement.reaches(ScopeLevel::Key)
         && (statement.reaches(ScopeLevel::Namespace) || statement.reaches(ScopeLevel::Cluster));
-    let fault = |error: &ValidationError| {
-        let mut fault = PolicyDiagnostic::from_cedar(error, start(statement.cedar.loc()));
+    let diagnostic = |error: &ValidationError| {
+        let mut diagnostic = PolicyDiagnostic::from_cedar(error, start(statement.cedar.loc()));
         if let ValidationError::UnrecognizedActionId(unknown) = error
-            && let Some(at) = fault.message.find("did you mean")
+            && let Some(at) = diagnostic.message.find("did you mean")
         {
-            fault.message.replace_range(at.., &nearest_action(&unknown.actual_action_id));
+            diagnostic.message.replace_range(at.., &nearest_action(&unknown.actual_action_id));
         }
         if is_not_only_on_keys && matches!(error, ValidationError::UnsafeAttributeAccess(_)) {
-            fault.message.push_str(
+            diagnostic.message.push_str(
                 " (if it is about keys only, write `resource is Key` in the head: some of its \
                  actions apply to a namespace or the cluster)",
             );
         }
-        fault
+        diagnostic
     };
     // Stop early if there are many type errors. The full validator would build hundreds of errors
     // for every action, which takes seconds.
@@ -119,12 +120,12 @@ fn schema_errors(statement: &Statement) -> Vec<PolicyDiagnostic> {
         if let PolicyCheck::Fail(errors) | PolicyCheck::Irrelevant(errors, _) = check
             && errors.len() >= DIAGNOSTICS_MAX
         {
-            return errors.iter().map(fault).collect();
+            return errors.iter().map(diagnostic).collect();
         }
     }
     let set = PolicySet::singleton(statement.cedar.clone());
     let result = VALIDATOR.validate_with_level(&set, ValidationMode::Strict, VALIDATION_LEVEL);
-    result.validation_errors().map(fault).collect()
+    result.validation_errors().map(diagnostic).collect()
 }
 
 /// Suggests the closest action name. Cedar's own suggestion is poor, because it compares the bare
@@ -137,8 +138,8 @@ fn nearest_action(unknown: &str) -> String {
 
 /// Returns an error message if no request in `scope` can involve this entity.
 pub(crate) fn impossible_entity(scope: &Scope, uid: &EntityUID) -> Option<String> {
-    let (ours, id) = parts(uid);
-    match ours? {
+    let (kind, id) = parts(uid);
+    match kind? {
         EntityKind::Principal(PrincipalKind::Token) => (!is_id(id)).then(|| {
             "a Token is named by its id of 32 lower-case hexadecimal digits; for its name use \
              principal.name in a condition"

@@ -73,8 +73,8 @@ impl Context<'_> {
     ) -> ast::Context {
         let wanted = wanted.without(undefined_attributes(right));
         let mut record = BTreeMap::from([("break_glass".into(), false.into())]);
-        let mut put = |one: AttributeSet, name: &str, value: &dyn Fn() -> Value| {
-            if wanted.contains(one) {
+        let mut put = |item: AttributeSet, name: &str, value: &dyn Fn() -> Value| {
+            if wanted.contains(item) {
                 record.insert(name.into(), value());
             }
         };
@@ -94,12 +94,12 @@ impl Context<'_> {
         });
         put(AttributeSet::VERSION, "version", &|| i64::from(self.version).into());
         put(AttributeSet::SEALED, "sealed", &|| self.is_sealed.into());
-        let making = self.new_key;
+        let new_key = self.new_key;
         put(AttributeSet::ALGORITHM, "algorithm", &|| {
-            making.map_or("", |key| key.0.as_str()).into()
+            new_key.map_or("", |key| key.0.as_str()).into()
         });
-        put(AttributeSet::PURPOSE, "purpose", &|| making.map_or("", |key| key.1.as_str()).into());
-        put(AttributeSet::EXPORT, "export", &|| making.map_or("", |key| key.2.as_str()).into());
+        put(AttributeSet::PURPOSE, "purpose", &|| new_key.map_or("", |key| key.1.as_str()).into());
+        put(AttributeSet::EXPORT, "export", &|| new_key.map_or("", |key| key.2.as_str()).into());
         put(AttributeSet::ROLES, "roles", &|| {
             Value::set(self.granted_roles.iter().map(|role| role.as_str().into()), None)
         });
@@ -114,19 +114,19 @@ fn undefined_attributes(right: Right) -> AttributeSet {
         | AttributeSet::AAD_TEXT
         | AttributeSet::AAD_PAIRS
         | AttributeSet::AAD_SHA256;
-    let using = aad | AttributeSet::VERSION | AttributeSet::SEALED;
-    let making = AttributeSet::ALGORITHM | AttributeSet::PURPOSE | AttributeSet::EXPORT;
-    let giving = [CreateToken, CreateBinding, CreateMachine, CreateMachineSecret, PutPolicy];
+    let key_use = aad | AttributeSet::VERSION | AttributeSet::SEALED;
+    let new_key = AttributeSet::ALGORITHM | AttributeSet::PURPOSE | AttributeSet::EXPORT;
+    let granting = [CreateToken, CreateBinding, CreateMachine, CreateMachineSecret, PutPolicy];
     if right.is_in(&[RightGroup::UseKeys, RightGroup::ExportKeys])
         && right.levels() == [ScopeLevel::Key]
     {
-        making | AttributeSet::ROLES
+        new_key | AttributeSet::ROLES
     } else if right == Right::CreateKey {
-        using | AttributeSet::ROLES
-    } else if giving.contains(&right) {
-        using | making
+        key_use | AttributeSet::ROLES
+    } else if granting.contains(&right) {
+        key_use | new_key
     } else {
-        using | making | AttributeSet::ROLES
+        key_use | new_key | AttributeSet::ROLES
     }
 }
 

@@ -51,11 +51,12 @@ static ACTIONS: LazyLock<Vec<Arc<Entity>>> = LazyLock::new(|| {
 
 impl EntityKind {
     pub(crate) fn from_cedar(cedar: &EntityType) -> Option<Self> {
-        TYPES.iter().find(|one| one.1 == *cedar).map(|one| one.0)
+        TYPES.iter().find(|item| item.1 == *cedar).map(|item| item.0)
     }
 
     pub(crate) fn uid(self, id: &str) -> EntityUID {
-        let (_, cedar) = TYPES.iter().find(|one| one.0 == self).expect("the table has every type");
+        let (_, cedar) =
+            TYPES.iter().find(|item| item.0 == self).expect("the table has every type");
         EntityUID::from_components(cedar.clone(), Eid::new(id), None)
     }
 }
@@ -85,27 +86,27 @@ impl RequestEntities {
         resource: &Resource<'_>,
         mut named: Rights,
     ) -> Self {
-        let mut own = vec![principal(caller)];
-        own.extend(resource.namespace().map(namespace));
+        let mut entity_list = vec![principal(caller)];
+        entity_list.extend(resource.namespace().map(namespace));
         let target = match resource {
             Resource::Cluster => cluster(),
             Resource::Namespace(facts) => namespace_uid(facts),
-            Resource::Key(facts, found) => {
-                own.push(key(facts, found.name, Some(found)));
-                own[2].uid().clone()
+            Resource::Key(facts, key_facts) => {
+                entity_list.push(key(facts, key_facts.name, Some(key_facts)));
+                entity_list[2].uid().clone()
             }
             Resource::AbsentKey(facts, name) => {
-                own.push(key(facts, name, None));
-                own[2].uid().clone()
+                entity_list.push(key(facts, name, None));
+                entity_list[2].uid().clone()
             }
         };
-        let principal = Arc::new(own[0].uid().clone());
+        let principal = Arc::new(entity_list[0].uid().clone());
         named.insert(right);
-        own.extend(named.iter().map(|right| Arc::clone(&ACTIONS[right as usize])));
-        let bytes = estimate_bytes(caller, resource, own.len());
+        entity_list.extend(named.iter().map(|right| Arc::clone(&ACTIONS[right as usize])));
+        let bytes = estimate_bytes(caller, resource, entity_list.len());
         let entities = Entities::new()
             .add_entities(
-                own,
+                entity_list,
                 None::<&NoEntitiesSchema>,
                 TCComputation::AssumeAlreadyComputed,
                 Extensions::all_available(),

@@ -26,8 +26,8 @@ struct Generation<V> {
 impl<V, const BYTES: usize> GenerationalCache<V, BYTES> {
     pub(crate) fn get(&self, key: &[u8]) -> Option<Arc<V>> {
         let (value, bytes) = {
-            let both = self.0.read().unwrap_or_else(PoisonError::into_inner);
-            let [young, old] = &*both;
+            let generations = self.0.read().unwrap_or_else(PoisonError::into_inner);
+            let [young, old] = &*generations;
             if let Some((value, _)) = young.entries.get(key) {
                 return Some(Arc::clone(value));
             }
@@ -45,14 +45,14 @@ impl<V, const BYTES: usize> GenerationalCache<V, BYTES> {
     }
 
     fn put(&self, key: &[u8], value: &Arc<V>, bytes: usize) {
-        let mut both = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        let [young, old] = &mut *both;
+        let mut generations = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let [young, old] = &mut *generations;
         let retired = (young.bytes + bytes > BYTES).then(|| mem::replace(old, mem::take(young)));
         if young.entries.insert(key.into(), (Arc::clone(value), bytes)).is_none() {
             young.bytes += bytes;
         }
         // Release the lock first, because freeing thousands of entries takes milliseconds.
-        drop(both);
+        drop(generations);
         drop(retired);
     }
 }
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flood_stays_within_the_bound_and_spares_what_is_in_use() {
+    fn cache_stays_bounded_and_keeps_hot_entries() {
         let map = GenerationalCache::<u32, 10_000>::default();
         let first = Arc::downgrade(&map.insert(b"unused", 0, 860));
         map.insert(b"used", 7, 860);

@@ -46,12 +46,11 @@ impl PrincipalMatcher {
         };
         match head {
             Constraint::Any => Self::Any,
-            Constraint::Eq(one) => named(one.clone(), None, false),
-            Constraint::In(one) => named(one.clone(), None, true),
+            Constraint::Eq(item) => named(item.clone(), None, false),
+            Constraint::In(item) => named(item.clone(), None, true),
             Constraint::Is(cedar) => kind(cedar).map_or(Self::Unsatisfiable, Self::All),
-            Constraint::IsIn(cedar, one) => {
-                kind(cedar).map_or(Self::Unsatisfiable, |kind| named(one.clone(), Some(kind), true))
-            }
+            Constraint::IsIn(cedar, item) => kind(cedar)
+                .map_or(Self::Unsatisfiable, |kind| named(item.clone(), Some(kind), true)),
         }
     }
 
@@ -73,7 +72,9 @@ pub(crate) fn rights(head: &ActionConstraint) -> Rights {
     let all = Right::ALL.iter().copied();
     match head {
         ActionConstraint::Any => all.collect(),
-        ActionConstraint::Eq(uid) => all.filter(|one| action(uid) == Some(one.as_str())).collect(),
+        ActionConstraint::Eq(uid) => {
+            all.filter(|item| action(uid) == Some(item.as_str())).collect()
+        }
         ActionConstraint::In(uids) => {
             let ids: Vec<_> = uids.iter().filter_map(|uid| action(uid)).collect();
             all.filter(|right| ids.iter().any(|id| is_in(*right, id))).collect()
@@ -86,8 +87,8 @@ pub(crate) fn has_effect_group(head: &ActionConstraint) -> bool {
 }
 
 fn action(uid: &EntityUID) -> Option<&str> {
-    let (ours, id) = parts(uid);
-    (ours == Some(EntityKind::Action)).then_some(id)
+    let (kind, id) = parts(uid);
+    (kind == Some(EntityKind::Action)).then_some(id)
 }
 
 /// The resource constraint of a Cedar statement.

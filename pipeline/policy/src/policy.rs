@@ -23,14 +23,14 @@ impl Policy {
     /// Parses a policy without validating it, so that policies stored under an older schema are
     /// still evaluated.
     pub fn parse(scope: Scope, id: Name, text: &str) -> Self {
-        let recorded = match scope {
+        let audit_name = match scope {
             Scope::Cluster => format!("cluster/{id}"),
             Scope::Namespace(_) => id.to_string(),
             Scope::Key(..) => format!("key/{id}"),
         };
         let statements = syntax::parse(text).into_iter().flatten().map(Statement::new).collect();
         let digest = Sha256::digest(text).into();
-        Self { scope, id, audit_name: recorded, text: text.into(), digest, statements }
+        Self { scope, id, audit_name, text: text.into(), digest, statements }
     }
 
     pub fn id(&self) -> &Name {

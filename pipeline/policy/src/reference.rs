@@ -55,11 +55,11 @@ pub(crate) fn agrees(query: &AccessQuery<'_>, verdict: &Verdict) -> bool {
 }
 
 fn are_same<'a>(
-    ours: impl Iterator<Item = &'a PolicyMatch>,
-    cedars: &DeterminingPolicies<'_>,
+    actual: impl Iterator<Item = &'a PolicyMatch>,
+    expected: &DeterminingPolicies<'_>,
 ) -> bool {
-    let cedars = cedars.values().map(|(policy, erred)| (Arc::as_ptr(policy), *erred));
-    ours.map(|one| (Arc::as_ptr(&one.policy), one.erred)).eq(cedars)
+    let expected = expected.values().map(|(policy, erred)| (Arc::as_ptr(policy), *erred));
+    actual.map(|item| (Arc::as_ptr(&item.policy), item.erred)).eq(expected)
 }
 
 /// Runs Cedar on either the `permit` or the `forbid` statements. They run separately because Cedar
@@ -82,7 +82,8 @@ fn authorize<'a>(
             if is_forbid && policy.blocks(query.right) {
                 deciding.insert((level, index), (policy, true));
             }
-            for statement in policy.statements().iter().filter(|one| one.cedar.effect() == effect) {
+            for statement in policy.statements().iter().filter(|item| item.cedar.effect() == effect)
+            {
                 let id = PolicyID::from_string(owners.len().to_string());
                 set.add(statement.cedar.new_id(id.clone())).expect("the id is new");
                 owners.insert(id, ((level, index), policy));

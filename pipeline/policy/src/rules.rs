@@ -59,15 +59,20 @@ impl Rules {
         for policy in &policies {
             hash.update(policy.digest);
         }
-        let stamp = *hash.finalize().first_chunk().expect("SHA-256 has 32 bytes");
-        let ways = [(Effect::Permit, false), (Effect::Forbid, true), (Effect::Forbid, false)];
+        let rules_digest = *hash.finalize().first_chunk().expect("SHA-256 has 32 bytes");
+        let match_kinds =
+            [(Effect::Permit, false), (Effect::Forbid, true), (Effect::Forbid, false)];
         let matches = policies
             .iter()
-            .map(|one| {
-                ways.map(|(effect, erred)| PolicyMatch { policy: Arc::clone(one), effect, erred })
+            .map(|item| {
+                match_kinds.map(|(effect, erred)| PolicyMatch {
+                    policy: Arc::clone(item),
+                    effect,
+                    erred,
+                })
             })
             .collect();
-        Self { revision, policies, groups: bound, matches, digest: stamp }
+        Self { revision, policies, groups: bound, matches, digest: rules_digest }
     }
 
     pub fn revision(&self) -> Revision {

@@ -25,23 +25,23 @@ pub fn decide(query: &AccessQuery<'_>) -> Verdict {
 /// Returns the policy matches that need no Cedar evaluation: unconditional statements and
 /// unparsable policies.
 pub(crate) fn unconditional_matches(query: &AccessQuery<'_>) -> MatchSet {
-    let (mut found, mut erred) = (Vec::new(), 0);
+    let (mut entries, mut erred) = (Vec::new(), 0);
     for (level, rules) in query.scopes() {
-        for (policy, one) in rules.policies().iter().enumerate() {
-            if one.blocks(query.right) {
-                found.push(MatchEntry { level, policy, kind: MatchKind::Fails });
+        for (policy, item) in rules.policies().iter().enumerate() {
+            if item.blocks(query.right) {
+                entries.push(MatchEntry { level, policy, kind: MatchKind::Fails });
                 erred += 1;
             }
-            let plain = one.statements().iter().filter(|one| !one.is_conditional());
+            let plain = item.statements().iter().filter(|item| !item.is_conditional());
             let applying = plain.filter(|statement| heads_match(statement, query));
-            found.extend(applying.map(|statement| MatchEntry {
+            entries.extend(applying.map(|statement| MatchEntry {
                 level,
                 policy,
                 kind: match_kind(statement),
             }));
         }
     }
-    MatchSet::new(found, erred)
+    MatchSet::new(entries, erred)
 }
 
 /// The conditional statements whose principal, action and resource match a request. It stores
@@ -63,11 +63,11 @@ impl Slice {
     pub(crate) fn new(query: &AccessQuery<'_>, is_wanted: impl Fn(&Statement) -> bool) -> Self {
         let (mut statements, mut needs) = (Vec::new(), EvaluationNeeds::default());
         for (level, rules) in query.scopes() {
-            for (policy, one) in rules.policies().iter().enumerate() {
-                for (statement, one) in one.statements().iter().enumerate() {
-                    if one.is_conditional() && heads_match(one, query) && is_wanted(one) {
+            for (policy, item) in rules.policies().iter().enumerate() {
+                for (statement, item) in item.statements().iter().enumerate() {
+                    if item.is_conditional() && heads_match(item, query) && is_wanted(item) {
                         statements.push(StatementIndex { level, policy, statement });
-                        needs = needs.union(one.needs);
+                        needs = needs.union(item.needs);
                     }
                 }
             }
@@ -90,9 +90,9 @@ impl Slice {
         known: &MatchSet,
         entities: impl FnOnce() -> Arc<RequestEntities>,
     ) -> MatchSet {
-        let (mut found, mut erred) = (known.entries.clone(), known.erred);
+        let (mut entries, mut erred) = (known.entries.clone(), known.erred);
         if self.statements.is_empty() {
-            return MatchSet::new(found, erred);
+            return MatchSet::new(entries, erred);
         }
         query.with_evaluator(&entities(), self.needs, |evaluator| {
             for &StatementIndex { level, policy, statement } in &self.statements {
@@ -100,7 +100,7 @@ impl Slice {
                 let statement = &rules.policies()[policy].statements()[statement];
                 match statement.evaluate(evaluator) {
                     Some(true) => {
-                        found.push(MatchEntry { level, policy, kind: match_kind(statement) })
+                        entries.push(MatchEntry { level, policy, kind: match_kind(statement) })
                     }
                     Some(false) => {}
                     None => {
@@ -108,13 +108,13 @@ impl Slice {
                         // Fail closed. Standard Cedar would skip a `forbid` that fails to evaluate,
                         // and so allow the request.
                         if statement.effect() == Effect::Forbid {
-                            found.push(MatchEntry { level, policy, kind: MatchKind::Fails });
+                            entries.push(MatchEntry { level, policy, kind: MatchKind::Fails });
                         }
                     }
                 }
             }
         });
-        MatchSet::new(found, erred)
+        MatchSet::new(entries, erred)
     }
 }
 

@@ -73,7 +73,7 @@ pub(crate) fn parse(text: &str) -> Result<Vec<ParsedStatement>, Vec<PolicyDiagno
             format!("a policy must have at most {POLICY_TEXT_MAX} bytes, got {}", text.len());
         return Err(vec![PolicyDiagnostic::new(POLICY_TEXT_MAX, message)]);
     }
-    check_nesting(text.as_bytes()).map_err(|fault| vec![fault])?;
+    check_nesting(text.as_bytes()).map_err(|diagnostic| vec![diagnostic])?;
     on_own_stack(|| {
         let set = parse_policyset(text).map_err(|errors| {
             errors.iter().map(|error| PolicyDiagnostic::from_cedar(error, 0)).collect::<Vec<_>>()

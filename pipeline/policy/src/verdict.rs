@@ -31,19 +31,19 @@ pub(crate) struct MatchEntry {
 }
 
 impl MatchSet {
-    pub(crate) fn new(mut found: Vec<MatchEntry>, erred: u32) -> Self {
+    pub(crate) fn new(mut entries: Vec<MatchEntry>, erred: u32) -> Self {
         // Keep at most one permit and one forbid per policy. An evaluation failure sorts before a
         // plain forbid, so it is the one kept.
-        found.sort_unstable();
-        found.dedup_by_key(|one| (one.level, one.policy, one.kind == MatchKind::Permits));
+        entries.sort_unstable();
+        entries.dedup_by_key(|item| (item.level, item.policy, item.kind == MatchKind::Permits));
         let (mut permits, mut forbids) = ([false; 3], [false; 3]);
-        for one in &found {
-            match one.kind {
-                MatchKind::Permits => permits[one.level as usize] = true,
-                MatchKind::Fails | MatchKind::Forbids => forbids[one.level as usize] = true,
+        for item in &entries {
+            match item.kind {
+                MatchKind::Permits => permits[item.level as usize] = true,
+                MatchKind::Fails | MatchKind::Forbids => forbids[item.level as usize] = true,
             }
         }
-        Self { entries: found, erred, permits, forbids }
+        Self { entries, erred, permits, forbids }
     }
 }
 
@@ -82,7 +82,7 @@ impl Verdict {
         mentions: AttributeSet,
         evaluated: u32,
     ) -> Self {
-        let is_about_access = query.right.is_access_control();
+        let is_access_control = query.right.is_access_control();
         let is_policy_only = query.is_policy_only();
         let (mut permits, mut forbids) = ([false; 3], [false; 3]);
         let mut matches = [None, None, None];
@@ -92,15 +92,15 @@ impl Verdict {
             let (at, rules) = (level as usize, query.rules_at(level));
             if let Some(outcome) = &outcome {
                 let is_exempt =
-                    is_about_access && (query.is_recovery || roles.contains(TokenRole::Admin));
+                    is_access_control && (query.is_recovery || roles.contains(TokenRole::Admin));
                 permits[at] = outcome.permits[at] && (level == ScopeLevel::Key || !is_policy_only);
                 forbids[at] = outcome.forbids[at] && !is_exempt;
                 let deciding = rules.filter(|_| permits[at] || forbids[at]);
                 matches[at] = deciding.map(|rules| Arc::clone(&rules.matches));
             }
             if let Some(own) = query.direct_roles.get(at) {
-                let of_groups = rules.map(|rules| rules.roles_of(query.caller));
-                roles = roles | *own | of_groups.unwrap_or_default();
+                let group_roles = rules.map(|rules| rules.roles_of(query.caller));
+                roles = roles | *own | group_roles.unwrap_or_default();
             }
         }
         let is_by_role = !is_policy_only && roles.iter().any(|role| role.has(query.right));
@@ -120,30 +120,30 @@ impl Verdict {
 
     /// Returns the policies that forbid the request, each once, widest scope first.
     pub fn forbids(&self) -> impl Iterator<Item = &PolicyMatch> {
-        self.matching(|one| one.kind != MatchKind::Permits && self.forbids[one.level as usize])
+        self.matching(|item| item.kind != MatchKind::Permits && self.forbids[item.level as usize])
     }
 
     /// Returns the policies that permit the request, each once, widest scope first, even if a
     /// `forbid` overrides them.
     pub fn permits(&self) -> impl Iterator<Item = &PolicyMatch> {
-        self.matching(|one| one.kind == MatchKind::Permits && self.permits[one.level as usize])
+        self.matching(|item| item.kind == MatchKind::Permits && self.permits[item.level as usize])
     }
 
     fn matching(
         &self,
         is_wanted: impl Fn(&&MatchEntry) -> bool,
     ) -> impl Iterator<Item = &PolicyMatch> {
-        let found = self.outcome.iter().flat_map(|outcome| &outcome.entries).filter(is_wanted);
-        found.filter_map(|one| {
-            Some(&self.matches[one.level as usize].as_ref()?[one.policy][one.kind as usize])
+        let entries = self.outcome.iter().flat_map(|outcome| &outcome.entries).filter(is_wanted);
+        entries.filter_map(|item| {
+            Some(&self.matches[item.level as usize].as_ref()?[item.policy][item.kind as usize])
         })
     }
 }
 
 impl fmt::Debug for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let permits: Vec<_> = self.permits().map(|one| one.policy.audit_name()).collect();
-        let forbids: Vec<_> = self.forbids().map(|one| one.policy.audit_name()).collect();
+        let permits: Vec<_> = self.permits().map(|item| item.policy.audit_name()).collect();
+        let forbids: Vec<_> = self.forbids().map(|item| item.policy.audit_name()).collect();
         f.debug_struct("Verdict")
             .field("is_allowed", &self.is_allowed)
             .field("roles", &self.roles)

@@ -22,10 +22,10 @@ const IN_FLIGHT_MAX: usize = 4;
 const SPACING: Duration = Duration::from_micros(500);
 const BUSY_SPACING: Duration = Duration::from_millis(10);
 const BUSY_CALLERS: usize = 16;
-const GATHERED_MAX: usize = 256;
+const WAIT_TARGET_MAX: usize = 256;
 /// A group commit does not wait for the slowest seventh of the active callers, up to this many.
 /// Their requests keep the CPUs busy while the batch commits.
-const LEFT_OUT_MAX: usize = 16;
+const UNAWAITED_CALLERS_MAX: usize = 16;
 /// How long a batch waits per expected record. If records arrive more slowly than this, the CPUs
 /// have time to commit small batches.
 const WAIT_PER_RECORD: Duration = Duration::from_micros(200);
@@ -72,7 +72,7 @@ pub(crate) struct BatchQueue<W> {
     applied: u64,
     sealed_at: Instant,
     commit_latency: Duration,
-    gathering: Option<BatchWait>,
+    wait: Option<BatchWait>,
     /// The number of consecutive batches that waited for more records and got too few.
     wasted_waits: usize,
     is_busy: bool,
@@ -91,7 +91,7 @@ impl<W> BatchQueue<W> {
             applied: 0,
             sealed_at: now,
             commit_latency: Duration::ZERO,
-            gathering: None,
+            wait: None,
             wasted_waits: 0,
             is_busy: false,
         }
@@ -114,14 +114,12 @@ impl<W> BatchQueue<W> {
     pub(crate) fn seal(&mut self, now: Instant) -> Option<(Uses, Vec<W>)> {
         let spacing = if self.is_busy { BUSY_SPACING } else { SPACING };
         let since = now.duration_since(self.sealed_at);
-        if self.backlog > 0 && since < WAIT_MAX && self.pending.len() < GATHERED_MAX {
+        if self.backlog > 0 && since < WAIT_MAX && self.pending.len() < WAIT_TARGET_MAX {
             return None;
         }
         let is_spaced = since >= spacing.max(self.commit_latency / 4);
         let can_propose = match self.in_flight.len() {
-            0 => self
-                .gathering
-                .is_none_or(|wait| self.pending.len() >= wait.count || now >= wait.until),
+            0 => self.wait.is_none_or(|wait| self.pending.len() >= wait.count || now >= wait.until),
             IN_FLIGHT_MAX.. => false,
             _ => is_spaced || self.pending.len() >= RECORDS_MAX,
         };
@@ -129,44 +127,43 @@ impl<W> BatchQueue<W> {
             return None;
         }
         self.sealed_at = now;
-        let was_slow =
-            self.gathering.take().is_some_and(|wait| self.pending.len() < wait.min_records);
+        let was_slow = self.wait.take().is_some_and(|wait| self.pending.len() < wait.min_records);
         self.wasted_waits = if was_slow { self.wasted_waits + 1 } else { 0 };
         self.in_flight.push_back(self.applied);
         let lost = self.undelivered.drain(..self.undelivered.len().min(UNDELIVERED_MAX)).collect();
         let mut batch = Uses { answered: self.in_flight[0], lost, ..Uses::default() };
         let count = self.pending.len().min(RECORDS_MAX);
         batch.uses.reserve_exact(count);
-        let (mut positions, mut waiting, mut bytes) =
+        let (mut positions, mut waiters, mut bytes) =
             (BTreeMap::new(), Vec::with_capacity(count), 0);
-        let mut bases = Vec::new();
-        while waiting.len() < RECORDS_MAX
+        let mut read_sets = Vec::new();
+        while waiters.len() < RECORDS_MAX
             && bytes < BYTES_MAX
             && let Some((read_set, entry, waiter)) = self.pending.pop_front()
         {
             let read_set = *positions.entry(Arc::as_ptr(&read_set)).or_insert_with(|| {
                 bytes += 192 + read_set.policies.iter().map(String::len).sum::<usize>();
                 bytes += read_set.anchors.iter().map(encoded_size).sum::<usize>();
-                bases.push(read_set);
-                bases.len() - 1
+                read_sets.push(read_set);
+                read_sets.len() - 1
             });
             let details: usize =
                 entry.attribution.details.iter().map(|(_, value)| value.len()).sum();
             bytes += 80 + entry.attribution.request_id.len() + details + 32 * entry.versions.len();
             batch.uses.push(AuditedOperation { basis: read_set, ..entry });
-            waiting.push(waiter);
+            waiters.push(waiter);
         }
         self.read_sets.clear();
-        batch.bases = bases.into_iter().map(Arc::unwrap_or_clone).collect();
-        Some((batch, waiting))
+        batch.bases = read_sets.into_iter().map(Arc::unwrap_or_clone).collect();
+        Some((batch, waiters))
     }
 
     /// Marks the oldest batch in flight as finished. `first` is the index of its first audit leaf,
     /// if the batch was applied.
-    pub(crate) fn complete(&mut self, first: Option<u64>, round: Duration) {
+    pub(crate) fn complete(&mut self, first: Option<u64>, latency: Duration) {
         self.in_flight.pop_front();
         self.applied = self.applied.max(first.unwrap_or(0));
-        self.commit_latency = round;
+        self.commit_latency = latency;
     }
 
     /// After a batch completes, decides whether the next batch should wait for new requests from
@@ -175,18 +172,16 @@ impl<W> BatchQueue<W> {
         self.is_busy = callers >= BUSY_CALLERS;
         // Requests that arrive at a fixed rate pile up while a batch waits, and make the leader
         // look busy. Without the limit on wasted waits, each wait would cause another.
-        let is_worth_it = self.wasted_waits < WASTED_WAITS_MAX && self.is_busy;
-        let count = (callers - (callers / 7).min(LEFT_OUT_MAX)).min(GATHERED_MAX);
+        let should_wait = self.wasted_waits < WASTED_WAITS_MAX && self.is_busy;
+        let count = (callers - (callers / 7).min(UNAWAITED_CALLERS_MAX)).min(WAIT_TARGET_MAX);
         let awaited = count.saturating_sub(self.pending.len()).min(AWAITED_MAX);
-        self.gathering =
-            (is_worth_it && self.in_flight.is_empty() && awaited > 0).then(|| BatchWait {
-                count,
-                until: now
-                    + WAIT_PER_RECORD
-                        * u32::try_from(awaited).expect("`AWAITED_MAX` fits in a u32"),
-                min_records: self.pending.len() + awaited,
-            });
-        self.gathering.map(|wait| wait.until)
+        self.wait = (should_wait && self.in_flight.is_empty() && awaited > 0).then(|| BatchWait {
+            count,
+            until: now
+                + WAIT_PER_RECORD * u32::try_from(awaited).expect("`AWAITED_MAX` fits in a u32"),
+            min_records: self.pending.len() + awaited,
+        });
+        self.wait.map(|wait| wait.until)
     }
 }
 
@@ -241,23 +236,23 @@ mod tests {
         AuditRecord { read_set, entry }
     }
 
-    fn arrive(queue: &mut BatchQueue<()>, records: usize) {
+    fn push_records(queue: &mut BatchQueue<()>, records: usize) {
         (0..records).for_each(|_| queue.push(record(Vec::new()), ()));
     }
 
     #[test]
     fn first_record_is_proposed_immediately_and_later_ones_in_bounded_batches() {
-        let began = Instant::now();
-        let mut queue = BatchQueue::new(1, began);
+        let started = Instant::now();
+        let mut queue = BatchQueue::new(1, started);
         let seal = |queue: &mut BatchQueue<()>, steps: u32| {
             queue
-                .seal(began + SPACING * steps)
+                .seal(started + SPACING * steps)
                 .map(|(batch, _)| (batch.uses.len(), batch.bases.len()))
         };
         assert_eq!(seal(&mut queue, 0), None);
-        arrive(&mut queue, 1);
+        push_records(&mut queue, 1);
         assert_eq!(seal(&mut queue, 0), Some((1, 1)));
-        arrive(&mut queue, RECORDS_MAX);
+        push_records(&mut queue, RECORDS_MAX);
         (0..9).for_each(|n| {
             queue.push(record(vec![ReadSetEntry::Absent(vec![n; BYTES_MAX / 2])]), ())
         });
@@ -269,23 +264,23 @@ mod tests {
 
     #[test]
     fn a_batch_waits_for_a_backlog_until_it_is_old_or_large() {
-        let (began, soon) = (Instant::now(), WAIT_MAX / 2);
+        let (started, soon) = (Instant::now(), WAIT_MAX / 2);
         for (backlog, records, after, is_sealed) in [
             (0, 1, soon, true),
-            (1, GATHERED_MAX - 1, soon, false),
-            (1, GATHERED_MAX, soon, true),
+            (1, WAIT_TARGET_MAX - 1, soon, false),
+            (1, WAIT_TARGET_MAX, soon, true),
             (1, 1, WAIT_MAX, true),
         ] {
-            let mut queue = BatchQueue { backlog, ..BatchQueue::new(1, began) };
-            arrive(&mut queue, records);
-            assert_eq!(queue.seal(began + after).is_some(), is_sealed, "{backlog}, {records}");
+            let mut queue = BatchQueue { backlog, ..BatchQueue::new(1, started) };
+            push_records(&mut queue, records);
+            assert_eq!(queue.seal(started + after).is_some(), is_sealed, "{backlog}, {records}");
         }
     }
 
     #[test]
     fn only_a_busy_leader_waits_and_not_after_two_wasted_waits() {
         let (mut queue, mut now) = (BatchQueue::new(1, Instant::now()), Instant::now());
-        for (callers, come, wait_us) in [
+        for (callers, arrivals, wait_us) in [
             (1, 1, 0),
             (15, 1, 0),
             (64, 54, 11_000),
@@ -293,7 +288,7 @@ mod tests {
             (64, 54, 11_000),
             (16, 1, 2_800),
             (64, 1, 0),
-            (500, GATHERED_MAX, 0),
+            (500, WAIT_TARGET_MAX, 0),
             (256, 239, 20_000),
             (256, 240, 0),
             // Records arrive fast enough, but the maximum wait is too short to collect all of them.
@@ -305,13 +300,13 @@ mod tests {
         ] {
             queue.complete(Some(1), BUSY_SPACING);
             let until = queue.plan_wait(callers, now);
-            arrive(&mut queue, come);
+            push_records(&mut queue, arrivals);
             if wait_us > 0 {
                 assert!(queue.seal(now).is_none());
                 now += Duration::from_micros(wait_us);
                 assert_eq!(until, Some(now));
             }
-            assert_eq!(queue.seal(now).unwrap().1.len(), come);
+            assert_eq!(queue.seal(now).unwrap().1.len(), arrivals);
         }
     }
 

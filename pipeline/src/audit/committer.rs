@@ -121,8 +121,9 @@ impl AuditCommitter {
         let returns_result = record.entry.intent == IntendedOutcome::Release;
         let result = async {
             let result = self.enqueue(term, record, returns_result).await?;
-            let mut unread = DeliveryGuard { committer: self, returns_result, receiver: result };
-            (&mut unread.receiver).await.unwrap_or(Err(Error::OutcomeUnknown))
+            let mut undelivered =
+                DeliveryGuard { committer: self, returns_result, receiver: result };
+            (&mut undelivered.receiver).await.unwrap_or(Err(Error::OutcomeUnknown))
         };
         timeout_at(deadline.min(Instant::now() + COMMIT_TIMEOUT), result)
             .await
@@ -143,9 +144,11 @@ impl AuditCommitter {
             let completed = self.completed.notified();
             let unchecked = {
                 let mut queue = self.queue_for_term(term)?;
-                let (active_attempt, AttemptHistory { attempt: known, released }) =
-                    (queue.active_attempts.get(&operation), self.recent.history(operation));
-                if attempt <= known.max(active_attempt.copied().unwrap_or(0)) {
+                let (
+                    active_attempt,
+                    AttemptHistory { attempt: last_attempt, success_leaf: released },
+                ) = (queue.active_attempts.get(&operation), self.recent.history(operation));
+                if attempt <= last_attempt.max(active_attempt.copied().unwrap_or(0)) {
                     return Err(Error::OutcomeUnknown);
                 }
                 if active_attempt.is_none() && record.entry.again.unwrap_or(0) >= released {
@@ -177,14 +180,14 @@ impl AuditCommitter {
         let read =
             tokio::task::spawn_blocking(move || Leaf::parse(&files.leaf(earlier).ok()?).ok());
         let leaf = read.await.ok().flatten().ok_or(Error::OutcomeUnknown)?;
-        let names = |name: &model_types::KeyName| {
+        let has_key = |name: &model_types::KeyName| {
             leaf.keys.iter().any(|key| key.name.is_empty() || key.name == name.as_str())
         };
         let is_same = (leaf.stamp.operation, &leaf.request_id)
             == (entry.operation.0, &entry.attribution.request_id)
             && (&leaf.who, leaf.edge) == (&read_set.by.audit_actor(), entry.attribution.edge.0)
             && leaf.action == entry.attribution.action.audit_name()
-            && read_set.key.as_ref().is_none_or(names);
+            && read_set.key.as_ref().is_none_or(has_key);
         if is_same {
             Ok(earlier)
         } else {
@@ -230,22 +233,22 @@ impl AuditCommitter {
     /// Proposes a batch exactly once and notifies its requests. A rejected batch is never proposed
     /// again, so that the attempts of an operation appear in the log in order.
     async fn commit_batch(self: Arc<Self>, term: u64, batch: Uses, waiters: Vec<Waiter>) {
-        let began = Instant::now();
+        let started = Instant::now();
         let verdicts = self.propose(term, Uses { leader: self.node, ..batch }).await;
         if verdicts.is_ok() {
-            COMMIT_SECONDS.record(began.elapsed());
+            COMMIT_SECONDS.record(started.elapsed());
             RECORDS.add(waiters.len() as u64);
         }
-        let mut gathers_until = None;
+        let mut wait_until = None;
         {
             let mut queue = self.queue();
             if queue.term == term {
                 queue.complete(
                     verdicts.as_ref().ok().map(|verdicts| verdicts.first),
-                    began.elapsed(),
+                    started.elapsed(),
                 );
                 let callers = queue.active_attempts.len();
-                gathers_until = queue.plan_wait(callers, Instant::now());
+                wait_until = queue.plan_wait(callers, Instant::now());
                 for waiting in waiters.iter().flatten() {
                     queue.active_attempts.remove(&waiting.operation);
                 }
@@ -256,11 +259,11 @@ impl AuditCommitter {
         for (at, waiter) in waiters.into_iter().enumerate() {
             let Some(WaitingRequest { returns_result, reply, .. }) = waiter else { continue };
             let result = verdicts.as_ref().map(|it| (it.each[at], it.first + at as u64));
-            if let Err(unread) = reply.send(result.map_err(Error::clone)) {
-                self.report_undelivered(returns_result, &unread);
+            if let Err(undelivered) = reply.send(result.map_err(Error::clone)) {
+                self.report_undelivered(returns_result, &undelivered);
             }
         }
-        if let Some(until) = gathers_until {
+        if let Some(until) = wait_until {
             sleep_until(until).await;
             self.start_batch_if_ready(self.queue());
         }
@@ -328,10 +331,10 @@ impl BatchQueue<Waiter> {
     /// Drops the records of cancelled requests from the front of the queue, where timeouts occur
     /// first. Those requests returned no result, so they need no audit leaf.
     fn drop_abandoned(&mut self) {
-        let is_gone = |(.., waiter): &mut (_, _, Waiter)| {
+        let is_cancelled = |(.., waiter): &mut (_, _, Waiter)| {
             waiter.as_ref().is_some_and(|it| it.reply.is_closed())
         };
-        while let Some((_, entry, _)) = self.pending.pop_front_if(is_gone) {
+        while let Some((_, entry, _)) = self.pending.pop_front_if(is_cancelled) {
             self.active_attempts.remove(&entry.operation);
         }
     }

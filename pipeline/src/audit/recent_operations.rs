@@ -21,7 +21,7 @@ pub(crate) struct AttemptHistory {
     pub(crate) attempt: u16,
     /// The index of the operation's latest successful audit leaf, or 0 if there is none. Leaf 0
     /// always records the start of the log.
-    pub(crate) released: u64,
+    pub(crate) success_leaf: u64,
 }
 
 #[derive(Debug)]
@@ -41,7 +41,7 @@ struct RetryWindow {
     clock: (u64, u64),
     /// Set at startup and when a snapshot is installed, because recent audit leaves may then be
     /// missing.
-    gap: Option<Instant>,
+    incomplete_since: Option<Instant>,
 }
 
 impl Default for RecentOperations {
@@ -51,7 +51,7 @@ impl Default for RecentOperations {
             indexed: 0,
             histories: HashMap::default(),
             clock: (0, 0),
-            gap: Some(Instant::now()),
+            incomplete_since: Some(Instant::now()),
         }))
     }
 }
@@ -63,7 +63,7 @@ impl RecentOperations {
             let history = histories.entry(*operation).or_default();
             *history = AttemptHistory {
                 attempt: history.attempt.max(entry.attempt),
-                released: history.released.max(entry.released),
+                success_leaf: history.success_leaf.max(entry.success_leaf),
             };
         }
         *indexed = order.len();
@@ -73,7 +73,7 @@ impl RecentOperations {
     /// Whether every operation that could still be retried is known. Missing leaves stop mattering
     /// once the retry window has passed.
     pub(crate) fn is_complete(&self) -> bool {
-        self.window().gap.is_none_or(|since| {
+        self.window().incomplete_since.is_none_or(|since| {
             since.elapsed() > Duration::from_millis(LeafHeader::RETRY_WINDOW_MS)
         })
     }
@@ -81,26 +81,26 @@ impl RecentOperations {
     /// Loads the operations within the retry window from the audit files, if the files are
     /// readable.
     pub(crate) fn load(&self, files: &AuditFiles) {
-        let gap = self.window().gap;
+        let gap = self.window().incomplete_since;
         let (mut covered, mut later) = (0, None);
-        for stretch in files.batches(files.retained_range()).rev() {
-            let Ok(stretch) = stretch else { return };
-            let stamps: Vec<_> = stretch
+        for batch in files.batches(files.retained_range()).rev() {
+            let Ok(batch) = batch else { return };
+            let headers: Vec<_> = batch
                 .leaves()
                 .filter_map(|(index, leaf)| Some((index, LeafHeader::parse(leaf).ok()?)))
                 .collect();
             let mut window = self.window();
-            for (index, stamp) in stamps.into_iter().rev() {
+            for (index, header) in headers.into_iter().rev() {
                 covered += later
-                    .replace(stamp.at)
-                    .map_or(0, |later| LeafHeader::capped_elapsed(stamp.at, later));
-                window.insert(index, &stamp);
+                    .replace(header.at)
+                    .map_or(0, |later| LeafHeader::capped_elapsed(header.at, later));
+                window.insert(index, &header);
             }
             if covered > LeafHeader::RETRY_WINDOW_MS {
                 break;
             }
         }
-        self.window().gap.take_if(|since| Some(*since) == gap);
+        self.window().incomplete_since.take_if(|since| Some(*since) == gap);
     }
 
     fn window(&self) -> MutexGuard<'_, RetryWindow> {
@@ -112,32 +112,32 @@ impl Subscriber for RecentOperations {
     fn appended(&self, first: u64, leaves: &[u8]) {
         let mut window = self.window();
         for (index, leaf) in (first..).zip(bundle::leaves(leaves)) {
-            if let Ok(stamp) = LeafHeader::parse(leaf) {
+            if let Ok(header) = LeafHeader::parse(leaf) {
                 window.clock = (
-                    window.clock.0 + LeafHeader::capped_elapsed(window.clock.1, stamp.at),
-                    stamp.at,
+                    window.clock.0 + LeafHeader::capped_elapsed(window.clock.1, header.at),
+                    header.at,
                 );
-                window.insert(index, &stamp);
+                window.insert(index, &header);
             }
         }
         window.evict_expired();
     }
 
     fn replaced(&self) {
-        self.window().gap = Some(Instant::now());
+        self.window().incomplete_since = Some(Instant::now());
     }
 }
 
 impl RetryWindow {
     /// Adds an audit leaf to the window. Leaves may be added in any order and more than once.
-    fn insert(&mut self, index: u64, stamp: &LeafHeader) {
-        let is_released = stamp.outcome == Outcome::Released;
-        if is_released || (stamp.attempt > 1 && stamp.outcome != Outcome::Superseded) {
+    fn insert(&mut self, index: u64, header: &LeafHeader) {
+        let is_success = header.outcome == Outcome::Released;
+        if is_success || (header.attempt > 1 && header.outcome != Outcome::Superseded) {
             let history = AttemptHistory {
-                attempt: stamp.attempt,
-                released: if is_released { index } else { 0 },
+                attempt: header.attempt,
+                success_leaf: if is_success { index } else { 0 },
             };
-            self.order.push_back((id_prefix(stamp.operation), history, self.clock.0));
+            self.order.push_back((id_prefix(header.operation), history, self.clock.0));
         }
     }
 
@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     fn leaf(operation: u8, attempt: u16, at: u64, outcome: Outcome) -> Vec<u8> {
-        let stamp = LeafHeader {
+        let header = LeafHeader {
             operation: [operation; 16],
             attempt,
             at,
@@ -176,7 +176,7 @@ mod tests {
             ..LeafHeader::default()
         };
         let mut bundle = Vec::new();
-        Leaf { stamp, ..Leaf::default() }.push_to(&mut bundle);
+        Leaf { stamp: header, ..Leaf::default() }.push_to(&mut bundle);
         bundle
     }
 
@@ -189,7 +189,7 @@ mod tests {
         for hour in 1..=21 {
             assert_eq!(
                 recent.history(OperationId([1; 16])),
-                AttemptHistory { attempt: 2, released: 5 }
+                AttemptHistory { attempt: 2, success_leaf: 5 }
             );
             recent.appended(7 + hour, &leaf(2, 1, hour * 3_600_000, Outcome::Noted));
         }

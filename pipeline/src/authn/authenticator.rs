@@ -28,12 +28,12 @@ pub(crate) enum AuthenticationFailure {
     /// The JWT's signing key is unknown. This issuer may have published a key that is not stored
     /// yet.
     UnknownSigningKey(Name),
-    Broken(StateReadError),
+    StateRead(StateReadError),
 }
 
 impl From<StateReadError> for AuthenticationFailure {
-    fn from(broken: StateReadError) -> Self {
-        Self::Broken(broken)
+    fn from(error: StateReadError) -> Self {
+        Self::StateRead(error)
     }
 }
 
@@ -91,7 +91,7 @@ impl Authenticator<'_> {
     pub(crate) fn token_caller(&self, token: &Token) -> Result<Caller, AuthenticationFailure> {
         self.check_expiry(token.expires_at)?;
         let (details, subject) = match self.cache.tokens.get(&token.id) {
-            Some(known) => known,
+            Some(cached) => cached,
             None => match view::token_details(self.view, token.id)? {
                 Some(details) => {
                     let subject = token_subject(token, &details);
@@ -158,19 +158,19 @@ impl Authenticator<'_> {
         &self,
         verified: Arc<VerifiedCredential>,
     ) -> Result<Caller, AuthenticationFailure> {
-        let VerifiedCredential { identity, vouched, principal, subject, .. } = &*verified;
+        let VerifiedCredential { identity, origin, principal, subject, .. } = &*verified;
         require(identity.valid_from <= self.view.now)?;
         self.check_expiry(Some(identity.valid_until))?;
-        for digest in &vouched.digests {
+        for digest in &origin.digests {
             if view::denied_credential(self.view, digest)?
                 .is_some_and(|it| it.until > self.view.now)
             {
                 return Err(AuthenticationFailure::Rejected(CredentialError::Revoked));
             }
         }
-        let (_, body) = self.issuer(&vouched.issuer)?;
+        let (_, body) = self.issuer(&origin.issuer)?;
         if let Some(fetching) = body.config.fetching() {
-            let fetched = view::jwks_fetch_status(self.view, &vouched.issuer)?.succeeded_at;
+            let fetched = view::jwks_fetch_status(self.view, &origin.issuer)?.succeeded_at;
             let end = fetched.map_or(Time(0), |at| at.plus(fetching.stale_for));
             self.check_expiry(Some(end))
                 .or(Err(AuthenticationFailure::Rejected(CredentialError::StaleKeys)))?;
@@ -190,16 +190,16 @@ impl Authenticator<'_> {
         if let Principal::Machine(id) = session.principal {
             self.check_machine(id)?;
         }
-        let Some(vouched) = &session.vouched else { return Ok(token.created_at) };
-        let (issuer, body) = self.issuer(&vouched.issuer)?;
-        require(issuer.configured == vouched.configured)?;
-        let is_in_force = |key| body.keys.iter().any(|it| identity::fingerprint(it) == key);
-        require(vouched.key.is_none_or(is_in_force))?;
-        for digest in &vouched.digests {
-            let refused = view::denied_credential(self.view, digest)?;
-            require(refused.is_none_or(|it| it.until <= token.created_at))?;
+        let Some(origin) = &session.vouched else { return Ok(token.created_at) };
+        let (issuer, body) = self.issuer(&origin.issuer)?;
+        require(issuer.configured == origin.configured)?;
+        let is_current_key = |key| body.keys.iter().any(|it| identity::fingerprint(it) == key);
+        require(origin.key.is_none_or(is_current_key))?;
+        for digest in &origin.digests {
+            let denied = view::denied_credential(self.view, digest)?;
+            require(denied.is_none_or(|it| it.until <= token.created_at))?;
         }
-        Ok(vouched.issued_at.min(token.created_at))
+        Ok(origin.issued_at.min(token.created_at))
     }
 
     fn check_machine(&self, id: MachineId) -> Result<(), AuthenticationFailure> {
@@ -228,17 +228,17 @@ impl Authenticator<'_> {
         digest: [u8; 32],
         verify: impl FnOnce() -> Result<VerifiedCredential, AuthenticationFailure>,
     ) -> Result<Arc<VerifiedCredential>, AuthenticationFailure> {
-        if let Some(known) = self.cache.credentials.get(&digest) {
-            let issuer = view::issuer(&self.view.untracked(), &known.vouched.issuer)?;
-            if issuer.is_some_and(|issuer| issuer.revision == known.revision) {
-                return Ok(known);
+        if let Some(cached) = self.cache.credentials.get(&digest) {
+            let issuer = view::issuer(&self.view.untracked(), &cached.origin.issuer)?;
+            if issuer.is_some_and(|issuer| issuer.revision == cached.revision) {
+                return Ok(cached);
             }
         }
         Ok(self.cache.credentials.put(digest, Arc::new(verify()?)))
     }
 
     fn jwt(&self, text: &[u8]) -> Result<VerifiedCredential, AuthenticationFailure> {
-        let jwt = Jwt::parse(text).map_err(|why| log_rejection(None, why))?;
+        let jwt = Jwt::parse(text).map_err(|error| log_rejection(None, error))?;
         let check = |body: &IssuerBody| {
             body.config.jwts().filter(|it| !it.review && it.rules.url == jwt.issuer())?;
             verify_jwt(&jwt, body, self.view.now)
@@ -255,8 +255,9 @@ impl Authenticator<'_> {
         };
         // Hash the whole chain, so that revoking an intermediate also revokes the certificates it
         // issued.
-        let of_one = |der: &Vec<u8>| digests(der, identity::malleated_certificate(der).as_deref());
-        self.verify_with_issuers(&check, &|| chain.iter().flat_map(of_one).collect())
+        let certificate_digests =
+            |der: &Vec<u8>| digests(der, identity::malleated_certificate(der).as_deref());
+        self.verify_with_issuers(&check, &|| chain.iter().flat_map(certificate_digests).collect())
     }
 
     /// Tries the issuers in name order until one verifies the credential. `check` returns `None`
@@ -274,9 +275,9 @@ impl Authenticator<'_> {
                 Some(Ok(checked)) => {
                     return Ok(verified_credential(&issuer, &body, checked, digests()));
                 }
-                Some(Err(why)) => {
-                    log_rejection(Some(&issuer.name), why);
-                    if why == CredentialError::UnknownKey && body.config.fetching().is_some() {
+                Some(Err(error)) => {
+                    log_rejection(Some(&issuer.name), error);
+                    if error == CredentialError::UnknownKey && body.config.fetching().is_some() {
                         failure = AuthenticationFailure::UnknownSigningKey(issuer.name);
                     }
                 }
@@ -313,11 +314,11 @@ fn verified_credential(
         SubjectType::Service => Principal::Service(name.clone(), identity.subject.clone()),
     };
     let subject = subject(&principal, ("", &identity.groups), auth_method(kind), identity.mfa);
-    let vouched =
+    let origin =
         SessionOrigin { issuer: name, configured, key, digests, issued_at: identity.issued_at };
     VerifiedCredential {
         identity,
-        vouched,
+        origin,
         principal,
         subject,
         revision,
@@ -362,10 +363,10 @@ fn log_rejection(issuer: Option<&Name>, why: CredentialError) -> AuthenticationF
     AuthenticationFailure::Unknown
 }
 
-fn require_present<T>(found: Option<T>) -> Result<T, AuthenticationFailure> {
-    found.ok_or(AuthenticationFailure::Unknown)
+fn require_present<T>(value: Option<T>) -> Result<T, AuthenticationFailure> {
+    value.ok_or(AuthenticationFailure::Unknown)
 }
 
-fn require(holds: bool) -> Result<(), AuthenticationFailure> {
-    require_present(holds.then_some(()))
+fn require(condition: bool) -> Result<(), AuthenticationFailure> {
+    require_present(condition.then_some(()))
 }

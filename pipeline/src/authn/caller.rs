@@ -30,7 +30,7 @@ pub struct Caller {
 #[derive(Debug)]
 pub struct VerifiedCredential {
     pub identity: Identity,
-    pub vouched: SessionOrigin,
+    pub origin: SessionOrigin,
     pub(crate) principal: Principal,
     pub(crate) subject: Arc<policy::Caller>,
     /// The issuer's revision when the signature was checked. A newer revision invalidates this
@@ -50,8 +50,8 @@ impl Caller {
     /// The roles bound directly to the caller, not through groups: first cluster-wide, then in
     /// `namespace`.
     pub(crate) fn direct_roles(&self, namespace: Option<&Namespace>) -> [Roles; 2] {
-        let there = namespace.and_then(|it| self.bound_roles.namespaces.get(it));
-        [self.bound_roles.cluster, there.copied().unwrap_or_default()]
+        let namespace_roles = namespace.and_then(|it| self.bound_roles.namespaces.get(it));
+        [self.bound_roles.cluster, namespace_roles.copied().unwrap_or_default()]
     }
 
     /// The details of the caller's token or session, if the caller presented one.
@@ -107,8 +107,8 @@ pub(crate) fn subject(
         Principal::Machine(id) => (PrincipalKind::Service, format!("{MACHINE_ISSUER}/{id}")),
         Principal::Cluster | Principal::Unrecognized(_) => (PrincipalKind::Token, String::new()),
     };
-    let issued = |issuer| groups.iter().map(move |group| format!("{issuer}/{group}"));
-    let groups = principal.issuer().into_iter().flat_map(issued).collect();
+    let qualify = |issuer| groups.iter().map(move |group| format!("{issuer}/{group}"));
+    let groups = principal.issuer().into_iter().flat_map(qualify).collect();
     Arc::new(policy::Caller::new(kind, id, name.to_owned(), groups, method, mfa))
 }
 

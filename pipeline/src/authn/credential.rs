@@ -68,7 +68,7 @@ impl fmt::Debug for Credential {
 }
 
 /// The digests under which a credential may have been revoked. ECDSA signatures are malleable, so
-/// `twin` is the same credential with the other valid signature.
-pub fn digests(shown: &[u8], twin: Option<&[u8]>) -> Vec<[u8; 32]> {
-    [shown].into_iter().chain(twin).map(|it| Sha256::digest(it).into()).collect()
+/// `malleated` is the same credential with the other valid signature.
+pub fn digests(presented: &[u8], malleated: Option<&[u8]>) -> Vec<[u8; 32]> {
+    [presented].into_iter().chain(malleated).map(|it| Sha256::digest(it).into()).collect()
 }

@@ -22,10 +22,10 @@ impl FirstTokenWatcher {
     }
 
     /// On the leader, signals the cluster service if `principal` is the still unused initial token.
-    pub(crate) fn notice(&self, records: &impl Records, principal: &Principal) {
+    pub(crate) fn observe(&self, records: &impl Records, principal: &Principal) {
         match view::bootstrap_record(records) {
-            Ok(Some(founding)) if !founding.used => {
-                if *principal == Principal::Token(founding.first_token) {
+            Ok(Some(bootstrap)) if !bootstrap.used => {
+                if *principal == Principal::Token(bootstrap.first_token) {
                     self.used.notify_one();
                 }
             }

@@ -20,8 +20,8 @@ pub struct ObservedGroups(Mutex<BTreeMap<Principal, Vec<String>>>);
 
 impl ObservedGroups {
     /// Remembers a credential's groups, once per credential and only on the leader.
-    pub(crate) fn observe(&self, verified: &VerifiedCredential, leads: impl FnOnce() -> bool) {
-        if verified.groups_recorded.load(Relaxed) || !leads() {
+    pub(crate) fn observe(&self, verified: &VerifiedCredential, is_leader: impl FnOnce() -> bool) {
+        if verified.groups_recorded.load(Relaxed) || !is_leader() {
             return;
         }
         let mut waiting = self.waiting();

@@ -17,17 +17,17 @@ pub struct OperatorConsent {
 }
 
 impl OperatorConsent {
-    /// Checks that enough operators signed exactly the changes in `loosens` for this cluster, and
-    /// that their statement has not expired. Succeeds if `loosens` is empty.
+    /// Checks that enough operators signed exactly the changes in `overrides` for this cluster, and
+    /// that their statement has not expired. Succeeds if `overrides` is empty.
     pub fn check(
         consent: Option<&Self>,
-        loosens: &[SafeguardOverride],
-        pinned: &TrustRoot,
+        overrides: &[SafeguardOverride],
+        trust_root: &TrustRoot,
         cluster: ClusterId,
         now: Time,
     ) -> Result<(), Error> {
         let settings = "cluster settings";
-        let (what, command) = match loosens.first() {
+        let (prefix, command) = match overrides.first() {
             None => return Ok(()),
             Some(SafeguardOverride::AuditRetention(_)) => {
                 ("a shorter `audit.retention` needs", settings)
@@ -41,23 +41,27 @@ impl OperatorConsent {
             }
             Some(_) => ("`min_destruction_after` below 24h and `development` need", settings),
         };
-        let refused = |why: &str| {
-            let threshold = pinned.operators.threshold;
+        let signature_error = |reason: &str| {
+            let threshold = trust_root.operators.threshold;
             Error::NeedsSignatures(format!(
-                "{what} the signatures of {threshold} of the operators: {why}"
+                "{prefix} the signatures of {threshold} of the operators: {reason}"
             ))
         };
-        let unsigned = || refused(&format!("sign with `strongroom {command} --operator-key FILE`"));
+        let unsigned =
+            || signature_error(&format!("sign with `strongroom {command} --operator-key FILE`"));
         let Self { statement, signatures } = consent.ok_or_else(unsigned)?;
-        let signatures = identify_signers(&pinned.operators.keys, SETTINGS, statement, signatures);
-        let signed = pinned
+        let signatures =
+            identify_signers(&trust_root.operators.keys, SETTINGS, statement, signatures);
+        let signed = trust_root
             .verify_settings(statement, &signatures)
-            .map_err(|why| refused(&why.to_string()))?;
-        if signed.cluster != cluster || signed.allows != loosens {
-            return Err(refused("the statement is about another change or another cluster"));
+            .map_err(|reason| signature_error(&reason.to_string()))?;
+        if signed.cluster != cluster || signed.allows != overrides {
+            return Err(signature_error(
+                "the statement is about another change or another cluster",
+            ));
         }
         if !(now..=now.plus(SettingsStatement::VALIDITY_MAX)).contains(&signed.expires_at) {
-            return Err(refused("the statement must expire within the next 24 hours"));
+            return Err(signature_error("the statement must expire within the next 24 hours"));
         }
         Ok(())
     }

@@ -131,14 +131,14 @@ impl<'a> AuthorizationContext<'a> {
 
     /// The request attributes that Cedar policies can refer to.
     pub fn policy_context(&self) -> Context<'static> {
-        let RequestContext { origin, attributes: about, .. } = self.request;
+        let RequestContext { origin, attributes, .. } = self.request;
         Context {
             source: origin.source,
             now: self.now(),
             is_forwarded: origin.is_forwarded,
-            is_sealed: about.is_sealed,
-            new_key: about.making,
-            granted_roles: about.giving,
+            is_sealed: attributes.is_sealed,
+            new_key: attributes.making,
+            granted_roles: attributes.giving,
             ..Context::default()
         }
     }
@@ -195,7 +195,7 @@ impl<'a> AuthorizationContext<'a> {
             Err(AuthenticationFailure::Unknown | AuthenticationFailure::UnknownSigningKey(_)) => {
                 Ok(Err(None))
             }
-            Err(AuthenticationFailure::Broken(broken)) => Err(broken.into()),
+            Err(AuthenticationFailure::StateRead(error)) => Err(error.into()),
         }
     }
 
@@ -314,8 +314,8 @@ impl<'a> AuthorizationContext<'a> {
 impl CheckResults {
     fn add(&mut self, verdict: &Verdict) -> Result<(), Error> {
         let permits = verdict.permits().filter(|_| verdict.is_allowed);
-        for decided in verdict.forbids().chain(permits) {
-            let id = decided.policy.audit_name();
+        for matched in verdict.forbids().chain(permits) {
+            let id = matched.policy.audit_name();
             if self.policies.len() < RECORDED_POLICIES_MAX
                 && let Err(at) = self.policies.binary_search_by(|it| it.as_str().cmp(id))
             {
@@ -348,15 +348,15 @@ fn check_namespace(resource: &ProtectedResource, right: Right) -> Result<(), Err
     }
 }
 
-fn optional_caller(found: Result<Caller, AuthenticationFailure>) -> Result<Option<Caller>, Error> {
-    match found {
+fn optional_caller(result: Result<Caller, AuthenticationFailure>) -> Result<Option<Caller>, Error> {
+    match result {
         Ok(caller) => Ok(Some(caller)),
         Err(
             AuthenticationFailure::Unknown
             | AuthenticationFailure::Rejected(_)
             | AuthenticationFailure::UnknownSigningKey(_),
         ) => Ok(None),
-        Err(AuthenticationFailure::Broken(broken)) => Err(broken.into()),
+        Err(AuthenticationFailure::StateRead(error)) => Err(error.into()),
     }
 }
 

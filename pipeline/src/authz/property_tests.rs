@@ -51,8 +51,8 @@ enum Event {
 /// The request whose authorization decision is under test.
 #[derive(Clone, Copy, Debug)]
 struct TestRequest {
-    who: CallerKind,
-    is_use: bool,
+    caller: CallerKind,
+    is_operation: bool,
     has_policies: bool,
 }
 
@@ -69,7 +69,7 @@ impl Event {
         for flag in [false, true] {
             all.extend([Self::IssuerKeys { are_new: flag }, Self::Time { is_over: flag }]);
         }
-        let of_callers = [
+        let caller_events = [
             Self::Binding,
             Self::Unbinding,
             Self::RevokeToken,
@@ -77,27 +77,28 @@ impl Event {
             Self::RefuseCredential,
             Self::Renew,
         ];
-        all.extend(of_callers.iter().flat_map(|event| CallerKind::ALL.map(event)));
+        all.extend(caller_events.iter().flat_map(|event| CallerKind::ALL.map(event)));
         all
     }
 
-    fn affects(self, TestRequest { who, is_use, has_policies }: TestRequest) -> bool {
-        let is_in_line = |it| it == who || (it, who) == (CallerKind::Token, CallerKind::Child);
-        let has_issuer = matches!(who, CallerKind::Session | CallerKind::External);
+    fn affects(self, TestRequest { caller, is_operation, has_policies }: TestRequest) -> bool {
+        let is_caller_or_parent =
+            |it| it == caller || (it, caller) == (CallerKind::Token, CallerKind::Child);
+        let has_issuer = matches!(caller, CallerKind::Session | CallerKind::External);
         match self {
             Self::Policy(scope) => scope < 3,
             Self::GroupBinding(namespace) | Self::Freeze(namespace) => namespace == "team",
             Self::Binding(it)
             | Self::Unbinding(it)
             | Self::RevokeToken(it)
-            | Self::RevokePrincipal(it) => is_in_line(it),
-            Self::RefuseCredential(it) => it == who && has_issuer,
+            | Self::RevokePrincipal(it) => is_caller_or_parent(it),
+            Self::RefuseCredential(it) => it == caller && has_issuer,
             // A change checks its key's state when it is applied, so only policy inputs are in its
             // read set.
-            Self::Relabel(key) => key == "k" && (is_use || has_policies),
-            Self::Disable(key) => key == "k" && is_use,
+            Self::Relabel(key) => key == "k" && (is_operation || has_policies),
+            Self::Disable(key) => key == "k" && is_operation,
             Self::PolicyOnly(key) => key == "k",
-            Self::RevokeMachine | Self::RevokeSecret => who == CallerKind::Machine,
+            Self::RevokeMachine | Self::RevokeSecret => caller == CallerKind::Machine,
             Self::IssuerKeys { are_new } => are_new && has_issuer,
             Self::DeleteIssuer => has_issuer,
             Self::Renew(_) => false,
@@ -113,7 +114,8 @@ impl Event {
 
     fn change(self, world: &mut World) -> Option<Change> {
         let label = Label::value(world.index.to_string()).unwrap();
-        let amend = |key, patch, life| AmendKey { target: target(key), patch, life }.into();
+        let amend =
+            |key, patch, lifecycle| AmendKey { target: target(key), patch, life: lifecycle }.into();
         let expected = None;
         Some(match self {
             Self::Policy(scope) => policy(scope),
@@ -122,11 +124,11 @@ impl Event {
                 TokenRole::User,
                 namespace,
             ),
-            Self::Binding(who) => {
-                world.binding(RoleHolder::Principal(who.principal()), TokenRole::Auditor, "team")
+            Self::Binding(caller) => {
+                world.binding(RoleHolder::Principal(caller.principal()), TokenRole::Auditor, "team")
             }
-            Self::Unbinding(who) => {
-                let holder = RoleHolder::Principal(who.principal());
+            Self::Unbinding(caller) => {
+                let holder = RoleHolder::Principal(caller.principal());
                 let Binding { scope, id, .. } =
                     view::bindings_of(&world.records, &holder).unwrap().pop()?;
                 DeleteBinding { scope, id, expected }.into()
@@ -139,18 +141,20 @@ impl Event {
                 amend(key, KeyPatch { labels, ..KeyPatch::default() }, LifecyclePatch::default())
             }
             Self::PolicyOnly(key) => {
-                let life =
+                let lifecycle =
                     LifecyclePatch { policy_only: Edit::Set(true), ..LifecyclePatch::default() };
-                amend(key, KeyPatch::default(), life)
+                amend(key, KeyPatch::default(), lifecycle)
             }
             Self::Disable(key) => DisableKey { target: target(key) }.into(),
-            Self::RevokeToken(who) => RevokeToken { id: who.token() }.into(),
-            Self::RevokePrincipal(who) => {
-                RevokePrincipal { principal: who.principal(), not_before: None, may_shorten: false }
-                    .into()
+            Self::RevokeToken(caller) => RevokeToken { id: caller.token() }.into(),
+            Self::RevokePrincipal(caller) => RevokePrincipal {
+                principal: caller.principal(),
+                not_before: None,
+                may_shorten: false,
             }
-            Self::RefuseCredential(who) => {
-                RefuseCredential { digest: who.digest(), until: world.now.plus(CREDENTIAL_TTL) }
+            .into(),
+            Self::RefuseCredential(caller) => {
+                RefuseCredential { digest: caller.digest(), until: world.now.plus(CREDENTIAL_TTL) }
                     .into()
             }
             Self::RevokeMachine => {
@@ -165,8 +169,8 @@ impl Event {
                     .into()
             }
             Self::DeleteIssuer => DeleteIssuer { name: name("idp"), expected }.into(),
-            Self::Renew(who) => {
-                RenewToken { id: who.token(), ttl: Span(CREDENTIAL_TTL.0 + 500) }.into()
+            Self::Renew(caller) => {
+                RenewToken { id: caller.token(), ttl: Span(CREDENTIAL_TTL.0 + 500) }.into()
             }
             Self::Time { is_over } => {
                 world.now = world.now.plus(if is_over { CREDENTIAL_TTL } else { Span(1) });
@@ -177,9 +181,9 @@ impl Event {
 }
 
 fn policy(scope: usize) -> Change {
-    let of_key = |key| Scope::Key(namespace("team"), target(key).name);
+    let key_scope = |key| Scope::Key(namespace("team"), target(key).name);
     let [team, other] = ["team", "other"].map(|it| Scope::Namespace(namespace(it)));
-    let scope = [Scope::Cluster, team, of_key("k"), other, of_key("second")][scope].clone();
+    let scope = [Scope::Cluster, team, key_scope("k"), other, key_scope("second")][scope].clone();
     let text = r#"forbid (principal, action == Action::"sign", resource);"#.into();
     let (id, description) = (name("p"), String::new());
     PutPolicy {
@@ -194,14 +198,14 @@ fn policy(scope: usize) -> Change {
     .into()
 }
 
-fn invocation(world: &World, case: TestRequest) -> RequestContext {
+fn request_context(world: &World, case: TestRequest) -> RequestContext {
     let (progress, request_id, precondition, origin) = Default::default();
     RequestContext {
-        action: if case.is_use { Action::Encrypt } else { Action::UpdateKey },
+        action: if case.is_operation { Action::Encrypt } else { Action::UpdateKey },
         attributes: (&target("k").name).into(),
         attempt: 1,
         progress,
-        credential: world.credential(case.who),
+        credential: world.credential(case.caller),
         request_id,
         operation: OperationId(world.fresh_id()),
         namespace: namespace("team"),
@@ -216,8 +220,8 @@ fn invocation(world: &World, case: TestRequest) -> RequestContext {
 
 /// Authorizes the request and returns its read set, or `None` if the request is denied.
 fn decide(world: &World, cache: &AuthorizationCache, case: TestRequest) -> Option<ReadSet> {
-    let request = invocation(world, case);
-    let mode = if case.is_use { TrackingMode::Operation } else { TrackingMode::Change };
+    let request = request_context(world, case);
+    let mode = if case.is_operation { TrackingMode::Operation } else { TrackingMode::Change };
     let view = &TrackingView::new(&world.records, mode, world.now);
     let authenticator = Authenticator { cache, view, source: SourceCheck::At(None) };
     let caller = Arc::new(authenticator.authenticate(&request.credential).ok()?);
@@ -237,10 +241,10 @@ fn commit(
     read_set: ReadSet,
     decided_at: model_types::Time,
 ) -> bool {
-    let request = invocation(world, case);
+    let request = request_context(world, case);
     let attribution = request.attribution(Vec::new());
-    if case.is_use {
-        let one = AuditedOperation {
+    if case.is_operation {
+        let entry = AuditedOperation {
             operation: request.operation,
             attribution,
             basis: 0,
@@ -250,7 +254,7 @@ fn commit(
             aad: None,
             again: None,
         };
-        let uses = Uses { bases: vec![read_set], uses: vec![one], ..Uses::default() };
+        let uses = Uses { bases: vec![read_set], uses: vec![entry], ..Uses::default() };
         let Ok(Receipt::Verdicts(verdicts)) = world.run(Principal::Cluster, None, uses.into())
         else {
             panic!("a batch must return verdicts")
@@ -270,7 +274,7 @@ fn commit(
 /// Runs test cases that share one authorization cache. The cache is keyed by revision, so each case
 /// must use different revisions.
 struct CaseRunner {
-    first: World,
+    initial_world: World,
     cache: AuthorizationCache,
     superseded: u32,
     released: u32,
@@ -278,18 +282,18 @@ struct CaseRunner {
 
 impl CaseRunner {
     fn run_case(&mut self, case: TestRequest, events: &[Event]) {
-        let mut world = self.first.clone();
-        self.first.index += 10;
+        let mut world = self.initial_world.clone();
+        self.initial_world.index += 10;
         assert!(!case.has_policies || Event::Policy(1).apply_to(&mut world));
         let read_set = decide(&world, &self.cache, case).expect("every test caller is authorized");
         let decided_at = world.now;
         let happened: Vec<_> = events.iter().filter(|event| event.apply_to(&mut world)).collect();
         let is_untouched = !happened.iter().any(|event| event.affects(case));
-        let afresh = decide(&world, &AuthorizationCache::default(), case);
-        assert_eq!(decide(&world, &self.cache, case), afresh, "{case:?} {happened:?}");
+        let uncached = decide(&world, &AuthorizationCache::default(), case);
+        assert_eq!(decide(&world, &self.cache, case), uncached, "{case:?} {happened:?}");
         let is_accepted = commit(&mut world, case, read_set, decided_at);
         assert_eq!(is_accepted, is_untouched, "{case:?} {happened:?}");
-        assert!(!is_accepted || afresh.is_some(), "no longer permitted: {case:?} {happened:?}");
+        assert!(!is_accepted || uncached.is_some(), "no longer permitted: {case:?} {happened:?}");
         *(if is_accepted { &mut self.released } else { &mut self.superseded }) += 1;
     }
 }
@@ -297,13 +301,20 @@ impl CaseRunner {
 #[test]
 fn a_decision_is_invalidated_exactly_when_its_read_set_changed() {
     let (first, cache) = (World::new(), AuthorizationCache::default());
-    let rounds = std::sync::Mutex::new(CaseRunner { first, cache, superseded: 0, released: 0 });
+    let runner = std::sync::Mutex::new(CaseRunner {
+        initial_world: first,
+        cache,
+        superseded: 0,
+        released: 0,
+    });
     let kinds = [(true, false), (true, true), (false, false), (false, true)];
-    let of = |who| kinds.map(|(is_use, has_policies)| TestRequest { who, is_use, has_policies });
-    let requests = CallerKind::ALL.map(of).concat();
+    let requests_for = |caller| {
+        kinds.map(|(is_operation, has_policies)| TestRequest { caller, is_operation, has_policies })
+    };
+    let requests = CallerKind::ALL.map(requests_for).concat();
     for event in Event::all() {
         for case in &requests {
-            rounds.lock().unwrap().run_case(*case, &[event]);
+            runner.lock().unwrap().run_case(*case, &[event]);
         }
     }
     let cases = std::env::var("ANCHOR_ROUNDS").map_or(500, |it| it.parse().unwrap());
@@ -314,13 +325,13 @@ fn a_decision_is_invalidated_exactly_when_its_read_set_changed() {
         ..Config::default()
     };
     let events = prop::collection::vec(prop::sample::select(Event::all()), 0..5);
-    let played =
+    let result =
         TestRunner::new(config).run(&(prop::sample::select(requests), events), |(case, events)| {
-            rounds.lock().unwrap().run_case(case, &events);
+            runner.lock().unwrap().run_case(case, &events);
             Ok(())
         });
-    played.unwrap();
-    let CaseRunner { superseded, released, .. } = rounds.into_inner().unwrap();
+    result.unwrap();
+    let CaseRunner { superseded, released, .. } = runner.into_inner().unwrap();
     println!("FIGURE decisions superseded = {superseded}");
     println!("FIGURE decisions released = {released}");
 }
@@ -332,15 +343,14 @@ fn typed_and_raw_reads_produce_the_same_read_set() {
     let id = view::key(&world.records, &team, "k").unwrap().expect("the test key exists").id;
     for mode in [TrackingMode::Operation, TrackingMode::Change, TrackingMode::Off] {
         for (name, version) in [("k", Version::FIRST), ("absent", Version(9))] {
-            let [short, plain] =
-                [(); 2].map(|()| TrackingView::new(&world.records, mode, world.now));
-            assert_eq!(short.key(&team, name).unwrap(), view::key(&plain, &team, name).unwrap());
+            let [typed, raw] = [(); 2].map(|()| TrackingView::new(&world.records, mode, world.now));
+            assert_eq!(typed.key(&team, name).unwrap(), view::key(&raw, &team, name).unwrap());
             assert_eq!(
-                short.version(id, version).unwrap(),
-                view::version(&plain, id, version).unwrap()
+                typed.version(id, version).unwrap(),
+                view::version(&raw, id, version).unwrap()
             );
-            let entries = short.take_entries();
-            assert_eq!(entries, plain.take_entries(), "{mode:?}, {name}");
+            let entries = typed.take_entries();
+            assert_eq!(entries, raw.take_entries(), "{mode:?}, {name}");
             assert!(mode != TrackingMode::Operation || entries.is_some_and(|it| it.len() == 2));
         }
     }

@@ -14,7 +14,7 @@ use crate::{Error, ErrorDetail};
 #[derive(Debug, Default)]
 pub(crate) struct RateLimiter(Mutex<HashMap<(Namespace, bool), u64>>);
 
-const SECOND: u64 = 1_000_000;
+const MICROS_PER_SECOND: u64 = 1_000_000;
 
 impl RateLimiter {
     /// Charges one request to the namespace's rate limit. Bursts of up to one second's quota are
@@ -26,24 +26,28 @@ impl RateLimiter {
         right: Right,
         now: Time,
     ) -> Result<(), Error> {
-        let is_use = right.is_in(&[RightGroup::UseKeys, RightGroup::ExportKeys]);
+        let is_operation = right.is_in(&[RightGroup::UseKeys, RightGroup::ExportKeys]);
         // Requests that fix a quota or respond to an incident are exempt, so a busy tenant cannot
         // block them.
-        let is_free = || right.is_allowed_when_frozen() || right == Right::UpdateNamespace;
-        let (quota, name) = if is_use {
+        let is_exempt = || right.is_allowed_when_frozen() || right == Right::UpdateNamespace;
+        let (quota, name) = if is_operation {
             (quotas.uses_per_second, "uses_per_second")
         } else {
-            (quotas.changes_per_second.filter(|_| !is_free()), "changes_per_second")
+            (quotas.changes_per_second.filter(|_| !is_exempt()), "changes_per_second")
         };
         let Some(quota) = quota else { return Ok(()) };
-        let (now, mut all) = (now.0 * 1_000, self.0.lock().unwrap_or_else(PoisonError::into_inner));
-        let paid = all.entry((namespace.clone(), is_use)).or_default();
-        let then =
-            SECOND.checked_div(quota.into()).map(|each| (*paid).clamp(now, now + SECOND) + each);
-        *paid = then.filter(|then| *then <= now + SECOND).ok_or_else(|| {
-            Error::RateLimited(format!("the namespace has a quota of {quota} `{name}`").into())
-                .with_detail(ErrorDetail::Quota { name: name.into(), max: quota.into() })
-        })?;
+        let (now, mut buckets) =
+            (now.0 * 1_000, self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        let empty_at = buckets.entry((namespace.clone(), is_operation)).or_default();
+        let next_empty_at = MICROS_PER_SECOND
+            .checked_div(quota.into())
+            .map(|cost| (*empty_at).clamp(now, now + MICROS_PER_SECOND) + cost);
+        *empty_at = next_empty_at
+            .filter(|next_empty_at| *next_empty_at <= now + MICROS_PER_SECOND)
+            .ok_or_else(|| {
+                Error::RateLimited(format!("the namespace has a quota of {quota} `{name}`").into())
+                    .with_detail(ErrorDetail::Quota { name: name.into(), max: quota.into() })
+            })?;
         Ok(())
     }
 }

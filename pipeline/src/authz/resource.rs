@@ -37,7 +37,7 @@ impl ProtectedResource {
         let access = view::access(view)?;
         let namespace =
             scope.namespace().map(|it| view::namespace(view, it)).transpose()?.flatten();
-        let of_namespace =
+        let namespace_rules =
             |it: &NamespaceRecord| rules(&Scope::Namespace(it.name.clone()), it.rules);
         let key = match &scope {
             Scope::Key(namespace, name) => view.key(namespace, name)?.map(Arc::new),
@@ -45,7 +45,7 @@ impl ProtectedResource {
         };
         let rules = [
             access.map(|it| rules(&Scope::Cluster, it.revision)).transpose()?,
-            namespace.as_ref().map(of_namespace).transpose()?,
+            namespace.as_ref().map(namespace_rules).transpose()?,
             key_rules(cache, view, &scope, key.as_deref())?,
         ];
         Ok(Self {
@@ -72,8 +72,9 @@ impl ProtectedResource {
     }
 
     pub fn namespace_exists(&self) -> bool {
-        let is_first = |name: &Namespace| !self.has_access_control && *name == Namespace::DEFAULT;
-        self.namespace.is_some() || self.scope.namespace().is_none_or(is_first)
+        let is_implicit_default =
+            |name: &Namespace| !self.has_access_control && *name == Namespace::DEFAULT;
+        self.namespace.is_some() || self.scope.namespace().is_none_or(is_implicit_default)
     }
 
     pub fn is_frozen(&self) -> bool {
@@ -93,19 +94,19 @@ impl ProtectedResource {
     /// Whether no policy applies to the resource, so that roles alone decide access.
     pub(crate) fn is_role_based(&self) -> bool {
         self.policies().next().is_none()
-            && self.key.as_ref().is_none_or(|it| it.life.rules.is_empty())
+            && self.key.as_ref().is_none_or(|it| it.lifecycle.rules.is_empty())
     }
 
     /// Whether the resource is a key that, for most actions, only its own policies can grant access
     /// to.
     pub fn is_policy_only(&self) -> bool {
-        self.key.as_ref().is_some_and(|key| key.life.rules.is_policy_only)
+        self.key.as_ref().is_some_and(|key| key.lifecycle.rules.is_policy_only)
     }
 
     /// The caller's roles on this resource, whether bound directly or through a group.
     pub fn roles_of(&self, caller: &Caller) -> Roles {
-        let of_groups = self.rules.iter().flatten().map(|rules| rules.roles_of(&caller.subject));
-        let all = caller.direct_roles(self.scope.namespace()).into_iter().chain(of_groups);
+        let group_roles = self.rules.iter().flatten().map(|rules| rules.roles_of(&caller.subject));
+        let all = caller.direct_roles(self.scope.namespace()).into_iter().chain(group_roles);
         all.fold(Roles::default(), |all, more| all | more)
     }
 
@@ -148,7 +149,7 @@ fn key_rules(
     key: Option<&Key>,
 ) -> Result<Option<Arc<Rules>>, StateReadError> {
     let revision = |key: &Key| -> Option<Revision> {
-        Some(key.life.rules.revision).filter(|_| key.life.rules.has_policies)
+        Some(key.lifecycle.rules.revision).filter(|_| key.lifecycle.rules.has_policies)
     };
     key.and_then(revision).map(|it| cache.rules(&view.untracked(), scope, it)).transpose()
 }
@@ -163,7 +164,7 @@ fn facts(key: &Key) -> KeyFacts<'_> {
         protection: key.traits.protection,
         created_at: key.created_at,
         labels: &key.labels,
-        is_policy_only: key.life.rules.is_policy_only,
-        revision: key.life.rules.revision,
+        is_policy_only: key.lifecycle.rules.is_policy_only,
+        revision: key.lifecycle.rules.revision,
     }
 }

@@ -56,7 +56,7 @@ impl<'a> TrackingView<'a> {
         key: KeyId,
         version: Version,
     ) -> Result<Option<KeyVersion>, StateReadError> {
-        let entry = |found: &KeyVersion| ReadSetEntry::for_version(key, found);
+        let entry = |stored: &KeyVersion| ReadSetEntry::for_version(key, stored);
         self.decoded_once(|records| view::version(records, key, version), entry)
     }
 
@@ -68,10 +68,10 @@ impl<'a> TrackingView<'a> {
         entry: impl FnOnce(&T) -> ReadSetEntry,
     ) -> Result<Option<T>, StateReadError> {
         if self.mode == TrackingMode::Operation
-            && let Some(found) = read(&self.untracked())?
+            && let Some(stored) = read(&self.untracked())?
         {
-            self.entries.borrow_mut().push(entry(&found));
-            return Ok(Some(found));
+            self.entries.borrow_mut().push(entry(&stored));
+            return Ok(Some(stored));
         }
         read(self)
     }

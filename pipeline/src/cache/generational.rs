@@ -45,13 +45,13 @@ mod tests {
 
     #[test]
     fn frequently_read_entries_survive_eviction() {
-        let memo = BoundedCache::new(8);
-        memo.put(0, 0);
+        let cache = BoundedCache::new(8);
+        cache.put(0, 0);
         for number in 1..100 {
-            memo.put(number, number);
-            assert_eq!(memo.get(&0), Some(0));
+            cache.put(number, number);
+            assert_eq!(cache.get(&0), Some(0));
         }
-        assert_eq!(memo.get(&1), None);
-        assert!(memo.generations.lock().unwrap().iter().map(HashMap::len).sum::<usize>() <= 8);
+        assert_eq!(cache.get(&1), None);
+        assert!(cache.generations.lock().unwrap().iter().map(HashMap::len).sum::<usize>() <= 8);
     }
 }

@@ -36,7 +36,7 @@ struct TentativeDecision<F> {
     scope: Scope,
     read_set: ReadSet,
     at: Time,
-    facts: Result<F, Error>,
+    data: Result<F, Error>,
 }
 
 /// Runs cryptographic operations. This is the only source of permits to use or export keys.
@@ -67,17 +67,18 @@ impl CryptoOperations {
     ) -> Result<Vec<Result<T, Error>>, Error> {
         let AuditRecorder { local, requests, committer, .. } = &self.recorder;
         if request.dry_run || !requests.system.ensure_audit_log(request.deadline).await? {
-            let (permit, seen) = requests.decide_after_barrier(request, &input.aad, &read).await?;
+            let (permit, response) =
+                requests.decide_after_barrier(request, &input.aad, &read).await?;
             if request.dry_run {
                 return Err(Error::DryRun);
             }
             // During the barrier, the cluster may have switched to a state format with an audit log.
             if !requests.system.ensure_audit_log(request.deadline).await? {
-                return Ok(compute(permit, seen.value).await?.items);
+                return Ok(compute(permit, response.value).await?.items);
             }
         }
         let mut decide = |view: &View<'_>| self.decide::<V, F>(view, request, &input.aad, &read);
-        let (term, TentativeDecision { caller, scope, read_set, at, facts }) =
+        let (term, TentativeDecision { caller, scope, read_set, at, data }) =
             match local.replica().read_as_leader(&mut decide) {
                 Some((term, Ok(decision))) => (term, decision),
                 // A deposed leader must not reject a token that is newer than its own state.
@@ -88,7 +89,7 @@ impl CryptoOperations {
                     (term, decision?)
                 }
             };
-        if facts.as_ref().is_err_and(Error::is_denial)
+        if data.as_ref().is_err_and(Error::is_denial)
             && self.recorder.count_excess_denial(request, &caller)
         {
             // No audit record will be committed for this denial, so a read barrier must confirm it.
@@ -102,8 +103,8 @@ impl CryptoOperations {
         let _reservation = committer.reserve(input.bytes)?;
         let mut record = new_record(request, &caller, read_set, IntendedOutcome::Release);
         record.entry.decided_at = Some(at);
-        let mut pending = match facts {
-            Ok(facts) => compute(Permit::new(caller, scope, None), facts).await,
+        let mut pending = match data {
+            Ok(data) => compute(Permit::new(caller, scope, None), data).await,
             Err(error) => Err(error),
         };
         record_outcome(&mut record, &mut pending)?;
@@ -140,9 +141,9 @@ impl CryptoOperations {
             TrackingView::new(view, TrackingMode::Operation, requests.decision_time(view)?);
         request.with_progress(|request, progress| {
             let mut authz = requests.authenticate(&tracking, request, progress)?;
-            let facts = requests.authorize_and_read::<V, F>(&mut authz, progress, aad, read);
+            let data = requests.authorize_and_read::<V, F>(&mut authz, progress, aad, read);
             let (caller, scope) = (Arc::clone(authz.caller()), authz.resource().scope.clone());
-            if facts.is_ok() {
+            if data.is_ok() {
                 requests.notice_first_token(view, &caller);
             }
             Ok(TentativeDecision {
@@ -150,14 +151,14 @@ impl CryptoOperations {
                 scope,
                 read_set: authz.take_read_set()?,
                 at: tracking.now,
-                facts,
+                data,
             })
         })
     }
 
-    fn tag_aad(&self, record: &mut AuditRecord, all: &[&[u8]]) {
+    fn tag_aad(&self, record: &mut AuditRecord, aads: &[&[u8]]) {
         let mut distinct = Vec::new();
-        for aad in all {
+        for aad in aads {
             if !aad.is_empty() && distinct.len() < TAGS_MAX && !distinct.contains(aad) {
                 distinct.push(*aad);
             }
@@ -175,23 +176,23 @@ impl CryptoOperations {
 /// Copies an operation's outcome into its audit record. A batch counts as successful if any item
 /// succeeded. Errors that are not audited, such as a lost leadership, are returned instead.
 fn record_outcome<T>(
-    AuditRecord { entry: one, .. }: &mut AuditRecord,
+    AuditRecord { entry, .. }: &mut AuditRecord,
     pending: &mut Result<PendingResult<T>, Error>,
 ) -> Result<(), Error> {
     let error = match pending {
         Err(error) => Some(&*error),
         Ok(PendingResult { items, versions }) => {
-            one.versions = std::mem::take(versions);
+            entry.versions = std::mem::take(versions);
             let failed = items.iter().filter(|item| item.is_err()).count();
             if failed > 0 && items.len() > 1 {
-                one.attribution.details.push(("failed_items".into(), failed.to_string()));
+                entry.attribution.details.push(("failed_items".into(), failed.to_string()));
             }
             items.first().and_then(|item| item.as_ref().err()).filter(|_| failed == items.len())
         }
     };
     if let Some(error) = error {
         let reason = error.reason().ok_or_else(|| error.clone())?.to_owned();
-        one.intent = if error.is_denial() {
+        entry.intent = if error.is_denial() {
             IntendedOutcome::Deny(reason)
         } else {
             IntendedOutcome::Fail(reason)

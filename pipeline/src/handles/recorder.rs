@@ -128,12 +128,12 @@ impl AuditRecorder {
         &self,
         request: &mut RequestContext,
         kind: AuditKind,
-        ending: &RemoteOutcome,
+        outcome: &RemoteOutcome,
     ) -> Result<u64, Error> {
         self.authenticate(request).await?;
         self.requests.system.ensure_audit_log(request.deadline).await?;
         let index = self.local.replica().status().applied_index;
-        match ending {
+        match outcome {
             RemoteOutcome::Refused(error) => {
                 self.record_response(request, kind, Some(error)).await?;
             }

@@ -86,8 +86,8 @@ impl CallerRequests {
         {
             return Ok((permit.restrict_to_term(term), value));
         }
-        let (permit, seen) = self.decide(request, read).await?;
-        Ok((permit, seen.value))
+        let (permit, response) = self.decide(request, read).await?;
+        Ok((permit, response.value))
     }
 
     /// Authorizes a read-only request and returns the result of `read`.
@@ -96,8 +96,8 @@ impl CallerRequests {
         request: &mut RequestContext,
         read: impl FnOnce(&AuthorizationContext<'_>) -> Result<T, Error>,
     ) -> Result<ReadResponse<T>, Error> {
-        let (_, seen) = self.decide::<V, T>(request, read).await?;
-        if request.dry_run { Err(Error::DryRun) } else { Ok(seen) }
+        let (_, response) = self.decide::<V, T>(request, read).await?;
+        if request.dry_run { Err(Error::DryRun) } else { Ok(response) }
     }
 
     /// Authorizes a request that needs no other data from the state.
@@ -258,7 +258,7 @@ impl CallerRequests {
                 progress.issuer_to_refresh = Some(issuer);
                 return Err(Error::Unauthenticated);
             }
-            Err(AuthenticationFailure::Broken(broken)) => return Err(broken.into()),
+            Err(AuthenticationFailure::StateRead(error)) => return Err(error.into()),
         };
         if let Some(verified) = &caller.verified {
             self.shared.observed_groups.observe(verified, || self.local.is_leader());
@@ -278,7 +278,7 @@ impl CallerRequests {
 
     pub(super) fn notice_first_token(&self, view: &View<'_>, caller: &Caller) {
         if !self.system.first_token.is_settled() && self.local.is_leader() {
-            self.system.first_token.notice(view, &caller.principal);
+            self.system.first_token.observe(view, &caller.principal);
         }
     }
 }

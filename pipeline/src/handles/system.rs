@@ -25,7 +25,7 @@ pub struct SystemChanges {
 impl SystemChanges {
     /// Returns whether there is an audit log, after starting it if the state format supports one.
     /// This way no request goes unrecorded once the format has been upgraded.
-    pub async fn ensure_audit_log(&self, until: Instant) -> Result<bool, Error> {
+    pub async fn ensure_audit_log(&self, deadline: Instant) -> Result<bool, Error> {
         if self.local.is_audited() {
             return Ok(true);
         }
@@ -35,28 +35,28 @@ impl SystemChanges {
         if self.local.state_format()? < AUDIT_FORMAT {
             return Ok(false);
         }
-        self.commit_prerequisite(BeginAudit { name, segment_level }, until).await.map(|()| true)
+        self.commit_prerequisite(BeginAudit { name, segment_level }, deadline).await.map(|()| true)
     }
 
     /// Enables role bindings and namespaces in a cluster that was upgraded to a state format that has
     /// them. Such a cluster predates the `minting` setting, so it gets the value `open`.
-    pub async fn ensure_access_control(&self, until: Instant) -> Result<(), Error> {
+    pub async fn ensure_access_control(&self, deadline: Instant) -> Result<(), Error> {
         let local = &self.local;
         if local.has_access_control() || !local.is_leader() || local.state_format()? < ACCESS_FORMAT
         {
             return Ok(());
         }
-        self.ensure_audit_log(until).await?;
-        self.commit_prerequisite(BeginAccess { minting: Minting::Open }, until).await
+        self.ensure_audit_log(deadline).await?;
+        self.commit_prerequisite(BeginAccess { minting: Minting::Open }, deadline).await
     }
 
     /// Commits a system change that a caller's request has to wait for.
     async fn commit_prerequisite<C: SystemChange>(
         &self,
         change: C,
-        until: Instant,
+        deadline: Instant,
     ) -> Result<C::Receipt, Error> {
-        match Box::pin(self.commit(change, until)).await {
+        match Box::pin(self.commit(change, deadline)).await {
             // The caller's own request has not been proposed yet, so it is safe to retry.
             Err(Error::OutcomeUnknown) => Err(NOT_LEADER),
             result => result,
@@ -86,9 +86,9 @@ impl SystemChanges {
     pub async fn commit<C: SystemChange>(
         &self,
         change: C,
-        until: Instant,
+        deadline: Instant,
     ) -> Result<C::Receipt, Error> {
-        Ok(self.propose(change, until).await??)
+        Ok(self.propose(change, deadline).await??)
     }
 
     /// Proposes a system change. If the replicated clock is too far behind to accept the change,
@@ -96,15 +96,15 @@ impl SystemChanges {
     pub async fn propose<C: SystemChange>(
         &self,
         change: C,
-        until: Instant,
+        deadline: Instant,
     ) -> Result<Result<C::Receipt, Reject>, Error> {
         let (mut at, mut has_synced) = (self.local.now(), false);
         loop {
-            match self.propose_at(at, change.clone(), until).await? {
+            match self.propose_at(at, change.clone(), deadline).await? {
                 Err(Reject::ClockAhead { log }) => {
-                    at = self.corrected_time(log, &mut has_synced, until).await?;
+                    at = self.corrected_time(log, &mut has_synced, deadline).await?;
                 }
-                done => return Ok(done),
+                result => return Ok(result),
             }
         }
     }
@@ -113,36 +113,36 @@ impl SystemChanges {
     pub async fn propose_once<C: SystemChange>(
         &self,
         change: C,
-        until: Instant,
+        deadline: Instant,
     ) -> Result<Result<C::Receipt, Reject>, Error> {
-        self.propose_at(self.local.now(), change, until).await
+        self.propose_at(self.local.now(), change, deadline).await
     }
 
     async fn propose_at<C: SystemChange>(
         &self,
         at: Time,
         change: C,
-        until: Instant,
+        deadline: Instant,
     ) -> Result<Result<C::Receipt, Reject>, Error> {
         let change = change.into();
-        if let Err(reject) = self.fits_format(&change)? {
+        if let Err(reject) = self.check_format(&change)? {
             return Ok(Err(reject));
         }
         let (operation, by) = (self.local.environment().new_operation_id()?, Principal::Cluster);
-        let (what, subject) = (change.name(), change.subject());
+        let (change_name, subject) = (change.name(), change.subject());
         let is_routine = change.is_routine();
         let command =
             Command { at, operation, by: by.clone(), idempotency: None, change, attribution: None };
-        let committed = self.local.replica().propose(command, until).await?;
+        let committed = self.local.replica().propose(command, deadline).await?;
         match committed.outcome {
-            Ok(answer) => {
+            Ok(response) => {
                 let index = committed.index;
                 if is_routine {
-                    debug!(change = what, %by, %operation, index, "changed");
+                    debug!(change = change_name, %by, %operation, index, "changed");
                 } else {
-                    info!(change = what, subject, %by, %operation, index, leaf = committed.leaf, "changed");
+                    info!(change = change_name, subject, %by, %operation, index, leaf = committed.leaf, "changed");
                 }
-                Ok(Ok(typed_receipt(answer.receipt)?))
+                Ok(Ok(typed_receipt(response.receipt)?))
             }
             Err(reject) => Ok(Err(reject)),
         }
@@ -155,19 +155,19 @@ impl SystemChanges {
         &self,
         log: Time,
         has_synced: &mut bool,
-        until: Instant,
+        deadline: Instant,
     ) -> Result<Time, Error> {
         if std::mem::replace(has_synced, true) {
             return Ok(log);
         }
-        Ok(match self.log_time().request_update(until).await? {
+        Ok(match self.log_time().request_update(deadline).await? {
             ClockUpdate::Current => self.local.now(),
             ClockUpdate::Behind => log,
         })
     }
 
     /// Rejects a change that needs a newer state format than all members support.
-    pub(super) fn fits_format(&self, change: &Change) -> Result<Result<(), Reject>, Error> {
+    pub(super) fn check_format(&self, change: &Change) -> Result<Result<(), Reject>, Error> {
         if change.format() == FORMAT_OLDEST {
             return Ok(Ok(()));
         }

@@ -67,8 +67,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_guess_is_one_that_holds() {
-        let these = |revisions: &[u64]| revisions.iter().copied().map(Revision).collect::<Vec<_>>();
+    fn the_first_guess_is_the_newest_accepted_revision() {
+        let to_revisions =
+            |revisions: &[u64]| revisions.iter().copied().map(Revision).collect::<Vec<_>>();
         for (any_of, none_of, first) in [
             (None, &[][..], None),
             (Some(&[3, 17][..]), &[], Some(17)),
@@ -76,7 +77,8 @@ mod tests {
             (Some(&[]), &[], Some(0)),
             (None, &[17], Some(0)),
         ] {
-            let condition = Precondition { any_of: any_of.map(these), none_of: these(none_of) };
+            let condition =
+                Precondition { any_of: any_of.map(to_revisions), none_of: to_revisions(none_of) };
             assert_eq!(condition.first_guess(), first.map(Revision), "{condition:?}");
         }
         assert!(!Precondition::never().holds_for(Revision(1)));

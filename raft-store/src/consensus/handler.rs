@@ -23,7 +23,7 @@ use crate::consensus::messages::{
 };
 use crate::consensus::raft::{Raft, read_index, term};
 use crate::consensus::readiness::Readiness;
-use crate::consensus::successor::{SUCCESSOR_FORMAT, TransferTarget};
+use crate::consensus::successor::{TRANSFER_CHECK_FORMAT, TransferTarget};
 use crate::disk_budget::DiskBudget;
 use crate::fatal::FatalSignal;
 use crate::fencing::fence::{FenceState, PromiseCheck};
@@ -128,7 +128,7 @@ impl RaftHandler {
         match message {
             RaftMessage::Append(append) => {
                 self.check_sender(from, &append.vote)?;
-                self.validate(from, |own| check_append(&append, own))?;
+                self.validate(from, |own_term| check_append(&append, own_term))?;
                 self.contact.record_message(from);
                 self.promises.record_vote(from, &append.vote);
                 self.promises.record_committed(from, append.leader_commit);
@@ -156,7 +156,7 @@ impl RaftHandler {
             }
             RaftMessage::TransferLeader(request) => {
                 self.check_sender(from, request.from_leader())?;
-                self.validate(from, |own| check_leader(request.from_leader(), own))?;
+                self.validate(from, |own_term| check_leader(request.from_leader(), own_term))?;
                 self.check_not_fenced()?;
                 if self.raft()?.metrics().borrow_watched().vote == *request.from_leader() {
                     self.successor.record(&request);
@@ -188,10 +188,10 @@ impl RaftHandler {
     /// end before the peer's log begins.
     async fn offer(&self) -> Option<SnapshotOffer> {
         let newest = self.snapshots.newest();
-        let reach = newest.as_ref().map_or(0, SnapshotFile::index);
+        let last_index = newest.as_ref().map_or(0, SnapshotFile::index);
         if let Some(raft) = self.raft.get() {
             let applied = index_of(raft.metrics().borrow_watched().last_applied.as_ref());
-            if applied > reach {
+            if applied > last_index {
                 // Ignore the error: triggering a snapshot fails only while Raft is shutting down.
                 let _ = raft.trigger().snapshot().await;
             }
@@ -219,12 +219,12 @@ impl RaftHandler {
     /// from it. If not, the node is fenced.
     fn holds_promised(&self, from: NodeId, promised: &PeerPromises) -> bool {
         let check = self.fence_state.check_report(from, promised);
-        check.map_err(|error| self.fatal.raise(error.to_string())) == Ok(PromiseCheck::Kept)
+        check.map_err(|error| self.fatal.raise(error.to_string())) == Ok(PromiseCheck::Passed)
     }
 
     async fn is_transfer_target(&self, candidate: &Vote) -> bool {
         let cluster = self.state.read(|view| model::view::cluster(view)).ok().flatten();
-        cluster.is_some_and(|cluster| cluster.format < SUCCESSOR_FORMAT)
+        cluster.is_some_and(|cluster| cluster.format < TRANSFER_CHECK_FORMAT)
             || self.successor.matches(candidate).await
     }
 
@@ -254,7 +254,7 @@ impl RaftHandler {
         request: &VoteRequest<TypeConfig>,
     ) -> Result<(), PeerRejection> {
         self.check_sender(from, &request.vote)?;
-        self.validate(from, |own| check_candidate(request, own))?;
+        self.validate(from, |own_term| check_candidate(request, own_term))?;
         self.check_not_fenced()
     }
 
@@ -264,9 +264,9 @@ impl RaftHandler {
         from: NodeId,
         check: impl FnOnce(u64) -> Result<(), InvalidMessage>,
     ) -> Result<(), PeerRejection> {
-        check(term(self.raft()?)).map_err(|why| {
-            self.invalid_messages.record(from, why);
-            PeerRejection::Denied(why.to_string())
+        check(term(self.raft()?)).map_err(|reason| {
+            self.invalid_messages.record(from, reason);
+            PeerRejection::Denied(reason.to_string())
         })
     }
 
@@ -298,7 +298,7 @@ impl RaftHandler {
     ) -> Result<Bytes, PeerRejection> {
         let header: SnapshotHeader = decode(&header).map_err(|error| invalid(&error))?;
         self.check_sender(from, &header.vote)?;
-        self.validate(from, |own| check_snapshot(&header.vote, &header.meta, own))?;
+        self.validate(from, |own_term| check_snapshot(&header.vote, &header.meta, own_term))?;
         // A fenced node (one that may have lost data) rejects pushed snapshots. It cannot
         // acknowledge them, so the leader would resend forever. It downloads a snapshot itself
         // instead.
@@ -387,10 +387,10 @@ impl RaftHandler {
 
 fn read_part(snapshots: &SnapshotDirectory, part: SnapshotPart) -> io::Result<Bytes> {
     let all = snapshots.all();
-    let found = all.iter().find(|file| file.meta.last_log_id == part.snapshot);
-    let gone =
+    let requested = all.iter().find(|file| file.meta.last_log_id == part.snapshot);
+    let not_found =
         || io::Error::new(io::ErrorKind::NotFound, "the requested snapshot no longer exists");
-    let file = snapshots.disk().open(&found.ok_or_else(gone)?.path)?;
+    let file = snapshots.disk().open(&requested.ok_or_else(not_found)?.path)?;
     let rest = file.size()?.saturating_sub(part.offset).min(PART_BYTES);
     let mut bytes = vec![0; usize::try_from(rest).map_err(io::Error::other)?];
     file.read_exact_at(&mut bytes, part.offset)?;
@@ -403,8 +403,8 @@ fn encode_response<T: Serialize, E: Into<RaftStopped>>(
     match result {
         Ok(response) => Ok(encode(&response).into()),
         Err(error) => {
-            let RaftStopped(why) = error.into();
-            Err(PeerRejection::Unavailable(why))
+            let RaftStopped(reason) = error.into();
+            Err(PeerRejection::Unavailable(reason))
         }
     }
 }

@@ -41,7 +41,7 @@ enum LeadershipStatus {
 
 /// The voter sets, each of which must supply a majority for a quorum, and this node's own ID.
 struct VoterSets {
-    me: u64,
+    own_id: u64,
     sets: Vec<BTreeSet<u64>>,
 }
 
@@ -66,8 +66,8 @@ impl HeartbeatSender {
             if has_quorum && !matches!(status, LeadershipStatus::Leader) {
                 last_contact = Instant::now();
             }
-            let leads = !matches!(status, LeadershipStatus::Follower);
-            if leads && has_quorum && self.raft.trigger().heartbeat().await.is_err() {
+            let is_leader = !matches!(status, LeadershipStatus::Follower);
+            if is_leader && has_quorum && self.raft.trigger().heartbeat().await.is_err() {
                 return;
             }
         }
@@ -86,21 +86,21 @@ impl HeartbeatSender {
             return Some(LeadershipStatus::Leader);
         }
         let sets = metrics.membership_config.membership().get_joint_config().clone();
-        Some(LeadershipStatus::QuorumLost(VoterSets { me: metrics.id, sets }))
+        Some(LeadershipStatus::QuorumLost(VoterSets { own_id: metrics.id, sets }))
     }
 
-    async fn probe_quorum(&self, VoterSets { me, sets }: &VoterSets) -> bool {
+    async fn probe_quorum(&self, VoterSets { own_id, sets }: &VoterSets) -> bool {
         let mut probes = JoinSet::new();
         for voter in sets.iter().flatten().copied().collect::<BTreeSet<_>>() {
-            let (network, lease, is_me) = (self.network.clone(), self.lease, voter == *me);
+            let (network, lease, is_me) = (self.network.clone(), self.lease, voter == *own_id);
             probes.spawn(async move {
-                let answers = is_me || network.request_disk_status(voter, lease).await.is_some();
-                answers.then_some(voter)
+                let responds = is_me || network.request_disk_status(voter, lease).await.is_some();
+                responds.then_some(voter)
             });
         }
         let mut reachable = BTreeSet::new();
-        while let Some(answer) = probes.join_next().await {
-            reachable.extend(answer.ok().flatten());
+        while let Some(response) = probes.join_next().await {
+            reachable.extend(response.ok().flatten());
             if sets.iter().all(|set| set.intersection(&reachable).count() > set.len() / 2) {
                 return true;
             }

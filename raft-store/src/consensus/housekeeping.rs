@@ -60,7 +60,7 @@ impl Housekeeping {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut polls = JoinSet::new();
         let mut idle_since = (Instant::now(), self.log_size.applied());
-        let mut called = Instant::now();
+        let mut last_keepalive = Instant::now();
         let mut purge = 0;
         loop {
             ticks.tick().await;
@@ -70,8 +70,8 @@ impl Housekeeping {
             }
             self.budget.measure();
             self.poll_voter_disks(&metrics, &mut polls);
-            if called.elapsed() > KEEPALIVE_INTERVAL {
-                called = Instant::now();
+            if last_keepalive.elapsed() > KEEPALIVE_INTERVAL {
+                last_keepalive = Instant::now();
                 self.keep_connections_open(&metrics);
             }
             self.leave_joint_configuration(&metrics);
@@ -99,13 +99,13 @@ impl Housekeeping {
         }
         let membership = metrics.membership_config.membership();
         for node in membership.voter_ids().filter(|node| *node != metrics.id) {
-            let (network, budget, within) = (
+            let (network, budget, time_limit) = (
                 self.network.clone(),
                 Arc::clone(&self.budget),
                 self.interval.max(POLL_TIMEOUT_MIN),
             );
             polls.spawn(async move {
-                if let Some(storage) = network.request_disk_status(node, within).await {
+                if let Some(storage) = network.request_disk_status(node, time_limit).await {
                     budget.voters().report(node, storage);
                 }
             });
@@ -129,8 +129,8 @@ impl Housekeeping {
     /// Until then the cluster is in a joint configuration, which needs two majorities and allows no
     /// promotions.
     fn leave_joint_configuration(&self, metrics: &RaftMetrics<TypeConfig>) {
-        let halves = metrics.membership_config.membership().get_joint_config().len();
-        if halves < 2 || !metrics.state.is_leader() {
+        let voter_set_count = metrics.membership_config.membership().get_joint_config().len();
+        if voter_set_count < 2 || !metrics.state.is_leader() {
             return;
         }
         // If the lock is taken, a membership change is running and will leave the joint

@@ -50,7 +50,7 @@ impl LeaderContact {
             return message.map(|(_, at)| at.elapsed());
         }
         let voters = metrics.membership_config.membership().get_joint_config();
-        if voters.iter().all(|half| half.iter().all(|voter| *voter == leader)) {
+        if voters.iter().all(|voter_set| voter_set.iter().all(|voter| *voter == leader)) {
             // The only voter is a quorum by itself.
             return Some(Duration::ZERO);
         }

@@ -37,13 +37,13 @@ impl LeaderWatch {
         // send its first message.
         let mut reported = (None, Instant::now());
         loop {
-            let (now, running) = {
+            let (live_leader, running) = {
                 let metrics = metrics.borrow_and_update();
                 if metrics.state.is_leader() {
                     let membership = metrics.membership_config.membership();
-                    self.budget.voters().lead(metrics.id, membership.get_joint_config());
+                    self.budget.voters().set_voters(metrics.id, membership.get_joint_config());
                 } else {
-                    self.budget.voters().follow();
+                    self.budget.voters().clear();
                 }
                 let leader = metrics.current_leader.map(|id| (metrics.current_term, NodeId(id)));
                 if reported.0 != leader {
@@ -59,10 +59,11 @@ impl LeaderWatch {
                 }
                 break;
             }
-            if now.is_some() {
+            if live_leader.is_some() {
                 self.contact.record_leader();
             }
-            self.leader.send_if_modified(|before| std::mem::replace(before, now) != now);
+            self.leader
+                .send_if_modified(|before| std::mem::replace(before, live_leader) != live_leader);
             // openraft's metrics do not change when a leader goes silent, so also recheck on a
             // timer.
             match timeout(self.contact_timeout / 8, metrics.changed()).await {

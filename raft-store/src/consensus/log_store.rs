@@ -39,10 +39,10 @@ impl LogStore {
         if store.durable_index() < upto {
             store.flush().await?;
         }
-        let held = store.durable_index();
-        if held < upto {
+        let durable_index = store.durable_index();
+        if durable_index < upto {
             return Err(io::Error::other(format!(
-                "cannot purge the log up to {upto}: the state is durable only up to {held}"
+                "cannot purge the log up to {upto}: the state is durable only up to {durable_index}"
             )));
         }
         Ok(())

@@ -77,10 +77,10 @@ impl RaftTransport {
     pub(crate) async fn request_disk_status(
         &self,
         target: u64,
-        within: Duration,
+        time_limit: Duration,
     ) -> Option<DiskStatus> {
         let connection = RaftClient { network: self.clone(), target };
-        connection.call(&RaftMessage::Storage, within).await.ok()
+        connection.call(&RaftMessage::Storage, time_limit).await.ok()
     }
 }
 
@@ -103,19 +103,19 @@ impl RaftClient {
     async fn call<T: DeserializeOwned>(
         &self,
         message: &RaftMessage,
-        within: Duration,
+        time_limit: Duration,
     ) -> CallResult<T> {
         // A node that is fenced because it may have lost data sends no Raft RPCs, except to
         // transfer its leadership away.
         if !matches!(message, RaftMessage::TransferLeader(_)) {
             self.check_not_fenced()?;
         }
-        let deadline = Instant::now() + within;
+        let deadline = Instant::now() + time_limit;
         let address = self.address()?;
         let request = Bytes::from(encode(message));
         let called =
             self.network.peers.call(self.target, &address, Channel::Raft, request, deadline);
-        let answer = called.await.map_err(|error| {
+        let response = called.await.map_err(|error| {
             if matches!(error, CallError::Rejected(PeerRejection::StorageFull)) {
                 self.network.budget.voters().report_full(self.target);
             }
@@ -123,7 +123,7 @@ impl RaftClient {
         })?;
         // An undecodable response means that the peer runs another version. `Unreachable` makes
         // openraft back off before retrying.
-        decode(&answer).map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))
+        decode(&response).map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))
     }
 
     /// Fails if the target is blocked because it has lost log entries that it acknowledged.
@@ -132,12 +132,12 @@ impl RaftClient {
     /// never reports a conflict below its match index (it would retry forever, or fail an
     /// assertion). Its earlier acknowledgements still count, like those of a dead member. The
     /// member is told what it lacks, and fences itself until it has recovered those entries.
-    async fn check_not_blocked(&self, within: Duration) -> CallResult<()> {
+    async fn check_not_blocked(&self, time_limit: Duration) -> CallResult<()> {
         let (promises, node) = (&self.network.promises, NodeId(self.target));
         if !promises.is_blocked(node) {
             return Ok(());
         }
-        if self.call::<bool>(&RaftMessage::CheckPromises(promises.get(node)), within).await? {
+        if self.call::<bool>(&RaftMessage::CheckPromises(promises.get(node)), time_limit).await? {
             promises.unblock_and_reset(node);
             return Ok(());
         }
@@ -146,16 +146,16 @@ impl RaftClient {
 
     /// Rejects a response with an implausibly high term, because Raft adopts terms from responses
     /// as well as from requests.
-    fn validate_term(&self, peer_vote: &Vote, own: &Vote) -> CallResult<()> {
-        check_term(peer_vote, own.leader_id().term).map_err(|why| {
-            self.network.invalid_messages.record(NodeId(self.target), why);
-            Unreachable::new(&why).into()
+    fn validate_term(&self, peer_vote: &Vote, own_vote: &Vote) -> CallResult<()> {
+        check_term(peer_vote, own_vote.leader_id().term).map_err(|reason| {
+            self.network.invalid_messages.record(NodeId(self.target), reason);
+            Unreachable::new(&reason).into()
         })
     }
 
     fn lost_entries(&self) -> RPCError<TypeConfig> {
-        let what = format!("node {} lacks entries that it had acknowledged", self.target);
-        RPCError::Unreachable(Unreachable::new(&AnyError::error(what)))
+        let description = format!("node {} lacks entries that it had acknowledged", self.target);
+        RPCError::Unreachable(Unreachable::new(&AnyError::error(description)))
     }
 
     /// Fails if this node is fenced because it may have lost votes or log entries. It must then act
@@ -173,8 +173,8 @@ impl RaftClient {
         }
         let address = self.network.addresses.peer_address(NodeId(self.target));
         address.ok_or_else(|| {
-            let what = format!("the address of node {} is unknown", self.target);
-            Unreachable::new(&AnyError::error(what))
+            let description = format!("the address of node {} is unknown", self.target);
+            Unreachable::new(&AnyError::error(description))
         })
     }
 }
@@ -188,23 +188,23 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         option: RPCOption,
     ) -> CallResult<AppendEntriesResponse<TypeConfig>> {
         if request.entries.is_empty() && self.network.heartbeats_paused.load(Ordering::Relaxed) {
-            let what =
+            let description =
                 AnyError::error("heartbeats are paused because this leader cannot reach a quorum");
-            return Err(Unreachable::new(&what).into());
+            return Err(Unreachable::new(&description).into());
         }
         self.check_not_blocked(option.hard_ttl()).await?;
-        let cut_below = self.network.min_send_index.load(Ordering::Relaxed);
-        if request.entries.last().is_some_and(|last| last.log_id.index() < cut_below) {
+        let min_index = self.network.min_send_index.load(Ordering::Relaxed);
+        if request.entries.last().is_some_and(|last| last.log_id.index() < min_index) {
             // The error makes openraft replan. It then sends a snapshot instead of entries that are
             // due to be purged.
             tracing::warn!(
                 node = self.target,
                 "a member replicates too slowly: sending a snapshot instead"
             );
-            let what = AnyError::error("these entries are about to be purged");
-            return Err(NetworkError::new(&what).into());
+            let description = AnyError::error("these entries are about to be purged");
+            return Err(NetworkError::new(&description).into());
         }
-        let within = if request.entries.is_empty() {
+        let time_limit = if request.entries.is_empty() {
             option.hard_ttl()
         } else {
             option.hard_ttl().max(APPEND_TIMEOUT_MIN)
@@ -212,31 +212,33 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         // Cap the commit index at this node's durable index, because followers take it as proof
         // that this node has those entries on disk.
         request.leader_commit = self.network.durable.durable_up_to(request.leader_commit);
-        let (vote, before, committed) = (request.vote, request.prev_log_id, request.leader_commit);
-        let last = request.entries.last().map(|entry| entry.log_id).or(before);
-        let answer = self.call(&RaftMessage::Append(request), within).await?;
+        let (vote, prev_log_id, committed) =
+            (request.vote, request.prev_log_id, request.leader_commit);
+        let last = request.entries.last().map(|entry| entry.log_id).or(prev_log_id);
+        let response = self.call(&RaftMessage::Append(request), time_limit).await?;
         let (promises, node) = (&self.network.promises, NodeId(self.target));
-        match (&answer, before) {
+        match (&response, prev_log_id) {
             (AppendEntriesResponse::Success, _) => {
                 promises.record_ack(node, &vote, last, committed)
             }
-            (AppendEntriesResponse::PartialSuccess(taken), _)
-                if !(before..=last).contains(taken) =>
+            (AppendEntriesResponse::PartialSuccess(matched), _)
+                if !(prev_log_id..=last).contains(matched) =>
             {
-                let what = AnyError::error("the follower acknowledged entries that were not sent");
-                return Err(Unreachable::new(&what).into());
+                let description =
+                    AnyError::error("the follower acknowledged entries that were not sent");
+                return Err(Unreachable::new(&description).into());
             }
             (AppendEntriesResponse::PartialSuccess(last), _) => {
                 promises.record_ack(node, &vote, *last, committed);
             }
-            (AppendEntriesResponse::Conflict, Some(before))
-                if !promises.may_lack(node, &vote, &before) =>
+            (AppendEntriesResponse::Conflict, Some(prev_log_id))
+                if !promises.may_lack(node, &vote, &prev_log_id) =>
             {
                 promises.block(node);
                 FENCED_MEMBERS.inc();
                 tracing::error!(
                     %node,
-                    index = before.index(),
+                    index = prev_log_id.index(),
                     "a member lacks an entry that it had acknowledged: ignoring its responses"
                 );
                 return Err(self.lost_entries());
@@ -246,7 +248,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
             }
             (AppendEntriesResponse::Conflict, _) => {}
         }
-        Ok(answer)
+        Ok(response)
     }
 
     fn stream_append<S>(
@@ -268,15 +270,15 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> CallResult<VoteResponse<TypeConfig>> {
-        let (node, own) = (NodeId(self.target), request.vote);
+        let (node, own_vote) = (NodeId(self.target), request.vote);
         self.check_not_blocked(option.hard_ttl()).await?;
-        let answer: VoteResponse<_> =
+        let response: VoteResponse<_> =
             self.call(&RaftMessage::Vote(request), option.hard_ttl()).await?;
-        self.validate_term(&answer.vote, &own)?;
+        self.validate_term(&response.vote, &own_vote)?;
         // Whether or not the vote was granted, the response carries the vote that the peer has
         // persisted.
-        self.network.promises.record_vote(node, &answer.vote);
-        Ok(answer)
+        self.network.promises.record_vote(node, &response.vote);
+        Ok(response)
     }
 
     // Must be implemented: openraft's default grants every pre-vote.
@@ -286,11 +288,11 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         option: RPCOption,
     ) -> CallResult<VoteResponse<TypeConfig>> {
         self.check_not_blocked(option.hard_ttl()).await?;
-        let own = request.vote;
-        let answer: VoteResponse<_> =
+        let own_vote = request.vote;
+        let response: VoteResponse<_> =
             self.call(&RaftMessage::PreVote(request), option.hard_ttl()).await?;
-        self.validate_term(&answer.vote, &own)?;
-        Ok(answer)
+        self.validate_term(&response.vote, &own_vote)?;
+        Ok(response)
     }
 
     async fn full_snapshot(
@@ -315,16 +317,16 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
             self.network.peers.send(self.target, &address, header, chunks(file), SNAPSHOT_TIMEOUTS);
         let sent = tokio::select! {
             closed = cancel => Err(closed.into()),
-            answer = sent => {
-                let answer = answer.map_err(|error| rpc_error(&error))?;
+            response = sent => {
+                let response = response.map_err(|error| rpc_error(&error))?;
                 SNAPSHOT_SENDS.inc();
-                let answer: SnapshotResponse<TypeConfig> = decode(&answer)
+                let response: SnapshotResponse<TypeConfig> = decode(&response)
                     .map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))?;
-                self.validate_term(&answer.vote, &vote)?;
-                if answer.vote.leader_id() == vote.leader_id() {
+                self.validate_term(&response.vote, &vote)?;
+                if response.vote.leader_id() == vote.leader_id() {
                     self.network.promises.record_committed(NodeId(self.target), last);
                 }
-                Ok(answer)
+                Ok(response)
             }
         };
         drop(source);

@@ -42,7 +42,7 @@ pub(crate) fn coalesce_commits(
         {
             request = next;
         }
-        let is_busy = request.entries.iter().map(bytes).sum::<usize>() >= BUSY_BYTES;
+        let is_busy = request.entries.iter().map(payload_bytes).sum::<usize>() >= BUSY_BYTES;
         let (commit, since) = last_sent
             .filter(|(_, since): &(_, Instant)| is_busy && since.elapsed() < COMMIT_UPDATE_INTERVAL)
             .unwrap_or_else(|| (request.leader_commit, Instant::now()));
@@ -51,7 +51,7 @@ pub(crate) fn coalesce_commits(
     })
 }
 
-fn bytes(entry: &Entry) -> usize {
+fn payload_bytes(entry: &Entry) -> usize {
     if let EntryPayload::Normal(proposal) = &entry.payload { proposal.0.len() } else { 0 }
 }
 
@@ -62,7 +62,7 @@ mod tests {
 
     /// Feeds in one request per payload size, where request `n` has commit index `n`. Returns the
     /// commit indexes actually sent.
-    async fn sent(made: &[usize], round_trip: Duration) -> Vec<u64> {
+    async fn sent_commit_indexes(inputs: &[usize], round_trip: Duration) -> Vec<u64> {
         let request = |(commit, &bytes)| Request {
             vote: Vote::new_committed(1, 1),
             prev_log_id: None,
@@ -75,12 +75,12 @@ mod tests {
                 .into_iter()
                 .collect(),
         };
-        let made = stream::iter((0..).zip(made).map(request)).chain(stream::pending());
+        let inputs = stream::iter((0..).zip(inputs).map(request)).chain(stream::pending());
         let send = async |request: Request| {
             tokio::time::advance(round_trip).await;
             index_of(request.leader_commit.as_ref())
         };
-        coalesce_commits(made)
+        coalesce_commits(inputs)
             .then(send)
             .take_until(tokio::time::sleep(COMMIT_UPDATE_INTERVAL * 9))
             .collect()
@@ -89,14 +89,20 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_a_commit_between_busy_requests_is_left_out() {
-        let made = [0, 9, 0, BUSY_BYTES, 0, BUSY_BYTES, BUSY_BYTES, 0];
-        assert_eq!(sent(&made, COMMIT_UPDATE_INTERVAL).await, [0, 1, 2, 3, 5, 6, 7]);
+        let inputs = [0, 9, 0, BUSY_BYTES, 0, BUSY_BYTES, BUSY_BYTES, 0];
+        assert_eq!(
+            sent_commit_indexes(&inputs, COMMIT_UPDATE_INTERVAL).await,
+            [0, 1, 2, 3, 5, 6, 7]
+        );
     }
 
     #[tokio::test(start_paused = true)]
     async fn commit_index_is_coalesced_only_under_load() {
         let (busy, round_trip) = (BUSY_BYTES, COMMIT_UPDATE_INTERVAL * 2 / 5);
-        assert_eq!(sent(&[busy; 7], round_trip).await, [0, 0, 0, 3, 3, 3, 6]);
-        assert_eq!(sent(&[busy, busy, 9, busy, busy, 0], round_trip).await, [0, 0, 2, 3, 3, 5]);
+        assert_eq!(sent_commit_indexes(&[busy; 7], round_trip).await, [0, 0, 0, 3, 3, 3, 6]);
+        assert_eq!(
+            sent_commit_indexes(&[busy, busy, 9, busy, busy, 0], round_trip).await,
+            [0, 0, 2, 3, 3, 5]
+        );
     }
 }

@@ -54,8 +54,8 @@ pub(crate) fn term(raft: &Raft) -> u64 {
 
 /// Options for a strict `ReadIndex` read, which needs a fresh round of heartbeats and does not rely
 /// on a lease.
-pub(crate) fn read_index(within: Duration) -> LinearizerOption {
-    LinearizerOption::new(Some(Duration::ZERO), true).with_wait_timeout(within)
+pub(crate) fn read_index(time_limit: Duration) -> LinearizerOption {
+    LinearizerOption::new(Some(Duration::ZERO), true).with_wait_timeout(time_limit)
 }
 
 /// Advances to `term`, if not already there, by persisting a vote for a nonexistent node. This node

@@ -34,17 +34,17 @@ impl Readiness {
         let _ = self.committed.set(committed);
     }
 
-    pub(crate) fn is_reached(&self, now: LogProgress) -> bool {
+    pub(crate) fn is_reached(&self, progress: LogProgress) -> bool {
         if self.reached.load(Ordering::Relaxed) {
             return true;
         }
         // A leader receives no commit index and needs none: its own log has every committed entry.
         let committed = match self.committed.get() {
             Some(committed) => *committed,
-            None if now.is_leader => 0,
+            None if progress.is_leader => 0,
             None => return false,
         };
-        let reached = now.applied >= self.opened_at.min(now.last).max(committed);
+        let reached = progress.applied >= self.opened_at.min(progress.last).max(committed);
         self.reached.fetch_or(reached, Ordering::Relaxed) || reached
     }
 }
@@ -79,9 +79,9 @@ mod tests {
 
     #[test]
     fn a_leader_waits_for_its_own_log() {
-        let leads = |applied| LogProgress { is_leader: true, ..at(applied, 11) };
+        let as_leader = |applied| LogProgress { is_leader: true, ..at(applied, 11) };
         let readiness = Readiness::new(10);
-        assert!(!readiness.is_reached(leads(9)));
-        assert!(readiness.is_reached(leads(10)));
+        assert!(!readiness.is_reached(as_leader(9)));
+        assert!(readiness.is_reached(as_leader(10)));
     }
 }

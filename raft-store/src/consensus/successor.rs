@@ -13,7 +13,7 @@ use crate::types::{TypeConfig, Vote};
 
 /// From this state format version on, only the candidate that the leader chose may claim a
 /// leadership transfer.
-pub(crate) const SUCCESSOR_FORMAT: u16 = 4;
+pub(crate) const TRANSFER_CHECK_FORMAT: u16 = 4;
 /// How long a voter waits for the leader's transfer announcement, which can arrive after the
 /// target's vote request.
 const ANNOUNCEMENT_WAIT: Duration = Duration::from_millis(100);
@@ -30,8 +30,8 @@ impl TransferTarget {
     }
 
     pub(crate) async fn matches(&self, candidate: &Vote) -> bool {
-        let mut named = self.0.subscribe();
-        timeout(ANNOUNCEMENT_WAIT, named.wait_for(|named| named.as_ref() == Some(candidate)))
+        let mut target = self.0.subscribe();
+        timeout(ANNOUNCEMENT_WAIT, target.wait_for(|target| target.as_ref() == Some(candidate)))
             .await
             .is_ok()
     }

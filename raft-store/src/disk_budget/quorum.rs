@@ -15,14 +15,14 @@ pub(crate) struct VoterDisks {
 }
 
 impl VoterDisks {
-    pub(crate) fn lead(&mut self, me: u64, halves: &[BTreeSet<u64>]) {
-        self.own_id = me;
-        if self.voter_sets != halves {
-            self.voter_sets = halves.to_vec();
+    pub(crate) fn set_voters(&mut self, own_id: u64, voter_sets: &[BTreeSet<u64>]) {
+        self.own_id = own_id;
+        if self.voter_sets != voter_sets {
+            self.voter_sets = voter_sets.to_vec();
         }
     }
 
-    pub(crate) fn follow(&mut self) {
+    pub(crate) fn clear(&mut self) {
         *self = Self::default();
     }
 
@@ -45,14 +45,16 @@ impl VoterDisks {
     pub(crate) fn is_quorum(&self, predicate: impl Fn(&DiskStatus) -> bool) -> bool {
         let counts =
             |node: &&u64| **node == self.own_id || self.reported.get(node).is_none_or(&predicate);
-        self.voter_sets.iter().all(|half| half.iter().filter(counts).count() > half.len() / 2)
+        self.voter_sets
+            .iter()
+            .all(|voter_set| voter_set.iter().filter(counts).count() > voter_set.len() / 2)
     }
 
     /// Returns the best disk state that a majority in every voter set reaches. Voters that have not
     /// reported count as `Ok`, and so does this node, whose disk the caller checks.
-    pub(crate) fn quorum(&self) -> StorageState {
-        let of_half = |half: &BTreeSet<u64>| {
-            let mut states: Vec<StorageState> = half
+    pub(crate) fn quorum_state(&self) -> StorageState {
+        let majority_state = |voter_set: &BTreeSet<u64>| {
+            let mut states: Vec<StorageState> = voter_set
                 .iter()
                 .map(|node| match self.reported.get(node) {
                     Some(storage) if *node != self.own_id => storage.state,
@@ -62,7 +64,7 @@ impl VoterDisks {
             states.sort_unstable_by(|one, other| other.cmp(one));
             states.get(states.len() / 2).copied().unwrap_or(StorageState::Ok)
         };
-        self.voter_sets.iter().map(of_half).min().unwrap_or(StorageState::Ok)
+        self.voter_sets.iter().map(majority_state).min().unwrap_or(StorageState::Ok)
     }
 }
 
@@ -73,7 +75,7 @@ mod tests {
     #[test]
     fn quorum_state_is_the_best_that_a_majority_reaches() {
         use StorageState::{Full, Low, Ok};
-        for (halves, reported, quorum) in [
+        for (voter_sets, reported, quorum) in [
             (vec![vec![1, 2, 3]], vec![], Ok),
             (vec![vec![1, 2, 3]], vec![(2, Full)], Ok),
             (vec![vec![1, 2, 3]], vec![(2, Full), (3, Low)], Low),
@@ -85,15 +87,17 @@ mod tests {
             (vec![vec![1, 2, 3]], vec![(4, Full), (5, Full), (1, Full), (2, Full)], Ok),
         ] {
             let mut voters = VoterDisks::default();
-            let halves: Vec<BTreeSet<u64>> =
-                halves.into_iter().map(|half: Vec<u64>| half.into_iter().collect()).collect();
-            voters.lead(1, &halves);
+            let voter_sets: Vec<BTreeSet<u64>> = voter_sets
+                .into_iter()
+                .map(|voter_set: Vec<u64>| voter_set.into_iter().collect())
+                .collect();
+            voters.set_voters(1, &voter_sets);
             for (node, state) in &reported {
                 voters.report(*node, DiskStatus { state: *state, free_bytes: 7 });
             }
-            assert_eq!(voters.quorum(), quorum, "{halves:?}, {reported:?}");
-            voters.follow();
-            assert_eq!(voters.quorum(), Ok);
+            assert_eq!(voters.quorum_state(), quorum, "{voter_sets:?}, {reported:?}");
+            voters.clear();
+            assert_eq!(voters.quorum_state(), Ok);
         }
     }
 }

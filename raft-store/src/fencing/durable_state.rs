@@ -26,19 +26,19 @@ impl DurableState {
 
     /// Describes a vote or acknowledged entry that a peer has seen from this node but that is
     /// missing on disk. Returns `None` if nothing is missing.
-    pub(crate) fn broken_promise(&self, promised: &PeerPromises) -> Option<String> {
+    pub(crate) fn find_lost_data(&self, promised: &PeerPromises) -> Option<String> {
         let vote = self.vote();
-        if let Some(given) = promised.vote
-            && !vote.is_some_and(|vote| may_follow(&vote, &given))
+        if let Some(cast_vote) = promised.vote
+            && !vote.is_some_and(|vote| may_follow(&vote, &cast_vote))
         {
-            let found = vote.map_or_else(
+            let stored = vote.map_or_else(
                 || "none".into(),
                 |vote| format!("node {} in term {}", vote.leader_id.voted_for, vote.leader_id.term),
             );
-            let given = given.leader_id();
+            let cast_vote = cast_vote.leader_id();
             return Some(format!(
-                "it voted for node {} in term {}, and the last vote here is for {found}",
-                given.voted_for, given.term
+                "it voted for node {} in term {}, and the last vote here is for {stored}",
+                cast_vote.voted_for, cast_vote.term
             ));
         }
         // Check acknowledged entries only if the leader is unchanged, because a later leader may
@@ -47,10 +47,10 @@ impl DurableState {
             .accepted
             .filter(|(leader, _)| vote.is_some_and(|vote| is_same_leader(&vote, leader)))
             .map(|(_, last)| last);
-        for (did, entry) in [("acknowledged", accepted), ("held the committed", promised.held)] {
+        for (action, entry) in [("acknowledged", accepted), ("held the committed", promised.held)] {
             if let Some(entry) = entry.filter(|entry| !self.holds(entry)) {
                 return Some(format!(
-                    "it {did} entry {} of term {}, and the log here ends at {}",
+                    "it {action} entry {} of term {}, and the log here ends at {}",
                     entry.index(),
                     **entry.committed_leader_id(),
                     self.log.state().last.map_or(0, |(index, _)| index),
@@ -82,20 +82,20 @@ impl DurableState {
     }
 
     fn entry(&self, index: u64) -> Option<LogId> {
-        let found = self.log.read(index..=index).ok()?;
-        found.first().map(|entry| log_id(entry.term, entry.index))
+        let stored = self.log.read(index..=index).ok()?;
+        stored.first().map(|entry| log_id(entry.term, entry.index))
     }
 }
 
-/// Whether the stored `vote` is consistent with this node having cast `given` earlier. The two may
+/// Whether the stored `vote` is consistent with this node having cast `cast_vote` earlier. The two may
 /// name different nodes in the same term, because a node overwrites its vote when it hears from
 /// that term's elected leader.
-fn may_follow(vote: &Vote, given: &Vote) -> bool {
-    let elected = vote.committed && !given.committed;
-    let (vote, given) = (vote.leader_id(), given.leader_id());
-    match vote.term.cmp(&given.term) {
+fn may_follow(vote: &Vote, cast_vote: &Vote) -> bool {
+    let elected = vote.committed && !cast_vote.committed;
+    let (vote, cast_vote) = (vote.leader_id(), cast_vote.leader_id());
+    match vote.term.cmp(&cast_vote.term) {
         Ordering::Greater => true,
-        Ordering::Equal => elected || vote.voted_for == given.voted_for,
+        Ordering::Equal => elected || vote.voted_for == cast_vote.voted_for,
         Ordering::Less => false,
     }
 }

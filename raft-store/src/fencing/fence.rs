@@ -36,11 +36,11 @@ pub struct FenceReason {
 
 impl fmt::Display for FenceReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { by, what, .. } = self;
+        let Self { by, what: description, .. } = self;
         write!(
             f,
             "node {by} reports that this node has lost a vote or an acknowledged log entry \
-             ({what}). Either node may be wrong, so do not delete any data. This node is fenced: \
+             ({description}). Either node may be wrong, so do not delete any data. This node is fenced: \
              it neither votes nor acknowledges log entries until all other voters respond and \
              have a leader without it. If that is not possible, see `strongroom end-doubt --help`"
         )
@@ -53,7 +53,7 @@ impl fmt::Display for FenceReason {
 pub(crate) enum PromiseCheck {
     /// This node still has every vote and log entry that the peer reported, or an operator has
     /// overruled that peer.
-    Kept,
+    Passed,
     Fenced,
 }
 
@@ -78,19 +78,12 @@ impl FenceState {
         invalid_messages: Arc<InvalidMessageMonitor>,
     ) -> Result<Self, OpenError> {
         let (files, path) = (Arc::clone(&config.files), config.dir.join("doubt.json"));
-        let kept = match read(&*files, &path) {
+        let stored = match read(&*files, &path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             text => text.and_then(|text| Ok(Some(serde_json::from_slice(&text)?))),
         };
-        let now = watch::Sender::new(kept.map_err(OpenError::io(&path))?);
-        Ok(Self {
-            reason: now,
-            overruled: Mutex::default(),
-            durable,
-            invalid_messages,
-            files,
-            path,
-        })
+        let reason = watch::Sender::new(stored.map_err(OpenError::io(&path))?);
+        Ok(Self { reason, overruled: Mutex::default(), durable, invalid_messages, files, path })
     }
 
     pub(crate) fn watch(&self) -> watch::Receiver<Option<FenceReason>> {
@@ -114,26 +107,26 @@ impl FenceState {
     ) -> Result<PromiseCheck, OpenError> {
         let term_of = |vote: Option<Vote>| vote.map_or(0, |it| it.leader_id().term);
         let mut promised = *promised;
-        if let Err(why) = check_promised(&promised, term_of(self.durable.vote())) {
-            self.invalid_messages.record(by, why);
+        if let Err(reason) = check_promised(&promised, term_of(self.durable.vote())) {
+            self.invalid_messages.record(by, reason);
             // Ignore only the invalid vote. The peer's report about log entries may still be true.
             promised.vote = None;
         }
         let overruled = self.overruled();
-        let broken = self.durable.broken_promise(&promised).filter(|_| !overruled.contains(&by));
-        let Some(what) = broken else { return Ok(PromiseCheck::Kept) };
+        let lost_data = self.durable.find_lost_data(&promised).filter(|_| !overruled.contains(&by));
+        let Some(description) = lost_data else { return Ok(PromiseCheck::Passed) };
         let term = term_of(promised.vote);
         match self.current() {
             Some(first) if first.by != by => {
-                let knows = format!("nodes {} and {}", first.by.min(by), first.by.max(by));
-                return Err(OpenError::RolledBack { knows, what });
+                let reporter = format!("nodes {} and {}", first.by.min(by), first.by.max(by));
+                return Err(OpenError::RolledBack { reporter, detail: description });
             }
             Some(first) if first.term >= term => {}
             Some(_) | None => {
-                let doubt = FenceReason { by, what, term };
-                tracing::error!("{doubt}");
-                let text = serde_json::to_vec(&doubt).expect("numbers and text encode");
-                self.reason.send_replace(Some(doubt));
+                let fence_reason = FenceReason { by, what: description, term };
+                tracing::error!("{fence_reason}");
+                let text = serde_json::to_vec(&fence_reason).expect("numbers and text encode");
+                self.reason.send_replace(Some(fence_reason));
                 write_durably(&*self.files, &self.path, &text)
                     .map_err(OpenError::io(&self.path))?;
             }
@@ -148,14 +141,14 @@ impl FenceState {
     }
 
     /// Lifts the fence, unless a newer data-loss report has replaced the given one.
-    pub(crate) fn lift(&self, doubt: &FenceReason) -> io::Result<()> {
+    pub(crate) fn lift(&self, fence_reason: &FenceReason) -> io::Result<()> {
         let _changing = self.overruled();
-        if self.current().as_ref() == Some(doubt) {
+        if self.current().as_ref() == Some(fence_reason) {
             // No fsync is needed: if the fence file reappears after a power loss, the fence is
             // simply lifted again.
             remove_if_exists(&*self.files, &self.path)?;
             self.reason.send_replace(None);
-            tracing::warn!(by = %doubt.by, "this node is no longer fenced: it votes and acknowledges log entries again");
+            tracing::warn!(by = %fence_reason.by, "this node is no longer fenced: it votes and acknowledges log entries again");
         }
         Ok(())
     }

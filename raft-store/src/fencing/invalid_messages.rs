@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use crate::consensus::leader_contact::LeaderContact;
 use crate::consensus::raft::{Raft, skip_to_term, term};
 use crate::fencing::validation::{InvalidMessage, TERM_JUMP_MAX};
-use crate::metrics::INCREDIBLE_MESSAGES;
+use crate::metrics::INVALID_MESSAGES;
 
 /// The minimum time between two log lines about invalid messages.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
@@ -24,7 +24,7 @@ pub(crate) struct InvalidMessageMonitor {
 
 impl InvalidMessageMonitor {
     pub(crate) fn record(&self, node: NodeId, why: InvalidMessage) {
-        INCREDIBLE_MESSAGES.inc();
+        INVALID_MESSAGES.inc();
         if matches!(why, InvalidMessage::Term { .. }) {
             self.term_rejected.notify_waiters();
         }

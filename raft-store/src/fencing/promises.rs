@@ -40,22 +40,22 @@ struct PeerRecord {
 }
 
 impl PromiseTracker {
-    pub(crate) fn record_vote(&self, by: NodeId, vote: &Vote) {
+    pub(crate) fn record_vote(&self, member: NodeId, vote: &Vote) {
         let mut members = self.members();
-        raise_vote(&mut members.entry(by).or_default().promised, vote);
+        raise_vote(&mut members.entry(member).or_default().promised, vote);
     }
 
-    /// Records that member `by` acknowledged entries up to `last` to the leader identified by
+    /// Records that member `member` acknowledged entries up to `last` to the leader identified by
     /// `vote`, whose commit position was `committed`.
     pub(crate) fn record_ack(
         &self,
-        by: NodeId,
+        member: NodeId,
         vote: &Vote,
         last: Option<LogId>,
         committed: Option<LogId>,
     ) {
         let mut members = self.members();
-        let promised = &mut members.entry(by).or_default().promised;
+        let promised = &mut members.entry(member).or_default().promised;
         raise_vote(promised, vote);
         let Some(last) = last else { return };
         promised.accepted = match promised.accepted {
@@ -70,14 +70,14 @@ impl PromiseTracker {
         };
         // Both log IDs come from the same leader's log, so the lower one is both committed and
         // stored on the member.
-        let held = committed.map(|committed| committed.min(last));
-        promised.held = promised.held.max(held);
+        let stored_commit = committed.map(|committed| committed.min(last));
+        promised.held = promised.held.max(stored_commit);
     }
 
-    /// Records that member `by` has durably stored this committed entry.
-    pub(crate) fn record_committed(&self, by: NodeId, committed: Option<LogId>) {
+    /// Records that member `member` has durably stored this committed entry.
+    pub(crate) fn record_committed(&self, member: NodeId, committed: Option<LogId>) {
         let mut members = self.members();
-        let promised = &mut members.entry(by).or_default().promised;
+        let promised = &mut members.entry(member).or_default().promised;
         promised.held = promised.held.max(committed);
     }
 
@@ -88,9 +88,9 @@ impl PromiseTracker {
     /// Whether `member` can legitimately lack `entry`: it neither acknowledged it to this leader
     /// nor stored it as committed.
     pub(crate) fn may_lack(&self, member: NodeId, leader: &Vote, entry: &LogId) -> bool {
-        let PeerPromises { accepted, held, .. } = self.get(member);
+        let PeerPromises { accepted, held: stored_commit, .. } = self.get(member);
         let accepted = accepted.filter(|(to, _)| is_same_leader(to, leader)).map(|(_, last)| last);
-        accepted.max(held).is_none_or(|last| last.index() < entry.index())
+        accepted.max(stored_commit).is_none_or(|last| last.index() < entry.index())
     }
 
     /// Marks a member that has lost log entries, so that its responses are ignored.

@@ -38,7 +38,7 @@ pub(crate) struct ResyncTask {
     pub(crate) raft: Raft,
     pub(crate) fence_state: Arc<FenceState>,
     pub(crate) durable: DurableState,
-    pub(crate) others: RecoveryClient,
+    pub(crate) client: RecoveryClient,
     pub(crate) snapshots: Arc<SnapshotDirectory>,
     pub(crate) fatal: FatalSignal,
 }
@@ -78,17 +78,19 @@ impl ResyncTask {
     }
 
     async fn try_resync(&self) -> Result<(), ResyncError> {
-        let answered = compare(&self.fence_state, &self.others).await?;
+        let responders = compare(&self.fence_state, &self.client).await?;
         let Some(reason) = self.fence_state.current() else { return Ok(()) };
         let confirmation = self.confirm_leader().await;
         // Prefer the leader's voter list, because this node may have lost the latest membership
         // entry.
-        let own = || {
+        let local_voters = || {
             self.raft.metrics().borrow_watched().membership_config.voter_ids().map(NodeId).collect()
         };
-        let voters =
-            confirmation.as_ref().map_or_else(own, |confirmation| confirmation.voters.clone());
-        let is_silent = |voter: &NodeId| *voter != self.others.own_id && !answered.contains(voter);
+        let voters = confirmation
+            .as_ref()
+            .map_or_else(local_voters, |confirmation| confirmation.voters.clone());
+        let is_silent =
+            |voter: &NodeId| *voter != self.client.own_id && !responders.contains(voter);
         if let Some(silent) = voters.into_iter().find(is_silent) {
             return Err(ResyncError::NoResponse(silent));
         }
@@ -102,9 +104,9 @@ impl ResyncTask {
     /// log.
     async fn confirm_leader(&self) -> Option<LeaderConfirmation> {
         let vote = self.raft.metrics().borrow_watched().vote;
-        let leader = self.others.find(NodeId(vote.leader_id().voted_for))?;
+        let leader = self.client.find(NodeId(vote.leader_id().voted_for))?;
         let confirmation: LeaderConfirmation = self
-            .others
+            .client
             .query(&leader, &RaftMessage::LeaderConfirmation, LEADER_TIMEOUT)
             .await
             .ok()?;
@@ -126,8 +128,8 @@ impl ResyncTask {
             sleep(ENTRIES_TIMEOUT / 50).await;
         }
         let leader =
-            self.others.find(NodeId(vote.leader_id().voted_for)).ok_or(ResyncError::NoLeader)?;
-        let fetcher = SnapshotFetcher { others: self.others.clone(), runtime: Handle::current() };
+            self.client.find(NodeId(vote.leader_id().voted_for)).ok_or(ResyncError::NoLeader)?;
+        let fetcher = SnapshotFetcher { client: self.client.clone(), runtime: Handle::current() };
         let fetched = fetcher.fetch_from(&[leader], &self.snapshots, last.index()).await;
         let snapshot = fetched.map_err(io::Error::other)?;
         let (path, meta) = (snapshot.path.clone(), snapshot.meta.clone());

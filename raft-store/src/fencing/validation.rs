@@ -17,8 +17,8 @@ pub(crate) const TERM_JUMP_MAX: u64 = 1 << 32;
 
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 pub(crate) enum InvalidMessage {
-    #[error("term {told} is more than 2^32 above this node's term {own}")]
-    Term { told: u64, own: u64 },
+    #[error("term {peer_term} is more than 2^32 above this node's term {own_term}")]
+    Term { peer_term: u64, own_term: u64 },
     #[error("a vote request claims that its candidate is already elected")]
     CandidateAlreadyElected,
     #[error("the sender of the log entries is not an elected leader")]
@@ -27,10 +27,10 @@ pub(crate) enum InvalidMessage {
     EntriesOutOfOrder,
 }
 
-pub(crate) fn check_term(told: &Vote, own_term: u64) -> Result<(), InvalidMessage> {
-    let told = told.leader_id().term;
-    if told.saturating_sub(own_term) > TERM_JUMP_MAX {
-        Err(InvalidMessage::Term { told, own: own_term })
+pub(crate) fn check_term(peer: &Vote, own_term: u64) -> Result<(), InvalidMessage> {
+    let peer = peer.leader_id().term;
+    if peer.saturating_sub(own_term) > TERM_JUMP_MAX {
+        Err(InvalidMessage::Term { peer_term: peer, own_term })
     } else {
         Ok(())
     }
@@ -93,19 +93,20 @@ mod tests {
 
     #[test]
     fn term_is_accepted_up_to_the_jump_limit() {
-        for (told, is_valid) in
+        for (peer, is_valid) in
             [(0, true), (7 + TERM_JUMP_MAX, true), (8 + TERM_JUMP_MAX, false), (u64::MAX, false)]
         {
-            assert_eq!(check_term(&Vote::new(told, 2), 7).is_ok(), is_valid, "{told}");
+            assert_eq!(check_term(&Vote::new(peer, 2), 7).is_ok(), is_valid, "{peer}");
         }
     }
 
     #[test]
     fn snapshot_term_must_not_exceed_leader_term() {
-        let of = |term| SnapshotMeta { last_log_id: Some(log_id(term, 9)), ..Default::default() };
-        assert_eq!(check_snapshot(&Vote::new_committed(3, 1), &of(3), 3), Ok(()));
+        let meta_with_term =
+            |term| SnapshotMeta { last_log_id: Some(log_id(term, 9)), ..Default::default() };
+        assert_eq!(check_snapshot(&Vote::new_committed(3, 1), &meta_with_term(3), 3), Ok(()));
         assert_eq!(
-            check_snapshot(&Vote::new_committed(3, 1), &of(4), 3),
+            check_snapshot(&Vote::new_committed(3, 1), &meta_with_term(4), 3),
             Err(InvalidMessage::EntriesOutOfOrder)
         );
     }

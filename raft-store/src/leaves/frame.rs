@@ -44,8 +44,8 @@ impl LeafFrame {
             (batch.first, batch.end(), hashes.len() + batch.bundle.len());
         let numbers = [first, end, body_bytes as u64].map(u64::to_be_bytes);
         let header = [MAGIC, numbers.as_flattened(), &before, &after].concat();
-        let sum = crc32c::crc32c(&header).to_be_bytes();
-        file.write_all_at(&[&header[..], &sum, hashes, &batch.bundle].concat(), offset)?;
+        let checksum = crc32c::crc32c(&header).to_be_bytes();
+        file.write_all_at(&[&header[..], &checksum, hashes, &batch.bundle].concat(), offset)?;
         Ok(Self { first, end, before, after, offset, body_bytes })
     }
 
@@ -80,8 +80,8 @@ impl LeafFrame {
                 frames.push(frame);
                 continue;
             }
-            let left = usize::try_from(size - offset - 1).unwrap_or(usize::MAX);
-            let mut ahead = vec![0; left.min(SEARCH_WINDOW_BYTES)];
+            let remaining = usize::try_from(size - offset - 1).unwrap_or(usize::MAX);
+            let mut ahead = vec![0; remaining.min(SEARCH_WINDOW_BYTES)];
             drop(file.read_exact_at(&mut ahead, offset + 1));
             let next = ahead.windows(MAGIC.len()).position(|bytes| bytes == MAGIC);
             offset += 1 + next.unwrap_or(ahead.len() - MAGIC.len()) as u64;
@@ -90,7 +90,7 @@ impl LeafFrame {
     }
 
     fn parse(header: &[u8], offset: u64) -> Option<Self> {
-        let (summed, sum) = header.split_last_chunk()?;
+        let (summed, checksum) = header.split_last_chunk()?;
         let (numbers, roots) = summed.strip_prefix(MAGIC)?.split_at(24);
         let (&[first, end, bytes], &[before, after]) = (numbers.as_chunks().0, roots.as_chunks().0)
         else {
@@ -98,8 +98,8 @@ impl LeafFrame {
         };
         let [first, end, bytes] = [first, end, bytes].map(u64::from_be_bytes);
         let body_bytes = usize::try_from(bytes).ok().filter(|bytes| *bytes <= BODY_MAX)?;
-        let is_whole = crc32c::crc32c(summed) == u32::from_be_bytes(*sum) && first < end;
-        is_whole.then_some(Self { first, end, before, after, offset, body_bytes })
+        let is_valid = crc32c::crc32c(summed) == u32::from_be_bytes(*checksum) && first < end;
+        is_valid.then_some(Self { first, end, before, after, offset, body_bytes })
     }
 
     /// Reads the frame's audit leaves. Returns `None` if they are unreadable or do not match the

@@ -57,7 +57,7 @@ impl SegmentFiles {
         files: Arc<dyn Files>,
         dir: PathBuf,
         (width, size): (u64, u64),
-        surplus: ExtraLeaves,
+        extra_leaves: ExtraLeaves,
         trusted: impl Fn(u64) -> Option<(u64, Hash)>,
     ) -> io::Result<Self> {
         let mut names = match files.list(&dir) {
@@ -65,35 +65,38 @@ impl SegmentFiles {
             names => names?,
         };
         names.sort();
-        let (whole, loaded, pieces, unsynced) = Default::default();
-        let mut all =
-            Self { files, dir, width, complete: whole, loaded, partial: pieces, unsynced };
-        for (stem, kind) in names.iter().filter_map(|name| name.split_once('.')) {
+        let (complete, loaded, partial, unsynced) = Default::default();
+        let mut segments = Self { files, dir, width, complete, loaded, partial, unsynced };
+        for (stem, extension) in names.iter().filter_map(|name| name.split_once('.')) {
             let first = u64::from_str_radix(stem, 16).ok();
             let Some(first) =
                 first.filter(|first| stem == format!("{first:016x}") && first % width == 0)
             else {
                 continue;
             };
-            match kind {
-                _ if first >= size && surplus == ExtraLeaves::Keep => {}
+            match extension {
+                _ if first >= size && extra_leaves == ExtraLeaves::Keep => {}
                 COMPLETE_EXT | PARTIAL_EXT | SIDECAR_EXT if first >= size => {
-                    all.files.remove(&all.path(first, kind))?;
+                    segments.files.remove(&segments.path(first, extension))?;
                 }
-                COMPLETE_EXT if first + width <= size => drop(all.complete.insert(first, None)),
+                COMPLETE_EXT if first + width <= size => {
+                    drop(segments.complete.insert(first, None))
+                }
                 COMPLETE_EXT => {
-                    all.files
-                        .rename(&all.path(first, COMPLETE_EXT), &all.path(first, PARTIAL_EXT))?;
-                    all.load_partial(first, surplus, trusted(first))?;
+                    segments.files.rename(
+                        &segments.path(first, COMPLETE_EXT),
+                        &segments.path(first, PARTIAL_EXT),
+                    )?;
+                    segments.load_partial(first, extra_leaves, trusted(first))?;
                 }
-                PARTIAL_EXT if all.complete.contains_key(&first) => {
-                    all.files.remove(&all.path(first, kind))?;
+                PARTIAL_EXT if segments.complete.contains_key(&first) => {
+                    segments.files.remove(&segments.path(first, extension))?;
                 }
-                PARTIAL_EXT => all.load_partial(first, surplus, trusted(first))?,
+                PARTIAL_EXT => segments.load_partial(first, extra_leaves, trusted(first))?,
                 _ => {}
             }
         }
-        Ok(all)
+        Ok(segments)
     }
 
     /// Loads an incomplete segment file. Every frame is verified, because the file may not have
@@ -101,7 +104,7 @@ impl SegmentFiles {
     fn load_partial(
         &mut self,
         segment: u64,
-        surplus: ExtraLeaves,
+        extra_leaves: ExtraLeaves,
         mut trusted: Option<(u64, Hash)>,
     ) -> io::Result<()> {
         let file = self.files.open(&self.path(segment, PARTIAL_EXT))?;
@@ -126,7 +129,7 @@ impl SegmentFiles {
         frames.retain_chained(trusted);
         // Truncate the file only if no audit leaves are missing. Otherwise its tail may hold the
         // only remaining data of those leaves.
-        if surplus == ExtraLeaves::Truncate && frames.holes(segment..size).is_empty() {
+        if extra_leaves == ExtraLeaves::Truncate && frames.holes(segment..size).is_empty() {
             file.shrink_to(used)?;
         }
         self.partial.insert(segment, frames);
@@ -137,8 +140,9 @@ impl SegmentFiles {
     /// Merkle root.
     pub(super) fn read(&mut self, leaf: u64, root: Option<Hash>) -> io::Result<Option<LeafBatch>> {
         let segment = self.segment_of(leaf);
-        let kind = if self.complete.contains_key(&segment) { COMPLETE_EXT } else { PARTIAL_EXT };
-        let file = match self.files.open(&self.path(segment, kind)) {
+        let extension =
+            if self.complete.contains_key(&segment) { COMPLETE_EXT } else { PARTIAL_EXT };
+        let file = match self.files.open(&self.path(segment, extension)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 self.unsynced.remove(&segment);
                 if self.complete.remove(&segment).is_some()
@@ -154,8 +158,8 @@ impl SegmentFiles {
             self.load_complete(&*file, segment, root)?;
         }
         loop {
-            let whole = self.complete.get_mut(&segment).and_then(Option::as_mut);
-            let Some(frames) = whole.or(self.partial.get_mut(&segment)) else { return Ok(None) };
+            let complete = self.complete.get_mut(&segment).and_then(Option::as_mut);
+            let Some(frames) = complete.or(self.partial.get_mut(&segment)) else { return Ok(None) };
             let Some(frame) = frames.containing(leaf) else { return Ok(None) };
             if let Some(batch) = frame.read(&*file, segment) {
                 return Ok(Some(batch));
@@ -180,13 +184,13 @@ impl SegmentFiles {
             *frames = None;
         }
         let (mut frames, end) = (FrameIndex::default(), segment + self.width);
-        let found = LeafFrame::scan(file).unwrap_or_default().into_iter();
-        found.filter(|frame| frame.end <= end).for_each(|frame| frames.add(frame));
+        let scanned = LeafFrame::scan(file).unwrap_or_default().into_iter();
+        scanned.filter(|frame| frame.end <= end).for_each(|frame| frames.add(frame));
         frames.retain_chained(root.map(|root| (end, root)));
-        let is_whole = frames.holes(segment..end).is_empty();
+        let is_complete = frames.holes(segment..end).is_empty();
         self.complete.insert(segment, Some(frames));
         self.loaded.push_back(segment);
-        if is_whole { Ok(()) } else { self.mark_corrupt(segment) }
+        if is_complete { Ok(()) } else { self.mark_corrupt(segment) }
     }
 
     /// Reports a corrupt segment, and renames its file so that the next startup knows it is
@@ -302,8 +306,8 @@ impl SegmentFiles {
     /// Deletes the segment files whose leaves all have an index below `leaf`.
     pub(super) fn remove_below(&mut self, leaf: u64) -> io::Result<()> {
         while let Some(segment) = self.oldest().filter(|oldest| oldest + self.width <= leaf) {
-            for kind in [SIDECAR_EXT, PARTIAL_EXT, COMPLETE_EXT] {
-                remove_if_exists(&*self.files, &self.path(segment, kind))?;
+            for extension in [SIDECAR_EXT, PARTIAL_EXT, COMPLETE_EXT] {
+                remove_if_exists(&*self.files, &self.path(segment, extension))?;
             }
             self.unsynced.remove(&segment);
             self.partial.remove(&segment);
@@ -337,8 +341,8 @@ impl SegmentFiles {
         leaf - leaf % self.width
     }
 
-    fn path(&self, segment: u64, kind: &str) -> PathBuf {
-        self.dir.join(format!("{segment:016x}.{kind}"))
+    fn path(&self, segment: u64, extension: &str) -> PathBuf {
+        self.dir.join(format!("{segment:016x}.{extension}"))
     }
 }
 

@@ -56,10 +56,10 @@ impl LeafStore {
     pub(crate) fn open(
         config: &Config,
         records: &impl Records,
-        surplus: ExtraLeaves,
+        extra_leaves: ExtraLeaves,
     ) -> io::Result<Self> {
         let (segments, tail) =
-            load(Arc::clone(&config.files), config.audit_dir(), records, surplus)?;
+            load(Arc::clone(&config.files), config.audit_dir(), records, extra_leaves)?;
         Ok(Self { segments: segments.into(), tail: tail.into(), is_closing: false.into() })
     }
 
@@ -215,7 +215,7 @@ fn load(
     files: Arc<dyn Files>,
     dir: PathBuf,
     records: &impl Records,
-    surplus: ExtraLeaves,
+    extra_leaves: ExtraLeaves,
 ) -> io::Result<(SegmentFiles, LeafBuffer)> {
     let head = view::audit_head(records).map_err(io::Error::other)?;
     let tail = LeafBuffer::starting_after(&head.unwrap_or_default());
@@ -228,5 +228,5 @@ fn load(
             (tail.size, tail.tree.root())
         })
     };
-    Ok((SegmentFiles::open(files, dir, (1 << tail.level, tail.size), surplus, trusted)?, tail))
+    Ok((SegmentFiles::open(files, dir, (1 << tail.level, tail.size), extra_leaves, trusted)?, tail))
 }

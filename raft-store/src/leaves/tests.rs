@@ -102,18 +102,18 @@ impl AuditFixture {
 
 #[test]
 fn files_ahead_of_the_state_resume_at_its_size() {
-    let whole = AuditFixture::new("a", 38);
+    let complete = AuditFixture::new("a", 38);
     for size in 1..38 {
         let earlier = AuditFixture::new("a", size);
-        earlier.write(&whole);
+        earlier.write(&complete);
         let store = earlier.open();
         assert!(earlier.missing(&store).is_empty(), "cut to {size}");
-        assert_eq!(store.append(&whole.head(), &whole.bundle(size)).0, size as u64);
+        assert_eq!(store.append(&complete.head(), &complete.bundle(size)).0, size as u64);
         store.sync().unwrap();
         assert!(
-            whole
+            complete
                 .missing(
-                    &LeafStore::open(&earlier.config, &whole.records, ExtraLeaves::Truncate)
+                    &LeafStore::open(&earlier.config, &complete.records, ExtraLeaves::Truncate)
                         .unwrap()
                 )
                 .is_empty(),
@@ -127,10 +127,10 @@ fn corrupt_byte_loses_one_batch_until_a_peer_repairs_it() {
     let (fixture, peer) = (AuditFixture::new("a", 26), AuditFixture::new("a", 26));
     let peer_store = peer.write(&peer);
     for name in ["0000000000000000.leaves", "0000000000000010.piece"] {
-        let whole = fs::read(peer.config.audit_dir().join(name)).unwrap();
-        for at in (0..whole.len()).step_by(13) {
+        let complete = fs::read(peer.config.audit_dir().join(name)).unwrap();
+        for at in (0..complete.len()).step_by(13) {
             fixture.write(&fixture);
-            let mut damaged = whole.clone();
+            let mut damaged = complete.clone();
             damaged[at] ^= 1;
             fs::write(fixture.config.audit_dir().join(name), damaged).unwrap();
             let store = fixture.open();
@@ -145,24 +145,28 @@ fn corrupt_byte_loses_one_batch_until_a_peer_repairs_it() {
 
 #[test]
 fn leaves_of_another_log_are_rejected_from_peer_and_disk() {
-    let (joiner, peer, liar) =
+    let (joiner, peer, forger) =
         (AuditFixture::new("a", 26), AuditFixture::new("a", 26), AuditFixture::new("b", 26));
-    let (store, peer_store, forged_store) = (joiner.open(), peer.write(&peer), liar.write(&liar));
+    let (store, peer_store, forged_store) =
+        (joiner.open(), peer.write(&peer), forger.write(&forger));
     while let Some(last) = joiner.missing(&store).pop() {
         let good = peer.read_batch(&peer_store, last).unwrap();
         let mut changed = good.clone();
         changed.bundle[9] ^= 1;
-        let lies = [
+        let forgeries = [
             changed,
-            liar.read_batch(&forged_store, last).unwrap(),
+            forger.read_batch(&forged_store, last).unwrap(),
             LeafBatch { first: u64::MAX, ..good.clone() },
         ];
-        for lie in lies.iter().filter(|lie| **lie != good) {
-            assert!(matches!(joiner.fill(&store, lie), Err(LeafError::HashMismatch(_))), "{lie:?}");
+        for forgery in forgeries.iter().filter(|forgery| **forgery != good) {
+            assert!(
+                matches!(joiner.fill(&store, forgery), Err(LeafError::HashMismatch(_))),
+                "{forgery:?}"
+            );
         }
         joiner.fill(&store, &good).unwrap();
     }
-    joiner.write(&liar);
+    joiner.write(&forger);
     assert_eq!(joiner.missing(&joiner.open()), (0..16).collect::<Vec<_>>());
 }
 
@@ -192,21 +196,22 @@ impl DataFile for BadSector {
 }
 
 #[test]
-fn a_bad_sector_costs_only_the_frames_in_it() {
+fn bad_sector_loses_only_its_own_frames() {
     let file = BadSector(tempfile::tempfile().unwrap(), 8_192..12_288);
-    let (mut before, mut offset, mut spared) = (merkle_log::Frontier::default(), 0, Vec::new());
+    let (mut before, mut offset, mut intact) = (merkle_log::Frontier::default(), 0, Vec::new());
     for first in 0..40 {
         let mut batch = LeafBatch { first, before, bundle: Vec::new() };
         bundle::push(&mut batch.bundle, &[7; 500]);
         before = batch.tree_before(first + 1);
-        let behind = LeafFrame::write(&file, offset, &batch, before.root()).unwrap().end_offset();
-        if behind <= file.1.start || file.1.end <= offset {
-            spared.push(first);
+        let frame_end =
+            LeafFrame::write(&file, offset, &batch, before.root()).unwrap().end_offset();
+        if frame_end <= file.1.start || file.1.end <= offset {
+            intact.push(first);
         }
-        offset = behind;
+        offset = frame_end;
     }
     let frames = LeafFrame::scan(&file).unwrap();
     let read = frames.iter().filter_map(|frame| frame.read(&file, 0));
-    assert_eq!(read.map(|batch| batch.first).collect::<Vec<_>>(), spared);
-    assert!((30..40).contains(&spared.len()), "{spared:?}");
+    assert_eq!(read.map(|batch| batch.first).collect::<Vec<_>>(), intact);
+    assert!((30..40).contains(&intact.len()), "{intact:?}");
 }

@@ -26,24 +26,23 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Returns the peers that responded.
 pub(crate) async fn compare(
     fence_state: &FenceState,
-    others: &RecoveryClient,
+    client: &RecoveryClient,
 ) -> Result<Vec<NodeId>, OpenError> {
     let mut requests = JoinSet::new();
-    for other in others.known() {
-        let others = others.clone();
+    for peer in client.known_peers() {
+        let client = client.clone();
         requests.spawn(async move {
-            let promised = others
-                .query::<PeerPromises>(&other, &RaftMessage::Promised, RESPONSE_TIMEOUT)
-                .await;
-            (other.node, promised)
+            let promised =
+                client.query::<PeerPromises>(&peer, &RaftMessage::Promised, RESPONSE_TIMEOUT).await;
+            (peer.node, promised)
         });
     }
-    let mut compared = Vec::new();
+    let mut responders = Vec::new();
     while let Some(response) = requests.join_next().await {
         match response {
             Ok((node, Ok(promised))) => {
                 fence_state.check_report(node, &promised)?;
-                compared.push(node);
+                responders.push(node);
             }
             Ok((node, Err(why))) => {
                 tracing::debug!(%node, %why, "a member did not respond to the check for lost votes and entries");
@@ -51,6 +50,6 @@ pub(crate) async fn compare(
             Err(error) => tracing::warn!(%error, "failed to query a member"),
         }
     }
-    compared.sort_unstable();
-    Ok(compared)
+    responders.sort_unstable();
+    Ok(responders)
 }

@@ -58,7 +58,7 @@ pub(crate) enum DownloadError {
 }
 
 pub(crate) struct SnapshotFetcher {
-    pub(crate) others: RecoveryClient,
+    pub(crate) client: RecoveryClient,
     /// The runtime that runs the download and keeps the connections it opens.
     pub(crate) runtime: Handle,
 }
@@ -71,62 +71,62 @@ impl SnapshotFetcher {
         snapshots: &SnapshotDirectory,
         index: u64,
     ) -> Result<(), FetchError> {
-        let found =
-            self.runtime.block_on(self.fetch_from(&self.others.known(), snapshots, index))?;
-        snapshots.add(&found).map(drop).map_err(FetchError::StoreFailed)
+        let snapshot_file =
+            self.runtime.block_on(self.fetch_from(&self.client.known_peers(), snapshots, index))?;
+        snapshots.add(&snapshot_file).map(drop).map_err(FetchError::StoreFailed)
     }
 
     /// Downloads a snapshot that includes log entry `index` into a temporary file, and verifies it.
     pub(crate) async fn fetch_from(
         &self,
-        others: &[KnownPeer],
+        peers: &[KnownPeer],
         snapshots: &SnapshotDirectory,
         index: u64,
     ) -> Result<SnapshotFile, FetchError> {
         let deadline = Instant::now() + FETCH_TIMEOUT;
-        if others.is_empty() {
+        if peers.is_empty() {
             return Err(FetchError::NoMember);
         }
-        let mut why = FetchError::NoRecentSnapshot;
+        let mut last_error = FetchError::NoRecentSnapshot;
         while Instant::now() < deadline {
-            for (other, offer) in self.offers(others, index).await {
-                let (node, index) = (other.node, index_of(offer.meta.last_log_id.as_ref()));
+            for (peer, offer) in self.offers(peers, index).await {
+                let (node, index) = (peer.node, index_of(offer.meta.last_log_id.as_ref()));
                 tracing::info!(%node, index, bytes = offer.bytes, "fetching a snapshot");
-                match self.download(&other, &offer, snapshots).await {
-                    Ok(found) => return Ok(found),
+                match self.download(&peer, &offer, snapshots).await {
+                    Ok(snapshot_file) => return Ok(snapshot_file),
                     Err(source) => {
                         tracing::warn!(%node, error = %source, "failed to fetch a snapshot");
-                        why = FetchError::Download { node, source };
+                        last_error = FetchError::Download { node, source };
                     }
                 }
             }
             sleep(RETRY_INTERVAL).await;
         }
-        Err(why)
+        Err(last_error)
     }
 
     /// Asks the peers for snapshots that include log entry `index`, and returns their offers,
     /// newest first.
-    async fn offers(&self, others: &[KnownPeer], index: u64) -> Vec<(KnownPeer, SnapshotOffer)> {
+    async fn offers(&self, peers: &[KnownPeer], index: u64) -> Vec<(KnownPeer, SnapshotOffer)> {
         let mut requests = JoinSet::new();
-        for other in others.iter().cloned() {
-            let others = self.others.clone();
+        for peer in peers.iter().cloned() {
+            let peers = self.client.clone();
             requests.spawn(async move {
                 let offer: Option<SnapshotOffer> =
-                    others.query(&other, &RaftMessage::SnapshotOffer, OFFER_TIMEOUT).await.ok()?;
-                Some((other, offer?))
+                    peers.query(&peer, &RaftMessage::SnapshotOffer, OFFER_TIMEOUT).await.ok()?;
+                Some((peer, offer?))
             });
         }
         let mut offers: Vec<_> = requests.join_all().await.into_iter().flatten().collect();
-        let reach = |offer: &SnapshotOffer| index_of(offer.meta.last_log_id.as_ref());
-        offers.retain(|(_, offer)| reach(offer) >= index);
-        offers.sort_by_key(|(_, offer)| std::cmp::Reverse(reach(offer)));
+        let last_index = |offer: &SnapshotOffer| index_of(offer.meta.last_log_id.as_ref());
+        offers.retain(|(_, offer)| last_index(offer) >= index);
+        offers.sort_by_key(|(_, offer)| std::cmp::Reverse(last_index(offer)));
         offers
     }
 
     async fn download(
         &self,
-        other: &KnownPeer,
+        peer: &KnownPeer,
         offer: &SnapshotOffer,
         snapshots: &SnapshotDirectory,
     ) -> Result<SnapshotFile, DownloadError> {
@@ -139,7 +139,7 @@ impl SnapshotFetcher {
                     snapshot: offer.meta.last_log_id,
                     offset,
                 });
-                match self.others.call(other, &part, PART_TIMEOUT).await {
+                match self.client.call(peer, &part, PART_TIMEOUT).await {
                     Ok(bytes) if bytes.is_empty() => return Err(DownloadError::Truncated),
                     Ok(bytes) => {
                         file.write_all(&bytes)?;
@@ -154,12 +154,12 @@ impl SnapshotFetcher {
                     }
                 }
             }
-            let found =
+            let snapshot_file =
                 block_in_place(|| file.finish().and_then(|()| snapshots.verify(&temporary)))?;
-            if found.meta != offer.meta {
+            if snapshot_file.meta != offer.meta {
                 return Err(DownloadError::MetadataMismatch);
             }
-            Ok(found)
+            Ok(snapshot_file)
         };
         let fetched = fetched.await;
         if fetched.is_err() {

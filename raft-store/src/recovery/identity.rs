@@ -36,24 +36,27 @@ impl ReplicaIdentity {
         write_durably(&*config.files, &path, &text).map_err(OpenError::io(path))
     }
 
-    pub(super) fn check(&self, dir: &Path, found: &[u8]) -> Result<(), OpenError> {
+    pub(super) fn check(&self, dir: &Path, stored: &[u8]) -> Result<(), OpenError> {
         #[derive(Deserialize)]
         struct Versioned {
             format: u32,
         }
         // Check the version before parsing the rest, because a newer format may have different
         // fields.
-        if let Ok(Versioned { format }) = serde_json::from_slice(found)
+        if let Ok(Versioned { format }) = serde_json::from_slice(stored)
             && format > self.format
         {
             let (file, supported) = (dir.join("node.json"), self.format);
             return Err(OpenError::NewerFile { file, found: format, supported });
         }
-        let foreign = |what: String| OpenError::WrongReplica { dir: dir.to_path_buf(), what };
-        let found: Self = serde_json::from_slice(found)
-            .map_err(|error| foreign(format!("cannot parse node.json: {error}")))?;
-        if found != *self {
-            return Err(foreign(format!("found {found:?}, expected {self:?}")));
+        let wrong_replica = |description: String| OpenError::WrongReplica {
+            dir: dir.to_path_buf(),
+            detail: description,
+        };
+        let stored: Self = serde_json::from_slice(stored)
+            .map_err(|error| wrong_replica(format!("cannot parse node.json: {error}")))?;
+        if stored != *self {
+            return Err(wrong_replica(format!("found {stored:?}, expected {self:?}")));
         }
         Ok(())
     }

@@ -39,32 +39,32 @@ pub(crate) struct KnownPeer {
 }
 
 impl RecoveryClient {
-    pub(crate) fn known(&self) -> Vec<KnownPeer> {
+    pub(crate) fn known_peers(&self) -> Vec<KnownPeer> {
         let members = self.addresses.members().into_iter().filter(|node| *node != self.own_id);
         let known = |node| Some(KnownPeer { node, address: self.addresses.peer_address(node)? });
         members.filter_map(known).collect()
     }
 
     pub(crate) fn find(&self, node: NodeId) -> Option<KnownPeer> {
-        self.known().into_iter().find(|other| other.node == node)
+        self.known_peers().into_iter().find(|peer| peer.node == node)
     }
 
     pub(crate) async fn query<T: DeserializeOwned>(
         &self,
-        other: &KnownPeer,
+        peer: &KnownPeer,
         request: &RaftMessage,
-        within: Duration,
+        time_limit: Duration,
     ) -> Result<T, QueryError> {
-        Ok(decode(&self.call(other, request, within).await?)?)
+        Ok(decode(&self.call(peer, request, time_limit).await?)?)
     }
 
     pub(crate) async fn call(
         &self,
-        other: &KnownPeer,
+        peer: &KnownPeer,
         request: &RaftMessage,
-        within: Duration,
+        time_limit: Duration,
     ) -> Result<Bytes, CallError> {
-        let (request, deadline) = (Bytes::from(encode(request)), Instant::now() + within);
-        self.peers.call(other.node.0, &other.address, Channel::Raft, request, deadline).await
+        let (request, deadline) = (Bytes::from(encode(request)), Instant::now() + time_limit);
+        self.peers.call(peer.node.0, &peer.address, Channel::Raft, request, deadline).await
     }
 }

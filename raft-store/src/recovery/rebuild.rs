@@ -44,13 +44,13 @@ pub(super) fn open_state(
     };
     let number = current.as_ref().map_or(0, |current| current.number);
     let exists = generations.exists(number);
-    let found = match current {
+    let result = match current {
         Some(current) if exists => generations.open(&current, snapshots),
         Some(_) | None => {
             Err(GenerationError::Corrupt(Corruption::new("the state directory is missing")))
         }
     };
-    let why = match found {
+    let why = match result {
         Ok(loaded) if loaded.meta.index() >= purged => {
             generations.remove_others(number);
             return Ok((loaded, RecoveryPath::Whole, None));
@@ -70,7 +70,7 @@ pub(super) fn open_state(
     if exists {
         if generations.quarantined_within(REPEAT_CORRUPTION_WINDOW) > 0 {
             let quarantine = generations.quarantine_dir().to_path_buf();
-            return Err(OpenError::RepeatedCorruption { why, quarantine });
+            return Err(OpenError::RepeatedCorruption { reason: why, quarantine });
         }
         let moved = generations.quarantine(number);
         moved.map_err(OpenError::io(generations.path(number)))?;
@@ -82,8 +82,9 @@ pub(super) fn open_state(
 /// Creates an empty state and makes it the current one.
 pub(super) fn empty(generations: &Generations) -> Result<OpenGeneration, OpenError> {
     let path = generations.path(0);
-    let made = generations.create_empty();
-    let loaded = made.and_then(|loaded| generations.activate(&loaded.current()).map(|()| loaded));
+    let created = generations.create_empty();
+    let loaded =
+        created.and_then(|loaded| generations.activate(&loaded.current()).map(|()| loaded));
     loaded.map_err(OpenError::io(path))
 }
 
@@ -104,10 +105,10 @@ fn rebuild(
     let why = format!("{why}; no local snapshot covers the log entries purged up to {purged}");
     tracing::warn!(%why, "requesting a snapshot from the other members");
     let fetched = fetch(snapshots, purged);
-    fetched.map_err(|error| OpenError::NoState { why: format!("{why}, and {error}") })?;
+    fetched.map_err(|error| OpenError::NoState { reason: format!("{why}, and {error}") })?;
     match from_snapshots(generations, snapshots, log, purged)? {
         Some(loaded) => Ok((loaded, RecoveryPath::FromPeer)),
-        None => Err(OpenError::NoState { why }),
+        None => Err(OpenError::NoState { reason: why }),
     }
 }
 
@@ -140,11 +141,11 @@ fn from_snapshots(
 /// uncommitted entries that conflict with the snapshot, and openraft cannot start from that.
 fn check_log_matches(snapshot: &SnapshotFile, log: &wal::Log) -> Result<(), OpenError> {
     let Some(last) = snapshot.meta.last_log_id else { return Ok(()) };
-    let found = log.read(last.index()..=last.index());
-    let found = found.map_err(|error| OpenError::NoState { why: error.to_string() })?;
-    if found.iter().all(|entry| entry.term == **last.committed_leader_id()) {
+    let result = log.read(last.index()..=last.index());
+    let result = result.map_err(|error| OpenError::NoState { reason: error.to_string() })?;
+    if result.iter().all(|entry| entry.term == **last.committed_leader_id()) {
         return Ok(());
     }
-    let why = "the end of the log conflicts with the committed entries in the snapshot".into();
-    Err(OpenError::NoState { why })
+    let reason = "the end of the log conflicts with the committed entries in the snapshot".into();
+    Err(OpenError::NoState { reason })
 }

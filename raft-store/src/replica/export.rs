@@ -19,12 +19,12 @@ impl Replica {
     pub fn snapshot(&self, deadline: Instant) -> BoxFuture<'_, Result<u64, SnapshotError>> {
         Box::pin(async move {
             const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-            let wanted = self.0.store.meta().index();
+            let target_index = self.0.store.meta().index();
             let mut metrics = self.0.raft.metrics();
             loop {
                 let newest = self.0.snapshots.newest().map_or(0, |file| file.index());
                 let known = index_of(metrics.borrow_and_update().snapshot.as_ref());
-                if newest.min(known) >= wanted {
+                if newest.min(known) >= target_index {
                     return Ok(newest);
                 }
                 if !self.0.budget.fits(size_estimate(&self.0.store.meta())) {
@@ -37,10 +37,10 @@ impl Replica {
                 // repeats it.
                 let triggered = self.0.raft.trigger().snapshot().await;
                 triggered.map_err(|_| SnapshotError::Stopped)?;
-                let again = deadline.min(Instant::now() + RETRY_INTERVAL);
-                while let Ok(changed) = timeout_at(again, metrics.changed()).await {
+                let retry_at = deadline.min(Instant::now() + RETRY_INTERVAL);
+                while let Ok(changed) = timeout_at(retry_at, metrics.changed()).await {
                     changed.map_err(|_| SnapshotError::Stopped)?;
-                    if index_of(metrics.borrow_and_update().snapshot.as_ref()) >= wanted {
+                    if index_of(metrics.borrow_and_update().snapshot.as_ref()) >= target_index {
                         break;
                     }
                 }
@@ -58,8 +58,8 @@ impl Replica {
             let replica = self.clone();
             let opened = run_blocking(move || {
                 let opened = replica.0.snapshots.open_newest()?;
-                let gone = || io::Error::new(io::ErrorKind::NotFound, "the snapshot is gone");
-                opened.map(|(file, source)| SnapshotExport::new(file, source)).ok_or_else(gone)
+                let not_found = || io::Error::new(io::ErrorKind::NotFound, "the snapshot is gone");
+                opened.map(|(file, source)| SnapshotExport::new(file, source)).ok_or_else(not_found)
             });
             opened.await.map_err(|error| SnapshotError::Unreadable(error.to_string()))
         })

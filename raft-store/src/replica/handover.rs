@@ -33,7 +33,7 @@ impl Replica {
             let guard = Arc::clone(&self.0.transfer_lock).lock_owned();
             let guard = timeout_at(deadline, guard).await.map_err(|_| TransferError::Timeout)?;
             let term = self.leader_term().map_err(|leader| TransferError::NotLeader { leader })?;
-            if !self.status().voters.iter().all(|half| half.contains(&to)) {
+            if !self.status().voters.iter().all(|voter_set| voter_set.contains(&to)) {
                 return Err(TransferError::NotVoter(to));
             }
             let handover = LeadershipTransfer {
@@ -44,7 +44,7 @@ impl Replica {
                 term,
                 to,
             };
-            if !handover.wait_for_successor(deadline).await {
+            if !handover.wait_for_target(deadline).await {
                 return Err(TransferError::Timeout);
             }
             // Use a separate task so that the transfer completes even if the caller gives up. A
@@ -77,23 +77,25 @@ struct LeadershipTransfer {
 impl LeadershipTransfer {
     /// Waits until the transfer target is responsive and has replicated the log as of this call. A
     /// lagging target would decline the transfer.
-    async fn wait_for_successor(&self, deadline: Instant) -> bool {
+    async fn wait_for_target(&self, deadline: Instant) -> bool {
         const RETRY_INTERVAL: Duration = Duration::from_millis(5);
-        let give_up = deadline.min(Instant::now() + self.election_time);
-        let wanted = self.raft.metrics().borrow_watched().last_log_index.unwrap_or(0);
+        let wait_deadline = deadline.min(Instant::now() + self.election_time);
+        let target_index = self.raft.metrics().borrow_watched().last_log_index.unwrap_or(0);
         loop {
             {
                 let metrics = self.raft.metrics();
                 let metrics = metrics.borrow_watched();
                 let matched = metrics.replication.as_ref().and_then(|all| all.get(&self.to.0));
                 let matched = matched.map_or(0, |position| index_of(position.as_ref()));
-                let answered = metrics.heartbeat.as_ref().and_then(|all| *all.get(&self.to.0)?);
-                if matched >= wanted && answered.is_some_and(|at| at.elapsed() < self.election_time)
+                let last_response =
+                    metrics.heartbeat.as_ref().and_then(|all| *all.get(&self.to.0)?);
+                if matched >= target_index
+                    && last_response.is_some_and(|at| at.elapsed() < self.election_time)
                 {
                     return true;
                 }
             }
-            if Instant::now() >= give_up {
+            if Instant::now() >= wait_deadline {
                 return false;
             }
             sleep(RETRY_INTERVAL).await;
@@ -116,10 +118,10 @@ impl LeadershipTransfer {
             self.reclaim_leadership().await?;
             leader = self.next_leader().await?;
         }
-        let me = self.raft.metrics().borrow_watched().id;
+        let own_id = self.raft.metrics().borrow_watched().id;
         match leader {
             Some(leader) if leader == self.to => Ok(()),
-            Some(leader) if leader.0 != me => {
+            Some(leader) if leader.0 != own_id => {
                 Err(TransferError::NotLeader { leader: Some(leader) })
             }
             Some(_) | None => Err(TransferError::Timeout),

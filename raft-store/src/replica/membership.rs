@@ -22,10 +22,12 @@ impl Replica {
                 RaftError::APIError(error) => MembershipError::Rejected(error.to_string()),
                 RaftError::Fatal(_) => MembershipError::Stopped,
             })?;
-            let leads = self.0.raft.wait(Some(Duration::from_secs(10)));
-            let leads =
-                leads.state(ServerState::Leader, "a cluster of one elects its member").await;
-            leads.map(drop).map_err(|_| MembershipError::Unknown("this node is not the leader yet"))
+            let elected = self.0.raft.wait(Some(Duration::from_secs(10)));
+            let elected =
+                elected.state(ServerState::Leader, "a cluster of one elects its member").await;
+            elected
+                .map(drop)
+                .map_err(|_| MembershipError::Unknown("this node is not the leader yet"))
         })
     }
 
@@ -71,7 +73,7 @@ impl Replica {
     ) -> BoxFuture<'_, Result<u64, MembershipError>> {
         Box::pin(async move {
             let set = BTreeSet::from([node.0]);
-            if self.status().voters.iter().any(|half| half.contains(&node)) {
+            if self.status().voters.iter().any(|voter_set| voter_set.contains(&node)) {
                 // Pass `retain = false`, so that the removed voter does not stay on as a learner.
                 return self.change(ChangeMembers::RemoveVoters(set), false, deadline).await;
             }

@@ -65,25 +65,25 @@ impl Replica {
             let proposal = Proposal(command.to_bytes());
             // Only the leader checks disk space. On a follower, the proposal fails with `NotLeader`
             // below.
-            let (budget, is_record) = (&self.0.budget, command.change.is_audit_only());
-            let admits = || {
-                (!is_record || budget.has_space_for_operations())
+            let (budget, is_audit_only) = (&self.0.budget, command.change.is_audit_only());
+            let has_space = || {
+                (!is_audit_only || budget.has_space_for_operations())
                     && budget.admit_change(
-                        is_record || command.change.may_use_reserve(),
+                        is_audit_only || command.change.may_use_reserve(),
                         proposal.0.len() as u64,
                     )
             };
-            if self.leader_term().is_ok() && !admits() {
+            if self.leader_term().is_ok() && !has_space() {
                 return Err(ProposeError::StorageFull);
             }
             let _proposing = self.0.proposal_lock.read().await;
             loop {
                 // Check for a newly elected leader before proposing, because a quorum may confirm
                 // it just after the proposal is rejected.
-                let new = self.is_unconfirmed_leader();
+                let is_new_leader = self.is_unconfirmed_leader();
                 match self.propose_once(term, proposal.clone(), deadline).await {
                     // A newly elected leader accepts nothing until a quorum has answered it.
-                    Err(AttemptError::NoLease) if new && Instant::now() < deadline => {
+                    Err(AttemptError::NoLease) if is_new_leader && Instant::now() < deadline => {
                         sleep(RETRY_INTERVAL).await;
                     }
                     Err(AttemptError::NoLease) => {
@@ -102,17 +102,17 @@ impl Replica {
         proposal: Proposal,
         deadline: Instant,
     ) -> Result<CommittedCommand, AttemptError> {
-        let (responder, answer) = ProgressResponder::complete_only();
+        let (responder, result) = ProgressResponder::complete_only();
         let committed = async {
             let write = self.0.raft.write(proposal).responder(responder);
             let queued = write.with_leader(CommittedLeader::from(term)).await;
             // Raft's input queue is closed, so the command was definitely not appended.
             queued.map_err(|_| ProposeError::Stopped)?;
-            answer.await.map_err(|_| ProposeError::Unknown("the replica stopped"))
+            result.await.map_err(|_| ProposeError::Unknown("the replica stopped"))
         };
-        let answer = timeout_at(deadline, committed).await;
-        let answer = answer.map_err(|_| ProposeError::Unknown("the deadline passed"))??;
-        match answer {
+        let result = timeout_at(deadline, committed).await;
+        let result = result.map_err(|_| ProposeError::Unknown("the deadline passed"))??;
+        match result {
             Ok(response) => Ok(CommittedCommand {
                 index: response.log_id.index(),
                 term: **response.log_id.committed_leader_id(),

@@ -15,9 +15,9 @@ impl Replica {
     /// committed entries are applied. Reads made afterwards are linearizable.
     pub fn barrier(&self, deadline: Instant) -> BoxFuture<'_, Result<u64, BarrierError>> {
         Box::pin(async move {
-            let within = deadline.saturating_duration_since(Instant::now());
+            let time_limit = deadline.saturating_duration_since(Instant::now());
             let ready =
-                timeout_at(deadline, self.0.raft.ensure_linearizable(read_index(within))).await;
+                timeout_at(deadline, self.0.raft.ensure_linearizable(read_index(time_limit))).await;
             match ready.map_err(|_| BarrierError::Timeout)? {
                 Ok(read) => Ok(read.index()),
                 Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {

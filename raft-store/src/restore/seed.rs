@@ -108,9 +108,9 @@ fn merged_pages<'a>(
         }
         let page = match base.scan(&[], after.as_deref(), PAGE_RECORDS) {
             Ok(page) => page,
-            Err(broken) => {
+            Err(error) => {
                 finished = true;
-                return Some(Err(broken));
+                return Some(Err(error));
             }
         };
         let upto = page.last().filter(|_| page.len() == PAGE_RECORDS).map(|(name, _)| name.clone());
@@ -119,8 +119,8 @@ fn merged_pages<'a>(
         let to = upto.as_ref().map_or(Unbounded, Included);
         let mut merged: Changes =
             page.into_iter().map(|(name, value)| (name, Some(value))).collect();
-        let among = changes.range::<Vec<u8>, _>((from, to));
-        merged.extend(among.map(|(name, change)| (name.clone(), change.clone())));
+        let page_changes = changes.range::<Vec<u8>, _>((from, to));
+        merged.extend(page_changes.map(|(name, change)| (name.clone(), change.clone())));
         after = upto;
         Some(Ok(merged.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()))
     })
@@ -133,14 +133,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_and_changes_make_one_sequence() {
+    fn merged_pages_apply_changes_in_key_order() {
         let record = |number: u32| (number.to_be_bytes().to_vec(), vec![1]);
         for count in [0, 1, 1023, 1024, 1025, 2048, 3000] {
             let base: BTreeMap<_, _> = (1..=count).map(|number| record(2 * number)).collect();
             let changes: Changes = (0..count + 2)
                 .map(|number| (number.to_be_bytes().to_vec(), (number % 3 > 0).then(|| vec![2])))
                 .collect();
-            let found: Vec<_> = merged_pages(&base, &changes).flat_map(Result::unwrap).collect();
+            let result: Vec<_> = merged_pages(&base, &changes).flat_map(Result::unwrap).collect();
             let mut expected = base.clone();
             for (name, change) in &changes {
                 match change {
@@ -148,7 +148,7 @@ mod tests {
                     None => expected.remove(name),
                 };
             }
-            assert_eq!(found, expected.into_iter().collect::<Vec<_>>(), "{count}");
+            assert_eq!(result, expected.into_iter().collect::<Vec<_>>(), "{count}");
         }
     }
 }

@@ -47,15 +47,15 @@ impl SurvivingReplica {
             let entries = entries.iter().map(parse).collect::<io::Result<Vec<_>>>()?;
             evaluate_batch(&store, entries, config.format_max).map_err(io::Error::other)
         };
-        let decided = read().map_err(OpenError::io(&config.dir))?;
-        if let Some((head, leaves)) = &decided.leaves {
+        let effects = read().map_err(OpenError::io(&config.dir))?;
+        if let Some((head, leaves)) = &effects.leaves {
             // This only buffers the audit leaves in memory; the files are not changed.
             store.leaves().append(head, leaves);
         }
         let known: Option<LogId> =
             log.state().committed.and_then(|committed| decode(&committed).ok());
         let committed = index_of(known.as_ref()).max(store.meta().index());
-        Ok(Self { store, log, tail: decided.changes, meta: decided.meta, committed, _lock: lock })
+        Ok(Self { store, log, tail: effects.changes, meta: effects.meta, committed, _lock: lock })
     }
 
     /// The index of the last entry in the log.
@@ -80,8 +80,8 @@ impl SurvivingReplica {
 
     /// Returns the voters as of the last log entry: one set, or two during joint consensus.
     pub fn voters(&self) -> Vec<Vec<NodeId>> {
-        let halves = self.meta.membership.membership().get_joint_config();
-        halves.iter().map(|half| half.iter().copied().map(NodeId).collect()).collect()
+        let voter_sets = self.meta.membership.membership().get_joint_config();
+        voter_sets.iter().map(|voter_set| voter_set.iter().copied().map(NodeId).collect()).collect()
     }
 
     /// Returns the audit files and the range of their leaves, including the leaves of unapplied log

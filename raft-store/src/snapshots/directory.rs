@@ -200,7 +200,7 @@ impl SnapshotDirectory {
     /// means damage. Returns whether there is more to read.
     pub(crate) fn recheck(&self, file: &SnapshotFile, chunk: usize) -> io::Result<bool> {
         match file.contents.chunks.get(chunk) {
-            Some(place) => read_chunk(&*self.disk.open(&file.path)?, place).map(|_| true),
+            Some(location) => read_chunk(&*self.disk.open(&file.path)?, location).map(|_| true),
             None => verify_header_and_footer(self.disk(), &file.path, self.origin, &file.contents)
                 .map(|()| false),
         }
@@ -235,10 +235,10 @@ impl SnapshotDirectory {
             copy.finish()?;
             file = self.verify(&temporary)?;
         }
-        let kept = self.dir.join(format::file_name(&file.meta));
-        if file.path != kept {
-            publish(self.disk(), &file.path, &kept)?;
-            file.path = kept;
+        let final_path = self.dir.join(format::file_name(&file.meta));
+        if file.path != final_path {
+            publish(self.disk(), &file.path, &final_path)?;
+            file.path = final_path;
         }
         let mut files = self.files();
         files.retain(|other| other.path != file.path);
@@ -259,17 +259,18 @@ impl SnapshotDirectory {
     /// outside the lock.
     fn remove_outdated(&self) {
         let base = self.base.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let gone = {
+        let outdated = {
             let mut files = self.files();
-            let mut older = files.len().saturating_sub(self.retained_count.load(Ordering::Relaxed));
-            let is_over = |file: &mut SnapshotFile| {
-                let is_older = older > 0;
-                older = older.saturating_sub(1);
-                is_older && base.as_ref() != Some(&file.path)
+            let mut excess =
+                files.len().saturating_sub(self.retained_count.load(Ordering::Relaxed));
+            let is_outdated = |file: &mut SnapshotFile| {
+                let is_excess = excess > 0;
+                excess = excess.saturating_sub(1);
+                is_excess && base.as_ref() != Some(&file.path)
             };
-            files.extract_if(.., is_over).collect::<Vec<_>>()
+            files.extract_if(.., is_outdated).collect::<Vec<_>>()
         };
-        for file in gone {
+        for file in outdated {
             if let Err(error) = self.remove(&file) {
                 tracing::warn!(path = %file.path.display(), %error, "cannot delete an old snapshot");
             }

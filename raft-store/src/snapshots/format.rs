@@ -167,7 +167,7 @@ pub(crate) struct SnapshotReader<R = BufReader<FileReader>> {
     last: Vec<u8>,
     footer: Option<Footer>,
     /// The file offset of the next block.
-    at: u64,
+    offset: u64,
 }
 
 impl SnapshotReader {
@@ -186,13 +186,14 @@ impl<R: Read> SnapshotReader<R> {
     pub(crate) fn new(mut source: R) -> io::Result<Self> {
         let mut magic = [0; 8];
         source.read_exact(&mut magic)?;
-        if let [b'S', b'R', b'S', b'N', b'A', b'P', found @ ..] = magic
-            && found.iter().all(u8::is_ascii_digit)
-            && found > *b"01"
+        if let [b'S', b'R', b'S', b'N', b'A', b'P', version @ ..] = magic
+            && version.iter().all(u8::is_ascii_digit)
+            && version > *b"01"
         {
-            let found = String::from_utf8_lossy(&found).into_owned();
-            let what = format!("it is a snapshot of format {found}, this program reads format 01");
-            return Err(io::Error::new(io::ErrorKind::Unsupported, what));
+            let version = String::from_utf8_lossy(&version).into_owned();
+            let description =
+                format!("it is a snapshot of format {version}, this program reads format 01");
+            return Err(io::Error::new(io::ErrorKind::Unsupported, description));
         }
         if magic != *MAGIC {
             return Err(corruption_error("the file is not a snapshot in a supported format"));
@@ -203,7 +204,7 @@ impl<R: Read> SnapshotReader<R> {
         };
         let Header { origin, meta } = decode(&body)?;
         let at = (MAGIC.len() + HEAD_BYTES + body.len()) as u64;
-        Ok(Self { source, hash, origin, meta, last: Vec::new(), footer: None, at })
+        Ok(Self { source, hash, origin, meta, last: Vec::new(), footer: None, offset: at })
     }
 
     pub(crate) fn origin(&self) -> SnapshotOrigin {
@@ -226,9 +227,9 @@ impl<R: Read> SnapshotReader<R> {
             return Ok(None);
         }
         let sha256: [u8; 32] = self.hash.clone().finalize().into();
-        let offset = self.at;
+        let offset = self.offset;
         let (kind, body) = block(&mut self.source, &mut self.hash)?;
-        self.at += (HEAD_BYTES + body.len()) as u64;
+        self.offset += (HEAD_BYTES + body.len()) as u64;
         match (kind, body) {
             (CHUNK, body) => Ok(Some((offset, body))),
             (FOOTER, body) => {
@@ -294,10 +295,10 @@ pub(crate) fn verify(
     // Use two threads, because hashing the file and computing the record digest take about equally
     // long.
     let contents = std::thread::scope(|scope| {
-        let (sender, take) = sync_channel::<(u64, Vec<u8>)>(CHUNKS_AHEAD);
+        let (sender, receiver) = sync_channel::<(u64, Vec<u8>)>(CHUNKS_AHEAD);
         let summing = std::thread::Builder::new().spawn_scoped(scope, move || {
             let mut contents = SnapshotIndex::default();
-            take.iter().try_for_each(|(offset, body)| contents.add(key, offset, &body))?;
+            receiver.iter().try_for_each(|(offset, body)| contents.add(key, offset, &body))?;
             Ok::<_, io::Error>(contents)
         })?;
         let read = loop {
@@ -364,7 +365,7 @@ pub(crate) fn verify_header_and_footer(
     let after =
         |location: &ChunkLocation| location.offset + HEAD_BYTES as u64 + u64::from(location.length);
     let mut end = reader.source.into_inner();
-    end.skip_to(contents.chunks.last().map_or(reader.at, after));
+    end.skip_to(contents.chunks.last().map_or(reader.offset, after));
     let (FOOTER, body) = block(&mut end, &mut Sha256::new())? else {
         return Err(corruption_error("the snapshot footer is missing"));
     };
@@ -378,32 +379,36 @@ pub(crate) fn verify_header_and_footer(
 /// Iterates over the keys and values in a postcard-encoded chunk without copying them.
 pub(crate) fn records(body: &[u8]) -> RecordIter<'_> {
     let mut rest = body;
-    let left = match take(&mut rest, 1) {
+    let remaining = match take(&mut rest, 1) {
         Some([crate::storage::codec::FORMAT]) => take_length(&mut rest),
         _ => None,
     };
-    RecordIter { rest, left }
+    RecordIter { rest, remaining }
 }
 
 pub(crate) struct RecordIter<'a> {
     rest: &'a [u8],
     /// The number of records left in the chunk, or `None` if the chunk is corrupt.
-    left: Option<usize>,
+    remaining: Option<usize>,
 }
 
 impl<'a> Iterator for RecordIter<'a> {
     type Item = io::Result<(&'a [u8], &'a [u8])>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.left == Some(0) && self.rest.is_empty() {
+        if self.remaining == Some(0) && self.rest.is_empty() {
             return None;
         }
         let mut part = || {
             let length = take_length(&mut self.rest)?;
             take(&mut self.rest, length)
         };
-        let record = self.left.filter(|left| *left > 0).and_then(|_| Some((part()?, part()?)));
-        self.left = record.and(self.left).map_or(Some(0), |left| Some(left - 1));
+        let record = self
+            .remaining
+            .filter(|remaining| *remaining > 0)
+            .and_then(|_| Some((part()?, part()?)));
+        self.remaining =
+            record.and(self.remaining).map_or(Some(0), |remaining| Some(remaining - 1));
         if record.is_none() {
             self.rest = &[];
         }

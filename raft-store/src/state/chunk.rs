@@ -49,7 +49,7 @@ mod tests {
     use crate::storage::codec::encode;
 
     #[test]
-    fn every_record_is_found_and_nothing_between_them() {
+    fn lookup_finds_only_stored_keys() {
         let stored: Vec<_> =
             (0..64_u8).map(|n| (vec![1, 2 * n], vec![n; 3 * usize::from(n)])).collect();
         let body = encode(&stored);

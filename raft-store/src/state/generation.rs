@@ -110,8 +110,8 @@ impl Generations {
 
     /// Marks a sled directory as corrupt, so that the next startup rebuilds it even if it passes
     /// verification.
-    pub(crate) fn mark_corrupt(&self, number: u64, why: &str) -> io::Result<()> {
-        write_durably(&*self.disk, &self.path(number).join(CORRUPT_MARKER), why.as_bytes())
+    pub(crate) fn mark_corrupt(&self, number: u64, reason: &str) -> io::Result<()> {
+        write_durably(&*self.disk, &self.path(number).join(CORRUPT_MARKER), reason.as_bytes())
     }
 
     /// Opens a sled directory and its base snapshot, and verifies all records.
@@ -120,20 +120,20 @@ impl Generations {
         current: &CurrentPointer,
         snapshots: &SnapshotDirectory,
     ) -> Result<OpenGeneration, GenerationError> {
-        if let Ok(why) = read(&*self.disk, &self.path(current.number).join(CORRUPT_MARKER)) {
-            let why = format!("while it was in use: {}", String::from_utf8_lossy(&why));
-            return Err(GenerationError::Corrupt(Corruption::new(why)));
+        if let Ok(reason) = read(&*self.disk, &self.path(current.number).join(CORRUPT_MARKER)) {
+            let reason = format!("while it was in use: {}", String::from_utf8_lossy(&reason));
+            return Err(GenerationError::Corrupt(Corruption::new(reason)));
         }
         let marker = self.dir.join("OPENING");
-        let deaths = read(&*self.disk, &marker).map_or(0, |text| parse_number(&text).unwrap_or(0));
-        if deaths >= OPEN_CRASHES_MAX {
+        let crashes = read(&*self.disk, &marker).map_or(0, |text| parse_number(&text).unwrap_or(0));
+        if crashes >= OPEN_CRASHES_MAX {
             return Err(GenerationError::Corrupt(Corruption::new(format!(
-                "the process died {deaths} times in a row while opening it, although no \
+                "the process died {crashes} times in a row while opening it, although no \
                  corruption was found. Check whether a memory limit or a liveness probe is \
                  killing the process"
             ))));
         }
-        let text = format!("{}\n", deaths + 1);
+        let text = format!("{}\n", crashes + 1);
         write_durably(&*self.disk, &marker, text.as_bytes()).map_err(GenerationError::Marker)?;
         let checked = panics::contain(|| {
             let base = current.base.as_ref().map(|name| self.base(name, snapshots)).transpose()?;

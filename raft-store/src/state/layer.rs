@@ -65,28 +65,25 @@ impl Layer {
 
     fn new(source: LayerSource, records: u64, slots: usize) -> io::Result<Self> {
         let words = usize::try_from(records.div_ceil(64)).map_err(io::Error::other)?;
-        let recent = Mutex::new(vec![None; slots]);
-        Ok(Self {
-            body: Arc::new(LayerData { source, records, cache: recent }),
-            hidden: vec![0; words],
-        })
+        let cache = Mutex::new(vec![None; slots]);
+        Ok(Self { body: Arc::new(LayerData { source, records, cache }), hidden: vec![0; words] })
     }
 
-    /// Copies this sorted run into another sled database as run `number`. Calls `each` with every
+    /// Copies this sorted run into another sled database as run `number`. Calls `visit` with every
     /// key, including deleted keys.
     pub(super) fn copy_to(
         &self,
         tree: &sled::Db,
         number: u32,
-        each: impl FnMut(&[u8]) -> Result<(), StateReadError>,
+        visit: impl FnMut(&[u8]) -> Result<(), StateReadError>,
     ) -> Result<Self, StateReadError> {
         let LayerSource::Run { tree: from, number: run, contents } = &self.body.source else {
             return Err(StateReadError("only a sorted run can be copied, not a snapshot".into()));
         };
-        let copied = run::copy((from, *run), (tree, number), each);
-        copied.map_err(|StateReadError(why)| self.body.broken(&io::Error::other(why)))?;
+        let copied = run::copy((from, *run), (tree, number), visit);
+        copied.map_err(|StateReadError(reason)| self.body.read_error(&io::Error::other(reason)))?;
         Self::run(tree.clone(), number, Arc::clone(contents))
-            .map_err(|error| self.body.broken(&error))
+            .map_err(|error| self.body.read_error(&error))
     }
 
     /// Copies the bitmap of superseded records from `other`, which must contain the same records.
@@ -114,8 +111,8 @@ impl Layer {
 
     /// Marks the record with this key as superseded, if the layer has one.
     pub(super) fn hide_key(&mut self, key: &[u8]) -> Result<(), StateReadError> {
-        if let Some(found) = self.find(key)? {
-            self.hide(found.ordinal);
+        if let Some(result) = self.find(key)? {
+            self.hide(result.ordinal);
         }
         Ok(())
     }
@@ -156,20 +153,20 @@ impl Layer {
         let mut start = Some(start.to_vec());
         let steps = std::iter::from_fn(move || {
             let from = start.take()?;
-            let found = self.scan(prefix, &from, step);
-            if let Ok(found) = &found
-                && found.len() == step
+            let result = self.scan(prefix, &from, step);
+            if let Ok(result) = &result
+                && result.len() == step
             {
                 // The next key after `name` is `name` followed by a zero byte.
-                start = found.last().map(|(name, _)| [name, &[0][..]].concat());
+                start = result.last().map(|(name, _)| [name, &[0][..]].concat());
                 step = (2 * step).min(CHUNK_RECORDS);
             }
-            Some(found)
+            Some(result)
         });
         steps.flat_map(|step| {
-            let (records, broken) =
-                step.map_or_else(|broken| (Vec::new(), Some(broken)), |records| (records, None));
-            records.into_iter().map(Ok).chain(broken.map(Err))
+            let (records, error) =
+                step.map_or_else(|error| (Vec::new(), Some(error)), |records| (records, None));
+            records.into_iter().map(Ok).chain(error.map(Err))
         })
     }
 
@@ -180,10 +177,10 @@ impl Layer {
         start: &[u8],
         limit: usize,
     ) -> Result<Vec<Record>, StateReadError> {
-        let mut found = Vec::new();
+        let mut result = Vec::new();
         let locations = self.chunk_index();
         let mut chunk = self.chunk_of(start).unwrap_or(0);
-        while chunk < locations.len() && found.len() < limit {
+        while chunk < locations.len() && result.len() < limit {
             let Some(next) = self.next_live_chunk(chunk) else { break };
             chunk = next;
             let body = self.body.chunk(chunk)?;
@@ -191,14 +188,14 @@ impl Layer {
                 if name < start || self.is_hidden(ordinal) {
                     continue;
                 }
-                if found.len() == limit || !name.starts_with(prefix) {
-                    return Ok(found);
+                if result.len() == limit || !name.starts_with(prefix) {
+                    return Ok(result);
                 }
-                found.push((name.to_vec(), value.to_vec()));
+                result.push((name.to_vec(), value.to_vec()));
             }
             chunk += 1;
         }
-        Ok(found)
+        Ok(result)
     }
 
     /// Iterates over all live records in key order, bypassing the chunk cache.
@@ -211,7 +208,7 @@ impl Layer {
         });
         chunks.flat_map(|chunk| match chunk {
             Ok(records) => records.into_iter().map(Ok).collect(),
-            Err(broken) => vec![Err(broken)],
+            Err(error) => vec![Err(error)],
         })
     }
 
@@ -231,8 +228,8 @@ impl Layer {
     fn next_live_chunk(&self, chunk: usize) -> Option<usize> {
         let locations = self.chunk_index();
         let live = self.next_live(locations.get(chunk)?.ordinal);
-        let found = locations.partition_point(|location| location.ordinal <= live) - 1;
-        (live < self.body.records).then_some(found)
+        let result = locations.partition_point(|location| location.ordinal <= live) - 1;
+        (live < self.body.records).then_some(result)
     }
 
     /// The chunk that would hold this key.
@@ -264,15 +261,17 @@ impl LayerData {
     fn chunk(&self, number: usize) -> Result<Arc<ParsedChunk>, StateReadError> {
         let slot;
         {
-            let recent = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
-            slot = number % recent.len();
-            if let Some((_, body)) = recent[slot].as_ref().filter(|(held, _)| *held == number) {
+            let cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+            slot = number % cache.len();
+            if let Some((_, body)) =
+                cache[slot].as_ref().filter(|(cached_number, _)| *cached_number == number)
+            {
                 return Ok(Arc::clone(body));
             }
         }
         let body = Arc::new(self.read(number)?);
-        let mut recent = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
-        recent[slot] = Some((number, Arc::clone(&body)));
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        cache[slot] = Some((number, Arc::clone(&body)));
         Ok(body)
     }
 
@@ -283,10 +282,10 @@ impl LayerData {
             }
             LayerSource::Run { tree, number: run, .. } => run::read_chunk(tree, *run, number),
         };
-        body.and_then(ParsedChunk::parse).map_err(|error| self.broken(&error))
+        body.and_then(ParsedChunk::parse).map_err(|error| self.read_error(&error))
     }
 
-    fn broken(&self, error: &io::Error) -> StateReadError {
+    fn read_error(&self, error: &io::Error) -> StateReadError {
         match &self.source {
             LayerSource::Snapshot { snapshot, .. } => {
                 StateReadError(format!("{}: {error}", snapshot.path.display()))

@@ -59,12 +59,12 @@ impl StateMachine {
         store: Arc<StateStore>,
         snapshots: Arc<SnapshotDirectory>,
         log: Option<wal::Log>,
-        weight: Arc<LogSize>,
+        log_size: Arc<LogSize>,
         budget: Arc<DiskBudget>,
         format_max: u16,
     ) -> Self {
         let subscribers = Subscribers::default();
-        Self { store, snapshots, log, log_size: weight, budget, format_max, subscribers }
+        Self { store, snapshots, log, log_size, budget, format_max, subscribers }
     }
 
     pub(crate) fn subscribers(&self) -> Subscribers {
@@ -98,8 +98,8 @@ impl StateMachine {
         self.subscribers.touched(&touched);
         self.log_size.add(effects.bytes);
         for (change, reply) in effects.applied.iter().zip(&effects.replies) {
-            if let (Some(change), ApplyResult(Some(Ok(answer)), _)) = (change, reply) {
-                self.subscribers.applied(change, &answer.receipt);
+            if let (Some(change), ApplyResult(Some(Ok(response)), _)) = (change, reply) {
+                self.subscribers.applied(change, &response.receipt);
             }
         }
         for (responder, reply) in responders.into_iter().zip(effects.replies) {
@@ -274,15 +274,15 @@ fn install(
     // Sync the audit leaves first. Once the snapshot is added, a restart may load it and skip the
     // log entries that would regenerate them.
     store.leaves().sync()?;
-    let kept = snapshots.add(file)?;
-    if kept.meta != *meta {
+    let stored = snapshots.add(file)?;
+    if stored.meta != *meta {
         return Err(io::Error::other("the snapshot does not match the sender's metadata"));
     }
-    let loaded = store.generations().create_from_snapshot(&kept)?;
+    let loaded = store.generations().create_from_snapshot(&stored)?;
     View::new(&loaded).check_format(format_max).map_err(io::Error::other)?;
     store.replace(loaded)?;
     snapshots.set_base(store.base());
     SNAPSHOT_INSTALLS.inc();
-    tracing::info!(index = kept.index(), "a snapshot was installed");
+    tracing::info!(index = stored.index(), "a snapshot was installed");
     Ok(())
 }

@@ -44,8 +44,8 @@ impl Memtable {
 
     /// The records from `start` on, in order.
     pub(super) fn iter_from<'a>(&'a self, start: &[u8]) -> impl Iterator<Item = Record> + use<'a> {
-        let found = self.records.range::<[u8], _>((Bound::Included(start), Bound::Unbounded));
-        found.map(|(name, value)| (name.clone(), value.clone()))
+        let result = self.records.range::<[u8], _>((Bound::Included(start), Bound::Unbounded));
+        result.map(|(name, value)| (name.clone(), value.clone()))
     }
 
     pub(super) fn records(&self) -> &BTreeMap<Vec<u8>, Vec<u8>> {

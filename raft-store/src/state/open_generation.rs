@@ -63,7 +63,7 @@ pub(super) struct StagedWrite {
     locations: Vec<Option<RecordLocation>>,
     /// The storage layout when the records were looked up: the sled directory number and a counter
     /// that each flush increments. If either changes, the record locations are stale.
-    seen: (u64, u64),
+    layout_version: (u64, u64),
     /// The old value of each record, in the same order as the changes.
     pub(super) before: Vec<Option<Vec<u8>>>,
 }
@@ -85,13 +85,13 @@ impl OpenGeneration {
         state_meta: StateMeta,
     ) -> Self {
         let layers = base.into_iter().collect();
-        let (recent, stored) = (Memtable::default(), state_meta.clone());
+        let (memtable, stored) = (Memtable::default(), state_meta.clone());
         Self {
             number,
             tree,
             layers,
             flushing: None,
-            memtable: recent,
+            memtable,
             run: 0,
             moves: 0,
             meta: state_meta,
@@ -116,8 +116,8 @@ impl OpenGeneration {
         if let Some(file) = loaded.base() {
             loaded.meta = file.contents.totals.clone();
         }
-        for single in run::legacy_records(&loaded.tree) {
-            let (name, value) = single.map_err(sled)?;
+        for legacy_record in run::legacy_records(&loaded.tree) {
+            let (name, value) = legacy_record.map_err(sled)?;
             let change = match name.first() {
                 Some(0) => (name[TOMBSTONE_PREFIX_LEN..].to_vec(), None),
                 _ => (name.to_vec(), Some(value.to_vec())),
@@ -127,28 +127,28 @@ impl OpenGeneration {
         let last = run::last(&loaded.tree)?;
         run::remove_after(&loaded.tree, last).map_err(sled)?;
         for number in 1..=last {
-            let Self { tree, layers, meta: sums, .. } = &mut loaded;
+            let Self { tree, layers, meta: totals, .. } = &mut loaded;
             let contents = run::read(tree, number, |name, value| {
                 let mut before = None;
                 for layer in layers.iter_mut() {
-                    if let Some(found) = layer.find(name)? {
-                        layer.hide(found.ordinal);
-                        before = Some(found.value);
+                    if let Some(result) = layer.find(name)? {
+                        layer.hide(result.ordinal);
+                        before = Some(result.value);
                     }
                 }
-                sums.update_totals(key, name, before.as_deref(), value);
+                totals.update_totals(key, name, before.as_deref(), value);
                 Ok(())
             })?;
             let layer = Layer::run(loaded.tree.clone(), number, Arc::new(contents));
             loaded.layers.push(layer?);
         }
         loaded.run = last;
-        let found = &loaded.meta;
-        if !found.has_same_totals(&state_meta) {
+        let result = &loaded.meta;
+        if !result.has_same_totals(&state_meta) {
             return Err(Corruption::new(format!(
                 "its records do not match its digest: found {} records of {} bytes, expected {} \
                  of {}",
-                found.records, found.bytes, state_meta.records, state_meta.bytes
+                result.records, result.bytes, state_meta.records, state_meta.bytes
             )));
         }
         loaded.stored_meta = state_meta.clone();
@@ -174,14 +174,14 @@ impl OpenGeneration {
         if let Some(value) = self.memtable.get(name) {
             return Ok(Some((RecordLocation::Memtable, value.clone())));
         }
-        let shown = |writing: &&Flushing| !writing.hidden.contains(name);
-        let writing = self.flushing.as_ref().filter(shown);
-        if let Some(value) = writing.and_then(|writing| writing.memtable.get(name)) {
+        let visible = |flushing: &&Flushing| !flushing.hidden.contains(name);
+        let flushing = self.flushing.as_ref().filter(visible);
+        if let Some(value) = flushing.and_then(|flushing| flushing.memtable.get(name)) {
             return Ok(Some((RecordLocation::Flushing, value.clone())));
         }
         for (number, layer) in self.layers.iter().enumerate().rev() {
-            if let Some(found) = layer.find(name)? {
-                return Ok(Some((RecordLocation::Layer(number, found.ordinal), found.value)));
+            if let Some(result) = layer.find(name)? {
+                return Ok(Some((RecordLocation::Layer(number, result.ordinal), result.value)));
             }
         }
         Ok(None)
@@ -200,22 +200,22 @@ impl OpenGeneration {
     ) -> Result<Vec<Record>, StateReadError> {
         let mut sources: Sources<'_> = Vec::with_capacity(2 + self.layers.len());
         sources.push(Box::new(self.memtable.iter_from(start).map(Ok)));
-        if let Some(Flushing { memtable: recent, hidden }) = &self.flushing {
-            let shown = recent.iter_from(start).filter(|(name, _)| !hidden.contains(name));
-            sources.push(Box::new(shown.map(Ok)));
+        if let Some(Flushing { memtable, hidden }) = &self.flushing {
+            let visible = memtable.iter_from(start).filter(|(name, _)| !hidden.contains(name));
+            sources.push(Box::new(visible.map(Ok)));
         }
         for layer in &self.layers {
             sources.push(Box::new(layer.iter_from(prefix, start, limit)));
         }
-        let mut found = Vec::new();
+        let mut result = Vec::new();
         for record in merged(sources).take(limit) {
             let record = record?;
             if !record.0.starts_with(prefix) {
                 break;
             }
-            found.push(record);
+            result.push(record);
         }
-        Ok(found)
+        Ok(result)
     }
 
     /// Prepares a write: locates the records that will change, and updates the digest and totals in
@@ -226,7 +226,8 @@ impl OpenGeneration {
         changes: &Changes,
         state_meta: &mut StateMeta,
     ) -> Result<StagedWrite, StateReadError> {
-        let mut staged = StagedWrite { seen: (self.number, self.moves), ..StagedWrite::default() };
+        let mut staged =
+            StagedWrite { layout_version: (self.number, self.moves), ..StagedWrite::default() };
         for (name, change) in changes {
             if name.first().is_none_or(|table| *table == 0) {
                 return Err(StateReadError(
@@ -249,7 +250,7 @@ impl OpenGeneration {
         staged: &StagedWrite,
         state_meta: StateMeta,
     ) -> Result<(), StateReadError> {
-        let moved = ((self.number, self.moves) != staged.seen).then(|| {
+        let moved = ((self.number, self.moves) != staged.layout_version).then(|| {
             changes.keys().map(|name| Ok(self.find(name)?.unzip().0)).collect::<Result<Vec<_>, _>>()
         });
         let moved = moved.transpose()?;
@@ -258,8 +259,8 @@ impl OpenGeneration {
             match location {
                 None | Some(RecordLocation::Memtable) => {}
                 Some(RecordLocation::Flushing) => {
-                    if let Some(writing) = &mut self.flushing {
-                        writing.hidden.insert(name.clone());
+                    if let Some(flushing) = &mut self.flushing {
+                        flushing.hidden.insert(name.clone());
                     }
                 }
                 Some(RecordLocation::Layer(number, ordinal)) => self.layers[*number].hide(*ordinal),
@@ -324,15 +325,15 @@ impl OpenGeneration {
     /// replaced. Its sorted runs after `run` must already be copied, and the changed keys hidden in
     /// the base snapshot.
     pub(super) fn take_over(&mut self, before: &mut Self, run: u32) -> Result<(), StateReadError> {
-        for (mine, theirs) in self.layers.iter_mut().skip(1).zip(before.runs_after(run)) {
-            mine.copy_hidden_from(theirs);
+        for (new_layer, old_layer) in self.layers.iter_mut().skip(1).zip(before.runs_after(run)) {
+            new_layer.copy_hidden_from(old_layer);
         }
         let layers: u64 = self.layers.iter().map(Layer::live_count).sum();
-        let shown = layers + before.memtable.records().len() as u64;
-        if shown != before.meta.records {
+        let visible = layers + before.memtable.records().len() as u64;
+        if visible != before.meta.records {
             let records = before.meta.records;
             return Err(StateReadError(format!(
-                "the rebased state has {shown} records, expected {records}"
+                "the rebased state has {visible} records, expected {records}"
             )));
         }
         self.memtable = std::mem::take(&mut before.memtable);
@@ -342,12 +343,12 @@ impl OpenGeneration {
 
     /// Begins a flush by swapping out the memtable. Only one flush may be in progress at a time.
     pub(super) fn begin_flush(&mut self) -> PendingRun {
-        let recent = Arc::new(std::mem::take(&mut self.memtable));
-        self.flushing = Some(Flushing { memtable: Arc::clone(&recent), hidden: BTreeSet::new() });
+        let memtable = Arc::new(std::mem::take(&mut self.memtable));
+        self.flushing = Some(Flushing { memtable: Arc::clone(&memtable), hidden: BTreeSet::new() });
         self.moves += 1;
-        self.run += u32::from(!recent.is_empty());
+        self.run += u32::from(!memtable.is_empty());
         let (tree, state_meta) = (self.tree.clone(), self.meta.clone());
-        PendingRun { tree, number: self.run, memtable: recent, meta: state_meta }
+        PendingRun { tree, number: self.run, memtable, meta: state_meta }
     }
 
     /// Completes a flush by replacing the flushed memtable with its on-disk layer.
@@ -357,10 +358,10 @@ impl OpenGeneration {
         state_meta: StateMeta,
     ) -> Result<(), StateReadError> {
         self.stored_meta = state_meta;
-        let Some(Flushing { memtable: recent, hidden }) = self.flushing.take() else {
+        let Some(Flushing { memtable, hidden }) = self.flushing.take() else {
             return Ok(());
         };
-        if !recent.is_empty() {
+        if !memtable.is_empty() {
             hidden.iter().try_for_each(|name| layer.hide_key(name))?;
             self.layers.push(layer);
             self.moves += 1;

@@ -12,7 +12,7 @@ use model::{Changes, Record, Records, StateReadError, scan_over};
 
 #[derive(Debug)]
 pub(crate) struct Overlay<'a, R> {
-    below: &'a R,
+    base: &'a R,
     changes: Cow<'a, Changes>,
     get_cache: RefCell<HashMap<Vec<u8>, Option<Vec<u8>>>>,
     scan_cache: RefCell<HashMap<ScanKey, CachedScan>>,
@@ -25,21 +25,21 @@ type ScanKey = (Vec<u8>, Option<Vec<u8>>);
 #[derive(Debug)]
 struct CachedScan {
     limit: usize,
-    found: Vec<Record>,
+    records: Vec<Record>,
 }
 
 impl<'a, R: Records> Overlay<'a, R> {
-    pub(super) fn new(below: &'a R) -> Self {
-        Self::with(below, Cow::Owned(Changes::new()))
+    pub(super) fn new(base: &'a R) -> Self {
+        Self::with(base, Cow::Owned(Changes::new()))
     }
 
-    /// Creates a view of `below` with existing `changes` applied on top.
-    pub(crate) fn with_changes(below: &'a R, changes: &'a Changes) -> Self {
-        Self::with(below, Cow::Borrowed(changes))
+    /// Creates a view of `base` with existing `changes` applied on top.
+    pub(crate) fn with_changes(base: &'a R, changes: &'a Changes) -> Self {
+        Self::with(base, Cow::Borrowed(changes))
     }
 
-    fn with(below: &'a R, changes: Cow<'a, Changes>) -> Self {
-        Self { below, changes, get_cache: RefCell::default(), scan_cache: RefCell::default() }
+    fn with(base: &'a R, changes: Cow<'a, Changes>) -> Self {
+        Self { base, changes, get_cache: RefCell::default(), scan_cache: RefCell::default() }
     }
 
     pub(super) fn extend(&mut self, changes: Changes) {
@@ -50,7 +50,7 @@ impl<'a, R: Records> Overlay<'a, R> {
         self.changes.into_owned()
     }
 
-    fn scan_below(
+    fn scan_base(
         &self,
         prefix: &[u8],
         after: Option<&[u8]>,
@@ -58,17 +58,19 @@ impl<'a, R: Records> Overlay<'a, R> {
     ) -> Result<Vec<Record>, StateReadError> {
         let scan_key = (prefix.to_vec(), after.map(<[u8]>::to_vec));
         let mut scanned = self.scan_cache.borrow_mut();
-        let enough = |seen: &&CachedScan| limit <= seen.limit || seen.found.len() < seen.limit;
-        if let Some(seen) = scanned.get(&scan_key).filter(enough) {
-            return Ok(seen.found.iter().take(limit).cloned().collect());
+        let enough =
+            |cached: &&CachedScan| limit <= cached.limit || cached.records.len() < cached.limit;
+        if let Some(cached) = scanned.get(&scan_key).filter(enough) {
+            return Ok(cached.records.iter().take(limit).cloned().collect());
         }
         // Read ahead: when log entries delete the records they scan, each following entry has to
         // scan further.
-        let further =
-            scanned.get(&scan_key).map_or(limit, |seen| limit.max(seen.limit.saturating_mul(2)));
-        let found = self.below.scan(prefix, after, further)?;
-        let requested = found.iter().take(limit).cloned().collect();
-        scanned.insert(scan_key, CachedScan { limit: further, found });
+        let read_ahead = scanned
+            .get(&scan_key)
+            .map_or(limit, |cached| limit.max(cached.limit.saturating_mul(2)));
+        let records = self.base.scan(prefix, after, read_ahead)?;
+        let requested = records.iter().take(limit).cloned().collect();
+        scanned.insert(scan_key, CachedScan { limit: read_ahead, records });
         Ok(requested)
     }
 }
@@ -81,7 +83,7 @@ impl<R: Records> Records for Overlay<'_, R> {
         if let Some(known) = self.get_cache.borrow().get(key) {
             return Ok(known.clone());
         }
-        let value = self.below.get(key)?;
+        let value = self.base.get(key)?;
         self.get_cache.borrow_mut().insert(key.to_vec(), value.clone());
         Ok(value)
     }
@@ -92,9 +94,7 @@ impl<R: Records> Records for Overlay<'_, R> {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Record>, StateReadError> {
-        scan_over(&self.changes, prefix, after, limit, |limit| {
-            self.scan_below(prefix, after, limit)
-        })
+        scan_over(&self.changes, prefix, after, limit, |limit| self.scan_base(prefix, after, limit))
     }
 }
 

@@ -64,12 +64,12 @@ pub(super) fn write(
         writer.insert(RECORDS, part, body)?;
     }
     let mut batch = writer.batch;
-    for single in legacy_records(tree) {
-        batch.remove(single.map_err(|error| broken(&error))?.0);
+    for legacy_record in legacy_records(tree) {
+        batch.remove(legacy_record.map_err(|error| sled_error(&error))?.0);
     }
     batch.insert(&LAST_RUN_KEY, &number.to_be_bytes());
     batch.insert(&META_KEY, sealed_meta);
-    tree.apply_batch(batch).map_err(|error| broken(&error))?;
+    tree.apply_batch(batch).map_err(|error| sled_error(&error))?;
     Ok(chunks)
 }
 
@@ -91,24 +91,24 @@ pub(super) fn remove_after(tree: &sled::Tree, last: u32) -> Result<(), sled::Err
     Ok(())
 }
 
-/// Reads a sorted run and builds its index. Calls `each` for every deleted key, then for every
+/// Reads a sorted run and builds its index. Calls `visit` for every deleted key, then for every
 /// record.
 pub(super) fn read(
     tree: &sled::Db,
     number: u32,
-    mut each: impl FnMut(&[u8], Option<&[u8]>) -> Result<(), Corruption>,
+    mut visit: impl FnMut(&[u8], Option<&[u8]>) -> Result<(), Corruption>,
 ) -> Result<RunIndex, Corruption> {
     for part in parts(tree, number, REMOVED) {
         let names: Vec<Vec<u8>> = decode(&part?)?;
-        names.iter().try_for_each(|name| each(name, None))?;
+        names.iter().try_for_each(|name| visit(name, None))?;
     }
     let bodies = parts(tree, number, RECORDS).collect::<Result<Vec<_>, _>>()?;
     let mut chunks = RunIndex::new(bodies.iter().map(|body| records(body).count()).sum());
     for body in bodies {
         let mut names = Vec::new();
-        for found in records(&body) {
-            let (name, value) = found?;
-            each(name, Some(value))?;
+        for stored in records(&body) {
+            let (name, value) = stored?;
+            visit(name, Some(value))?;
             names.push(name);
         }
         chunks.add(names.into_iter(), body.len());
@@ -123,10 +123,10 @@ fn parts(
 ) -> impl Iterator<Item = Result<sled::IVec, Corruption>> + use<> {
     let prefix = [&RUN_PREFIX[..], &number.to_be_bytes(), &[kind]].concat();
     let parts = tree.scan_prefix(prefix).enumerate();
-    parts.map(move |(place, part)| {
-        let (found, body) = part.map_err(|error| Corruption::from_sled(&error))?;
-        let place = u32::try_from(place)?;
-        if *found == *key(number, kind, place) {
+    parts.map(move |(position, part)| {
+        let (stored, body) = part.map_err(|error| Corruption::from_sled(&error))?;
+        let position = u32::try_from(position)?;
+        if *stored == *key(number, kind, position) {
             Ok(body)
         } else {
             Err(Corruption::new("a chunk of a sorted run is missing"))
@@ -134,12 +134,12 @@ fn parts(
     })
 }
 
-/// Copies a sorted run into another sled database, calling `each` with every key. The copy survives
+/// Copies a sorted run into another sled database, calling `visit` with every key. The copy survives
 /// a restart only after the target's next flush updates its last-run number.
 pub(super) fn copy(
     (tree, number): (&sled::Db, u32),
     (target, as_number): (&sled::Db, u32),
-    mut each: impl FnMut(&[u8]) -> Result<(), StateReadError>,
+    mut visit: impl FnMut(&[u8]) -> Result<(), StateReadError>,
 ) -> Result<(), StateReadError> {
     let unreadable = |error: io::Error| StateReadError(error.to_string());
     let mut writer = RunWriter::new(target, as_number);
@@ -148,14 +148,14 @@ pub(super) fn copy(
             let body = body.map_err(|damage| StateReadError(damage.to_string()))?;
             if kind == REMOVED {
                 let names: Vec<Vec<u8>> = decode(&body).map_err(unreadable)?;
-                names.iter().try_for_each(|name| each(name))?;
+                names.iter().try_for_each(|name| visit(name))?;
             } else {
-                records(&body).try_for_each(|found| each(found.map_err(unreadable)?.0))?;
+                records(&body).try_for_each(|stored| visit(stored.map_err(unreadable)?.0))?;
             }
             writer.insert(kind, part, body)?;
         }
     }
-    target.apply_batch(writer.batch).map_err(|error| broken(&error))
+    target.apply_batch(writer.batch).map_err(|error| sled_error(&error))
 }
 
 pub(super) fn read_chunk(tree: &sled::Tree, number: u32, part: usize) -> io::Result<Vec<u8>> {
@@ -169,8 +169,8 @@ pub(super) fn read_chunk(tree: &sled::Tree, number: u32, part: usize) -> io::Res
 pub(super) fn legacy_records(
     tree: &sled::Tree,
 ) -> impl Iterator<Item = sled::Result<LegacyRecord>> + use<> {
-    let marks = tree.scan_prefix([0, 1]);
-    marks.chain(tree.range([1_u8].as_slice()..))
+    let tombstones = tree.scan_prefix([0, 1]);
+    tombstones.chain(tree.range([1_u8].as_slice()..))
 }
 
 pub(super) type LegacyRecord = (sled::IVec, sled::IVec);
@@ -220,7 +220,7 @@ impl<'a> RunWriter<'a> {
         if !self.parts.is_multiple_of(PARTS_PER_BATCH) {
             return Ok(());
         }
-        self.tree.apply_batch(std::mem::take(&mut self.batch)).map_err(|error| broken(&error))
+        self.tree.apply_batch(std::mem::take(&mut self.batch)).map_err(|error| sled_error(&error))
     }
 }
 
@@ -232,17 +232,17 @@ impl RunIndex {
     fn add<'a>(&mut self, names: impl Iterator<Item = &'a [u8]>, length: usize) {
         let mut names = names.inspect(|name| self.filter.add(name)).peekable();
         let Some(first) = names.peek().map(|name| Box::from(*name)) else { return };
-        let place = ChunkLocation {
+        let position = ChunkLocation {
             first,
             offset: self.chunks.len() as u64,
             length: u32::try_from(length).unwrap_or(u32::MAX),
             ordinal: self.records,
         };
         self.records += names.count() as u64;
-        self.chunks.push(place);
+        self.chunks.push(position);
     }
 }
 
-fn broken(error: &sled::Error) -> StateReadError {
+fn sled_error(error: &sled::Error) -> StateReadError {
     StateReadError(format!("sled: {error}"))
 }

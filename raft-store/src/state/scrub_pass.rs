@@ -45,13 +45,13 @@ impl ScrubPass {
         key: &DigestKey,
         records: usize,
     ) -> Result<bool, StateReadError> {
-        let found = view.scan(&[], self.read_upto.as_deref(), records)?;
-        for (name, value) in &found {
+        let page = view.scan(&[], self.read_upto.as_deref(), records)?;
+        for (name, value) in &page {
             self.totals.update_totals(key, name, None, Some(value));
         }
-        let is_complete = found.len() < records;
+        let is_complete = page.len() < records;
         self.read_upto =
-            found.into_iter().next_back().map(|(name, _)| name).or(self.read_upto.take());
+            page.into_iter().next_back().map(|(name, _)| name).or(self.read_upto.take());
         Ok(is_complete)
     }
 

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use openraft::RaftSnapshotBuilder;
 
-use crate::metrics::{SNAPSHOT_BUILD_SECONDS, SNAPSHOT_BUILDS, SNAPSHOT_GIVEN_UP};
+use crate::metrics::{SNAPSHOT_ABORTS, SNAPSHOT_BUILD_SECONDS, SNAPSHOT_BUILDS};
 use crate::snapshots::{
     CHUNK_RECORDS, Chunk, RaftSnapshot, SnapshotDirectory, SnapshotFile, SnapshotWriter,
 };
@@ -28,9 +28,9 @@ impl SnapshotBuilder {
     pub(crate) fn new(
         store: Arc<StateStore>,
         snapshots: Arc<SnapshotDirectory>,
-        weight: Arc<LogSize>,
+        log_size: Arc<LogSize>,
     ) -> Self {
-        Self { store, snapshots, log_size: weight }
+        Self { store, snapshots, log_size }
     }
 }
 
@@ -47,7 +47,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::StorageFull => {
                 tracing::error!(%error, "a snapshot build was aborted: the disk is full");
-                SNAPSHOT_GIVEN_UP.inc();
+                SNAPSHOT_ABORTS.inc();
                 return Ok(empty_snapshot());
             }
             Err(error) => {
@@ -123,9 +123,9 @@ fn write(
         writer.records(&chunk)?;
     }
     if !writer.totals().has_same_totals(&frozen.meta) {
-        let what = "its records do not match its digest any more";
-        store.mark_corrupt(what);
-        return Err(corruption_error(what));
+        let description = "its records do not match its digest any more";
+        store.mark_corrupt(description);
+        return Err(corruption_error(description));
     }
     writer.finish()?;
     let file = snapshots.add(&snapshots.verify(temporary)?)?;

@@ -65,7 +65,7 @@ pub(crate) struct StateStore {
     durable_generation: Mutex<u64>,
     fatal: FatalSignal,
     /// The progress of the background corruption scan. Lock order: after `inner`.
-    pass: Mutex<Option<ScrubPass>>,
+    scrub_pass: Mutex<Option<ScrubPass>>,
     /// The Unix time in seconds of the last completed scrub, or 0 if there was none.
     scrubbed: AtomicU64,
     flusher: Mutex<Option<(Sender<FlushRequest>, JoinHandle<()>)>>,
@@ -97,7 +97,7 @@ impl StateStore {
             durable,
             durable_generation,
             fatal,
-            pass: Mutex::default(),
+            scrub_pass: Mutex::default(),
             scrubbed: AtomicU64::new(0),
             flusher: Mutex::new(None),
         });
@@ -173,7 +173,7 @@ impl StateStore {
         if let Some(watched) = &mut inner.changed_keys {
             watched.extend(changes.keys().cloned());
         }
-        if let Some(pass) = self.pass().as_mut() {
+        if let Some(pass) = self.scrub_pass().as_mut() {
             for ((name, change), before) in changes.iter().zip(&staged.before) {
                 pass.record_change(key, name, before.as_deref(), change.as_deref());
             }
@@ -197,12 +197,12 @@ impl StateStore {
         let inner = self.inner();
         let OpenGeneration { number, tree, meta: state_meta, stored_meta: stored, .. } =
             &inner.loaded;
-        let mut pass = self.pass();
-        let mut now = pass.take().filter(|pass| pass.generation == *number);
-        let reading = now.get_or_insert_with(|| ScrubPass::begin(*number));
+        let mut pass = self.scrub_pass();
+        let mut current_pass = pass.take().filter(|pass| pass.generation == *number);
+        let reading = current_pass.get_or_insert_with(|| ScrubPass::begin(*number));
         let is_complete = reading.read(&View::new(&inner.loaded), self.generations.key(), records);
         if !is_complete? {
-            *pass = now;
+            *pass = current_pass;
             return Ok(false);
         }
         if !reading.has_same_totals(state_meta) {
@@ -223,13 +223,13 @@ impl StateStore {
     }
 
     /// Marks the state as corrupt and raises a fatal error. The next startup rebuilds the state.
-    pub(crate) fn mark_corrupt(&self, why: &str) {
+    pub(crate) fn mark_corrupt(&self, reason: &str) {
         let number = self.inner().loaded.number;
-        if let Err(error) = self.generations.mark_corrupt(number, why) {
+        if let Err(error) = self.generations.mark_corrupt(number, reason) {
             tracing::error!(%error, "cannot mark the state as damaged for the next startup");
         }
         self.fatal.raise(format!(
-            "the state is damaged: {why}. Restart this node to rebuild it. If the restart fails, \
+            "the state is damaged: {reason}. Restart this node to rebuild it. If the restart fails, \
              check this machine's disk and memory"
         ));
     }
@@ -379,8 +379,8 @@ impl StateStore {
         self.durable_generation.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn pass(&self) -> MutexGuard<'_, Option<ScrubPass>> {
-        self.pass.lock().unwrap_or_else(PoisonError::into_inner)
+    fn scrub_pass(&self) -> MutexGuard<'_, Option<ScrubPass>> {
+        self.scrub_pass.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn inner(&self) -> RwLockReadGuard<'_, StoreInner> {

@@ -11,7 +11,7 @@ pub(crate) enum FormatCheckError {
     #[error(transparent)]
     Newer(#[from] NewerFormat),
     #[error(transparent)]
-    Broken(#[from] StateReadError),
+    Unreadable(#[from] StateReadError),
 }
 
 /// A consistent view of the records. Holding it blocks the state machine, so keep it only briefly.
@@ -25,8 +25,9 @@ impl<'a> View<'a> {
 
     /// Fails if the state's format version is newer than the given maximum.
     pub(crate) fn check_format(&self, format_max: u16) -> Result<(), FormatCheckError> {
-        let found = model::view::cluster(self)?.map_or(model::FORMAT_OLDEST, |found| found.format);
-        Ok(model::check_format_supported(found, format_max)?)
+        let stored =
+            model::view::cluster(self)?.map_or(model::FORMAT_OLDEST, |stored| stored.format);
+        Ok(model::check_format_supported(stored, format_max)?)
     }
 
     /// The last applied index.

@@ -16,7 +16,7 @@ pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
-    let invalid = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
+    let invalid = |description: String| io::Error::new(io::ErrorKind::InvalidData, description);
     let Some((&format, body)) = bytes.split_first() else {
         return Err(invalid("the input is empty".into()));
     };

@@ -8,8 +8,8 @@ use std::fmt;
 pub(crate) struct Corruption(String);
 
 impl Corruption {
-    pub(crate) fn new(what: impl Into<String>) -> Self {
-        Self(what.into())
+    pub(crate) fn new(description: impl Into<String>) -> Self {
+        Self(description.into())
     }
 
     pub(crate) fn from_sled(error: &sled::Error) -> Self {

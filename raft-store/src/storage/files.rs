@@ -71,8 +71,8 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
 }
 
 /// Creates an I/O error that reports corrupt data.
-pub(crate) fn corruption_error(what: &'static str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, what)
+pub(crate) fn corruption_error(description: &'static str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, description)
 }
 
 /// Returns the current Unix time in seconds.

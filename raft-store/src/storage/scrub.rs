@@ -41,14 +41,14 @@ impl Scrubber {
             }
             for file in self.snapshots.all() {
                 let Err(why) = self.read_snapshot(&file, pause).await else { continue };
-                let found = self.snapshots.quarantine(&file);
-                if found == QuarantineOutcome::AlreadyRemoved {
+                let outcome = self.snapshots.quarantine(&file);
+                if outcome == QuarantineOutcome::AlreadyRemoved {
                     continue;
                 }
                 let path = file.path.display();
                 tracing::error!(%path, %why, "a snapshot is damaged");
                 SCRUB_DAMAGE[Damaged::Snapshot].inc();
-                if found == QuarantineOutcome::InUse {
+                if outcome == QuarantineOutcome::InUse {
                     self.store.mark_corrupt(&format!("its base snapshot is corrupt: {why}"));
                     return;
                 }
@@ -82,7 +82,7 @@ impl Scrubber {
             match step.await {
                 Ok(Ok(false)) => {}
                 Ok(Ok(true)) => return Ok(()),
-                Ok(Err(why)) => return Err(why),
+                Ok(Err(reason)) => return Err(reason),
                 // The runtime is shutting down.
                 Err(_) => std::future::pending().await,
             }
@@ -106,12 +106,12 @@ impl Scrubber {
 /// missing.
 pub(crate) async fn scrub_leaves(files: AuditFiles, interval: Duration) {
     loop {
-        let mut left = files.retained_range();
-        let steps = 1 + left.end.saturating_sub(left.start) / merkle_log::Tile::WIDTH;
+        let mut remaining = files.retained_range();
+        let steps = 1 + remaining.end.saturating_sub(remaining.start) / merkle_log::Tile::WIDTH;
         let pause = interval / u32::try_from(steps).unwrap_or(u32::MAX);
         sleep(pause).await;
-        while !left.is_empty() {
-            let (files, leaf) = (files.clone(), left.start);
+        while !remaining.is_empty() {
+            let (files, leaf) = (files.clone(), remaining.start);
             let step = run_blocking(move || {
                 let segment = files.segment_of(leaf);
                 if leaf == segment.start {
@@ -122,7 +122,7 @@ pub(crate) async fn scrub_leaves(files: AuditFiles, interval: Duration) {
                 Ok(files.read_batch(leaf).map_or_else(after_hole, |batch| batch.end()))
             });
             let Ok(next) = step.await else { return };
-            left.start = next;
+            remaining.start = next;
             if next / merkle_log::Tile::WIDTH > leaf / merkle_log::Tile::WIDTH {
                 sleep(pause).await;
             }

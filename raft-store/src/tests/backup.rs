@@ -4,7 +4,7 @@
 use std::io::{self, Read};
 
 use super::commands::{CLUSTER, LINEAGE, create_key, has_key};
-use super::test_cluster::{TestCluster, test_deadline, within};
+use super::test_cluster::{TestCluster, test_deadline, with_timeout};
 use crate::Replica;
 use crate::backup::{self, BackupReader, BackupSummary};
 
@@ -65,7 +65,7 @@ async fn backup_is_a_point_in_time_copy() {
     let status = replica.status();
     assert_eq!(summary.digest, status.state_digest.value);
     assert_eq!(summary.index, status.state_digest.index);
-    within(10, cluster.stop(1)).await;
+    with_timeout(10, cluster.stop(1)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -76,7 +76,7 @@ async fn corrupt_backup_is_rejected() {
         replica.propose(create_key(number), test_deadline()).await.expect("the proposal commits");
     }
     let (file, _) = export_backup(&replica).await;
-    within(10, cluster.stop(1)).await;
+    with_timeout(10, cluster.stop(1)).await;
 
     assert!(backup::inspect(file.as_slice()).is_ok());
     for at in 0..file.len() {
@@ -97,7 +97,7 @@ async fn corrupt_backup_is_rejected() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_export_stays_readable_when_newer_snapshots_take_its_place() {
+async fn export_stays_readable_after_its_snapshot_is_replaced() {
     let mut cluster = TestCluster::new(1);
     let replica = cluster.form().await.remove(0);
     let export = replica.export(test_deadline()).await.expect("the export succeeds");
@@ -107,5 +107,5 @@ async fn an_export_stays_readable_when_newer_snapshots_take_its_place() {
     }
     let index = export.index();
     assert_eq!(export.copy_to(&mut io::sink()).expect("the data is intact").index, index);
-    within(10, cluster.stop(1)).await;
+    with_timeout(10, cluster.stop(1)).await;
 }

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::commands::{create_key, has_key};
 use super::test_cluster::{
-    TestCluster, leader_of, test_deadline, wait_until, within, write_until_purged_past,
+    TestCluster, leader_of, test_deadline, wait_until, with_timeout, write_until_purged_past,
 };
 use crate::{BarrierError, ProposeError, Replica, Role, TransferError};
 
@@ -59,7 +59,7 @@ async fn committed_entries_reach_all_replicas() {
     assert_eq!(status.voters, [BTreeSet::from([NodeId(1), NodeId(2), NodeId(3)])]);
     assert!(status.millis_since_quorum_ack.is_some_and(|millis| millis < 5000));
     for node in 1..=3 {
-        within(10, cluster.stop(node)).await;
+        with_timeout(10, cluster.stop(node)).await;
     }
 }
 
@@ -89,7 +89,7 @@ async fn cluster_survives_leader_crash_and_rejoin() {
     // Restart all three nodes from their disks.
     drop((all, rest, leader));
     for node in 1..=3 {
-        within(10, cluster.stop(node)).await;
+        with_timeout(10, cluster.stop(node)).await;
     }
     let mut replicas = Vec::new();
     for node in 1..=3 {
@@ -127,16 +127,16 @@ async fn isolated_leader_reports_unknown_outcome_and_fails_barriers() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
     cluster.isolate(1);
-    let moment = Instant::now() + Duration::from_millis(300);
-    let answer = replicas[0].propose(create_key(1), moment).await;
-    assert!(matches!(answer, Err(ProposeError::Unknown(_))), "{answer:?}");
-    let moment = Instant::now() + Duration::from_millis(300);
-    assert!(replicas[0].barrier(moment).await.is_err());
+    let short_deadline = Instant::now() + Duration::from_millis(300);
+    let response = replicas[0].propose(create_key(1), short_deadline).await;
+    assert!(matches!(response, Err(ProposeError::Unknown(_))), "{response:?}");
+    let short_deadline = Instant::now() + Duration::from_millis(300);
+    assert!(replicas[0].barrier(short_deadline).await.is_err());
     let leader = leader_of(&replicas[1..]).await;
     leader.propose(create_key(2), test_deadline()).await.expect("the remaining majority commits");
     // The isolated leader's lease has expired, so it now rejects proposals without appending them.
-    let answer = replicas[0].propose(create_key(3), test_deadline()).await;
-    assert_eq!(answer, Err(ProposeError::NotLeader { leader: None }));
+    let response = replicas[0].propose(create_key(3), test_deadline()).await;
+    assert_eq!(response, Err(ProposeError::NotLeader { leader: None }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -145,7 +145,7 @@ async fn a_member_far_behind_is_sent_a_snapshot() {
     cluster.adjust = |config| config.snapshot_log_bytes = 8 << 10;
     let replicas = cluster.form().await;
     let leader = &replicas[0];
-    within(10, cluster.stop(3)).await;
+    with_timeout(10, cluster.stop(3)).await;
     let before = leader.status().applied_index;
     let number = write_until_purged_past(leader, leader, before).await;
     assert!(leader.status().purged_index <= leader.status().durable_index);
@@ -161,7 +161,7 @@ async fn a_member_far_behind_is_sent_a_snapshot() {
 
     // The installed snapshot survives a restart of the follower.
     drop(restarted);
-    within(10, cluster.stop(3)).await;
+    with_timeout(10, cluster.stop(3)).await;
     let (restarted, report) = cluster.open(3).await.expect("the node restarts");
     assert_eq!(report.path, crate::RecoveryPath::Whole);
     assert_converged(&[leader.clone(), restarted], last.index).await;
@@ -192,8 +192,8 @@ async fn restarted_leader_needs_a_new_term() {
             .await
             .expect("the proposal commits");
         cluster.kill(1);
-        let (again, _) = cluster.open(1).await.expect("the node restarts");
-        let leader = leader_of(&[again]).await;
+        let (second_attempt, _) = cluster.open(1).await.expect("the node restarts");
+        let leader = leader_of(&[second_attempt]).await;
         assert!(leader.status().term > term, "{:?}", leader.status());
     }
     drop(replica);
@@ -205,18 +205,24 @@ async fn restarted_leader_needs_a_new_term() {
 async fn silent_leader_is_reported_as_unknown() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
-    let led = |replica: &Replica| replica.watch_leader().borrow().map(|(_, leader)| leader);
-    wait_until("all know the leader", || replicas.iter().all(|it| led(it) == Some(NodeId(1))))
-        .await;
+    let known_leader =
+        |replica: &Replica| replica.watch_leader().borrow().map(|(_, leader)| leader);
+    wait_until("all know the leader", || {
+        replicas.iter().all(|it| known_leader(it) == Some(NodeId(1)))
+    })
+    .await;
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert!(replicas.iter().all(|it| led(it) == Some(NodeId(1))), "a live leader must stay known");
+    assert!(
+        replicas.iter().all(|it| known_leader(it) == Some(NodeId(1))),
+        "a live leader must stay known"
+    );
 
     // Disable elections on both followers, so that openraft keeps reporting the dead leader.
     replicas[1].set_may_campaign(false);
     replicas[2].set_may_campaign(false);
     cluster.kill(1);
     wait_until("the followers report no leader", || {
-        replicas[1..].iter().all(|it| led(it).is_none())
+        replicas[1..].iter().all(|it| known_leader(it).is_none())
     })
     .await;
     assert!(replicas[1].had_leader_within(Duration::from_mins(1)));
@@ -226,11 +232,13 @@ async fn silent_leader_is_reported_as_unknown() {
     .await;
 
     replicas[1].set_may_campaign(true);
-    wait_until("node 2 is leader", || replicas[1..].iter().all(|it| led(it) == Some(NodeId(2))))
-        .await;
+    wait_until("node 2 is leader", || {
+        replicas[1..].iter().all(|it| known_leader(it) == Some(NodeId(2)))
+    })
+    .await;
     assert!(replicas[2].had_leader_within(Duration::from_secs(1)));
     cluster.kill(3);
-    wait_until("the leader loses its quorum", || led(&replicas[1]).is_none()).await;
+    wait_until("the leader loses its quorum", || known_leader(&replicas[1]).is_none()).await;
 }
 
 /// The old leader must reclaim leadership by itself: the transfer target is dead, and elections are
@@ -244,18 +252,18 @@ async fn a_transfer_that_fails_leaves_a_leader() {
     assert_converged(&replicas, committed.index).await;
     replicas[2].set_may_campaign(false);
     cluster.kill(2);
-    let began = Instant::now();
-    let handed = replicas[0].transfer_leader(NodeId(2), test_deadline()).await;
-    assert_eq!(handed, Err(TransferError::Timeout));
-    let left = [replicas[0].clone(), replicas[2].clone()];
-    let leader = leader_of(&left).await;
+    let started_at = Instant::now();
+    let transfer = replicas[0].transfer_leader(NodeId(2), test_deadline()).await;
+    assert_eq!(transfer, Err(TransferError::Timeout));
+    let remaining = [replicas[0].clone(), replicas[2].clone()];
+    let leader = leader_of(&remaining).await;
     leader.propose(create_key(2), test_deadline()).await.expect("the proposal commits");
-    println!("a commit {:?} after the transfer began", began.elapsed());
+    println!("a commit {:?} after the transfer began", started_at.elapsed());
     // The target is now known to be unreachable, so a second transfer fails without changing the
     // term.
     let term = leader.status().term;
-    let handed = leader.transfer_leader(NodeId(2), test_deadline()).await;
-    assert_eq!(handed, Err(TransferError::Timeout));
+    let transfer = leader.transfer_leader(NodeId(2), test_deadline()).await;
+    assert_eq!(transfer, Err(TransferError::Timeout));
     assert_eq!(leader.status().term, term);
     leader.propose(create_key(3), test_deadline()).await.expect("the leader still commits");
 }

@@ -8,20 +8,20 @@ use tokio::time::Instant;
 
 use super::commands::{create_key, disable_key, has_key};
 use super::test_cluster::{
-    RESERVE, TestCluster, test_deadline, wait_until, within, write_until_purged_past,
+    RESERVE, TestCluster, test_deadline, wait_until, with_timeout, write_until_purged_past,
 };
 use crate::{MembershipError, OpenError, ProposeError, Replica, SnapshotError, StorageState};
 
 const LOW: Option<u64> = Some(RESERVE - 1);
 const FULL: Option<u64> = Some(RESERVE / 2 - 1);
 
-async fn until_state(replica: &Replica, state: StorageState) {
+async fn wait_for_disk_state(replica: &Replica, state: StorageState) {
     wait_until("the disk state changes", || replica.status().storage.state == state).await;
 }
 
-async fn until_reported(leader: &Replica, node: u64, state: StorageState) {
+async fn wait_for_reported_state(leader: &Replica, node: u64, state: StorageState) {
     wait_until("the leader learns the disk state", || {
-        leader.status().storage_of.get(&NodeId(node)).is_some_and(|heard| heard.state == state)
+        leader.status().storage_of.get(&NodeId(node)).is_some_and(|disk| disk.state == state)
     })
     .await;
 }
@@ -33,7 +33,7 @@ async fn leader_with_full_disk_rejects_changes_and_recovers() {
     leader.propose(create_key(1), test_deadline()).await.expect("the disk has space");
 
     cluster.set_free_space(1, LOW);
-    until_state(&leader, StorageState::Low).await;
+    wait_for_disk_state(&leader, StorageState::Low).await;
     let rejected = leader.propose(create_key(2), test_deadline()).await;
     assert_eq!(rejected, Err(ProposeError::StorageFull));
     let revoked =
@@ -41,7 +41,7 @@ async fn leader_with_full_disk_rejects_changes_and_recovers() {
     assert!(revoked.outcome.is_ok(), "{:?}", revoked.outcome);
 
     cluster.set_free_space(1, FULL);
-    until_state(&leader, StorageState::Full).await;
+    wait_for_disk_state(&leader, StorageState::Full).await;
     let rejected = leader.propose(disable_key(1), test_deadline()).await;
     assert_eq!(rejected, Err(ProposeError::StorageFull));
     let rejected = leader.remove(NodeId(9), test_deadline()).await;
@@ -50,19 +50,19 @@ async fn leader_with_full_disk_rejects_changes_and_recovers() {
     assert!(leader.read(|view| has_key(view, 1) && !has_key(view, 2)));
 
     cluster.set_free_space(1, None);
-    until_state(&leader, StorageState::Ok).await;
+    wait_for_disk_state(&leader, StorageState::Ok).await;
     leader.propose(create_key(2), test_deadline()).await.expect("the disk has space again");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_full_follower_lags_and_two_stop_the_changes() {
+async fn changes_are_rejected_only_if_a_quorum_lacks_space() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
     let leader = &replicas[0];
     leader.propose(create_key(1), test_deadline()).await.expect("the disk has space");
 
     cluster.set_free_space(3, FULL);
-    until_state(&replicas[2], StorageState::Full).await;
+    wait_for_disk_state(&replicas[2], StorageState::Full).await;
     let before = replicas[2].status().last_log_index;
     let term = leader.status().term;
     for number in 2..20 {
@@ -73,23 +73,23 @@ async fn one_full_follower_lags_and_two_stop_the_changes() {
     // With node 2 low on space but not full, a quorum can still store revocations, though not new
     // keys.
     cluster.set_free_space(2, LOW);
-    until_reported(leader, 2, StorageState::Low).await;
+    wait_for_reported_state(leader, 2, StorageState::Low).await;
     let rejected = leader.propose(create_key(20), test_deadline()).await;
     assert_eq!(rejected, Err(ProposeError::StorageFull));
     leader.propose(disable_key(1), test_deadline()).await.expect("a revocation passes");
 
     cluster.set_free_space(2, FULL);
-    until_reported(leader, 2, StorageState::Full).await;
-    let began = Instant::now();
+    wait_for_reported_state(leader, 2, StorageState::Full).await;
+    let started_at = Instant::now();
     let rejected = leader.propose(disable_key(2), test_deadline()).await;
     assert_eq!(rejected, Err(ProposeError::StorageFull));
-    assert!(began.elapsed() < Duration::from_secs(1), "the rejection must be immediate");
+    assert!(started_at.elapsed() < Duration::from_secs(1), "the rejection must be immediate");
     leader.barrier(test_deadline()).await.expect("reads need only heartbeats");
 
     cluster.set_free_space(2, None);
     cluster.set_free_space(3, None);
-    until_reported(leader, 2, StorageState::Ok).await;
-    until_reported(leader, 3, StorageState::Ok).await;
+    wait_for_reported_state(leader, 2, StorageState::Ok).await;
+    wait_for_reported_state(leader, 3, StorageState::Ok).await;
     let last =
         leader.propose(create_key(20), test_deadline()).await.expect("the disk has space again");
     assert!(last.outcome.is_ok());
@@ -112,10 +112,10 @@ async fn leader_learns_of_full_disks_from_rejected_entries() {
     let leader = &replicas[0];
     cluster.set_free_space(2, FULL);
     cluster.set_free_space(3, FULL);
-    until_state(&replicas[1], StorageState::Full).await;
-    until_state(&replicas[2], StorageState::Full).await;
-    let moment = Instant::now() + Duration::from_millis(300);
-    let lost = leader.propose(create_key(1), moment).await;
+    wait_for_disk_state(&replicas[1], StorageState::Full).await;
+    wait_for_disk_state(&replicas[2], StorageState::Full).await;
+    let short_deadline = Instant::now() + Duration::from_millis(300);
+    let lost = leader.propose(create_key(1), short_deadline).await;
     assert!(
         matches!(lost, Err(ProposeError::Unknown(_))),
         "only the leader has the entry: {lost:?}"
@@ -125,7 +125,7 @@ async fn leader_learns_of_full_disks_from_rejected_entries() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_that_would_not_fit_is_not_begun() {
+async fn snapshot_is_skipped_without_disk_space() {
     let mut cluster = TestCluster::new(1);
     cluster.adjust = |config| config.snapshot_log_bytes = 4 << 10;
     cluster.set_free_space(1, Some(RESERVE / 2 + (1 << 10)));
@@ -138,7 +138,7 @@ async fn a_snapshot_that_would_not_fit_is_not_begun() {
     assert_eq!(leader.snapshot(test_deadline()).await, Err(SnapshotError::StorageFull));
     assert_eq!(leader.status().snapshot_index, 0);
     cluster.set_free_space(1, None);
-    until_state(&leader, StorageState::Ok).await;
+    wait_for_disk_state(&leader, StorageState::Ok).await;
     assert!(leader.snapshot(test_deadline()).await.expect("the snapshot fits") > 0);
     for number in 1..40 {
         leader.propose(create_key(number), test_deadline()).await.expect("the disk has space");
@@ -147,17 +147,17 @@ async fn a_snapshot_that_would_not_fit_is_not_begun() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_far_behind_waits_for_room_for_its_snapshot() {
+async fn snapshot_install_waits_for_disk_space() {
     let mut cluster = TestCluster::new(3);
     cluster.adjust = |config| config.snapshot_log_bytes = 8 << 10;
     let replicas = cluster.form().await;
     let leader = &replicas[0];
-    within(10, cluster.stop(3)).await;
+    with_timeout(10, cluster.stop(3)).await;
     let before = leader.status().applied_index;
     write_until_purged_past(leader, leader, before).await;
     cluster.set_free_space(3, FULL);
     let (restarted, _) = cluster.open(3).await.expect("the node starts on a full disk");
-    until_reported(leader, 3, StorageState::Full).await;
+    wait_for_reported_state(leader, 3, StorageState::Full).await;
     tokio::time::sleep(Duration::from_millis(300)).await;
     assert_eq!(restarted.status().snapshot_index, 0, "the snapshot does not fit");
     cluster.set_free_space(3, None);
@@ -170,7 +170,7 @@ async fn startup_on_a_full_disk_fails_without_changes() {
     let leader = cluster.form().await.swap_remove(0);
     leader.propose(create_key(1), test_deadline()).await.expect("the disk has space");
     drop(leader);
-    within(10, cluster.stop(1)).await;
+    with_timeout(10, cluster.stop(1)).await;
     cluster.set_free_space(1, Some(4 << 10));
     let rejected = cluster.open(1).await.map(drop);
     assert!(matches!(rejected, Err(OpenError::StorageFull { free: 4096, .. })), "{rejected:?}");

@@ -8,7 +8,7 @@ use transport::{Bytes, CallError, Channel};
 
 use super::commands::switch_format;
 use super::test_cluster::{
-    TestCluster, commit_with_retry, fenced_by, test_deadline, wait_until, within,
+    TestCluster, commit_with_retry, fenced_by, test_deadline, wait_until, with_timeout,
 };
 use crate::consensus::messages::RaftMessage;
 use crate::consensus::raft::skip_to_term;
@@ -28,11 +28,11 @@ async fn send_message(
 }
 
 /// Whether node 3 obtains a vote by claiming to be the target of a leadership transfer.
-async fn gets_vote(cluster: &TestCluster, of: u64, term: u64) -> Result<bool, CallError> {
+async fn gets_vote(cluster: &TestCluster, voter: u64, term: u64) -> Result<bool, CallError> {
     let (vote, last_log_id) = (Vote::new(term, 3), Some(log_id(term, 1 << 40)));
     let request = RaftMessage::Vote(VoteRequest { vote, last_log_id, leadership_transfer: true });
-    let answer = send_message(cluster, 3, of, &request).await?;
-    Ok(decode::<VoteResponse<TypeConfig>>(&answer).expect("the response decodes").vote_granted)
+    let response = send_message(cluster, 3, voter, &request).await?;
+    Ok(decode::<VoteResponse<TypeConfig>>(&response).expect("the response decodes").vote_granted)
 }
 
 fn voted_in(term: u64) -> RaftMessage {
@@ -65,7 +65,7 @@ async fn maximum_term_is_rejected() {
 async fn members_whose_terms_were_driven_apart_elect_a_leader_again() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
-    within(10, cluster.stop(3)).await;
+    with_timeout(10, cluster.stop(3)).await;
     skip_to_term(&replicas[1].0.raft, 2 * TERM_JUMP_MAX).await.expect("the node is running");
     commit_with_retry(&replicas[..2], 1).await;
 }
@@ -83,10 +83,10 @@ async fn only_the_chosen_target_may_claim_a_transfer() {
         .index;
     replicas[1].wait_applied(index, test_deadline()).await.expect("the entry is applied");
     let term = replicas[0].status().term;
-    let named = TransferLeaderRequest::new(Vote::new_committed(term, 3), 3, None);
-    let by_itself = RaftMessage::TransferLeader(named);
+    let transfer = TransferLeaderRequest::new(Vote::new_committed(term, 3), 3, None);
+    let self_transfer = RaftMessage::TransferLeader(transfer);
     for node in [1, 2] {
-        send_message(&cluster, 3, node, &by_itself).await.expect("the node responds");
+        send_message(&cluster, 3, node, &self_transfer).await.expect("the node responds");
         assert!(
             !gets_vote(&cluster, node, term + 1).await.expect("the node responds"),
             "node {node}"
@@ -112,7 +112,7 @@ async fn one_false_loss_report_stops_no_node() {
             !gets_vote(&cluster, node, 1000).await.expect("the node responds"),
             "the node must not vote again in the reported term"
         );
-        within(10, cluster.stop(3)).await;
+        with_timeout(10, cluster.stop(3)).await;
         commit_with_retry(&replicas[..2], 1).await;
     }
 }
@@ -121,21 +121,21 @@ async fn one_false_loss_report_stops_no_node() {
 async fn fenced_node_does_not_vote_and_stops_on_a_second_report() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
-    within(10, cluster.stop(3)).await;
+    with_timeout(10, cluster.stop(3)).await;
     send_message(&cluster, 3, 2, &voted_in(1000)).await.expect("the node responds");
     let rejected = gets_vote(&cluster, 2, 2000).await.expect_err("a fenced node does not vote");
     assert!(rejected.to_string().contains("is fenced"), "{rejected}");
     send_message(&cluster, 1, 2, &voted_in(1000)).await.expect("the node responds");
-    let why = within(10, replicas[1].fatal()).await;
-    assert!(why.contains("according to nodes 1 and 3"), "{why}");
+    let reason = with_timeout(10, replicas[1].fatal()).await;
+    assert!(reason.contains("according to nodes 1 and 3"), "{reason}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn member_cannot_impersonate_another() {
     let mut cluster = TestCluster::new(3);
     cluster.form().await;
-    let as_second = RaftMessage::Vote(VoteRequest::new(Vote::new(9, 2), None));
+    let forged_vote = RaftMessage::Vote(VoteRequest::new(Vote::new(9, 2), None));
     let rejected =
-        send_message(&cluster, 3, 1, &as_second).await.expect_err("the message is rejected");
+        send_message(&cluster, 3, 1, &forged_vote).await.expect_err("the message is rejected");
     assert!(rejected.to_string().contains("node 3 claims to be node 2"), "{rejected}");
 }

@@ -13,7 +13,9 @@ use model::{FORMAT, FORMAT_OLDEST, view};
 use model_types::NodeId;
 
 use super::commands::{create_key, has_key, switch_format};
-use super::test_cluster::{TestCluster, files_with_suffix, test_deadline, wait_until, within};
+use super::test_cluster::{
+    TestCluster, files_with_suffix, test_deadline, wait_until, with_timeout,
+};
 use crate::fatal::FatalSignal;
 use crate::{Config, OpenError, RecoveryPath, recovery};
 
@@ -34,10 +36,10 @@ fn tar(arguments: &[&str], archive: &Path, dir: &Path) {
 }
 
 /// Creates a single-node cluster from the golden data directory of this state format.
-fn cluster_of(format: u16) -> TestCluster {
+fn golden_cluster(format: u16) -> TestCluster {
     let cluster = TestCluster::new(1);
-    let home = cluster.dir(1);
-    tar(&["-xz"], &archive(format), home.parent().expect("the value is present"));
+    let data_dir = cluster.dir(1);
+    tar(&["-xz"], &archive(format), data_dir.parent().expect("the value is present"));
     cluster
 }
 
@@ -55,7 +57,7 @@ fn digests() -> Vec<(u16, String)> {
 #[ignore = "run once per new format to write its golden directory"]
 async fn the_golden_directories_are_written() {
     assert!(
-        std::env::var("GOLDEN").is_ok_and(|verb| verb == "write"),
+        std::env::var("GOLDEN").is_ok_and(|mode| mode == "write"),
         "set GOLDEN=write to run this test"
     );
     let mut cluster = TestCluster::new(1);
@@ -74,12 +76,12 @@ async fn the_golden_directories_are_written() {
     }
     let line = format!("{FORMAT} {}", replica.status().state_digest.value);
     drop(replica);
-    within(10, cluster.stop(1)).await;
-    let home = cluster.dir(1);
+    with_timeout(10, cluster.stop(1)).await;
+    let data_dir = cluster.dir(1);
     tar(
         &["-cz", "--owner=0", "--group=0"],
         &archive(FORMAT),
-        home.parent().expect("the value is present"),
+        data_dir.parent().expect("the value is present"),
     );
     let earlier = fs::read_to_string(golden("replicas.txt")).unwrap_or_default();
     let others = earlier.lines().filter(|line| !line.starts_with(&format!("{FORMAT} ")));
@@ -91,7 +93,7 @@ async fn the_golden_directories_are_written() {
 async fn directories_of_every_format_open_and_accept_writes() {
     for (format, digest) in digests() {
         for lost in [None, Some("state")] {
-            let mut cluster = cluster_of(format);
+            let mut cluster = golden_cluster(format);
             if let Some(lost) = lost {
                 fs::remove_dir_all(cluster.dir(1).join(lost)).expect("removal succeeds");
             }
@@ -103,8 +105,8 @@ async fn directories_of_every_format_open_and_accept_writes() {
             replica.barrier(test_deadline()).await.expect("the node is leader");
             assert_eq!(replica.status().state_digest.value, digest, "format {format}");
             assert!(replica.read(|view| (1..=KEYS).all(|number| has_key(view, number))));
-            let found = replica.read(|view| view::cluster(view).expect("read succeeds"));
-            assert_eq!(found.expect("there is a cluster").format, format);
+            let actual = replica.read(|view| view::cluster(view).expect("read succeeds"));
+            assert_eq!(actual.expect("there is a cluster").format, format);
             // The old data directory can be upgraded to the newest format and accepts writes.
             replica
                 .propose(switch_format(FORMAT), test_deadline())
@@ -116,13 +118,13 @@ async fn directories_of_every_format_open_and_accept_writes() {
                 .expect("the proposal commits");
             assert!(replica.read(|view| has_key(view, KEYS + 1)));
             drop(replica);
-            within(10, cluster.stop(1)).await;
+            with_timeout(10, cluster.stop(1)).await;
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_newer_format_of_any_file_is_refused_and_left_alone() {
+async fn file_with_newer_format_is_rejected_unchanged() {
     type Newer = fn(&Path);
     let cases: [(&str, Newer, &str); 3] = [
         (
@@ -160,7 +162,7 @@ async fn a_newer_format_of_any_file_is_refused_and_left_alone() {
         ),
     ];
     for (part, change, expected) in cases {
-        let mut cluster = cluster_of(FORMAT_OLDEST);
+        let mut cluster = golden_cluster(FORMAT_OLDEST);
         change(&cluster.dir(1));
         let part = cluster.dir(1).join(part);
         let before = listing(&part);
@@ -173,8 +175,8 @@ async fn a_newer_format_of_any_file_is_refused_and_left_alone() {
 }
 
 #[test]
-fn a_state_of_a_newer_format_is_refused() {
-    let cluster = cluster_of(FORMAT_OLDEST);
+fn state_with_newer_format_is_rejected() {
+    let cluster = golden_cluster(FORMAT_OLDEST);
     let config = cluster.config(1);
     let opened = recovery::open(&config, &FatalSignal::new(), &recovery::no_peers)
         .expect("opening succeeds");
@@ -185,11 +187,11 @@ fn a_state_of_a_newer_format_is_refused() {
     opened.store.flush_now().expect("write succeeds");
     opened.store.close();
     drop(opened);
-    for (format_max, found) in [(FORMAT, 99), (98, 99)] {
+    for (format_max, actual) in [(FORMAT, 99), (98, 99)] {
         let config = Config { format_max, ..config.clone() };
         let rejected = recovery::open(&config, &FatalSignal::new(), &recovery::no_peers).err();
         let Some(OpenError::Format { newer, .. }) = rejected else { panic!("{rejected:?}") };
-        assert_eq!((newer.found, newer.most), (found, format_max));
+        assert_eq!((newer.found, newer.max_supported), (actual, format_max));
     }
 }
 
@@ -202,8 +204,8 @@ async fn a_replica_stops_at_the_switch_to_a_format_that_it_does_not_read() {
     let replicas = cluster.form().await;
     replicas[0].propose(create_key(1), test_deadline()).await.expect("the proposal commits");
     replicas[0].propose(switch_format(2), test_deadline()).await.expect("the proposal commits");
-    let why = within(10, replicas[2].fatal()).await;
-    assert!(why.contains("format 2 is in force, this node reads up to format 1"), "{why}");
+    let reason = with_timeout(10, replicas[2].fatal()).await;
+    assert!(reason.contains("format 2 is in force, this node reads up to format 1"), "{reason}");
     replicas[0]
         .propose(create_key(2), test_deadline())
         .await
@@ -211,7 +213,7 @@ async fn a_replica_stops_at_the_switch_to_a_format_that_it_does_not_read() {
     assert!(!replicas[2].read(|view| has_key(view, 2)));
     let applied = replicas[0].status().applied_index;
     drop(replicas);
-    within(10, cluster.stop(3)).await;
+    with_timeout(10, cluster.stop(3)).await;
 
     cluster.adjust = |_| {};
     let (replica, _) = cluster.open(3).await.expect("the node restarts");
@@ -222,18 +224,18 @@ async fn a_replica_stops_at_the_switch_to_a_format_that_it_does_not_read() {
 
 /// Recursively lists the files in `dir` with their sizes.
 fn listing(dir: &Path) -> Vec<(PathBuf, u64)> {
-    let mut found = Vec::new();
-    let mut left = vec![dir.to_path_buf()];
-    while let Some(dir) = left.pop() {
+    let mut actual = Vec::new();
+    let mut remaining = vec![dir.to_path_buf()];
+    while let Some(dir) = remaining.pop() {
         for entry in fs::read_dir(dir).expect("read succeeds").flatten() {
             let meta = entry.metadata().expect("the path exists");
             if meta.is_dir() {
-                left.push(entry.path());
+                remaining.push(entry.path());
             } else {
-                found.push((entry.path(), meta.len()));
+                actual.push((entry.path(), meta.len()));
             }
         }
     }
-    found.sort();
-    found
+    actual.sort();
+    actual
 }

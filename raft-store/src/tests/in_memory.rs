@@ -6,7 +6,7 @@ use model::{Change, Command, Receipt};
 use model_types::{NodeId, OperationId};
 
 use super::commands::{create_key, has_key};
-use super::test_cluster::{TestCluster, leader_of, test_deadline, wait_until, within};
+use super::test_cluster::{TestCluster, leader_of, test_deadline, wait_until, with_timeout};
 use crate::Subscriber;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -33,7 +33,7 @@ async fn replicas_elect_a_leader_and_commit_in_memory() {
     assert!(first.read(|view| has_key(view, 1) && has_key(view, 2)));
     drop((first, rest, leader));
     for node in 1..=3 {
-        within(10, cluster.stop(node)).await;
+        with_timeout(10, cluster.stop(node)).await;
     }
 }
 
@@ -72,6 +72,6 @@ async fn every_replica_notifies_its_subscribers() {
     }
     drop(replicas);
     for node in 1..=3 {
-        within(10, cluster.stop(node)).await;
+        with_timeout(10, cluster.stop(node)).await;
     }
 }

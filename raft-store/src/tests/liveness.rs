@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::commands::create_key;
 use super::test_cluster::{
-    TestCluster, leader_of, test_deadline, wait_until, within, write_until_purged_past,
+    TestCluster, leader_of, test_deadline, wait_until, with_timeout, write_until_purged_past,
 };
 
 /// One of five nodes is dead, and the leader reaches only one follower. The three connected
@@ -49,14 +49,14 @@ async fn raft_panic_is_fatal() {
     let replicas = cluster.form().await;
     let panics = replicas[0].0.raft.with_raft_state(|_| -> () { panic!("injected panic") });
     assert!(panics.await.is_err());
-    let why = within(10, replicas[0].fatal()).await;
-    assert!(why.contains("panicked"), "{why}");
+    let reason = with_timeout(10, replicas[0].fatal()).await;
+    assert!(reason.contains("panicked"), "{reason}");
 }
 
 /// With intercontinental latency, reads must succeed after an idle period, when only heartbeats
 /// renew the leader's lease.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_far_apart_serve_after_a_rest() {
+async fn high_latency_cluster_serves_reads_after_idling() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
     for (round, round_trip) in (1..).zip([80, 150]) {

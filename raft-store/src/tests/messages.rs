@@ -34,8 +34,8 @@ fn last() -> Option<LogId> {
 }
 
 fn members() -> openraft::Membership<u64, ()> {
-    let halves = vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2])];
-    openraft::Membership::new(halves, BTreeSet::from([1, 2, 3, 4]))
+    let voter_sets = vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2])];
+    openraft::Membership::new(voter_sets, BTreeSet::from([1, 2, 3, 4]))
         .expect("the membership is valid")
 }
 
@@ -60,7 +60,7 @@ fn requests() -> Vec<(&'static str, RaftMessage)> {
         leader_commit: Some(log_id(7, 299)),
         entries,
     };
-    let ask = |leadership_transfer| VoteRequest {
+    let vote_request = |leadership_transfer| VoteRequest {
         vote: Vote::new(8, 3),
         last_log_id: last(),
         leadership_transfer,
@@ -68,9 +68,9 @@ fn requests() -> Vec<(&'static str, RaftMessage)> {
     let transfer = TransferLeaderRequest::new(vote(), 3, last());
     let all = vec![
         RaftMessage::Append(append),
-        RaftMessage::Vote(ask(false)),
-        RaftMessage::Vote(ask(true)),
-        RaftMessage::PreVote(ask(false)),
+        RaftMessage::Vote(vote_request(false)),
+        RaftMessage::Vote(vote_request(true)),
+        RaftMessage::PreVote(vote_request(false)),
         RaftMessage::TransferLeader(transfer),
         RaftMessage::Storage,
         RaftMessage::Promised,
@@ -110,7 +110,7 @@ fn bytes<T: Serialize + DeserializeOwned>(value: &T) -> Vec<u8> {
 
 fn all() -> Vec<(String, Vec<u8>)> {
     type Appended = AppendEntriesResponse<TypeConfig>;
-    let answers = [
+    let responses = [
         ("appended", bytes(&Appended::Success)),
         ("appended-partly", bytes(&Appended::PartialSuccess(last()))),
         ("append-conflicts", bytes(&Appended::Conflict)),
@@ -130,11 +130,11 @@ fn all() -> Vec<(String, Vec<u8>)> {
         ("snapshot-header", bytes(&SnapshotHeader { vote: vote(), meta: meta() })),
     ];
     let requests = requests().into_iter().map(|(name, message)| (name, bytes(&message)));
-    requests.chain(answers).map(|(name, bytes)| (name.to_owned(), bytes)).collect()
+    requests.chain(responses).map(|(name, bytes)| (name.to_owned(), bytes)).collect()
 }
 
 #[test]
-fn every_message_has_the_bytes_that_released_members_read() {
+fn message_encodings_match_released_versions() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/messages.txt");
     let known = std::fs::read_to_string(&file).unwrap_or_default();
     let known_as = |name: &str| {
@@ -158,7 +158,7 @@ fn every_message_has_the_bytes_that_released_members_read() {
             }
         }
     }
-    if std::env::var("GOLDEN").is_ok_and(|verb| verb == "write") {
+    if std::env::var("GOLDEN").is_ok_and(|mode| mode == "write") {
         std::fs::write(&file, &fresh).expect("write succeeds");
     } else {
         assert_eq!(fresh, known, "some message has no line in {}", file.display());

@@ -9,7 +9,8 @@ use tokio::time::Instant;
 
 use super::commands::{create_key, has_key};
 use super::test_cluster::{
-    TestCluster, commit_with_retry, copy, fenced_by, leader_of, test_deadline, wait_until, within,
+    TestCluster, commit_with_retry, copy, fenced_by, leader_of, test_deadline, wait_until,
+    with_timeout,
 };
 use crate::{OpenError, ProposeError, Replica};
 
@@ -32,41 +33,44 @@ async fn cluster_with_stale_copy(cluster: &mut TestCluster) -> Vec<Replica> {
     let mut replicas = cluster.form().await;
     write(&replicas[0], &replicas[2], 1..=5).await;
     replicas.pop();
-    within(10, cluster.stop(3)).await;
-    let older = cluster.dir(3).with_extension("older");
-    copy(&cluster.dir(3), &older);
+    with_timeout(10, cluster.stop(3)).await;
+    let stale_copy = cluster.dir(3).with_extension("older");
+    copy(&cluster.dir(3), &stale_copy);
     let (third, _) = cluster.open(3).await.expect("the node restarts");
     write(&replicas[0], &third, 6..=10).await;
     drop(third);
-    within(10, cluster.stop(3)).await;
+    with_timeout(10, cluster.stop(3)).await;
     replicas
 }
 
-fn replace(there: &Path, by: &Path) {
-    fs::remove_dir_all(there).expect("removal succeeds");
-    copy(by, there);
+fn replace(target: &Path, source: &Path) {
+    fs::remove_dir_all(target).expect("removal succeeds");
+    copy(source, target);
 }
 
-fn assert_rolled_back(rejected: Option<OpenError>, who: &str) {
-    let Some(OpenError::RolledBack { knows, what }) = rejected else {
+fn assert_rolled_back(rejected: Option<OpenError>, expected_reporter: &str) {
+    let Some(OpenError::RolledBack { reporter, detail: description }) = rejected else {
         panic!("expected a rollback error, got {rejected:?}");
     };
-    println!("{knows}: {what}");
-    assert!(who.is_empty() || knows == who, "{knows}: {what}");
+    println!("{reporter}: {description}");
+    assert!(
+        expected_reporter.is_empty() || reporter == expected_reporter,
+        "{reporter}: {description}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rolled_back_member_recovers_lost_entries() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster_with_stale_copy(&mut cluster).await;
-    let older = cluster.dir(3).with_extension("older");
+    let stale_copy = cluster.dir(3).with_extension("older");
 
     // Roll back only the log. The node detects this itself, because its state is ahead of the log.
-    replace(&cluster.dir(3).join("log"), &older.join("log"));
+    replace(&cluster.dir(3).join("log"), &stale_copy.join("log"));
     assert_rolled_back(cluster.open(3).await.err(), "its own state");
 
     // Roll back the whole directory. Only the leader's record of acknowledgements reveals this.
-    replace(&cluster.dir(3), &older);
+    replace(&cluster.dir(3), &stale_copy);
     let (third, report) = cluster.open(3).await.expect("one loss report does not prevent startup");
     assert_eq!(report.compared_with, [NodeId(1), NodeId(2)]);
     assert_eq!(report.doubted_by, Some(NodeId(1)));
@@ -75,7 +79,7 @@ async fn rolled_back_member_recovers_lost_entries() {
         third.read(|view| has_key(view, 10)),
         "the node was unfenced before it recovered its entries"
     );
-    within(10, cluster.stop(2)).await;
+    with_timeout(10, cluster.stop(2)).await;
     commit_with_retry(&[replicas[0].clone(), third], 11).await;
 }
 
@@ -90,7 +94,7 @@ async fn startup_fails_if_two_peers_report_a_loss() {
         .expect("leadership is transferred");
     write(&leader_of(&replicas).await, &third, 11..=12).await;
     drop(third);
-    within(10, cluster.stop(3)).await;
+    with_timeout(10, cluster.stop(3)).await;
     let newer = cluster.dir(3).with_extension("newer");
     copy(&cluster.dir(3), &newer);
     replace(&cluster.dir(3), &cluster.dir(3).with_extension("older"));
@@ -108,17 +112,17 @@ async fn startup_fails_if_two_peers_report_a_loss() {
 async fn lost_vote_is_reported_by_the_leader_it_elected() {
     let mut cluster = TestCluster::new(3);
     cluster.form().await;
-    within(10, cluster.stop(3)).await;
-    let older = cluster.dir(3).with_extension("older");
-    copy(&cluster.dir(3), &older);
+    with_timeout(10, cluster.stop(3)).await;
+    let stale_copy = cluster.dir(3).with_extension("older");
+    copy(&cluster.dir(3), &stale_copy);
     cluster.open(3).await.expect("the node restarts");
     // With node 1 dead, node 2 needs node 3's vote to become leader.
     cluster.replica(3).set_may_campaign(false);
     cluster.kill(1);
     let second = [cluster.replica(2)];
     leader_of(&second).await;
-    within(10, cluster.stop(3)).await;
-    replace(&cluster.dir(3), &older);
+    with_timeout(10, cluster.stop(3)).await;
+    replace(&cluster.dir(3), &stale_copy);
     assert_eq!(cluster.open(3).await.expect("startup succeeds").1.doubted_by, Some(NodeId(2)));
 
     // The node stays fenced after a restart, even if no peer repeats the data-loss report.
@@ -132,9 +136,9 @@ async fn leader_fences_a_rollback_missed_at_startup() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster_with_stale_copy(&mut cluster).await;
     let leader = leader_of(&replicas).await;
-    within(10, cluster.stop(2)).await;
-    let older = cluster.dir(3).with_extension("older");
-    replace(&cluster.dir(3), &older);
+    with_timeout(10, cluster.stop(2)).await;
+    let stale_copy = cluster.dir(3).with_extension("older");
+    replace(&cluster.dir(3), &stale_copy);
     cluster.hide_members(true);
     let (third, report) =
         cluster.open(3).await.expect("the node starts without querying its peers");
@@ -142,8 +146,8 @@ async fn leader_fences_a_rollback_missed_at_startup() {
     assert_eq!(report.compared_with, []);
     wait_until("the leader fences the node", || fenced_by(&third) == Some(1)).await;
 
-    let moment = Instant::now() + Duration::from_millis(500);
-    let alone = leader.propose(create_key(21), moment).await;
+    let short_deadline = Instant::now() + Duration::from_millis(500);
+    let alone = leader.propose(create_key(21), short_deadline).await;
     assert!(!matches!(alone, Ok(_) | Err(ProposeError::Stopped)), "{alone:?}");
     assert!(leader.barrier(Instant::now() + Duration::from_millis(500)).await.is_err());
     assert_eq!(fenced_by(&third), Some(1), "the fence must stay while node 2 is down");

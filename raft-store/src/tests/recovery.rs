@@ -7,7 +7,7 @@ use model_types::NodeId;
 
 use super::commands::{create_key, has_key};
 use super::test_cluster::{
-    TestCluster, copy, files_with_suffix, test_deadline, wait_until, within,
+    TestCluster, copy, files_with_suffix, test_deadline, wait_until, with_timeout,
     write_until_purged_past,
 };
 use crate::{OpenError, RecoveryPath, Replica};
@@ -62,9 +62,9 @@ async fn a_damaged_state_is_rebuilt_from_a_snapshot_and_the_log() {
     let (replica, last) = replica_with_keys(&mut cluster).await;
     replica.snapshot(test_deadline()).await.expect("the snapshot is built");
     replica.propose(create_key(last + 1), test_deadline()).await.expect("the proposal commits");
-    let whole = replica.status().state_digest;
+    let expected_digest = replica.status().state_digest;
     drop(replica);
-    within(10, cluster.stop(1)).await;
+    with_timeout(10, cluster.stop(1)).await;
 
     damage(&current(&cluster.dir(1)).join("db"));
     let (replica, report) = reopen(&mut cluster).await;
@@ -73,39 +73,42 @@ async fn a_damaged_state_is_rebuilt_from_a_snapshot_and_the_log() {
     assert!(replica.read(|view| has_key(view, 1) && has_key(view, last + 1)));
     // Compare only the digest's value: after a restart Raft appends a blank entry, which changes
     // the index but no record.
-    assert_eq!(replica.status().state_digest.value, whole.value);
+    assert_eq!(replica.status().state_digest.value, expected_digest.value);
     assert_eq!(fs::read_dir(cluster.dir(1).join("quarantine")).expect("read succeeds").count(), 1);
     drop(replica);
-    within(10, cluster.stop(1)).await;
+    with_timeout(10, cluster.stop(1)).await;
 
     damage(&current(&cluster.dir(1)).join("db"));
-    let again = cluster.open(1).await.err();
-    assert!(matches!(again, Some(OpenError::RepeatedCorruption { .. })), "{again:?}");
+    let second_attempt = cluster.open(1).await.err();
+    assert!(
+        matches!(second_attempt, Some(OpenError::RepeatedCorruption { .. })),
+        "{second_attempt:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_flipped_bit_anywhere_in_sled_is_never_served() {
     let mut cluster = TestCluster::new(1);
     let (replica, last) = replica_with_keys(&mut cluster).await;
-    let whole = replica.status().state_digest;
+    let expected_digest = replica.status().state_digest;
     drop(replica);
-    within(10, cluster.stop(1)).await;
-    let kept = cluster.dir(1).with_extension("kept");
-    fs::rename(cluster.dir(1), &kept).expect("rename succeeds");
-    let file = current(&kept).join("db");
+    with_timeout(10, cluster.stop(1)).await;
+    let saved_dir = cluster.dir(1).with_extension("kept");
+    fs::rename(cluster.dir(1), &saved_dir).expect("rename succeeds");
+    let file = current(&saved_dir).join("db");
     let bytes = fs::read(&file).expect("read succeeds");
     let used = bytes.iter().rposition(|byte| *byte != 0).expect("the file is not empty");
     for part in 0..8 {
         let _ = fs::remove_dir_all(cluster.dir(1));
-        copy(&kept, &cluster.dir(1));
+        copy(&saved_dir, &cluster.dir(1));
         let mut damaged = bytes.clone();
         damaged[used * part / 8 + 1234] ^= 1 << part;
         fs::write(current(&cluster.dir(1)).join("db"), damaged).expect("write succeeds");
         let (replica, report) = reopen(&mut cluster).await;
-        assert_eq!(replica.status().state_digest.value, whole.value, "{report:?}");
+        assert_eq!(replica.status().state_digest.value, expected_digest.value, "{report:?}");
         assert!(replica.read(|view| has_key(view, 1) && has_key(view, last)));
         drop(replica);
-        within(10, cluster.stop(1)).await;
+        with_timeout(10, cluster.stop(1)).await;
     }
 }
 
@@ -114,48 +117,48 @@ async fn a_state_behind_its_log_catches_up() {
     let mut cluster = TestCluster::new(1);
     let (replica, last) = replica_with_keys(&mut cluster).await;
     drop(replica);
-    within(10, cluster.stop(1)).await;
-    let older = cluster.dir(1).with_extension("older");
-    copy(&cluster.dir(1).join("state"), &older);
+    with_timeout(10, cluster.stop(1)).await;
+    let stale_copy = cluster.dir(1).with_extension("older");
+    copy(&cluster.dir(1).join("state"), &stale_copy);
     let (replica, _) = reopen(&mut cluster).await;
     for number in last + 1..=last + 20 {
         replica.propose(create_key(number), test_deadline()).await.expect("the proposal commits");
     }
-    let whole = replica.status().state_digest;
+    let expected_digest = replica.status().state_digest;
     drop(replica);
-    within(10, cluster.stop(1)).await;
+    with_timeout(10, cluster.stop(1)).await;
 
     fs::remove_dir_all(cluster.dir(1).join("state")).expect("removal succeeds");
-    fs::rename(&older, cluster.dir(1).join("state")).expect("rename succeeds");
+    fs::rename(&stale_copy, cluster.dir(1).join("state")).expect("rename succeeds");
     let (replica, report) = reopen(&mut cluster).await;
     assert_eq!(report.path, RecoveryPath::Whole);
     assert!(report.applied_index < report.last_log_index);
-    assert_eq!(replica.status().state_digest.value, whole.value);
+    assert_eq!(replica.status().state_digest.value, expected_digest.value);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_state_is_rebuilt_from_the_whole_log() {
     let mut cluster = TestCluster::new(1);
     let (replica, _) = replica_with_keys(&mut cluster).await;
-    let whole = replica.status().state_digest;
+    let expected_digest = replica.status().state_digest;
     drop(replica);
-    within(10, cluster.stop(1)).await;
+    with_timeout(10, cluster.stop(1)).await;
     fs::remove_dir_all(cluster.dir(1).join("state")).expect("removal succeeds");
     let (replica, report) = reopen(&mut cluster).await;
     assert_eq!(report.path, RecoveryPath::FromLog);
-    assert_eq!(replica.status().state_digest.value, whole.value);
+    assert_eq!(replica.status().state_digest.value, expected_digest.value);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_state_and_snapshots_a_purged_log_is_refused() {
+async fn startup_fails_with_purged_log_and_no_state_or_snapshot() {
     let mut cluster = TestCluster::new(1);
     cluster.adjust = |config| config.snapshot_log_bytes = 4 << 10;
     let (replica, last) = replica_with_keys(&mut cluster).await;
     write_until_purged(&replica, last).await;
     drop(replica);
-    within(10, cluster.stop(1)).await;
-    let kept = cluster.dir(1).with_extension("kept");
-    copy(&cluster.dir(1), &kept);
+    with_timeout(10, cluster.stop(1)).await;
+    let saved_dir = cluster.dir(1).with_extension("kept");
+    copy(&cluster.dir(1), &saved_dir);
     fs::remove_dir_all(cluster.dir(1).join("state")).expect("removal succeeds");
     // Recovery succeeds if only one of the two snapshots is corrupt.
     let snapshots = files_with_suffix(&cluster.dir(1).join("snapshots"), "");
@@ -164,10 +167,10 @@ async fn without_state_and_snapshots_a_purged_log_is_refused() {
     let (replica, report) = reopen(&mut cluster).await;
     assert_eq!(report.path, RecoveryPath::FromSnapshot);
     drop(replica);
-    within(10, cluster.stop(1)).await;
+    with_timeout(10, cluster.stop(1)).await;
 
     fs::remove_dir_all(cluster.dir(1)).expect("removal succeeds");
-    fs::rename(&kept, cluster.dir(1)).expect("rename succeeds");
+    fs::rename(&saved_dir, cluster.dir(1)).expect("rename succeeds");
     fs::remove_dir_all(cluster.dir(1).join("state")).expect("removal succeeds");
     fs::remove_dir_all(cluster.dir(1).join("snapshots")).expect("removal succeeds");
     let rejected = cluster.open(1).await.err();
@@ -181,7 +184,7 @@ async fn directory_belongs_to_one_replica() {
     assert!(matches!(cluster.open(1).await, Err(OpenError::Locked(_))));
     let other_config = crate::Config { node: NodeId(2), ..cluster.config(1) };
     drop(replica);
-    within(10, cluster.stop(1)).await;
+    with_timeout(10, cluster.stop(1)).await;
     let (fatal, no_peers) = (crate::fatal::FatalSignal::new(), &crate::recovery::no_peers);
     let rejected = crate::recovery::open(&other_config, &fatal, no_peers).err();
     assert!(matches!(rejected, Some(OpenError::WrongReplica { .. })), "{rejected:?}");
@@ -191,7 +194,7 @@ async fn directory_belongs_to_one_replica() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn snapshots_are_built_while_the_state_moves_on() {
+async fn snapshots_are_consistent_under_concurrent_writes() {
     let mut cluster = TestCluster::new(1);
     cluster.adjust = |config| config.snapshot_log_bytes = 16 << 10;
     let (replica, last) = replica_with_keys(&mut cluster).await;
@@ -207,7 +210,7 @@ async fn snapshots_are_built_while_the_state_moves_on() {
     assert!(index >= last);
     write_until_purged(&replica, last + 600).await;
     drop(replica);
-    within(10, cluster.stop(1)).await;
+    with_timeout(10, cluster.stop(1)).await;
     // An inconsistent snapshot would fail verification during this restart.
     let (_, report) = reopen(&mut cluster).await;
     assert_eq!(report.path, RecoveryPath::Whole);
@@ -220,7 +223,7 @@ async fn lost_state_and_snapshots_are_fetched_from_a_peer() {
     let replicas = cluster.form().await;
     let last = write_until_purged_past(&replicas[0], &replicas[2], 0).await;
     drop(replicas);
-    within(10, cluster.stop(3)).await;
+    with_timeout(10, cluster.stop(3)).await;
     fs::remove_dir_all(cluster.dir(3).join("state")).expect("removal succeeds");
     fs::remove_dir_all(cluster.dir(3).join("snapshots")).expect("removal succeeds");
 
@@ -235,7 +238,7 @@ async fn lost_state_and_snapshots_are_fetched_from_a_peer() {
 
     // The snapshot fetched from the peer was stored, so the next startup needs no rebuild.
     drop(third);
-    within(10, cluster.stop(3)).await;
+    with_timeout(10, cluster.stop(3)).await;
     let (_, report) = cluster.open(3).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::Whole);
 }
@@ -244,12 +247,12 @@ async fn lost_state_and_snapshots_are_fetched_from_a_peer() {
 async fn replica_is_recovered_after_applying_its_log() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
-    let older = cluster.dir(3).with_extension("older");
+    let stale_copy = cluster.dir(3).with_extension("older");
     let mut index = 0;
     for number in 1..=40 {
         if number == 10 {
-            within(10, cluster.stop(3)).await;
-            copy(&cluster.dir(3).join("state"), &older);
+            with_timeout(10, cluster.stop(3)).await;
+            copy(&cluster.dir(3).join("state"), &stale_copy);
             cluster.open(3).await.expect("the node restarts");
         }
         let committed = replicas[0].propose(create_key(number), test_deadline()).await;
@@ -262,10 +265,10 @@ async fn replica_is_recovered_after_applying_its_log() {
     .await;
     drop((replicas, third));
     for node in [3, 2, 1] {
-        within(10, cluster.stop(node)).await;
+        with_timeout(10, cluster.stop(node)).await;
     }
     fs::remove_dir_all(cluster.dir(3).join("state")).expect("removal succeeds");
-    fs::rename(&older, cluster.dir(3).join("state")).expect("rename succeeds");
+    fs::rename(&stale_copy, cluster.dir(3).join("state")).expect("rename succeeds");
 
     let (third, report) = cluster.open(3).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::Whole);

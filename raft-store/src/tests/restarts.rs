@@ -10,7 +10,7 @@ use model_types::NodeId;
 use wal::{DataFile, Files, RealFiles};
 
 use super::commands::{create_key, has_key};
-use super::test_cluster::{TestCluster, copy, files_with_suffix, test_deadline, within};
+use super::test_cluster::{TestCluster, copy, files_with_suffix, test_deadline, with_timeout};
 use crate::fatal::FatalSignal;
 use crate::recovery::{self, FetchError, OpenStorage};
 use crate::snapshots::SnapshotDirectory;
@@ -21,22 +21,26 @@ use crate::{Config, OpenError, RecoveryPath};
 /// fail.
 #[derive(Debug)]
 struct KillableFiles {
-    left: Arc<AtomicI64>,
+    writes_left: Arc<AtomicI64>,
 }
 
 #[derive(Debug)]
 struct KillableFile {
     file: Arc<dyn DataFile>,
-    left: Arc<AtomicI64>,
+    writes_left: Arc<AtomicI64>,
 }
 
-fn count_write(left: &AtomicI64) -> io::Result<()> {
-    if left.fetch_sub(1, Ordering::Relaxed) > 0 { Ok(()) } else { Err(io::Error::other("killed")) }
+fn count_write(writes_left: &AtomicI64) -> io::Result<()> {
+    if writes_left.fetch_sub(1, Ordering::Relaxed) > 0 {
+        Ok(())
+    } else {
+        Err(io::Error::other("killed"))
+    }
 }
 
 impl KillableFiles {
     fn file(&self, file: Arc<dyn DataFile>) -> Arc<dyn DataFile> {
-        Arc::new(KillableFile { file, left: Arc::clone(&self.left) })
+        Arc::new(KillableFile { file, writes_left: Arc::clone(&self.writes_left) })
     }
 }
 
@@ -54,27 +58,27 @@ impl Files for KillableFiles {
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DataFile>> {
-        count_write(&self.left)?;
+        count_write(&self.writes_left)?;
         Ok(self.file(RealFiles.create(path)?))
     }
 
     fn rename(&self, source: &Path, target: &Path) -> io::Result<()> {
-        count_write(&self.left)?;
+        count_write(&self.writes_left)?;
         RealFiles.rename(source, target)
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        count_write(&self.left)?;
+        count_write(&self.writes_left)?;
         RealFiles.remove(path)
     }
 
     fn remove_dir_all(&self, dir: &Path) -> io::Result<()> {
-        count_write(&self.left)?;
+        count_write(&self.writes_left)?;
         RealFiles.remove_dir_all(dir)
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        count_write(&self.left)?;
+        count_write(&self.writes_left)?;
         RealFiles.sync_dir(dir)
     }
 }
@@ -89,12 +93,12 @@ impl DataFile for KillableFile {
     }
 
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        count_write(&self.left)?;
+        count_write(&self.writes_left)?;
         self.file.write_all_at(bytes, offset)
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        count_write(&self.left)?;
+        count_write(&self.writes_left)?;
         self.file.sync_data()
     }
 }
@@ -103,7 +107,7 @@ impl DataFile for KillableFile {
 /// snapshots are gone.
 struct DamagedReplica {
     config: Config,
-    kept: PathBuf,
+    saved_dir: PathBuf,
     peer_snapshot: Vec<u8>,
     keys: u64,
 }
@@ -119,30 +123,30 @@ impl DamagedReplica {
             replica.snapshot(test_deadline()).await.expect("the snapshot is built");
         }
         drop(replica);
-        within(10, cluster.stop(1)).await;
-        let (dir, kept) = (cluster.dir(1), cluster.dir(1).with_extension("kept"));
+        with_timeout(10, cluster.stop(1)).await;
+        let (dir, saved_dir) = (cluster.dir(1), cluster.dir(1).with_extension("kept"));
         let newest = files_with_suffix(&dir.join("snapshots"), ".snapshot")
             .pop()
             .expect("a snapshot exists");
-        let of_peer = fs::read(newest).expect("read succeeds");
+        let peer_snapshot = fs::read(newest).expect("read succeeds");
         fs::remove_dir_all(dir.join("snapshots")).expect("removal succeeds");
         let text = fs::read_to_string(dir.join("state/CURRENT")).expect("read succeeds");
         let number = text.split_whitespace().next().expect("a number").parse::<u64>();
         let number = number.expect("a number");
-        let condemned = dir.join(format!("state/gen-{number:06}/CONDEMNED"));
-        fs::write(condemned, "for this test").expect("write succeeds");
-        fs::rename(&dir, &kept).expect("rename succeeds");
-        Self { config: cluster.config(1), kept, peer_snapshot: of_peer, keys }
+        let corrupt_marker = dir.join(format!("state/gen-{number:06}/CONDEMNED"));
+        fs::write(corrupt_marker, "for this test").expect("write succeeds");
+        fs::rename(&dir, &saved_dir).expect("rename succeeds");
+        Self { config: cluster.config(1), saved_dir, peer_snapshot, keys }
     }
 
     fn reset(&self) {
         let _ = fs::remove_dir_all(&self.config.dir);
-        copy(&self.kept, &self.config.dir);
+        copy(&self.saved_dir, &self.config.dir);
     }
 
     /// Runs startup recovery, simulating a kill after `writes` file operations.
     fn start(&self, writes: i64) -> Result<OpenStorage, OpenError> {
-        let files = Arc::new(KillableFiles { left: Arc::new(AtomicI64::new(writes)) });
+        let files = Arc::new(KillableFiles { writes_left: Arc::new(AtomicI64::new(writes)) });
         let config = Config { files, ..self.config.clone() };
         recovery::open(&config, &FatalSignal::new(), &|snapshots, _| {
             let failed =
@@ -185,7 +189,7 @@ async fn rebuild_from_a_peer_resumes_after_any_kill() {
     let mut cluster = TestCluster::new(1);
     let damaged = DamagedReplica::new(&mut cluster).await;
     let swept = tokio::task::spawn_blocking(move || {
-        let mut found = [0_u64; 3];
+        let mut path_counts = [0_u64; 3];
         for first in 0.. {
             damaged.reset();
             let finished = match damaged.start(first) {
@@ -201,22 +205,22 @@ async fn rebuild_from_a_peer_resumes_after_any_kill() {
                 close(opened);
             }
             match damaged.check(&[first, second]) {
-                RecoveryPath::FromPeer => found[0] += 1,
-                RecoveryPath::FromSnapshot => found[1] += 1,
-                RecoveryPath::Whole => found[2] += 1,
+                RecoveryPath::FromPeer => path_counts[0] += 1,
+                RecoveryPath::FromSnapshot => path_counts[1] += 1,
+                RecoveryPath::Whole => path_counts[2] += 1,
                 other @ (RecoveryPath::Created | RecoveryPath::FromLog) => {
                     panic!("killed at {first}, {second}: {other:?}")
                 }
             }
             if finished {
-                return found;
+                return path_counts;
             }
         }
-        found
+        path_counts
     });
-    let [fetched, opened_only, whole] = swept.await.expect("no panic");
-    println!("fetched again {fetched}, opened what was fetched {opened_only}, whole {whole}");
-    assert!(fetched > 3 && opened_only > 0 && whole > 0);
+    let [fetched, opened_only, intact] = swept.await.expect("no panic");
+    println!("fetched again {fetched}, opened what was fetched {opened_only}, whole {intact}");
+    assert!(fetched > 3 && opened_only > 0 && intact > 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -225,19 +229,19 @@ async fn a_few_kills_during_open_do_not_count_as_corruption() {
     let replica = cluster.form().await.remove(0);
     replica.propose(create_key(1), test_deadline()).await.expect("the proposal commits");
     drop(replica);
-    within(10, cluster.stop(1)).await;
+    with_timeout(10, cluster.stop(1)).await;
     let marker = cluster.dir(1).join("state/OPENING");
     fs::write(&marker, "19\n").expect("write succeeds");
     let (replica, report) = cluster.open(1).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::Whole);
     assert!(!marker.exists(), "a successful open must reset the crash count");
     drop(replica);
-    within(10, cluster.stop(1)).await;
+    with_timeout(10, cluster.stop(1)).await;
 
     fs::write(&marker, "20\n").expect("write succeeds");
     let (replica, report) = cluster.open(1).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::FromLog);
-    let why = report.quarantined.expect("the state was quarantined");
-    assert!(why.contains("died 20 times in a row while opening it"), "{why}");
+    let reason = report.quarantined.expect("the state was quarantined");
+    assert!(reason.contains("died 20 times in a row while opening it"), "{reason}");
     assert_eq!(replica.quarantined().len(), 1);
 }

@@ -40,8 +40,9 @@ async fn a_seeded_replica_leads_and_others_join() {
         });
         seeded.await.expect("no panic").expect("the replica is seeded")
     };
-    let again = tokio::task::spawn_blocking(move || seed_replica(&config, (1, 1), &base, &extra));
-    assert!(matches!(again.await.expect("no panic"), Err(OpenError::NotEmpty(_))));
+    let second_attempt =
+        tokio::task::spawn_blocking(move || seed_replica(&config, (1, 1), &base, &extra));
+    assert!(matches!(second_attempt.await.expect("no panic"), Err(OpenError::NotEmpty(_))));
 
     let (second, report) = cluster.open(2).await.expect("opening succeeds");
     assert_eq!((report.applied_index, report.last_log_index), (index, index));
@@ -64,7 +65,7 @@ async fn a_seeded_replica_leads_and_others_join() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_survivor_has_its_whole_log_and_stays_as_it_is() {
+async fn surviving_replica_exposes_its_whole_log_unmodified() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
     let leader = leader_of(&replicas).await;
@@ -87,11 +88,11 @@ async fn a_survivor_has_its_whole_log_and_stays_as_it_is() {
         let config = config.clone();
         tokio::task::spawn_blocking(move || {
             let survivor = SurvivingReplica::open(&config).expect("opening succeeds");
-            let seen = (survivor.last_index(), survivor.committed_index(), survivor.voters());
+            let observed = (survivor.last_index(), survivor.committed_index(), survivor.voters());
             let keys = (1..=31).filter(|number| has_key(&survivor, *number)).count() as u64;
             assert!(survivor.term() >= survivor.last_term());
             survivor.close();
-            (seen, keys)
+            (observed, keys)
         })
     };
     let ((index, committed, voters), keys) = read_fn().await.expect("no panic");

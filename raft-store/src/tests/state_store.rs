@@ -88,9 +88,9 @@ fn key() -> impl Strategy<Value = Vec<u8>> {
     prop::collection::vec(1_u8..4, 1..5)
 }
 
-fn changes(most: usize) -> impl Strategy<Value = Changes> {
+fn changes(max_count: usize) -> impl Strategy<Value = Changes> {
     let change = prop::option::weighted(0.7, prop::collection::vec(any::<u8>(), 0..3));
-    prop::collection::btree_map(key(), change, 1..most)
+    prop::collection::btree_map(key(), change, 1..max_count)
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -114,7 +114,7 @@ fn apply_to_model(model: &mut BTreeMap<Vec<u8>, Vec<u8>>, changes: &Changes) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
     #[test]
-    fn a_state_on_snapshots_reads_like_a_map(
+    fn state_store_matches_a_btree_map(
         steps in prop::collection::vec(step(), 1..16),
         prefix in prop::collection::vec(1_u8..4, 0..3),
         after in prop::option::of(key()),
@@ -171,32 +171,32 @@ fn numbered_key(number: u32) -> Vec<u8> {
 #[test]
 fn scan_skips_deleted_prefix() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut rig = StoreFixture::open(dir.path());
-    rig.commit(&(0..5_000).map(|number| (numbered_key(number), Some(vec![7]))).collect());
-    let frozen = rig.store.freeze().expect("the state freezes");
-    build(&rig.store, &rig.snapshots, &frozen).expect("the snapshot is built");
-    rig.commit(&(0..2_500).map(|number| (numbered_key(number), None)).collect());
-    rig.store.flush_now().expect("flush succeeds");
-    rig.commit(&(2_500..4_900).map(|number| (numbered_key(number), None)).collect());
-    let first = rig.store.read(|view| view.scan(&[5], None, 1)).expect("read succeeds");
+    let mut fixture = StoreFixture::open(dir.path());
+    fixture.commit(&(0..5_000).map(|number| (numbered_key(number), Some(vec![7]))).collect());
+    let frozen = fixture.store.freeze().expect("the state freezes");
+    build(&fixture.store, &fixture.snapshots, &frozen).expect("the snapshot is built");
+    fixture.commit(&(0..2_500).map(|number| (numbered_key(number), None)).collect());
+    fixture.store.flush_now().expect("flush succeeds");
+    fixture.commit(&(2_500..4_900).map(|number| (numbered_key(number), None)).collect());
+    let first = fixture.store.read(|view| view.scan(&[5], None, 1)).expect("read succeeds");
     assert_eq!(first, [(numbered_key(4_900), vec![7])]);
-    rig.commit(&(4_900..5_000).map(|number| (numbered_key(number), None)).collect());
-    assert!(rig.store.read(|view| view.scan(&[5], None, 1)).expect("read succeeds").is_empty());
-    rig.commit(&[(numbered_key(17), Some(vec![8]))].into());
-    rig.close();
-    let rig = StoreFixture::open(dir.path());
-    let first = rig.store.read(|view| view.scan(&[], None, 9)).expect("read succeeds");
+    fixture.commit(&(4_900..5_000).map(|number| (numbered_key(number), None)).collect());
+    assert!(fixture.store.read(|view| view.scan(&[5], None, 1)).expect("read succeeds").is_empty());
+    fixture.commit(&[(numbered_key(17), Some(vec![8]))].into());
+    fixture.close();
+    let fixture = StoreFixture::open(dir.path());
+    let first = fixture.store.read(|view| view.scan(&[], None, 9)).expect("read succeeds");
     assert_eq!(first, [(numbered_key(17), vec![8])]);
-    rig.close();
+    fixture.close();
 }
 
 /// A write prepared against one base snapshot must not use its stale record positions in the next.
 #[test]
 fn repeated_rebase_during_writes() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut rig = StoreFixture::open(dir.path());
-    rig.commit(&(0..2_000).map(|number| (numbered_key(number), Some(vec![0]))).collect());
-    let StoreFixture { store, snapshots, mut index } = rig;
+    let mut fixture = StoreFixture::open(dir.path());
+    fixture.commit(&(0..2_000).map(|number| (numbered_key(number), Some(vec![0]))).collect());
+    let StoreFixture { store, snapshots, mut index } = fixture;
     let (committing, stop) = (Arc::clone(&store), Arc::new(AtomicBool::new(false)));
     let stopped = Arc::clone(&stop);
     #[expect(clippy::disallowed_methods, reason = "the thread is joined below")]
@@ -248,11 +248,11 @@ impl Drop for StopOnDrop<'_> {
 /// A writer locates records before it takes the write lock, so it must cope with a flush or a
 /// snapshot moving them in between.
 #[test]
-fn records_may_move_while_they_are_changed() {
+fn writes_are_correct_during_flushes_and_snapshots() {
     const KEYS: u32 = 300;
     let dir = tempfile::tempdir().expect("a directory");
-    let mut rig = StoreFixture::open(dir.path());
-    let (store, stop) = (Arc::clone(&rig.store), AtomicBool::new(false));
+    let mut fixture = StoreFixture::open(dir.path());
+    let (store, stop) = (Arc::clone(&fixture.store), AtomicBool::new(false));
     let rounds = std::thread::scope(|threads| {
         let _stop = StopOnDrop(&stop);
         threads.spawn(|| {
@@ -262,24 +262,24 @@ fn records_may_move_while_they_are_changed() {
         });
         let mut rounds = 0_u32;
         for _ in 0..4 {
-            let frozen = rig.store.freeze().expect("the state freezes");
+            let frozen = fixture.store.freeze().expect("the state freezes");
             let building = threads.spawn({
-                let (store, snapshots) = (Arc::clone(&store), &rig.snapshots);
+                let (store, snapshots) = (Arc::clone(&store), &fixture.snapshots);
                 move || build(&store, snapshots, &frozen).map(drop)
             });
-            let mut index = rig.index;
+            let mut index = fixture.index;
             while !building.is_finished() || !rounds.is_multiple_of(50) {
                 index += 1;
                 rounds += 1;
-                let kept = |number: &u32| !(number + rounds).is_multiple_of(7);
-                let value = |number: u32| kept(&number).then(|| value_of(rounds));
+                let is_live = |number: &u32| !(number + rounds).is_multiple_of(7);
+                let value = |number: u32| is_live(&number).then(|| value_of(rounds));
                 let changes = (0..KEYS).filter(|number| (number + rounds).is_multiple_of(3));
                 let changes = changes.map(|number| (numbered_key(number), value(number))).collect();
-                let mut state_meta = rig.store.meta();
+                let mut state_meta = fixture.store.meta();
                 state_meta.applied = Some(log_id(1, index));
-                rig.store.commit(changes, state_meta).expect("write succeeds");
+                fixture.store.commit(changes, state_meta).expect("write succeeds");
             }
-            rig.index = index;
+            fixture.index = index;
             building.join().expect("no panic").expect("the snapshot is built");
         }
         rounds
@@ -295,29 +295,29 @@ fn records_may_move_while_they_are_changed() {
         }
     }
     let model: Vec<_> = model.into_iter().collect();
-    let all = |rig: &StoreFixture| rig.store.read(|view| view.scan(&[], None, usize::MAX));
-    assert_eq!(all(&rig).expect("read succeeds"), model);
+    let all = |fixture: &StoreFixture| fixture.store.read(|view| view.scan(&[], None, usize::MAX));
+    assert_eq!(all(&fixture).expect("read succeeds"), model);
     drop(store);
-    rig.close();
+    fixture.close();
     // Reopening the store also verifies its digest.
-    let rig = StoreFixture::open(dir.path());
-    assert_eq!(all(&rig).expect("read succeeds"), model);
-    rig.close();
+    let fixture = StoreFixture::open(dir.path());
+    assert_eq!(all(&fixture).expect("read succeeds"), model);
+    fixture.close();
 }
 
 /// A flush writes to sled in several batches. A partial flush left by a crash must be discarded.
 #[test]
 fn partial_run_is_discarded() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut rig = StoreFixture::open(dir.path());
+    let mut fixture = StoreFixture::open(dir.path());
     let changes: Changes =
         (0..5_000).map(|number| (numbered_key(number), Some(value_of(1)))).collect();
-    rig.commit(&changes);
-    rig.store.flush_now().expect("flush succeeds");
+    fixture.commit(&changes);
+    fixture.store.flush_now().expect("flush succeeds");
     let generation = dir.path().join("state/gen-000001");
-    rig.close();
+    fixture.close();
     let parts = |tree: &sled::Db| tree.scan_prefix([0, 2]).keys().count();
-    let (before, of_another) = {
+    let (before, after) = {
         let tree = sled::Config::new()
             .path(&generation)
             .cache_capacity(1 << 20)
@@ -333,14 +333,15 @@ fn partial_run_is_discarded() {
         tree.flush().expect("flush succeeds");
         (before, parts(&tree))
     };
-    assert!(before > 5 && of_another == 2 * before, "{before}, {of_another}");
-    let mut rig = StoreFixture::open(dir.path());
+    assert!(before > 5 && after == 2 * before, "{before}, {after}");
+    let mut fixture = StoreFixture::open(dir.path());
     // Flush a shorter sorted run under the same number, to check that no leftover chunks reappear.
-    rig.commit(&[(numbered_key(7), None)].into());
-    rig.close();
-    let rig = StoreFixture::open(dir.path());
-    let found = rig.store.read(|view| view.scan(&[], None, usize::MAX)).expect("read succeeds");
-    assert_eq!(found.len(), 4_999);
-    assert!(found.iter().all(|(name, value)| changes[name].as_ref() == Some(value)));
-    rig.close();
+    fixture.commit(&[(numbered_key(7), None)].into());
+    fixture.close();
+    let fixture = StoreFixture::open(dir.path());
+    let actual =
+        fixture.store.read(|view| view.scan(&[], None, usize::MAX)).expect("read succeeds");
+    assert_eq!(actual.len(), 4_999);
+    assert!(actual.iter().all(|(name, value)| changes[name].as_ref() == Some(value)));
+    fixture.close();
 }

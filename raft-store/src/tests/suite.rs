@@ -31,9 +31,15 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Stores {
         // applied, so the durability checks between log and state are disabled here.
         let budget = DiskBudget::new(&config.dir, Arc::clone(&config.space), 0)
             .expect("free space is measured");
-        let (weight, budget) = (Arc::default(), Arc::new(budget));
-        let machine =
-            StateMachine::new(opened.store, opened.snapshots, None, weight, budget, model::FORMAT);
+        let (log_size, budget) = (Arc::default(), Arc::new(budget));
+        let machine = StateMachine::new(
+            opened.store,
+            opened.snapshots,
+            None,
+            log_size,
+            budget,
+            model::FORMAT,
+        );
         Ok((dir, log, machine))
     }
 }

@@ -69,12 +69,12 @@ impl Service for DelayedHandler {
         channel: Channel,
         request: Bytes,
     ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
-        let half = Duration::from_millis(self.round_trip.load(Ordering::Relaxed) / 2);
+        let one_way = Duration::from_millis(self.round_trip.load(Ordering::Relaxed) / 2);
         Box::pin(async move {
-            tokio::time::sleep(half).await;
-            let answer = self.handler.call(from, channel, request).await;
-            tokio::time::sleep(half).await;
-            answer
+            tokio::time::sleep(one_way).await;
+            let response = self.handler.call(from, channel, request).await;
+            tokio::time::sleep(one_way).await;
+            response
         })
     }
 
@@ -118,10 +118,10 @@ pub(super) fn test_deadline() -> Instant {
 }
 
 /// Waits for a condition, and fails the test if it does not come true.
-pub(super) async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+pub(super) async fn wait_until(awaited: &str, mut condition: impl FnMut() -> bool) {
     let deadline = test_deadline();
-    while !holds() {
-        assert!(Instant::now() < deadline, "timed out waiting until {what}");
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out waiting until {awaited}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
@@ -129,18 +129,18 @@ pub(super) async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
 /// Returns the sorted paths in `dir` that end with `ending`.
 pub(super) fn files_with_suffix(dir: &Path, ending: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).expect("read succeeds").flatten().map(|entry| entry.path());
-    let mut found: Vec<_> =
+    let mut result: Vec<_> =
         entries.filter(|path| path.to_string_lossy().ends_with(ending)).collect();
-    found.sort();
-    found
+    result.sort();
+    result
 }
 
 impl TestCluster {
     pub(super) fn new(nodes: u64) -> Self {
-        Self::on(tempfile::tempdir().expect("a directory"), nodes)
+        Self::in_dir(tempfile::tempdir().expect("a directory"), nodes)
     }
 
-    pub(super) fn on(dir: TempDir, nodes: u64) -> Self {
+    pub(super) fn in_dir(dir: TempDir, nodes: u64) -> Self {
         let identities: BTreeMap<_, _> =
             (1..=nodes).map(|node| (node, SoftwareIdentity::generate())).collect();
         let roster = || FixedRoster::new(identities.iter().map(|(node, it)| (*node, it)));
@@ -253,8 +253,8 @@ impl TestCluster {
 
     /// Hides the member list, so that a starting node cannot ask its peers whether it has lost
     /// data.
-    pub(super) fn hide_members(&self, yes: bool) {
-        self.addresses.hidden.store(yes, Ordering::Relaxed);
+    pub(super) fn hide_members(&self, hidden: bool) {
+        self.addresses.hidden.store(hidden, Ordering::Relaxed);
     }
 
     pub(super) async fn stop(&mut self, node: u64) {
@@ -330,19 +330,19 @@ pub(super) async fn write_until_purged_past(leader: &Replica, purged: &Replica, 
 
 /// Waits until one of the replicas reports that it is the leader, and returns it.
 pub(super) async fn leader_of(replicas: &[Replica]) -> Replica {
-    let mut found = None;
+    let mut result = None;
     wait_until("a replica is leader", || {
-        found =
+        result =
             replicas.iter().find(|replica| replica.status().role == crate::Role::Leader).cloned();
-        found.is_some()
+        result.is_some()
     })
     .await;
-    found.expect("a leader was found")
+    result.expect("a leader was found")
 }
 
 /// Awaits a future, and fails the test if it takes longer than `seconds`.
-pub(super) async fn within<T>(seconds: u64, what: impl Future<Output = T>) -> T {
-    tokio::time::timeout(Duration::from_secs(seconds), what).await.expect("timed out")
+pub(super) async fn with_timeout<T>(seconds: u64, awaited: impl Future<Output = T>) -> T {
+    tokio::time::timeout(Duration::from_secs(seconds), awaited).await.expect("timed out")
 }
 
 pub(super) fn copy(from: &Path, to: &Path) {
@@ -361,15 +361,17 @@ pub(super) fn copy(from: &Path, to: &Path) {
 pub(super) async fn commit_with_retry(replicas: &[Replica], number: u64) {
     let deadline = test_deadline();
     loop {
-        let moment = Instant::now() + Duration::from_secs(1);
-        let Err(why) = leader_of(replicas).await.propose(create_key(number), moment).await else {
+        let short_deadline = Instant::now() + Duration::from_secs(1);
+        let Err(reason) =
+            leader_of(replicas).await.propose(create_key(number), short_deadline).await
+        else {
             return;
         };
-        assert!(Instant::now() < deadline, "no commit before the deadline: {why}");
+        assert!(Instant::now() < deadline, "no commit before the deadline: {reason}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
 pub(super) fn fenced_by(replica: &Replica) -> Option<u64> {
-    replica.watch_fence().borrow().as_ref().map(|doubt| doubt.by.0)
+    replica.watch_fence().borrow().as_ref().map(|fence_reason| fence_reason.by.0)
 }

@@ -7,7 +7,9 @@ use futures_util::stream::{self, StreamExt};
 use transport::{Bytes, CallError, PeerRejection, Peers};
 
 use super::commands::{create_key, has_key};
-use super::test_cluster::{TestCluster, files_with_suffix, test_deadline, wait_until, within};
+use super::test_cluster::{
+    TestCluster, files_with_suffix, test_deadline, wait_until, with_timeout,
+};
 use crate::consensus::messages::SnapshotHeader;
 use crate::consensus::network::SNAPSHOT_TIMEOUTS;
 use crate::snapshots::SnapshotReader;
@@ -63,9 +65,9 @@ async fn only_an_intact_snapshot_is_installed() {
     let header = Bytes::from(encode(&SnapshotHeader { vote, meta }));
     let (peers, address) = (cluster.peers(1), cluster.address(2));
     let mut sender = SnapshotSender { peers, address, header, bytes };
-    let half = sender.pieces().len() / 2;
+    let half_count = sender.pieces().len() / 2;
 
-    let cut = sender.pieces().into_iter().take(half);
+    let cut = sender.pieces().into_iter().take(half_count);
     let cut = cut.chain([Err(io::Error::other("injected read error"))]);
     sender.send(stream::iter(cut)).await.expect_err("the upload is interrupted");
     wait_until("the temporary file is deleted", || files_with_suffix(&dir, ".tmp").is_empty())
@@ -83,14 +85,15 @@ async fn only_an_intact_snapshot_is_installed() {
     assert!(files_with_suffix(&dir, ".snapshot").is_empty());
 
     // An upload that stalls is superseded by the next one, and the disk never holds two.
-    let stalled = stream::iter(sender.pieces().into_iter().take(half)).chain(stream::pending());
-    let whole = async {
+    let stalled =
+        stream::iter(sender.pieces().into_iter().take(half_count)).chain(stream::pending());
+    let intact = async {
         wait_until("the first upload starts", || files_with_suffix(&dir, ".tmp").len() == 1).await;
         let sent = sender.send(stream::iter(sender.pieces())).await;
         sent.expect("the snapshot is installed")
     };
-    let both = Box::pin(async { tokio::join!(sender.send(stalled), whole) });
-    let (stalled, _) = within(20, both).await;
+    let both = Box::pin(async { tokio::join!(sender.send(stalled), intact) });
+    let (stalled, _) = with_timeout(20, both).await;
     assert!(
         matches!(stalled, Err(CallError::Rejected(PeerRejection::Unavailable(_)))),
         "{stalled:?}"

@@ -232,8 +232,8 @@ impl FrameKind {
     }
 }
 
-pub(crate) fn invalid(what: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, what)
+pub(crate) fn invalid(description: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, description)
 }
 
 #[cfg(test)]

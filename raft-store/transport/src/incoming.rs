@@ -68,9 +68,10 @@ impl fmt::Debug for UploadBody {
 
 impl Drop for UploadBody {
     fn drop(&mut self) {
-        if let (Some(reader), Some(back)) = (self.reader.take(), self.return_reader.take()) {
+        if let (Some(reader), Some(return_sender)) = (self.reader.take(), self.return_reader.take())
+        {
             // Sending fails only if the connection's task has already ended.
-            let _ = back.send(reader);
+            let _ = return_sender.send(reader);
         }
     }
 }

@@ -24,17 +24,17 @@ pub(crate) struct LastSeen {
 impl LastSeenTable {
     /// Records that `node` was seen just now, and returns a handle for further updates.
     pub(crate) fn track(&self, node: NodeId) -> LastSeen {
-        let mut marks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let first = || LastSeen { first: Instant::now(), millis: Arc::default() };
-        let mark = marks.entry(node).or_insert_with(first).clone();
-        mark.touch();
-        mark
+        let timestamp = table.entry(node).or_insert_with(first).clone();
+        timestamp.touch();
+        timestamp
     }
 
     pub(crate) fn last(&self, node: NodeId) -> Option<Instant> {
-        let marks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let mark = marks.get(&node)?;
-        Some(mark.first + Duration::from_millis(mark.millis.load(Ordering::Relaxed)))
+        let table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let timestamp = table.get(&node)?;
+        Some(timestamp.first + Duration::from_millis(timestamp.millis.load(Ordering::Relaxed)))
     }
 }
 

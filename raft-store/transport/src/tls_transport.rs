@@ -36,7 +36,7 @@ impl Transport for TlsTransport {
 
     fn resolve<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Vec<IpAddr>> {
         Box::pin(async move {
-            lookup_host(address).await.into_iter().flatten().map(|found| found.ip()).collect()
+            lookup_host(address).await.into_iter().flatten().map(|resolved| resolved.ip()).collect()
         })
     }
 

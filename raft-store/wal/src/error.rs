@@ -16,8 +16,8 @@ pub enum OpenError {
     WrongOwner { found: LogOwner, expected: LogOwner },
     #[error("{} has format {found}, this program reads up to {supported}", file.display())]
     NewerFormat { file: PathBuf, found: u32, supported: u32 },
-    #[error("{} is damaged at byte {offset}: {what}. {advice}", file.display())]
-    Damaged { file: PathBuf, offset: u64, what: &'static str, advice: &'static str },
+    #[error("{} is damaged at byte {offset}: {detail}. {advice}", file.display())]
+    Damaged { file: PathBuf, offset: u64, detail: &'static str, advice: &'static str },
     #[error("{} is not empty: a log must be created in an empty directory", dir.display())]
     NotEmpty { dir: PathBuf },
     #[error("{}: {source}", path.display())]
@@ -27,11 +27,15 @@ pub enum OpenError {
 impl OpenError {
     /// Creates the error for a corrupt log. The log is never repaired, because a node that loses a
     /// vote or an acknowledged entry can make the cluster lose committed data.
-    pub(crate) fn damaged(file: impl Into<PathBuf>, offset: u64, what: &'static str) -> Self {
+    pub(crate) fn damaged(
+        file: impl Into<PathBuf>,
+        offset: u64,
+        description: &'static str,
+    ) -> Self {
         Self::Damaged {
             file: file.into(),
             offset,
-            what,
+            detail: description,
             advice: "Nothing was changed. Do not delete or edit the log's files. Either restore the \
                  undamaged disk, or remove this member from the cluster and let it rejoin with \
                  an empty data directory under a new id",

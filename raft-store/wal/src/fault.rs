@@ -76,20 +76,20 @@ impl FaultFiles {
     pub fn run_external<T>(
         &self,
         operation: Operation,
-        act: impl FnOnce() -> io::Result<T>,
+        action: impl FnOnce() -> io::Result<T>,
     ) -> io::Result<T> {
-        self.change(operation, |_| act())
+        self.change(operation, |_| action())
     }
 
     /// Returns a copy of the disk as a power loss would leave it, with fault injection cleared.
     #[must_use]
     pub fn after_crash(&self, unsynced: Unsynced) -> Self {
         let disk = self.lock();
-        let mut coin = Random(if let Unsynced::Torn(seed) = unsynced { seed } else { 0 });
+        let mut random = Random(if let Unsynced::Torn(seed) = unsynced { seed } else { 0 });
         let mut keeps = || match unsynced {
             Unsynced::Lost => false,
             Unsynced::Kept => true,
-            Unsynced::Torn(_) => coin.toss(),
+            Unsynced::Torn(_) => random.toss(),
         };
         let mut names = disk.durable_names.clone();
         for change in &disk.unsynced_names {
@@ -169,7 +169,7 @@ impl FaultFiles {
     fn change<T>(
         &self,
         operation: Operation,
-        act: impl FnOnce(&mut DiskState) -> io::Result<T>,
+        action: impl FnOnce(&mut DiskState) -> io::Result<T>,
     ) -> io::Result<T> {
         let delay = self.lock().delays.get(&operation).copied();
         if let Some(delay) = delay {
@@ -185,7 +185,7 @@ impl FaultFiles {
                 if !matches!(operation, Operation::Sync | Operation::SyncDir) {
                     // An operation interrupted by the crash still takes effect, but unsynced, so it
                     // may or may not survive.
-                    let _ = act(&mut disk);
+                    let _ = action(&mut disk);
                 }
                 return Err(crashed());
             }
@@ -201,7 +201,7 @@ impl FaultFiles {
                 Err(io::Error::from_raw_os_error(5))
             }
             Some(Failure::Full) => Err(io::Error::from_raw_os_error(28)),
-            None => act(&mut disk),
+            None => action(&mut disk),
         }
     }
 

@@ -43,14 +43,14 @@ impl SegmentHeader {
         bytes[48..56].copy_from_slice(&self.salt.to_le_bytes());
         bytes[56..64].copy_from_slice(&self.bytes.to_le_bytes());
         bytes[64] = u8::from(self.fresh);
-        seal(&mut bytes);
+        write_checksum(&mut bytes);
         bytes
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, HeaderError> {
         let bytes =
             bytes.get(..HEADER_BYTES).ok_or(HeaderError::Damaged("the header is cut off"))?;
-        unseal(bytes, MAGIC)?;
+        verify_header(bytes, MAGIC)?;
         Ok(Self {
             identity: identity_at(bytes, 16),
             sequence: u64_at(bytes, 40),
@@ -63,13 +63,13 @@ impl SegmentHeader {
 
 /// Writes the checksum of a segment header or tail marker into bytes 12..16, where every format
 /// version keeps it.
-pub(crate) fn seal(bytes: &mut [u8]) {
+pub(crate) fn write_checksum(bytes: &mut [u8]) {
     bytes[12..16].fill(0);
     let crc = crc32c::crc32c(bytes);
     bytes[12..16].copy_from_slice(&crc.to_le_bytes());
 }
 
-pub(crate) fn unseal(bytes: &[u8], magic: [u8; 8]) -> Result<(), HeaderError> {
+pub(crate) fn verify_header(bytes: &[u8], magic: [u8; 8]) -> Result<(), HeaderError> {
     if bytes[..8] != magic {
         return Err(HeaderError::Damaged("the magic number is wrong"));
     }
@@ -239,7 +239,7 @@ mod tests {
         assert_eq!(crc32c::crc32c(&bytes), GOLDEN_HEADER, "{:#x}", crc32c::crc32c(&bytes));
         let mut newer = bytes;
         newer[8] = 2;
-        seal(&mut newer);
+        write_checksum(&mut newer);
         assert_eq!(SegmentHeader::decode(&newer), Err(HeaderError::Newer(2)));
 
         let record = Record {

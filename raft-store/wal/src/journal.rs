@@ -57,7 +57,7 @@ pub(crate) struct Journal {
     marked: (u64, u64),
     synced_at: Instant,
     was_busy: bool,
-    must_mark: bool,
+    must_write_marker: bool,
     must_recycle: bool,
     written: Vec<WrittenEntry>,
     stats: Stats,
@@ -88,7 +88,7 @@ impl Journal {
             marked: (sequence, end),
             synced_at: Instant::now(),
             was_busy: false,
-            must_mark: false,
+            must_write_marker: false,
             must_recycle: false,
             written: Vec::new(),
             stats: Stats::default(),
@@ -102,7 +102,7 @@ impl Journal {
         if ended {
             self.make_segment(0)?;
         }
-        self.mark_twice()?;
+        self.write_both_markers()?;
         self.recycle()
     }
 
@@ -120,7 +120,7 @@ impl Journal {
     pub(crate) fn put_vote(&mut self, vote: Vec<u8>) -> io::Result<()> {
         self.put(RecordKind::Vote, false, self.metadata.vote_number + 1, 0, &vote)?;
         self.metadata.set_vote(vote);
-        self.must_mark = true;
+        self.must_write_marker = true;
         Ok(())
     }
 
@@ -148,8 +148,8 @@ impl Journal {
             self.put_committed()?;
             self.write_and_sync()?;
         }
-        if mem::take(&mut self.must_mark) {
-            self.mark()?;
+        if mem::take(&mut self.must_write_marker) {
+            self.write_marker()?;
         }
         if mem::take(&mut self.must_recycle) {
             self.recycle()?;
@@ -163,17 +163,17 @@ impl Journal {
         if !self.buffer.is_empty() {
             self.write_and_sync()?;
         }
-        self.mark_twice()
+        self.write_both_markers()
     }
 
     /// Returns when an idle log should record its end in the tail marker file, or `None` if that
     /// file is up to date.
-    pub(crate) fn mark_due(&self, idle: Duration) -> Option<Instant> {
+    pub(crate) fn marker_due(&self, idle: Duration) -> Option<Instant> {
         let idle = if self.was_busy { idle.saturating_mul(BUSY_IDLE_FACTOR) } else { idle };
         (self.marked != self.position()).then(|| self.synced_at + idle)
     }
 
-    pub(crate) fn mark(&mut self) -> io::Result<()> {
+    pub(crate) fn write_marker(&mut self) -> io::Result<()> {
         self.tail.write(&self.current_marker())?;
         self.marked = self.position();
         self.stats.marks += 1;
@@ -239,7 +239,7 @@ impl Journal {
         self.encode(RecordKind::End, false, 0, 0, &[]);
         self.write_and_sync()?;
         self.make_segment(record_size)?;
-        self.mark()
+        self.write_marker()
     }
 
     fn make_segment(&mut self, record_size: u64) -> io::Result<()> {
@@ -254,10 +254,10 @@ impl Journal {
     fn write_and_sync(&mut self) -> io::Result<()> {
         let file = Arc::clone(&self.last().segment.file);
         file.write_all_at(&self.buffer, self.end)?;
-        let began = Instant::now();
+        let started_at = Instant::now();
         file.sync_data()?;
         self.synced_at = Instant::now();
-        (self.on_sync)(self.synced_at - began);
+        (self.on_sync)(self.synced_at - started_at);
         self.end = self.next_offset();
         self.synced = self.end;
         self.was_busy = self.buffer.len() >= BUSY_BYTES;
@@ -279,11 +279,11 @@ impl Journal {
         while self.live.len() > 1 && self.live[0].highest.is_none_or(|highest| highest <= upto) {
             purged.extend(self.live.pop_front().map(|live| live.segment));
         }
-        self.mark_twice()?;
+        self.write_both_markers()?;
         if purged.is_empty() { Ok(()) } else { self.pool.recycle(purged) }
     }
 
-    fn mark_twice(&mut self) -> io::Result<()> {
+    fn write_both_markers(&mut self) -> io::Result<()> {
         self.tail.write_twice(&self.current_marker())?;
         self.marked = self.position();
         self.stats.marks += 2;

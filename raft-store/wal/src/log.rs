@@ -165,8 +165,8 @@ impl Log {
                 }
             }
             let mut entries = Vec::with_capacity(sources.len());
-            for pick in sources {
-                match pick {
+            for entry_source in sources {
+                match entry_source {
                     EntrySource::Memory(entry) => entries.push(Entry::clone(&entry)),
                     EntrySource::Disk { index, id, term, length, place: location } => {
                         let loaded = load(&location, length);
@@ -266,19 +266,19 @@ impl Log {
         Ok(Self(Arc::new(LogInner { shared, writer: Mutex::new(Some(writer)) })))
     }
 
-    /// Queues the write that `decide` returns. It runs under the lock, so that writes reach the
+    /// Queues the write that `prepare` returns. It runs under the lock, so that writes reach the
     /// disk in the order in which readers saw them.
     fn submit(
         &self,
         done: WriteCallback,
-        decide: impl FnOnce(&mut WriterState, WriteCallback) -> WriteRequest,
+        prepare: impl FnOnce(&mut WriterState, WriteCallback) -> WriteRequest,
     ) {
         let mut state = self.0.shared.lock();
         if let Some(error) = state.stopped.clone() {
             drop(state);
             return done(Err(error));
         }
-        let operation = decide(&mut state, done);
+        let operation = prepare(&mut state, done);
         // Do not wake the writer just for a commit position, which is written with the next batch.
         let is_work = !matches!(operation, WriteRequest::Committed(_));
         state.queue.push_back(operation);
@@ -335,8 +335,8 @@ fn load(location: &EntryLocation, length: usize) -> io::Result<Option<Entry>> {
 fn clamp(range: (Bound<u64>, Bound<u64>), index: &EntryIndex) -> RangeInclusive<u64> {
     // An empty range; `RangeInclusive` has no other way to express it.
     #[expect(clippy::reversed_empty_ranges, reason = "the range is intentionally empty")]
-    let nothing = 1..=0;
-    let (Some(first), Some((last, _))) = (index.first(), index.last()) else { return nothing };
+    let empty = 1..=0;
+    let (Some(first), Some((last, _))) = (index.first(), index.last()) else { return empty };
     let start = match range.0 {
         Bound::Included(start) => start,
         Bound::Excluded(before) => before.saturating_add(1),
@@ -344,7 +344,7 @@ fn clamp(range: (Bound<u64>, Bound<u64>), index: &EntryIndex) -> RangeInclusive<
     };
     let end = match range.1 {
         Bound::Included(end) => end,
-        Bound::Excluded(0) => return nothing,
+        Bound::Excluded(0) => return empty,
         Bound::Excluded(after) => after - 1,
         Bound::Unbounded => last,
     };

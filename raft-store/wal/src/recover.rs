@@ -26,7 +26,7 @@ pub(crate) fn create(dir: &Path, options: &Options) -> Result<Journal, OpenError
     if !files.list(dir).map_err(io)?.is_empty() {
         return Err(OpenError::NotEmpty { dir: dir.to_owned() });
     }
-    let made = || {
+    let create_files = || {
         if let Some(parent) = dir.parent() {
             files.sync_dir(parent)?;
         }
@@ -34,7 +34,7 @@ pub(crate) fn create(dir: &Path, options: &Options) -> Result<Journal, OpenError
         let mut pool =
             SegmentPool::new(dir, Arc::clone(files), options.identity, options.segment_bytes);
         let (segment, end) = pool.create_segment(1, &metadata, 0)?;
-        let mark = TailMarker {
+        let marker = TailMarker {
             oldest: 1,
             sequence: 1,
             salt: segment.salt,
@@ -43,11 +43,11 @@ pub(crate) fn create(dir: &Path, options: &Options) -> Result<Journal, OpenError
             vote_number: 0,
             vote: None,
         };
-        let tail = TailFile::create(files.as_ref(), dir, options.identity, &mark)?;
+        let tail = TailFile::create(files.as_ref(), dir, options.identity, &marker)?;
         let live = VecDeque::from([LiveSegment { segment: Arc::new(segment), highest: None }]);
         Ok(Journal::new(pool, tail, live, metadata, end, options.on_sync))
     };
-    made().map_err(io)
+    create_files().map_err(io)
 }
 
 pub(crate) fn open(
@@ -57,27 +57,27 @@ pub(crate) fn open(
     let files = &options.files;
     let io = |source| OpenError::Io { path: dir.to_owned(), source };
     let names = files.list(dir).map_err(io)?;
-    let (tail, mark) = TailFile::open(files.as_ref(), dir, options.identity)?;
+    let (tail, marker) = TailFile::open(files.as_ref(), dir, options.identity)?;
 
-    let mut replay = LogReplay::new(dir, files.as_ref(), options.identity, mark);
+    let mut replay = LogReplay::new(dir, files.as_ref(), options.identity, marker);
     let newest = names.iter().filter_map(|name| segment_sequence(name)).max().unwrap_or(0);
-    let newest = newest.max(replay.mark.sequence);
-    for sequence in replay.mark.oldest..newest {
+    let newest = newest.max(replay.marker.sequence);
+    for sequence in replay.marker.oldest..newest {
         replay.replay_sealed(sequence)?;
     }
     let rest = replay.replay_last(newest)?;
     replay.check_ends_agree()?;
 
     // All files have been verified, so it is now safe to modify them.
-    let LogReplay { mark, metadata, index, live, .. } = replay;
+    let LogReplay { marker, metadata, index, live, .. } = replay;
     let pool = SegmentPool::new(dir, Arc::clone(files), options.identity, options.segment_bytes);
-    let settled = || {
+    let repair_files = || {
         let file = &live.back().expect("at least one segment was read").segment.file;
         file.write_all_at(&rest.rewrite, rest.rewrite_at)?;
         file.sync_data()?;
         for name in &names {
             // A crash during a purge leaves segments that are no longer needed.
-            let stale = segment_sequence(name).is_some_and(|sequence| sequence < mark.oldest);
+            let stale = segment_sequence(name).is_some_and(|sequence| sequence < marker.oldest);
             if stale || is_spare(name) {
                 files.remove(&dir.join(name))?;
             }
@@ -87,7 +87,7 @@ pub(crate) fn open(
         journal.finish_recovery(rest.ended)?;
         Ok(journal)
     };
-    let journal = settled().map_err(io)?;
+    let journal = repair_files().map_err(io)?;
     let metadata = journal.metadata();
     let recovered = RecoveredLog {
         vote: metadata.vote.clone(),
@@ -121,7 +121,7 @@ struct LogReplay<'a> {
     dir: &'a Path,
     files: &'a dyn Files,
     identity: LogOwner,
-    mark: TailMarker,
+    marker: TailMarker,
     metadata: LogMetadata,
     index: EntryIndex,
     live: VecDeque<LiveSegment>,
@@ -142,55 +142,57 @@ struct ScannedSegment {
 }
 
 impl<'a> LogReplay<'a> {
-    fn new(dir: &'a Path, files: &'a dyn Files, identity: LogOwner, mark: TailMarker) -> Self {
+    fn new(dir: &'a Path, files: &'a dyn Files, identity: LogOwner, marker: TailMarker) -> Self {
         let (metadata, index, live) =
             (LogMetadata::default(), EntryIndex::default(), VecDeque::new());
-        Self { dir, files, identity, mark, metadata, index, live }
+        Self { dir, files, identity, marker, metadata, index, live }
     }
 
     /// Reads a segment that has a successor, and so must have an end record.
     fn replay_sealed(&mut self, sequence: u64) -> Result<(), OpenError> {
-        let found = self.read(sequence)?;
-        if !found.ended {
-            return Err(OpenError::damaged(found.path, found.end, "a record is damaged"));
+        let scanned = self.read(sequence)?;
+        if !scanned.ended {
+            return Err(OpenError::damaged(scanned.path, scanned.end, "a record is damaged"));
         }
         Ok(())
     }
 
     fn replay_last(&mut self, sequence: u64) -> Result<TailRepair, OpenError> {
-        let mut found = self.read(sequence)?;
-        let durable = if sequence == self.mark.sequence { self.mark.offset } else { found.start };
-        let end = to_usize(found.end);
+        let mut scanned = self.read(sequence)?;
+        let durable =
+            if sequence == self.marker.sequence { self.marker.offset } else { scanned.start };
+        let end = to_usize(scanned.end);
         let mut trimmed_upto = end;
-        if !found.ended {
+        if !scanned.ended {
             // Scan past the first bad record. If a later valid record shows that the bad one had
             // been synced, this is corruption and not a torn write.
             let mut offset = end + 8;
-            while offset < found.bytes.len() {
-                let rest = &found.bytes[offset..];
-                let Some(record) = Record::decode(found.segment.salt, offset as u64, rest) else {
+            while offset < scanned.bytes.len() {
+                let rest = &scanned.bytes[offset..];
+                let Some(record) = Record::decode(scanned.segment.salt, offset as u64, rest) else {
                     offset += 8;
                     continue;
                 };
-                if record.synced_upto > found.end {
-                    let what = "a record is damaged, and a later record shows that it was durable";
-                    return Err(OpenError::damaged(found.path, found.end, what));
+                if record.synced_upto > scanned.end {
+                    let description =
+                        "a record is damaged, and a later record shows that it was durable";
+                    return Err(OpenError::damaged(scanned.path, scanned.end, description));
                 }
                 offset += record.bytes();
                 trimmed_upto = offset;
             }
         }
-        let used = found.bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+        let used = scanned.bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
         let used = used.max(end);
-        if found.fresh && !found.ended {
+        if scanned.fresh && !scanned.ended {
             trimmed_upto = used;
         }
-        found.bytes[end..used].fill(0);
+        scanned.bytes[end..used].fill(0);
         Ok(TailRepair {
-            end: found.end,
-            ended: found.ended,
+            end: scanned.end,
+            ended: scanned.ended,
             rewrite_at: durable,
-            rewrite: found.bytes[to_usize(durable)..used].to_vec(),
+            rewrite: scanned.bytes[to_usize(durable)..used].to_vec(),
             trimmed_bytes: (trimmed_upto - end) as u64,
         })
     }
@@ -198,12 +200,12 @@ impl<'a> LogReplay<'a> {
     fn read(&mut self, sequence: u64) -> Result<ScannedSegment, OpenError> {
         let path = segment_path(self.dir, sequence);
         let (header, file, bytes) = self.load(&path)?;
-        let damaged = |offset, what| OpenError::damaged(path.clone(), offset, what);
+        let damaged = |offset, description| OpenError::damaged(path.clone(), offset, description);
         if header.sequence != sequence {
             return Err(damaged(0, "the segment's header does not match its file name"));
         }
-        let marked = sequence == self.mark.sequence;
-        if marked && header.salt != self.mark.salt {
+        let marked = sequence == self.marker.sequence;
+        if marked && header.salt != self.marker.salt {
             return Err(damaged(0, "the segment does not match the tail marker"));
         }
         let SegmentHeader { salt, bytes: size, fresh, .. } = header;
@@ -220,17 +222,17 @@ impl<'a> LogReplay<'a> {
                 return Err(damaged(offset as u64, "a record is out of place"));
             }
             self.apply(&record, &segment, offset as u64)
-                .map_err(|what| damaged(offset as u64, what))?;
+                .map_err(|description| damaged(offset as u64, description))?;
             offset += record.bytes();
             if start == 0 {
                 start = offset as u64;
             }
             ended = record.kind == RecordKind::End;
-            if marked && offset as u64 == self.mark.offset {
+            if marked && offset as u64 == self.marker.offset {
                 mark_found = true;
-                if self.metadata.last != self.mark.last
-                    || self.metadata.vote_number != self.mark.vote_number
-                    || self.metadata.vote != self.mark.vote
+                if self.metadata.last != self.marker.last
+                    || self.metadata.vote_number != self.marker.vote_number
+                    || self.metadata.vote != self.marker.vote
                 {
                     return Err(damaged(
                         offset as u64,
@@ -262,10 +264,10 @@ impl<'a> LogReplay<'a> {
         let mut bytes = vec![0; to_usize(size)];
         file.read_exact_at(&mut bytes, 0).map_err(io)?;
         let header = SegmentHeader::decode(&bytes).map_err(|unreadable| match unreadable {
-            HeaderError::Damaged(what) => OpenError::damaged(path, 0, what),
-            HeaderError::Newer(found) => {
+            HeaderError::Damaged(description) => OpenError::damaged(path, 0, description),
+            HeaderError::Newer(scanned) => {
                 let supported = format::VERSION;
-                OpenError::NewerFormat { file: path.to_owned(), found, supported }
+                OpenError::NewerFormat { file: path.to_owned(), found: scanned, supported }
             }
         })?;
         if header.identity != self.identity {
@@ -297,8 +299,8 @@ impl<'a> LogReplay<'a> {
             RecordKind::Entry => {
                 // Check against both the index and the metadata. They disagree if a truncation
                 // record named a nonexistent entry.
-                let held = self.index.last().map(|(last, _)| last + 1);
-                if [self.metadata.next_index(), held]
+                let next_indexed = self.index.last().map(|(last, _)| last + 1);
+                if [self.metadata.next_index(), next_indexed]
                     .into_iter()
                     .flatten()
                     .any(|next| next != index)
@@ -337,7 +339,7 @@ impl<'a> LogReplay<'a> {
         if self.index.last() == self.metadata.last {
             return Ok(());
         }
-        let path = segment_path(self.dir, self.mark.oldest);
+        let path = segment_path(self.dir, self.marker.oldest);
         Err(OpenError::damaged(path, 0, "entries before this segment are missing"))
     }
 }

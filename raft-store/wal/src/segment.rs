@@ -123,8 +123,8 @@ impl SegmentPool {
     /// Zero-fills part of the next segment file in advance, so that a segment switch rarely has to
     /// wait. A failure is only logged.
     pub(crate) fn preallocate(&mut self) {
-        let gave_up = self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY);
-        if !self.spares.is_empty() || gave_up {
+        let failed_recently = self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY);
+        if !self.spares.is_empty() || failed_recently {
             return;
         }
         let chunk = (self.segment_bytes / 64).clamp(PAGE_BYTES, CHUNK_BYTES_MAX);

@@ -51,16 +51,16 @@ impl TailFile {
         files: &dyn Files,
         dir: &Path,
         identity: LogOwner,
-        mark: &TailMarker,
+        marker: &TailMarker,
     ) -> io::Result<Self> {
-        let unnamed = dir.join("tail.new");
-        let mut tail = Self { file: files.create(&unnamed)?, identity, count: 1 };
-        let mut bytes = tail.encode(2, mark);
-        bytes.extend_from_slice(&tail.encode(3, mark));
+        let temporary = dir.join("tail.new");
+        let mut tail = Self { file: files.create(&temporary)?, identity, count: 1 };
+        let mut bytes = tail.encode(2, marker);
+        bytes.extend_from_slice(&tail.encode(3, marker));
         tail.file.write_all_at(&bytes, 0)?;
         tail.file.sync_data()?;
         tail.count = 3;
-        files.rename(&unnamed, &dir.join(FILE))?;
+        files.rename(&temporary, &dir.join(FILE))?;
         files.sync_dir(dir)?;
         Ok(tail)
     }
@@ -91,9 +91,9 @@ impl TailFile {
                 Ok((found, _, _)) if found != identity => {
                     return Err(OpenError::WrongOwner { found, expected: identity });
                 }
-                Ok((_, count, mark)) => {
+                Ok((_, count, marker)) => {
                     if newest.as_ref().is_none_or(|(newest, _)| *newest < count) {
-                        newest = Some((count, mark));
+                        newest = Some((count, marker));
                     }
                 }
                 Err(HeaderError::Newer(found)) => {
@@ -105,55 +105,56 @@ impl TailFile {
         }
         match (newest, unreadable) {
             (None, what) => Err(OpenError::damaged(path, 0, what.unwrap_or("no slot is valid"))),
-            (Some((count, mark)), what) => {
+            (Some((count, marker)), what) => {
                 if let Some(what) = what {
                     tracing::warn!(what, "one slot of the tail marker is torn; the other is used");
                 }
-                Ok((Self { file, identity, count }, mark))
+                Ok((Self { file, identity, count }, marker))
             }
         }
     }
 
     /// Overwrites the older of the file's two marker copies, and syncs it.
-    pub(crate) fn write(&mut self, mark: &TailMarker) -> io::Result<()> {
+    pub(crate) fn write(&mut self, marker: &TailMarker) -> io::Result<()> {
         self.count += 1;
         let slot = (self.count % 2) * SLOT_BYTES as u64;
-        self.file.write_all_at(&self.encode(self.count, mark), slot)?;
+        self.file.write_all_at(&self.encode(self.count, marker), slot)?;
         self.file.sync_data()
     }
 
     /// Overwrites both marker copies in turn, so that neither refers to a segment that is about to
     /// be removed.
-    pub(crate) fn write_twice(&mut self, mark: &TailMarker) -> io::Result<()> {
-        self.write(mark)?;
-        self.write(mark)
+    pub(crate) fn write_twice(&mut self, marker: &TailMarker) -> io::Result<()> {
+        self.write(marker)?;
+        self.write(marker)
     }
 
-    fn encode(&self, count: u64, mark: &TailMarker) -> Vec<u8> {
+    fn encode(&self, count: u64, marker: &TailMarker) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(SLOT_BYTES);
         bytes.extend_from_slice(&MAGIC);
         bytes.extend_from_slice(&format::VERSION.to_le_bytes());
         bytes.extend_from_slice(&[0; 4]);
         bytes.extend_from_slice(&self.identity.cluster);
         bytes.extend_from_slice(&self.identity.node.to_le_bytes());
-        for number in [count, mark.oldest, mark.sequence, mark.salt, mark.offset, mark.vote_number]
+        for number in
+            [count, marker.oldest, marker.sequence, marker.salt, marker.offset, marker.vote_number]
         {
             bytes.extend_from_slice(&number.to_le_bytes());
         }
-        put_id(&mut bytes, mark.last);
-        put_bytes(&mut bytes, mark.vote.as_deref());
+        put_id(&mut bytes, marker.last);
+        put_bytes(&mut bytes, marker.vote.as_deref());
         bytes.resize(SLOT_BYTES, 0);
-        format::seal(&mut bytes);
+        format::write_checksum(&mut bytes);
         bytes
     }
 }
 
 fn decode(slot: &[u8]) -> Result<(LogOwner, u64, TailMarker), HeaderError> {
-    format::unseal(slot, MAGIC)?;
+    format::verify_header(slot, MAGIC)?;
     let mut rest = &slot[40..];
-    let mark = (|| {
+    let marker = (|| {
         let numbers = take(&mut rest, 48)?;
-        let mark = TailMarker {
+        let marker = TailMarker {
             oldest: counter_at(numbers, 8)?,
             sequence: counter_at(numbers, 16)?,
             salt: u64_at(numbers, 24),
@@ -162,7 +163,7 @@ fn decode(slot: &[u8]) -> Result<(LogOwner, u64, TailMarker), HeaderError> {
             last: take_id(&mut rest)?,
             vote: take_bytes(&mut rest)?,
         };
-        Some((identity_at(slot, 16), counter_at(numbers, 0)?, mark))
+        Some((identity_at(slot, 16), counter_at(numbers, 0)?, marker))
     })();
-    mark.ok_or(HeaderError::Damaged("a slot of the tail marker does not parse"))
+    marker.ok_or(HeaderError::Damaged("a slot of the tail marker does not parse"))
 }

@@ -108,7 +108,7 @@ impl WriterShared {
                         operations.iter().map(WriteRequest::entries).sum::<usize>() >= BUSY_ENTRIES;
                     let mut callbacks = Vec::with_capacity(operations.len());
                     match write(journal, operations, &mut callbacks) {
-                        Ok(placed) => self.publish(journal, placed, callbacks),
+                        Ok(written) => self.publish(journal, written, callbacks),
                         Err(error) => {
                             let error = poisoned(&error);
                             // Mark the log as stopped before running callbacks, so that none of
@@ -122,7 +122,7 @@ impl WriterShared {
                     }
                     journal.preallocate();
                 }
-                WriterAction::Mark => journal.mark().map_err(|error| poisoned(&error))?,
+                WriterAction::Mark => journal.write_marker().map_err(|error| poisoned(&error))?,
                 WriterAction::Stop => return journal.close().map_err(|error| poisoned(&error)),
             }
         }
@@ -144,7 +144,7 @@ impl WriterShared {
             if state.stopped.is_some() {
                 return WriterAction::Stop;
             }
-            let due = journal.mark_due(self.idle_mark);
+            let due = journal.marker_due(self.idle_mark);
             let Some(due) = due else {
                 state = self.work.wait(state).unwrap_or_else(PoisonError::into_inner);
                 continue;
@@ -163,14 +163,14 @@ impl WriterShared {
     fn publish(
         &self,
         journal: &Journal,
-        placed: Vec<WrittenEntry>,
+        written: Vec<WrittenEntry>,
         callbacks: Vec<(WriteCallback, Result<(), WriteError>)>,
     ) {
         let ready = {
             let mut state = self.lock();
             let purged = journal.metadata().purged.as_ref().map(|purged| purged.index);
             state.durable = state.durable.max(purged);
-            for WrittenEntry { index, id, location } in placed {
+            for WrittenEntry { index, id, location } in written {
                 if state.index.set_location(index, id, location) {
                     state.durable = state.durable.max(Some(index));
                 }

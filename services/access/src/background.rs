@@ -54,7 +54,7 @@ impl AccessService {
     /// Commits the group memberships seen in recent credentials, if they have changed or their
     /// record is old.
     pub(crate) async fn record_groups(&self) -> Result<(), Error> {
-        let (now, mut seen) =
+        let (now, mut observations) =
             (self.local.now(), Vec::from_iter(self.requests.observed_groups().take()));
         let needs_update = |(principal, groups): &(Principal, Vec<String>)| match self
             .local
@@ -63,8 +63,8 @@ impl AccessService {
             Ok(Some(last)) => last.groups != *groups || last.at.plus(GROUPS_REFRESH_INTERVAL) < now,
             Ok(None) | Err(_) => !groups.is_empty(),
         };
-        seen.retain(needs_update);
-        for chunk in seen.chunks(PRINCIPALS_PER_ENTRY) {
+        observations.retain(needs_update);
+        for chunk in observations.chunks(PRINCIPALS_PER_ENTRY) {
             self.system.commit(NoteGroups(chunk.to_vec()), Instant::now() + COMMIT_TIMEOUT).await?;
         }
         Ok(())

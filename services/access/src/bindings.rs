@@ -55,17 +55,17 @@ impl AccessService {
                 page.after.as_deref().map(|id| BindingId::parse(id).ok_or_else(invalid_token));
             let (after, scope) = (after.transpose()?, authz.request().scope());
             let max = if role.is_some() { SCAN_MAX } else { page.size + 1 };
-            let mut found = match subject {
+            let mut bindings = match subject {
                 Some(text) => view::bindings_of(authz, &validate::holder(authz, "subject", text)?)?,
                 None => view::bindings(authz, &scope, after, max)?,
             };
-            let reached = found.get(SCAN_MAX - 1).map(|last| last.id.to_string());
-            found.retain(|it| {
+            let scan_cursor = bindings.get(SCAN_MAX - 1).map(|last| last.id.to_string());
+            bindings.retain(|it| {
                 it.scope == scope && Some(it.id) > after && role.is_none_or(|role| role == it.role)
             });
-            found.sort_by_key(|binding| binding.id);
-            let (found, next) = paginate(found, page, |binding| binding.id.to_string());
-            Ok((found.iter().map(render::binding).collect(), next.or(reached)))
+            bindings.sort_by_key(|binding| binding.id);
+            let (bindings, next) = paginate(bindings, page, |binding| binding.id.to_string());
+            Ok((bindings.iter().map(render::binding).collect(), next.or(scan_cursor)))
         };
         self.read(request, read).await
     }

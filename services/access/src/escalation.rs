@@ -20,7 +20,7 @@ use policy::{Effect, Policy, PrincipalKind, PrincipalMatcher, Statement};
 const TARGETED_FORBIDS_MAX: usize = 1_000;
 
 pub(crate) struct EscalationCheck<'a> {
-    sight: &'a AuthorizationContext<'a>,
+    authz: &'a AuthorizationContext<'a>,
     is_minting_open: bool,
     /// Whether the caller has every role at cluster scope.
     has_all_roles: bool,
@@ -32,7 +32,7 @@ impl<'a> EscalationCheck<'a> {
     pub(crate) fn new(authz: &'a AuthorizationContext<'a>) -> Result<Self, Error> {
         let (cluster, caller) = (authz.load_resource(&Scope::Cluster)?, authz.caller());
         Ok(Self {
-            sight: authz,
+            authz,
             is_minting_open: view::minting(authz)? == Minting::Open,
             has_all_roles: TokenRole::ALL.iter().all(|role| has_role(&cluster, caller, *role)),
             persons: persons_and_creator(authz, &caller.principal)?.0,
@@ -41,7 +41,7 @@ impl<'a> EscalationCheck<'a> {
 
     /// The principals to record as possibly knowing a token or secret that the caller creates.
     pub(crate) fn inherited_persons(&self) -> BTreeSet<Principal> {
-        let creator = &self.sight.caller().principal;
+        let creator = &self.authz.caller().principal;
         // Omit an intermediate token in a chain of creators, because the start of the chain already
         // identifies the person.
         let is_intermediate = matches!(creator, Principal::Token(_)) && self.persons.len() > 1;
@@ -52,20 +52,20 @@ impl<'a> EscalationCheck<'a> {
 
     /// Checks that the caller may grant `role` to a credential that the caller controls.
     pub(crate) fn check_role(&self, role: TokenRole, scope: &Scope) -> Result<(), Error> {
-        let site = self.sight.load_resource(scope)?;
-        if self.is_exempt(&site) {
+        let resource = self.authz.load_resource(scope)?;
+        if self.is_exempt(&resource) {
             return Ok(());
         }
-        if !has_role(&site, self.sight.caller(), role) {
+        if !has_role(&resource, self.authz.caller(), role) {
             return Err(escalation_error(format_args!("the role `{role}` in {scope}")));
         }
-        self.check_forbids(&site, &|right| role.has(right))
+        self.check_forbids(&resource, &|right| role.has(right))
     }
 
     /// Checks that the caller may grant `role` to a child token. `forbid` policies need no check,
     /// because every request of a child is also authorized as its parent.
     pub(crate) fn check_child(&self, role: TokenRole, scope: &Scope) -> Result<(), Error> {
-        if has_role(&self.sight.load_resource(scope)?, self.sight.caller(), role) {
+        if has_role(&self.authz.load_resource(scope)?, self.authz.caller(), role) {
             return Ok(());
         }
         Err(Error::AboveCeiling(format!("the parent does not hold the role `{role}` in {scope}")))
@@ -83,7 +83,7 @@ impl<'a> EscalationCheck<'a> {
     pub(crate) fn check_policy(&self, policy: &Policy) -> Result<(), Error> {
         for permit in permits(policy) {
             if self.may_be_own(permit.principals())? {
-                self.check_permit(permit, self.sight.resource())?;
+                self.check_permit(permit, self.authz.resource())?;
             }
         }
         Ok(())
@@ -95,17 +95,17 @@ impl<'a> EscalationCheck<'a> {
         let principal = Principal::Machine(id);
         // This adds the machine's account to the read set. Its revision covers the bindings and
         // policies read below.
-        let machine = self.sight.simulate_caller(&principal, &[], None, false)?;
+        let machine = self.authz.simulate_caller(&principal, &[], None, false)?;
         let Some(machine) = machine.filter(|_| !self.has_all_roles) else { return Ok(()) };
-        for binding in view::bindings_of(self.sight, &RoleHolder::Principal(principal))? {
+        for binding in view::bindings_of(self.authz, &RoleHolder::Principal(principal))? {
             self.check_role(binding.role, &binding.scope)?;
         }
-        for (scope, id) in view::policies_naming(self.sight, id)? {
-            let site = self.sight.load_resource(&scope)?;
-            let naming = site.policies().filter(|it| (it.scope(), it.id()) == (&scope, &id));
+        for (scope, id) in view::policies_naming(self.authz, id)? {
+            let resource = self.authz.load_resource(&scope)?;
+            let naming = resource.policies().filter(|it| (it.scope(), it.id()) == (&scope, &id));
             for permit in naming.flat_map(|policy| permits(policy)) {
                 if permit.matches_principal(&machine.subject) {
-                    self.check_permit(permit, &site)?;
+                    self.check_permit(permit, &resource)?;
                 }
             }
         }
@@ -114,21 +114,21 @@ impl<'a> EscalationCheck<'a> {
 
     /// Checks that the caller's roles include everything that `permit` grants. Permissions from
     /// other policies do not count, because they may have narrower conditions.
-    fn check_permit(&self, permit: &Statement, site: &ProtectedResource) -> Result<(), Error> {
-        if self.is_exempt(site) {
+    fn check_permit(&self, permit: &Statement, resource: &ProtectedResource) -> Result<(), Error> {
+        if self.is_exempt(resource) {
             return Ok(());
         }
         let applies = |right: Right| {
             permit.matches_action(right)
-                && right.levels().iter().any(|level| *level >= site.scope.level())
+                && right.levels().iter().any(|level| *level >= resource.scope.level())
         };
-        let is_held = |right: &Right| {
-            (self.has_all_roles || !site.is_policy_only() || right.is_exempt_from_policy_only())
-                && right.roles().any(|role| has_role(site, self.sight.caller(), role))
+        let caller_has = |right: &Right| {
+            (self.has_all_roles || !resource.is_policy_only() || right.is_exempt_from_policy_only())
+                && right.roles().any(|role| has_role(resource, self.authz.caller(), role))
         };
-        match permit.rights().filter(|right| applies(*right)).find(|right| !is_held(right)) {
-            Some(right) => Err(escalation_error(format_args!("`{right}` in {}", site.scope))),
-            None => self.check_forbids(site, &applies),
+        match permit.rights().filter(|right| applies(*right)).find(|right| !caller_has(right)) {
+            Some(right) => Err(escalation_error(format_args!("`{right}` in {}", resource.scope))),
+            None => self.check_forbids(resource, &applies),
         }
     }
 
@@ -136,47 +136,47 @@ impl<'a> EscalationCheck<'a> {
     /// credential. Checks this scope and all scopes inside it.
     fn check_forbids(
         &self,
-        site: &ProtectedResource,
+        resource: &ProtectedResource,
         is_granted: &dyn Fn(Right) -> bool,
     ) -> Result<(), Error> {
         // Ignore policy conditions, because they may depend on a specific key or request.
-        let binds = |forbid: &Statement, Caller { subject, .. }: &Caller| {
+        let applies_to = |forbid: &Statement, Caller { subject, .. }: &Caller| {
             let is_named =
                 *forbid.principals() != PrincipalMatcher::Any || forbid.names_caller(subject);
             forbid.matches_principal(subject) && (is_named || !self.has_all_roles)
         };
-        let check = |site: &ProtectedResource| {
-            let all = site.policies().flat_map(|policy| policy.statements());
+        let check = |resource: &ProtectedResource| {
+            let all = resource.policies().flat_map(|policy| policy.statements());
             let mut forbids =
                 all.filter(|it| it.is_targeted_forbid() && it.rights().any(is_granted));
             if forbids.any(|forbid| {
-                self.sight.caller().with_ancestors().any(|caller| binds(forbid, caller))
+                self.authz.caller().with_ancestors().any(|caller| applies_to(forbid, caller))
             }) {
-                return Err(forbid_escape_error(&site.scope));
+                return Err(forbid_escape_error(&resource.scope));
             }
             Ok(())
         };
-        if self.sight.caller().details().is_some_and(|it| it.is_recovery) {
+        if self.authz.caller().details().is_some_and(|it| it.is_recovery) {
             return Ok(());
         }
-        check(site)?;
+        check(resource)?;
         // This scan need not be validated at commit: a token that races with a new `forbid` is
         // equivalent to one created just before it.
         let mut scopes = view::targeted_forbid_scopes(
-            self.sight,
-            site.scope.namespace(),
+            self.authz,
+            resource.scope.namespace(),
             TARGETED_FORBIDS_MAX + 1,
         )?;
         if scopes.len() > TARGETED_FORBIDS_MAX && !self.has_all_roles {
-            return Err(forbid_escape_error(&site.scope));
+            return Err(forbid_escape_error(&resource.scope));
         }
-        scopes.retain(|scope| site.scope.contains(scope));
+        scopes.retain(|scope| resource.scope.contains(scope));
         scopes.dedup();
-        scopes.into_iter().try_for_each(|scope| check(&self.sight.load_resource_untracked(scope)?))
+        scopes.into_iter().try_for_each(|scope| check(&self.authz.load_resource_untracked(scope)?))
     }
 
-    fn is_exempt(&self, site: &ProtectedResource) -> bool {
-        let has = |role| has_role(site, self.sight.caller(), role);
+    fn is_exempt(&self, resource: &ProtectedResource) -> bool {
+        let has = |role| has_role(resource, self.authz.caller(), role);
         self.is_minting_open && (has(TokenRole::Admin) || has(TokenRole::Operator))
     }
 
@@ -201,10 +201,10 @@ impl<'a> EscalationCheck<'a> {
     }
 
     fn is_own(&self, holder: &RoleHolder) -> Result<bool, Error> {
-        let caller = self.sight.caller();
+        let caller = self.authz.caller();
         match holder {
             RoleHolder::Principal(principal) => {
-                let (persons, owner) = persons_and_creator(self.sight, principal)?;
+                let (persons, owner) = persons_and_creator(self.authz, principal)?;
                 Ok(!persons.is_disjoint(&self.persons) || owner.as_ref() == Some(&caller.principal))
             }
             RoleHolder::Group(issuer, name) => {
@@ -225,7 +225,7 @@ fn persons_and_creator(
     authz: &AuthorizationContext<'_>,
     principal: &Principal,
 ) -> Result<(BTreeSet<Principal>, Option<Principal>), Error> {
-    let found = match principal {
+    let stored = match principal {
         Principal::Token(id) => view::token_details(authz, *id)?.map(|it| (it.persons, it.owner)),
         Principal::Machine(id) => view::machine(authz, *id)?.map(|mut it| {
             it.persons.extend(it.keepers.into_keys());
@@ -236,13 +236,13 @@ fn persons_and_creator(
         | Principal::Cluster
         | Principal::Unrecognized(_) => None,
     };
-    let (mut persons, owner) = found.unwrap_or_default();
+    let (mut persons, owner) = stored.unwrap_or_default();
     persons.insert(principal.clone());
     Ok((persons, owner))
 }
 
-fn has_role(site: &ProtectedResource, caller: &Caller, role: TokenRole) -> bool {
-    caller.with_ancestors().all(|it| site.roles_of(it).contains(role))
+fn has_role(resource: &ProtectedResource, caller: &Caller, role: TokenRole) -> bool {
+    caller.with_ancestors().all(|it| resource.roles_of(it).contains(role))
 }
 
 fn permits(policy: &Policy) -> impl Iterator<Item = &Statement> {
@@ -256,9 +256,9 @@ fn forbid_escape_error(scope: &Scope) -> Error {
     ))
 }
 
-fn escalation_error(what: std::fmt::Arguments<'_>) -> Error {
+fn escalation_error(permission: std::fmt::Arguments<'_>) -> Error {
     Error::AboveCeiling(format!(
-        "you do not hold {what}, so you cannot grant it to yourself or to your own groups, \
+        "you do not hold {permission}, so you cannot grant it to yourself or to your own groups, \
          tokens or machines: ask another admin, or grant it to another person by name"
     ))
 }

@@ -68,8 +68,8 @@ impl AccessService {
             return self.fetching_issuer(name).and(Err(Error::DryRun));
         }
         let _fetches = self.fetch_lock(name).lock_owned().await;
-        let note = self.fetch_key_update(name).await?;
-        self.change(request, |_| Ok(note)).await?.try_map(|()| self.render_stored_issuer(name))
+        let update = self.fetch_key_update(name).await?;
+        self.change(request, |_| Ok(update)).await?.try_map(|()| self.render_stored_issuer(name))
     }
 
     /// Deletes an issuer. The role bindings of its principals remain, and apply to a later issuer
@@ -107,9 +107,9 @@ impl AccessService {
         let read = |authz: &AuthorizationContext<'_>| {
             let mut all = view::issuers(authz)?;
             all.retain(|it| Some(it.name.as_str()) > page.after.as_deref());
-            let (found, next) = paginate(all, page, |it| it.name.to_string());
+            let (issuers, next) = paginate(all, page, |it| it.name.to_string());
             Ok((
-                found.iter().map(|it| self.render_issuer(authz, it)).collect::<Result<_, _>>()?,
+                issuers.iter().map(|it| self.render_issuer(authz, it)).collect::<Result<_, _>>()?,
                 next,
             ))
         };
@@ -123,13 +123,14 @@ impl AccessService {
             let mut all = Vec::new();
             for issuer in view::issuers(view)?.iter().filter(|it| it.kind == IssuerKind::Jwt) {
                 let config = view::issuer_body(view, issuer)?.config;
-                let Some((of, (client_id, scopes))) =
-                    config.jwts().and_then(|of| Some((of, of.login.clone()?)))
+                let Some((jwt_issuer, (client_id, scopes))) = config
+                    .jwts()
+                    .and_then(|jwt_issuer| Some((jwt_issuer, jwt_issuer.login.clone()?)))
                 else {
                     continue;
                 };
                 let (name, kind, url) =
-                    (issuer.name.to_string(), issuer.kind.into(), of.rules.url.clone());
+                    (issuer.name.to_string(), issuer.kind.into(), jwt_issuer.rules.url.clone());
                 let client_secret = config.options().client_secret.clone();
                 all.push(messages::LoginIssuer {
                     name,

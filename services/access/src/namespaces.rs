@@ -36,7 +36,7 @@ impl AccessService {
             } = new.quotas.clone().unwrap_or_default();
             Ok(CreateNamespace {
                 name: Namespace::new(&new.name)
-                    .map_err(|why| Error::invalid_field("name", format!("`name` {why}")))?,
+                    .map_err(|error| Error::invalid_field("name", format!("`name` {error}")))?,
                 labels: validate::labels(
                     BTreeMap::new(),
                     new.labels.iter().map(|(name, value)| (name, Some(value))),
@@ -60,7 +60,7 @@ impl AccessService {
         &self,
         request: &mut RequestContext,
     ) -> Result<ReadResponse<messages::Namespace>, Error> {
-        self.read(request, |authz| show(authz, find_namespace(authz)?)).await
+        self.read(request, |authz| render_namespace(authz, find_namespace(authz)?)).await
     }
 
     /// Lists all namespaces if the caller has cluster-wide permission. Other callers see at most
@@ -72,7 +72,7 @@ impl AccessService {
     ) -> Result<ListPage<messages::Namespace>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
             let after = page.after.as_deref();
-            let found = if authz.is_allowed(Right::ListNamespaces, &Scope::Cluster)? {
+            let namespaces = if authz.is_allowed(Right::ListNamespaces, &Scope::Cluster)? {
                 require_access_control(authz)?;
                 view::namespaces(authz, after, page.size + 1)?
             } else {
@@ -80,9 +80,15 @@ impl AccessService {
                 own.retain(|it| Some(it.name.as_str()) > after);
                 own
             };
-            let (mut found, next) = paginate(found, page, |it| it.name.to_string());
-            found.retain(|it| it.state != NamespaceState::Deleted);
-            Ok((found.into_iter().map(|it| show(authz, it)).collect::<Result<_, _>>()?, next))
+            let (mut namespaces, next) = paginate(namespaces, page, |it| it.name.to_string());
+            namespaces.retain(|it| it.state != NamespaceState::Deleted);
+            Ok((
+                namespaces
+                    .into_iter()
+                    .map(|it| render_namespace(authz, it))
+                    .collect::<Result<_, _>>()?,
+                next,
+            ))
         };
         self.system.ensure_access_control(request.deadline).await?;
         self.requests.read_authenticated(request, read).await
@@ -103,14 +109,14 @@ impl AccessService {
                     patch.iter().map(|(name, value)| (name, value.as_ref())),
                 )?,
             };
-            let wanted = patch_quotas(quotas, &patch.quotas);
+            let new_quotas = patch_quotas(quotas, &patch.quotas);
             // Changing quotas requires cluster-wide permission, so that a tenant cannot raise its
             // own limits.
-            if wanted != quotas {
+            if new_quotas != quotas {
                 authz.require(Right::UpdateNamespace, &Scope::Cluster, authz.policy_context())?;
             }
             let expected = authz.request().precondition.expected(Some(revision));
-            Ok(UpdateNamespace { name, labels, quotas: wanted, expected })
+            Ok(UpdateNamespace { name, labels, quotas: new_quotas, expected })
         };
         self.render_changed_namespace(self.change_rules(request, decide).await?)
     }
@@ -141,19 +147,23 @@ impl AccessService {
 
     fn render_changed_namespace(
         &self,
-        done: ChangeResponse<NamespaceRecord>,
+        result: ChangeResponse<NamespaceRecord>,
     ) -> Result<ChangeResponse<messages::Namespace>, Error> {
-        done.try_map(|record| self.local.read(|view| show(view, record)))
+        result.try_map(|record| self.local.read(|view| render_namespace(view, record)))
     }
 }
 
 /// Returns the namespaces that the caller belongs to and may view. Denies the request if there are
 /// none.
 fn own_namespaces(authz: &AuthorizationContext<'_>) -> Result<Vec<NamespaceRecord>, Error> {
-    let bound = bindings::caller_bindings(authz, authz.caller())?;
-    let home = authz.caller().details().map(|it| it.namespace.clone()).unwrap_or_default();
-    let names: BTreeSet<_> =
-        bound.iter().filter_map(|it| it.scope.namespace().cloned()).chain([home]).collect();
+    let role_bindings = bindings::caller_bindings(authz, authz.caller())?;
+    let token_namespace =
+        authz.caller().details().map(|it| it.namespace.clone()).unwrap_or_default();
+    let names: BTreeSet<_> = role_bindings
+        .iter()
+        .filter_map(|it| it.scope.namespace().cloned())
+        .chain([token_namespace])
+        .collect();
     let mut own = Vec::new();
     for name in names {
         let scope = Scope::Namespace(name.clone());
@@ -198,7 +208,10 @@ fn patch_quotas(quotas: Quotas, patch: &Patch<messages::QuotasPatch>) -> Quotas 
     }
 }
 
-fn show(records: &impl Records, record: NamespaceRecord) -> Result<messages::Namespace, Error> {
+fn render_namespace(
+    records: &impl Records,
+    record: NamespaceRecord,
+) -> Result<messages::Namespace, Error> {
     let counts = view::counts(records, &Scope::Namespace(record.name.clone()))?;
     let counts = {
         let ResourceCounts { keys, tokens, machines, policies, bindings, .. } = counts;

@@ -63,7 +63,7 @@ impl AccessService {
         Ok(self.change_rules(request, decide).await?.map(|put| {
             let (text, description) = (text.clone(), description.clone());
             let stored = model::Policy { revision: put.revision, text, description };
-            (messages::Policy { warnings, ..show(policy.scope(), id, stored) }, put.is_new)
+            (messages::Policy { warnings, ..render_policy(policy.scope(), id, stored) }, put.is_new)
         }))
     }
 
@@ -75,7 +75,7 @@ impl AccessService {
         let read = |authz: &AuthorizationContext<'_>| {
             check_key_exists(authz)?;
             let stored = view::policy(authz, &authz.resource().scope, id)?;
-            Ok(show_with_readability(
+            Ok(render_with_parse_status(
                 authz,
                 id,
                 stored.ok_or_else(|| {
@@ -83,9 +83,10 @@ impl AccessService {
                 })?,
             ))
         };
-        let mut seen = self.read(request, read).await?;
-        seen.value.warnings = self.policy_warnings(&request.scope(), id, &seen.value.text).await?;
-        Ok(seen)
+        let mut response = self.read(request, read).await?;
+        response.value.warnings =
+            self.policy_warnings(&request.scope(), id, &response.value.text).await?;
+        Ok(response)
     }
 
     /// Lints a policy and checks the names that it refers to. These reads are not validated at
@@ -129,17 +130,17 @@ impl AccessService {
     ) -> Result<ListPage<messages::Policy>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
             check_key_exists(authz)?;
-            let found = view::policies(
+            let policies = view::policies(
                 authz,
                 &authz.resource().scope,
                 page.after.as_deref(),
                 page.size + 1,
             )?;
-            let found = found
+            let policies = policies
                 .into_iter()
-                .map(|(id, stored)| show_with_readability(authz, &id, stored))
+                .map(|(id, stored)| render_with_parse_status(authz, &id, stored))
                 .collect();
-            Ok(paginate(found, page, |it: &messages::Policy| it.id.clone()))
+            Ok(paginate(policies, page, |it: &messages::Policy| it.id.clone()))
         };
         self.read(request, read).await
     }
@@ -174,9 +175,13 @@ impl AccessService {
 
 pub(crate) async fn validate_policy(scope: Scope, id: Name, text: String) -> Result<Policy, Error> {
     let validating = tokio::task::spawn_blocking(move || {
-        policy::check(&scope, &text).map(|()| Policy::parse(scope, id, &text)).map_err(|faults| {
-            Error::InvalidPolicy(faults.into_iter().map(|it| (it.offset, it.message)).collect())
-        })
+        policy::check(&scope, &text).map(|()| Policy::parse(scope, id, &text)).map_err(
+            |diagnostics| {
+                Error::InvalidPolicy(
+                    diagnostics.into_iter().map(|it| (it.offset, it.message)).collect(),
+                )
+            },
+        )
     });
     validating.await.map_err(|error| Error::Internal(error.to_string()))?
 }
@@ -206,7 +211,7 @@ pub(crate) fn check_key_exists(authz: &AuthorizationContext<'_>) -> Result<(), E
     }
 }
 
-fn show_with_readability(
+fn render_with_parse_status(
     authz: &AuthorizationContext<'_>,
     id: &Name,
     stored: model::Policy,
@@ -216,10 +221,10 @@ fn show_with_readability(
         .resource()
         .policies()
         .any(|it| (it.scope(), it.id()) == (scope, id) && !it.is_readable());
-    messages::Policy { is_unreadable, ..show(scope, id, stored) }
+    messages::Policy { is_unreadable, ..render_policy(scope, id, stored) }
 }
 
-fn show(scope: &Scope, id: &Name, stored: model::Policy) -> messages::Policy {
+fn render_policy(scope: &Scope, id: &Name, stored: model::Policy) -> messages::Policy {
     let model::Policy { revision, text, description } = stored;
     let (id, scope) = (id.to_string(), scope.to_string());
     messages::Policy {

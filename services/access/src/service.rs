@@ -119,8 +119,8 @@ impl AccessService {
         let read = |authz: &AuthorizationContext<'_>| {
             require_access_control(authz).and_then(|()| decide(authz))
         };
-        let (permit, seen) = self.requests.decide::<ChangeAccess, C>(request, read).await?;
-        self.requests.commit(request, permit, seen.value).await
+        let (permit, response) = self.requests.decide::<ChangeAccess, C>(request, read).await?;
+        self.requests.commit(request, permit, response.value).await
     }
 
     /// Like [`Self::change`], but holds a lock, because changing access rules invalidates
@@ -146,12 +146,12 @@ pub(crate) fn require_access_control(authz: &AuthorizationContext<'_>) -> Result
 /// Truncates the results to one page. Returns a cursor for the next page if there were more
 /// results.
 pub(crate) fn paginate<T>(
-    mut found: Vec<T>,
+    mut items: Vec<T>,
     page: &Page,
     cursor: impl Fn(&T) -> String,
 ) -> (Vec<T>, Option<String>) {
-    let has_more = found.len() > page.size;
-    found.truncate(page.size);
-    let next = found.last().filter(|_| has_more).map(cursor);
-    (found, next)
+    let has_more = items.len() > page.size;
+    items.truncate(page.size);
+    let next = items.last().filter(|_| has_more).map(cursor);
+    (items, next)
 }

@@ -7,12 +7,12 @@ use model_types::limits::SOURCES_MAX;
 use model_types::{Label, Name, Network, Span};
 use pipeline::{AuthorizationContext, Error};
 
-pub(crate) fn invalid(why: impl Into<String>) -> Error {
-    Error::Invalid(why.into().into())
+pub(crate) fn invalid(reason: impl Into<String>) -> Error {
+    Error::Invalid(reason.into().into())
 }
 
 pub(crate) fn name(field: &str, text: &str) -> Result<Name, Error> {
-    Name::new(text).map_err(|why| Error::invalid_field(field, format!("`{field}` {why}")))
+    Name::new(text).map_err(|reason| Error::invalid_field(field, format!("`{field}` {reason}")))
 }
 
 pub(crate) fn sources(input: &[String]) -> Result<Vec<Network>, Error> {
@@ -23,7 +23,8 @@ pub(crate) fn sources(input: &[String]) -> Result<Vec<Network>, Error> {
         ));
     }
     let parse = |(at, text): (usize, &String)| {
-        text.parse().map_err(|why| Error::invalid_field("source", format!("`source[{at}]` {why}")))
+        text.parse()
+            .map_err(|reason| Error::invalid_field("source", format!("`source[{at}]` {reason}")))
     };
     input.iter().enumerate().map(parse).collect()
 }
@@ -59,7 +60,7 @@ pub(crate) fn labels<'t>(
         }
         Label::check_count(labels.len()).map(|()| labels)
     };
-    patched().map_err(|why| invalid(why.to_string()))
+    patched().map_err(|reason| invalid(reason.to_string()))
 }
 
 /// Parses a principal or group. A machine can also be specified by its name in the request's
@@ -112,7 +113,7 @@ pub(crate) fn check_exists(
     field: &str,
     holder: &RoleHolder,
 ) -> Result<(), Error> {
-    let (exists, what) = match holder {
+    let (exists, entity) = match holder {
         RoleHolder::Group(issuer, _)
         | RoleHolder::Principal(Principal::User(issuer, _) | Principal::Service(issuer, _)) => {
             (view::issuer(authz, issuer)?.is_some(), "an issuer")
@@ -132,6 +133,6 @@ pub(crate) fn check_exists(
     if exists {
         Ok(())
     } else {
-        Err(Error::invalid_field(field, format!("`{field}` names {what} that does not exist")))
+        Err(Error::invalid_field(field, format!("`{field}` names {entity} that does not exist")))
     }
 }

@@ -55,7 +55,7 @@ impl AuditService {
                         .await;
                 }
             };
-            let copies = async {
+            let backfill = async {
                 loop {
                     sleep(if self.backfill().await == Ok(false) {
                         2 * FAST_POLL_INTERVAL
@@ -97,7 +97,7 @@ impl AuditService {
                 tags,
                 checkpoints,
                 cosignatures,
-                copies,
+                backfill,
                 retention,
                 counts,
                 self.build_summaries(),
@@ -112,21 +112,21 @@ impl AuditService {
         let mut next = 0;
         loop {
             let shared = Arc::clone(&self.shared);
-            let made = self.with_files(move |files| {
-                let (kept, segment) = (
+            let indexed_to = self.with_files(move |files| {
+                let (retained, segment) = (
                     files.retained_range(),
                     files.segment_of(next.max(files.retained_range().start)),
                 );
-                let end = Some(segment.end.min(kept.end)).filter(|end| *end > next);
+                let end = Some(segment.end.min(retained.end)).filter(|end| *end > next);
                 // Ignore errors: if a segment has missing leaves, the first search that needs its
                 // index builds it.
                 Ok(end.inspect(|end| {
                     drop(SegmentSummary::load(files, end - 1, &shared.newest_summary))
                 }))
             });
-            let made = made.await.ok().flatten();
-            next = made.unwrap_or(next);
-            sleep(if made.is_some() { FAST_POLL_INTERVAL } else { SLOW_POLL_INTERVAL }).await;
+            let indexed_to = indexed_to.await.ok().flatten();
+            next = indexed_to.unwrap_or(next);
+            sleep(if indexed_to.is_some() { FAST_POLL_INTERVAL } else { SLOW_POLL_INTERVAL }).await;
         }
     }
 
@@ -139,7 +139,7 @@ impl AuditService {
     ) -> BoxFuture<'a, Result<Vec<u8>, PeerRejection>> {
         Box::pin(async move {
             let reply = match trust::decode(request)
-                .map_err(|why| PeerRejection::Invalid(why.to_string()))?
+                .map_err(|error| PeerRejection::Invalid(error.to_string()))?
             {
                 AuditPeerRequest::Report => self.report().await.map(AuditPeerResponse::Report),
                 AuditPeerRequest::Leaves(range) => self.serve_leaves(range).await,
@@ -165,16 +165,16 @@ impl AuditService {
             };
             reply
                 .map(|reply| trust::encode(&reply))
-                .map_err(|why| PeerRejection::Unavailable(why.to_string()))
+                .map_err(|error| PeerRejection::Unavailable(error.to_string()))
         })
     }
 }
 
 /// Logs a failed step and then sleeps. Debug level is enough, because persistent failures appear in
 /// the audit status.
-async fn log_and_sleep(step: Result<(), Error>, pause: Duration) {
+async fn log_and_sleep(step: Result<(), Error>, delay: Duration) {
     if let Err(error) = step {
         tracing::debug!(%error, "an audit background task failed and will be retried");
     }
-    sleep(pause).await;
+    sleep(delay).await;
 }

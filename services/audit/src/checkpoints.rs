@@ -61,14 +61,14 @@ impl AuditService {
         let (settings, cosigned) =
             self.read(|view| Ok((view::audit_settings(view)?, view::cosigned(view)?)))?;
         let is_wanted = cosigned.is_none() || self.shared.wants_cosigned.load(Ordering::Relaxed);
-        let pause = if is_wanted {
+        let interval = if is_wanted {
             COSIGN_INTERVAL_MIN
         } else {
             Duration::from_millis(settings.cosign_interval.0)
         };
         let has_grown =
             self.log()?.0.checkpoint.map(|it| it.size) > cosigned.map(|it| it.head.size);
-        if !self.local.is_leader() || !has_grown || last.elapsed() < pause {
+        if !self.local.is_leader() || !has_grown || last.elapsed() < interval {
             return Ok(());
         }
         *last = Instant::now();
@@ -112,12 +112,12 @@ impl AuditService {
     /// cosigned one.
     pub(crate) fn signed_note(&self, cosigned: bool) -> Result<Option<(u64, String)>, Error> {
         let (log, _) = self.log()?;
-        let found = if cosigned {
+        let stored = if cosigned {
             self.read(|view| view::cosigned(view))?.map(|it| (it.head, it.members))
         } else {
             log.checkpoint.clone().map(|head| (head, BTreeMap::new()))
         };
-        Ok(found.map(|(head, members)| {
+        Ok(stored.map(|(head, members)| {
             let mut note = format!("{}\n{}", log.checkpoint_of(head.size, head.root), head.line);
             note.extend(
                 members.iter().filter_map(|(node, signature)| {

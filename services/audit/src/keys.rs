@@ -47,9 +47,9 @@ impl AuditService {
                 .ok_or_else(missing_key_error)?;
             return LogSigner::new(&self.unwrap_key(&key).await?).ok_or_else(missing_key_error);
         }
-        let (key, bound) =
+        let (key, binding) =
             self.generate_key(&format!("audit-log-{}", log.cluster), Algorithm::Ed25519).await?;
-        let signer = LogSigner::new(&self.unwrapper.unwrap(&bound, &key.wrapped).await?)
+        let signer = LogSigner::new(&self.unwrapper.unwrap(&binding, &key.wrapped).await?)
             .ok_or_else(missing_key_error)?;
         self.system
             .commit(AddAuditKey { key, vkey: Some(signer.vkey(&log.origin())) }, commit_deadline())
@@ -63,9 +63,9 @@ impl AuditService {
         secret: &SecretBytes,
     ) -> Result<(SinkSecret, CreateKey), Error> {
         let name = format!("audit-sink-{}", hex::encode(self.local.environment().random_id()?));
-        let (key, bound) = self.generate_key(&name, Algorithm::Aes256Gcm).await?;
+        let (key, binding) = self.generate_key(&name, Algorithm::Aes256Gcm).await?;
         let header = Header { suite: Suite::XAes256Gcm, key: key.id.0, version: Version::FIRST.0 };
-        let material = self.unwrapper.unwrap(&bound, &key.wrapped).await?;
+        let material = self.unwrapper.unwrap(&binding, &key.wrapped).await?;
         let ciphertext = secret
             .expose(|secret| crypto::encrypt(header, &material, sink.as_bytes(), secret))
             .map_err(|error| Error::Internal(error.to_string()))?;
@@ -92,8 +92,10 @@ impl AuditService {
         let version = self
             .read(|view| view::version(view, key.id, key.primary))?
             .ok_or_else(missing_key_error)?;
-        let bound = KeyBinding::for_version(self.local.lineage(), key, key.primary);
-        self.unwrapper.unwrap(&bound, version.wrapped.as_ref().ok_or_else(missing_key_error)?).await
+        let binding = KeyBinding::for_version(self.local.lineage(), key, key.primary);
+        self.unwrapper
+            .unwrap(&binding, version.wrapped.as_ref().ok_or_else(missing_key_error)?)
+            .await
     }
 
     async fn generate_key(
@@ -106,7 +108,7 @@ impl AuditService {
             algorithm.purpose(),
             KeyTraits::default(),
         );
-        let bound = KeyBinding {
+        let binding = KeyBinding {
             lineage: self.local.lineage(),
             key: id,
             version: Version::FIRST,
@@ -116,7 +118,7 @@ impl AuditService {
         };
         let epoch = self.local.read(|view| active_epoch(view))?;
         let key = CreateKey {
-            wrapped: self.unwrapper.generate_wrapped(&epoch, &bound).await?,
+            wrapped: self.unwrapper.generate_wrapped(&epoch, &binding).await?,
             namespace: Namespace::system(),
             name: KeyName::new(name).expect("internal key names are valid"),
             id,
@@ -128,7 +130,7 @@ impl AuditService {
             traits,
             deletion_protection: true,
         };
-        Ok((key, bound))
+        Ok((key, binding))
     }
 }
 

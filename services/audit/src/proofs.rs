@@ -13,11 +13,11 @@ pub(crate) fn hashes(files: &AuditFiles, path: Vec<Range<u64>>) -> Result<Vec<Ha
 }
 
 pub(crate) fn tile(files: &AuditFiles, tile: Tile) -> Result<Vec<u8>, LeafError> {
-    let stretches = files.batches(tile.leaves());
+    let batches = files.batches(tile.leaves());
     let parts: Result<Vec<Vec<u8>>, LeafError> = match tile.level {
-        None => stretches.map(|stretch| Ok(stretch?.bundle)).collect(),
-        Some(0) => stretches
-            .map(|stretch| Ok(stretch?.leaves().flat_map(|(_, leaf)| leaf_hash(leaf)).collect()))
+        None => batches.map(|batch| Ok(batch?.bundle)).collect(),
+        Some(0) => batches
+            .map(|batch| Ok(batch?.leaves().flat_map(|(_, leaf)| leaf_hash(leaf)).collect()))
             .collect(),
         Some(_) => tile.subtrees().map(|subtree| Ok(files.hash_of(subtree)?.to_vec())).collect(),
     };

@@ -63,11 +63,11 @@ impl AuditService {
             }
             self.check_backfill_complete(before).await?;
         }
-        let done = self
+        let result = self
             .requests
             .commit(request, permit, PruneAudit { before, cause: PruneCause::Asked { archived } })
             .await?;
-        Ok(done.map(|()| before.max(log.minimum)))
+        Ok(result.map(|()| before.max(log.minimum)))
     }
 
     async fn leaf_time(&self, leaf: u64) -> Option<Time> {
@@ -79,16 +79,17 @@ impl AuditService {
     /// that no member has, or that the member has no space for.
     async fn check_backfill_complete(&self, before: u64) -> Result<(), Error> {
         let reports = self.reports().await?;
-        let known = || reports.iter().filter_map(|(node, report)| Some((node, report.as_ref()?)));
-        let is_held = |leaf: &u64| {
-            known().any(|(_, report)| !report.missing.iter().any(|hole| hole.contains(leaf)))
+        let received =
+            || reports.iter().filter_map(|(node, report)| Some((node, report.as_ref()?)));
+        let is_available = |leaf: &u64| {
+            received().any(|(_, report)| !report.missing.iter().any(|hole| hole.contains(leaf)))
         };
-        for (node, report) in known() {
-            let mut firsts = report
+        for (node, report) in received() {
+            let mut first_missing = report
                 .missing
                 .iter()
                 .filter_map(|hole| (hole.start.max(report.floor)..hole.end.min(before)).next());
-            if let Some(leaf) = firsts.find(is_held) {
+            if let Some(leaf) = first_missing.find(is_available) {
                 return Err(Error::WrongState(format!(
                     "node {node} is still fetching leaf {leaf}: try again when `audit status` shows it complete"
                 ).into()));

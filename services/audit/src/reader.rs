@@ -47,28 +47,28 @@ impl AuditService {
         Ok(AuditReader { service: self.clone(), request, scope })
     }
 
-    /// Returns the newest audit records since a given time that satisfy `wanted`, limited to the
+    /// Returns the newest audit records since a given time that satisfy `filter`, limited to the
     /// permit's scope. Policy tests replay these records.
     pub async fn recent_entries(
         &self,
         permit: Permit<ReadAccess>,
-        (since, most): (Time, usize),
-        wanted: impl Fn(&AuditEntry) -> bool,
+        (since, max): (Time, usize),
+        filter: impl Fn(&AuditEntry) -> bool,
     ) -> Result<Vec<AuditEntry>, Error> {
         let (mut all, mut leaves) = (Vec::new(), 0..self.log()?.1.tree.size());
         leaves.start = leaves.end.saturating_sub(POLICY_TEST_SCAN_MAX);
-        while all.len() < most && !leaves.is_empty() {
+        while all.len() < max && !leaves.is_empty() {
             let search = AuditQuery {
                 newest_first: true,
                 times: since.0..=u64::MAX,
-                ..AuditQuery::all(leaves, most)
+                ..AuditQuery::all(leaves, max)
             };
             let SearchPage { entries, remaining: rest } =
                 self.search(search, permit.scope()).await?;
-            all.extend(entries.into_iter().filter(&wanted));
+            all.extend(entries.into_iter().filter(&filter));
             leaves = rest;
         }
-        all.truncate(most);
+        all.truncate(max);
         Ok(all)
     }
 
@@ -117,9 +117,9 @@ impl AuditReader {
             let missing: Vec<_> = holes.cloned().collect();
             AuditCopy { id: node.0, complete: report.is_some() && missing.is_empty(), missing }
         });
-        let (nodes, trouble) =
+        let (nodes, degraded_reason) =
             (copies.collect::<Vec<_>>(), *lock(&self.service.shared.degraded_reason));
-        let state = match (self.service.replica.has_space_for_operations(), trouble) {
+        let state = match (self.service.replica.has_space_for_operations(), degraded_reason) {
             (false, _) => "failing",
             (true, Some(_)) => "degraded",
             (true, None) => "ok",
@@ -132,7 +132,7 @@ impl AuditReader {
             checkpoint_at: log.checkpoint.map(|it| values::Time(it.at.0)),
             log_key: log.log_key.map(|key| key.vkey).unwrap_or_default(),
             state: state.into(),
-            reason: trouble.map(Into::into),
+            reason: degraded_reason.map(Into::into),
             copies: nodes.iter().filter(|node| node.complete).count() as u64,
             nodes,
             witnesses: self.service.render_witnesses(&reports)?,
@@ -149,8 +149,8 @@ impl AuditReader {
     /// existed.
     pub async fn entry(&self, leaf: u64) -> Result<AuditEntry, Error> {
         self.check_retained(leaf)?;
-        let mut found = self.search(AuditQuery::all(leaf..leaf + 1, 1)).await?;
-        found.entries.pop().ok_or_else(|| Error::NotFound(format!("leaf {leaf}").into()))
+        let mut page = self.search(AuditQuery::all(leaf..leaf + 1, 1)).await?;
+        page.entries.pop().ok_or_else(|| Error::NotFound(format!("leaf {leaf}").into()))
     }
 
     /// Returns the tree size and text of the newest checkpoint, if it covers the requested number
@@ -192,14 +192,14 @@ impl AuditReader {
         mut best: (u64, String),
         deadline: Instant,
     ) -> Result<(u64, String), Error> {
-        let (service, mut most) = (&self.service, 0);
+        let (service, mut max) = (&self.service, 0);
         while let Some((size, note)) = service.signed_note(true)? {
             let all = service.witness_lines(size)?;
             let lines: Vec<_> = all.iter().flatten().cloned().collect();
-            if lines.len() > most {
-                (best, most) = ((size, note + &lines.concat()), lines.len());
+            if lines.len() > max {
+                (best, max) = ((size, note + &lines.concat()), lines.len());
             }
-            if most >= all.len() || Instant::now() >= deadline {
+            if max >= all.len() || Instant::now() >= deadline {
                 break;
             }
             match service.local.leader().filter(|leader| *leader != service.local.node_id()) {

@@ -74,11 +74,11 @@ impl AuditService {
     pub(crate) async fn serve_leaves(&self, range: Range<u64>) -> Result<AuditPeerResponse, Error> {
         self.with_files(move |files| {
             let mut bytes = 0;
-            let held = files.batches(range).rev().map_while(Result::ok).take_while(|stretch| {
-                bytes += stretch.bundle.len();
+            let available = files.batches(range).rev().map_while(Result::ok).take_while(|batch| {
+                bytes += batch.bundle.len();
                 bytes <= REPLY_BYTES_MAX
             });
-            Ok(AuditPeerResponse::Leaves(held.collect()))
+            Ok(AuditPeerResponse::Leaves(available.collect()))
         })
         .await
     }
@@ -125,10 +125,10 @@ impl AuditService {
         };
         let first = part
             .iter()
-            .try_fold(wanted.end, |end, stretch| (stretch.end() == end).then_some(stretch.first));
+            .try_fold(wanted.end, |end, batch| (batch.end() == end).then_some(batch.first));
         let first = first.filter(|first| wanted.contains(first))?;
-        let kept = self.with_files(move |files| files.fill(&part)).await;
-        kept.inspect_err(
+        let stored = self.with_files(move |files| files.fill(&part)).await;
+        stored.inspect_err(
             |why| tracing::error!(%from, %why, "could not store audit leaves fetched from a peer"),
         )
         .ok()
@@ -144,30 +144,30 @@ impl AuditService {
         let level = self.log()?.1.segment_level;
         let segment = Subtree { level, index: first >> level };
         let mut root = self.with_files(move |files| files.hash_of(segment)).await?;
-        let (Range { start, mut end }, mut taken, mut bytes) =
+        let (Range { start, mut end }, mut verified, mut bytes) =
             (segment.leaves(), VecDeque::new(), 0);
         'members: for from in self.other_members()? {
             while let Some(AuditPeerResponse::Leaves(part)) =
                 self.call_peer(from, &AuditPeerRequest::Leaves(first..end)).await
                 && !part.is_empty()
             {
-                for stretch in part {
-                    if !(first..end).contains(&stretch.first)
-                        || stretch.end() != end
-                        || stretch.before.size() != stretch.first - start
-                        || stretch.tree_before(end).root() != root
+                for batch in part {
+                    if !(first..end).contains(&batch.first)
+                        || batch.end() != end
+                        || batch.before.size() != batch.first - start
+                        || batch.tree_before(end).root() != root
                     {
                         continue 'members;
                     }
-                    (end, root) = (stretch.first, stretch.before.root());
-                    bytes += stretch.bundle.len();
-                    taken.push_front(stretch);
-                    while let Some(newest) = taken.pop_back_if(|_| bytes > TRANSIENT_BYTES_MAX) {
+                    (end, root) = (batch.first, batch.before.root());
+                    bytes += batch.bundle.len();
+                    verified.push_front(batch);
+                    while let Some(newest) = verified.pop_back_if(|_| bytes > TRANSIENT_BYTES_MAX) {
                         bytes -= newest.bundle.len();
                     }
                 }
                 if end == first {
-                    return Ok(taken);
+                    return Ok(verified);
                 }
             }
         }
@@ -204,13 +204,14 @@ impl AuditService {
         let reports = self.reports().await?;
         let lacks =
             |report: &Report, leaf: u64| report.missing.iter().any(|hole| hole.contains(&leaf));
-        let known = || reports.iter().filter_map(|(id, report)| Some((*id, report.as_ref()?)));
-        let mut edges =
-            known().flat_map(|(_, report)| &report.missing).flat_map(|hole| [hole.start, hole.end]);
+        let received = || reports.iter().filter_map(|(id, report)| Some((*id, report.as_ref()?)));
+        let mut boundaries = received()
+            .flat_map(|(_, report)| &report.missing)
+            .flat_map(|hole| [hole.start, hole.end]);
         let is_only_copy = |leaf: &u64| {
-            known().filter(|(_, report)| !lacks(report, *leaf)).map(|(id, _)| id).eq([node])
+            received().filter(|(_, report)| !lacks(report, *leaf)).map(|(id, _)| id).eq([node])
         };
-        edges.find(is_only_copy).map_or(Ok(()), |leaf| {
+        boundaries.find(is_only_copy).map_or(Ok(()), |leaf| {
             Err(Error::WrongState(format!("only node {node} has leaf {leaf} of the audit log: wait until it is copied, or use `force`").into()))
         })
     }

@@ -50,9 +50,14 @@ impl AuditService {
             (self.local.environment().random_id()?, self.local.node_id(), self.recorder.counts());
         let is_due =
             unauthenticated_sent_at.is_none_or(|at| at.elapsed() > UNAUTHENTICATED_REPORT_INTERVAL);
-        let strangers = if is_due { counts.take_unauthenticated() } else { Vec::new() };
+        let unauthenticated = if is_due { counts.take_unauthenticated() } else { Vec::new() };
         let callers = counts.take_callers(self.local.now());
-        Ok((strangers.len() + callers.len() > 0).then_some(Tally { id, node, strangers, callers }))
+        Ok((unauthenticated.len() + callers.len() > 0).then_some(Tally {
+            id,
+            node,
+            strangers: unauthenticated,
+            callers,
+        }))
     }
 
     pub(crate) async fn commit_counts(&self, tally: Tally) -> Result<(), Error> {

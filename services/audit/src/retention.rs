@@ -17,7 +17,7 @@ use crate::service::{AuditService, commit_deadline, lock};
 /// How long a node that is short of space waits for a committed prune before deleting leaves on its
 /// own. No prune is committed if only a minority is short of space, or if all disks are full.
 const PRUNE_COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
-const UNSIGNED_MAX: Duration = Duration::from_mins(1);
+const UNSIGNED_AGE_MAX: Duration = Duration::from_mins(1);
 pub(crate) const PROTECTED_AGE: Span = Span::from_hours(90 * 24);
 const HOUR: Span = Span::from_hours(1);
 
@@ -31,13 +31,17 @@ pub(crate) struct RetentionState {
 
 /// The disk budget of the audit log: at most half the disk, while keeping twice the reserved space
 /// free.
-fn disk_budget(used_bytes: u64, room: AuditCapacity) -> u64 {
-    (room.total / 2).min(used_bytes.saturating_add(room.free).saturating_sub(2 * room.reserve))
+fn disk_budget(used_bytes: u64, capacity: AuditCapacity) -> u64 {
+    (capacity.total / 2)
+        .min(used_bytes.saturating_add(capacity.free).saturating_sub(2 * capacity.reserve))
 }
 
 /// Binary search for the first index that should not be pruned. Returns the end of the range if
 /// there is none.
-fn first_kept(Range { mut start, mut end }: Range<u64>, should_prune: impl Fn(u64) -> bool) -> u64 {
+fn first_retained(
+    Range { mut start, mut end }: Range<u64>,
+    should_prune: impl Fn(u64) -> bool,
+) -> u64 {
     while start < end {
         let middle = start.midpoint(end);
         if should_prune(middle) { start = middle + 1 } else { end = middle }
@@ -73,17 +77,18 @@ impl AuditService {
             files.remove_below(below)?;
             Ok((files.oldest().unwrap_or(size), replica.audit_capacity()?))
         });
-        let (oldest, room) = measured.await?;
+        let (oldest, capacity) = measured.await?;
         self.shared.dropped.fetch_max(below, Ordering::Relaxed);
         self.shared.dropped.fetch_min(oldest, Ordering::Relaxed);
         let bytes_from = |segment| head.end.bytes.saturating_sub(self.mark_before(segment).bytes);
         let used_bytes = bytes_from(oldest >> level);
-        let allowed = disk_budget(used_bytes, room).min(self.options.bytes_max.unwrap_or(u64::MAX));
+        let allowed =
+            disk_budget(used_bytes, capacity).min(self.options.bytes_max.unwrap_or(u64::MAX));
         let settings = self.read(|view| view::audit_settings(view))?;
         let floor = match settings.retention {
             Retention::Forever => 0,
             Retention::Disk | Retention::For(_) => {
-                first_kept(0..(size >> level).saturating_sub(1), |it| bytes_from(it) > allowed)
+                first_retained(0..(size >> level).saturating_sub(1), |it| bytes_from(it) > allowed)
                     << level
             }
         };
@@ -96,14 +101,14 @@ impl AuditService {
             .unsigned
             .filter(|(last, _)| *last == signed)
             .or((signed < size).then(|| (signed, Instant::now())));
-        let has_lost_young = log.pruned.is_some_and(|it| it.cause == PruneCause::Disk)
+        let pruned_recent_leaves = log.pruned.is_some_and(|it| it.cause == PruneCause::Disk)
             && self.mark_before(log.minimum >> level).at.plus(PROTECTED_AGE) > head.end.at;
         let now = self.local.now();
-        let last_hour_bytes = bytes_from(first_kept(0..size >> level, |it| {
+        let last_hour_bytes = bytes_from(first_retained(0..size >> level, |it| {
             self.mark_before(it + 1).at.plus(HOUR) < now
         }));
         let runs_out = settings.retention == Retention::Forever
-            && room.free.saturating_sub(room.reserve) < 24 * last_hour_bytes;
+            && capacity.free.saturating_sub(capacity.reserve) < 24 * last_hour_bytes;
         let is_failing = !self.replica.has_space_for_operations();
         let problems = [
             (
@@ -111,26 +116,30 @@ impl AuditService {
                 "the disks have no room for audit records, so cryptographic operations are \
                  rejected",
             ),
-            (room.free < 2 * room.reserve, "free disk space is less than twice the reserve"),
+            (
+                capacity.free < 2 * capacity.reserve,
+                "free disk space is less than twice the reserve",
+            ),
             (runs_out, "at the rate of the last hour, the disk will be full within a day"),
             (
                 self.healthy_witness_count()? < settings.witnesses_required as usize,
                 "fewer witnesses than `audit.witnesses_required` have cosigned in the last hour",
             ),
-            (has_lost_young, "leaves younger than 90 days were pruned for lack of room"),
+            (pruned_recent_leaves, "leaves younger than 90 days were pruned for lack of room"),
             (
-                state.unsigned.is_some_and(|(_, since)| since.elapsed() > UNSIGNED_MAX),
+                state.unsigned.is_some_and(|(_, since)| since.elapsed() > UNSIGNED_AGE_MAX),
                 "no checkpoint was signed for a minute",
             ),
         ];
-        let trouble = problems.into_iter().find_map(|(is, what)| is.then_some(what));
-        *lock(&self.shared.degraded_reason) = trouble;
+        let degraded_reason =
+            problems.into_iter().find_map(|(applies, message)| applies.then_some(message));
+        *lock(&self.shared.degraded_reason) = degraded_reason;
         SIZE.set(size);
         CHECKPOINT_SIZE.set(signed);
-        STATE.set(u64::from(trouble.is_some()) + u64::from(is_failing));
+        STATE.set(u64::from(degraded_reason.is_some()) + u64::from(is_failing));
         let undelivered = (!lock(&self.shared.failures).is_empty())
             .then_some("a sink or a witness is failing: see `audit status`");
-        Ok(trouble.or(undelivered).or((used_bytes > allowed / 2)
+        Ok(degraded_reason.or(undelivered).or((used_bytes > allowed / 2)
             .then_some("the audit log has used more than half of its disk allowance")))
     }
 
@@ -165,9 +174,10 @@ impl AuditService {
         let needed = self.read(|view| view::leaves_needed(view))?.into_iter();
         let first_needed = needed.map(|(_, leaf)| leaf >> level).fold(last, u64::min);
         let is_old = |segment| matches!(retention, Retention::For(age) if self.mark_before(segment + 1).at.plus(age) < head.end.at);
-        for (segment, cause) in
-            [(first_kept(0..first_needed, is_old), PruneCause::Age), (for_space, PruneCause::Disk)]
-        {
+        for (segment, cause) in [
+            (first_retained(0..first_needed, is_old), PruneCause::Age),
+            (for_space, PruneCause::Disk),
+        ] {
             if segment << level > log.minimum {
                 self.system
                     .commit(PruneAudit { before: segment << level, cause }, commit_deadline())
@@ -188,6 +198,6 @@ mod tests {
             disk_budget(used_bytes, AuditCapacity { free, total: 1_000, reserve: 50 })
         };
         assert_eq!([(0, 900), (600, 300), (200, 70), (10, 40)].map(allowed), [500, 500, 170, 0]);
-        assert_eq!([0, 3, 99].map(|kept| first_kept(0..7, |it| it < kept)), [0, 3, 7]);
+        assert_eq!([0, 3, 99].map(|retained| first_retained(0..7, |it| it < retained)), [0, 3, 7]);
     }
 }

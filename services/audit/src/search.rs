@@ -67,58 +67,57 @@ impl AuditQuery {
         files: &AuditFiles,
         newest: &Mutex<SegmentSummary>,
     ) -> Result<SearchPage, LeafError> {
-        let mut found = SearchPage { entries: Vec::new(), remaining: self.leaves.clone() };
+        let mut page = SearchPage { entries: Vec::new(), remaining: self.leaves.clone() };
         let (mut scanned, mut bytes) = (0, 0);
         while let Some(next) =
-            self.next_in_order(&mut found.remaining.clone()).filter(|_| scanned < SCAN_MAX)
+            self.next_in_order(&mut page.remaining.clone()).filter(|_| scanned < SCAN_MAX)
         {
             let segment = files.segment_of(next);
-            let part =
-                segment.start.max(found.remaining.start)..segment.end.min(found.remaining.end);
+            let part = segment.start.max(page.remaining.start)..segment.end.min(page.remaining.end);
             scanned += SIDECAR_COST;
             let summary = SegmentSummary::load(files, next, newest);
             if summary.as_ref().is_ok_and(|summary| !self.may_match(summary)) {
-                self.mark_searched(&mut found.remaining, &part);
+                self.mark_searched(&mut page.remaining, &part);
                 continue;
             }
-            let (lost, mut stretches) =
+            let (lost, mut batches) =
                 (lost_responses(files, part.start, summary, newest)?, files.batches(part));
-            while let Some(stretch) = self.next_in_order(&mut stretches) {
+            while let Some(batch) = self.next_in_order(&mut batches) {
                 // If leaves are missing, return the results so far. The request for the next page
                 // reports the error.
-                if stretch.is_err() && !found.entries.is_empty() {
-                    return Ok(found);
+                if batch.is_err() && !page.entries.is_empty() {
+                    return Ok(page);
                 }
-                let stretch = stretch?;
-                let mut leaves = stretch.leaves().collect::<Vec<_>>().into_iter();
+                let batch = batch?;
+                let mut leaves = batch.leaves().collect::<Vec<_>>().into_iter();
                 while let Some((index, encoded)) = self.next_in_order(&mut leaves) {
-                    self.mark_searched(&mut found.remaining, &(index..index + 1));
+                    self.mark_searched(&mut page.remaining, &(index..index + 1));
                     scanned += 1;
                     let leaf = Leaf::parse(encoded).map_err(|_| LeafError::HashMismatch(index))?;
                     if self.matches(&leaf) {
                         bytes += encoded.len();
-                        found.entries.push(AuditEntry::of(
+                        page.entries.push(AuditEntry::of(
                             index,
                             encoded,
                             leaf,
                             lost.contains(&index),
                         ));
                     }
-                    if found.entries.len() >= self.limit || bytes >= BYTES_MAX {
-                        return Ok(found);
+                    if page.entries.len() >= self.limit || bytes >= BYTES_MAX {
+                        return Ok(page);
                     }
                 }
             }
         }
-        Ok(found)
+        Ok(page)
     }
 
     fn next_in_order<I: DoubleEndedIterator>(&self, from: &mut I) -> Option<I::Item> {
         if self.newest_first { from.next_back() } else { from.next() }
     }
 
-    fn mark_searched(&self, rest: &mut Range<u64>, seen: &Range<u64>) {
-        if self.newest_first { rest.end = seen.start } else { rest.start = seen.end }
+    fn mark_searched(&self, rest: &mut Range<u64>, searched: &Range<u64>) {
+        if self.newest_first { rest.end = searched.start } else { rest.start = searched.end }
     }
 
     fn may_match(&self, summary: &SegmentSummary) -> bool {
@@ -127,7 +126,7 @@ impl AuditQuery {
             && [&self.principal, &self.action, &self.outcome]
                 .into_iter()
                 .flatten()
-                .all(|word| summary.may_contain(word))
+                .all(|term| summary.may_contain(term))
             && (self.keys.is_empty() || self.keys.iter().any(|key| summary.may_contain(key)))
     }
 
@@ -158,13 +157,13 @@ fn lost_responses(
 ) -> Result<BTreeSet<u64>, LeafError> {
     let (mut all, mut next, mut ahead, size) =
         (BTreeSet::new(), leaf, 0, files.retained_range().end);
-    let mut known = Some(segment_summary);
+    let mut loaded = Some(segment_summary);
     while next < size && ahead <= 2 * LeafHeader::RETRY_WINDOW_MS {
         let end = files.segment_of(next).end.min(size);
-        match known.take().unwrap_or_else(|| SegmentSummary::load(files, next, newest)) {
+        match loaded.take().unwrap_or_else(|| SegmentSummary::load(files, next, newest)) {
             Ok(summary) => {
-                ahead += if next == leaf { 0 } else { summary.length };
-                all.extend(summary.renounced);
+                ahead += if next == leaf { 0 } else { summary.duration_ms };
+                all.extend(summary.undelivered);
             }
             Err(LeafError::Missing(_)) => all.extend(scan_lost_responses(files, next..end)?),
             Err(error) => return Err(error),
@@ -181,13 +180,13 @@ fn scan_lost_responses(
     mut remaining: Range<u64>,
 ) -> Result<Vec<u64>, LeafError> {
     let mut all = Vec::new();
-    while let Some(stretch) = files.batches(remaining.clone()).next() {
-        remaining.start = match stretch {
-            Ok(stretch) => {
-                for leaf in stretch.leaves().filter_map(|(_, bytes)| Leaf::parse(bytes).ok()) {
+    while let Some(batch) = files.batches(remaining.clone()).next() {
+        remaining.start = match batch {
+            Ok(batch) => {
+                for leaf in batch.leaves().filter_map(|(_, bytes)| Leaf::parse(bytes).ok()) {
                     all.extend(leaf.undelivered_leaves());
                 }
-                stretch.end()
+                batch.end()
             }
             Err(LeafError::Missing(leaf)) => {
                 let hole = files.holes(remaining.clone()).into_iter().find(|it| it.contains(&leaf));

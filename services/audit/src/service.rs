@@ -44,7 +44,7 @@ pub struct AuditPeers {
 pub struct AuditOptions {
     /// The maximum disk space for the audit log on this node, in bytes.
     pub bytes_max: Option<u64>,
-    pub folder: SinkDirectory,
+    pub sink_directory: SinkDirectory,
     pub hosts: AllowedHosts,
     /// The proxy for sinks, and for witnesses unless `witness_proxy` is set.
     pub proxy: Option<Proxy>,
@@ -129,8 +129,8 @@ impl AuditService {
     }
 
     pub(crate) fn log(&self) -> Result<(AuditLog, AuditHead), Error> {
-        let found = self.read(|view| Ok(view::audit_log(view)?.zip(view::audit_head(view)?)))?;
-        Ok(found.ok_or_else(Reject::no_audit_log)?)
+        let stored = self.read(|view| Ok(view::audit_log(view)?.zip(view::audit_head(view)?)))?;
+        Ok(stored.ok_or_else(Reject::no_audit_log)?)
     }
 
     /// Runs `work` on the audit log files, on a thread that may block.
@@ -139,17 +139,17 @@ impl AuditService {
         work: impl FnOnce(&AuditFiles) -> Result<T, LeafError> + Send + 'static,
     ) -> Result<T, Error> {
         let files = self.replica.audit();
-        let done = tokio::task::spawn_blocking(move || {
-            work(&files).map_err(|why| match why {
+        let result = tokio::task::spawn_blocking(move || {
+            work(&files).map_err(|error| match error {
                 LeafError::Missing(leaf) if leaf < files.retained_range().start => {
                     Error::NotFound(format!("the pruned leaf {leaf}").into())
                 }
                 LeafError::Missing(_) | LeafError::HashMismatch(_) | LeafError::Io(_) => {
-                    Error::Internal(why.to_string())
+                    Error::Internal(error.to_string())
                 }
             })
         });
-        done.await.map_err(|_| Error::ShuttingDown)?
+        result.await.map_err(|_| Error::ShuttingDown)?
     }
 
     /// Whether `node` sent this kind of report too recently. The rate limit stops a member from

@@ -16,11 +16,11 @@ pub(crate) struct SegmentSummary {
     pub(crate) times: (u64, u64),
     /// The time that the segment spans in milliseconds, counting at most one second between
     /// consecutive leaves.
-    pub(crate) length: u64,
+    pub(crate) duration_ms: u64,
     /// Hashes of the keys, principals, actions and outcomes that occur in the segment.
-    words: BTreeSet<u32>,
+    term_hashes: BTreeSet<u32>,
     /// The indexes of earlier audit leaves whose response this segment reports as lost.
-    pub(crate) renounced: Vec<u64>,
+    pub(crate) undelivered: Vec<u64>,
 }
 
 impl SegmentSummary {
@@ -31,16 +31,16 @@ impl SegmentSummary {
         leaf: u64,
         newest: &Mutex<Self>,
     ) -> Result<Self, LeafError> {
-        let (segment, kept) = (files.segment_of(leaf), files.retained_range());
+        let (segment, retained) = (files.segment_of(leaf), files.retained_range());
         if let Some(summary) =
             files.sidecar(segment.start).and_then(|bytes| trust::decode(&bytes).ok())
         {
             return Ok(summary);
         }
-        let first = segment.start.max(kept.start).min(leaf);
+        let first = segment.start.max(retained.start).min(leaf);
         let mut summary = Self { leaves: first..first, ..Self::default() };
         let lock = || newest.lock().unwrap_or_else(PoisonError::into_inner);
-        if segment.end <= kept.end {
+        if segment.end <= retained.end {
             if let Some(partial) = Some(lock()).filter(|it| it.leaves.start == first) {
                 summary.clone_from(&partial);
             }
@@ -53,28 +53,28 @@ impl SegmentSummary {
         if newest.leaves.start != first {
             *newest = summary;
         }
-        newest.read(files, kept.end)?;
+        newest.read(files, retained.end)?;
         Ok(newest.clone())
     }
 
     fn read(&mut self, files: &AuditFiles, end: u64) -> Result<(), LeafError> {
-        for stretch in files.batches(self.leaves.end..end) {
-            self.add(&stretch?)?;
+        for batch in files.batches(self.leaves.end..end) {
+            self.add(&batch?)?;
         }
         Ok(())
     }
 
-    fn add(&mut self, stretch: &LeafBatch) -> Result<(), LeafError> {
+    fn add(&mut self, batch: &LeafBatch) -> Result<(), LeafError> {
         // The encoded principal, action and keys of the last successful cryptographic operation
         // that was parsed.
         let mut topic = None;
-        for (index, bytes) in stretch.leaves() {
-            let (stamp, rest) =
+        for (index, bytes) in batch.leaves() {
+            let (header, rest) =
                 LeafHeader::split(bytes).map_err(|_| LeafError::HashMismatch(index))?;
-            let is_released = stamp.outcome == Outcome::Released;
+            let is_released = header.outcome == Outcome::Released;
             // Fast path: skip parsing a leaf that repeats the previous principal, action and keys.
             // A first attempt cannot report a lost response, so it adds nothing to the index.
-            if !(is_released && stamp.attempt == 1 && topic.is_some_and(|it| rest.starts_with(it)))
+            if !(is_released && header.attempt == 1 && topic.is_some_and(|it| rest.starts_with(it)))
             {
                 let leaf = LeafOf::parse(bytes).map_err(|_| LeafError::HashMismatch(index))?;
                 self.index_leaf(&leaf);
@@ -82,35 +82,36 @@ impl SegmentSummary {
                     topic = rest.get(..leaf.topic_length());
                 }
             }
-            let at = stamp.at;
+            let at = header.at;
             let (first, last) = if self.leaves.is_empty() { (at, at) } else { self.times };
-            self.length += LeafHeader::capped_elapsed(last, at);
+            self.duration_ms += LeafHeader::capped_elapsed(last, at);
             (self.times, self.leaves.end) = ((first, at), index + 1);
         }
         Ok(())
     }
 
     fn index_leaf(&mut self, leaf: &LeafOf<&str>) {
-        self.renounced.extend(leaf.undelivered_leaves());
+        self.undelivered.extend(leaf.undelivered_leaves());
         let principal = if let AuditActor::Token(id) = leaf.who {
             hash_id("token:", id)
         } else {
             hash(&leaf.who.to_string())
         };
-        self.words.extend([principal, hash(leaf.action), hash(leaf.stamp.outcome.as_str())]);
+        self.term_hashes.extend([principal, hash(leaf.action), hash(leaf.stamp.outcome.as_str())]);
         for key in &leaf.keys {
-            self.words.extend(key.id.map(|id| hash_id("", id)).into_iter().chain([hash(key.name)]));
+            self.term_hashes
+                .extend(key.id.map(|id| hash_id("", id)).into_iter().chain([hash(key.name)]));
         }
     }
 
-    pub(crate) fn may_contain(&self, word: &str) -> bool {
-        self.words.contains(&hash(word))
+    pub(crate) fn may_contain(&self, term: &str) -> bool {
+        self.term_hashes.contains(&hash(term))
     }
 }
 
 /// FNV-1a. A collision only causes a segment to be scanned unnecessarily.
-fn hash(word: &str) -> u32 {
-    word.bytes().fold(0x811c_9dc5, mix)
+fn hash(term: &str) -> u32 {
+    term.bytes().fold(0x811c_9dc5, mix)
 }
 
 /// Hashes `prefix` followed by the id in hexadecimal, which is how a search query writes it.
@@ -133,41 +134,40 @@ mod tests {
     #[test]
     fn a_leaf_that_differs_from_its_predecessor_is_indexed() {
         let key = |name: &str| KeyUse { name: name.into(), ..KeyUse::default() };
-        let usual = Leaf {
+        let baseline = Leaf {
             stamp: LeafHeader { attempt: 1, outcome: Outcome::Released, ..LeafHeader::default() },
             action: "encrypt".into(),
             keys: vec![key("a")],
             ..Leaf::default()
         };
         let stamped = |attempt, outcome| Leaf {
-            stamp: LeafHeader { attempt, outcome, ..usual.stamp },
-            ..usual.clone()
+            stamp: LeafHeader { attempt, outcome, ..baseline.stamp },
+            ..baseline.clone()
         };
         let summary = |other: &Leaf| {
-            let mut stretch =
-                LeafBatch { first: 0, before: Frontier::default(), bundle: Vec::new() };
-            for leaf in [&usual, &usual, other] {
-                leaf.clone().push_to(&mut stretch.bundle);
+            let mut batch = LeafBatch { first: 0, before: Frontier::default(), bundle: Vec::new() };
+            for leaf in [&baseline, &baseline, other] {
+                leaf.clone().push_to(&mut batch.bundle);
             }
             let mut summary = SegmentSummary::default();
-            summary.add(&stretch).unwrap();
+            summary.add(&batch).unwrap();
             assert_eq!(summary.leaves, 0..3);
             summary
         };
-        for (other, word) in [
-            (Leaf { action: "decrypt".into(), ..usual.clone() }, "decrypt"),
-            (Leaf { who: AuditActor::Named("machine:m".into()), ..usual.clone() }, "machine:m"),
-            (Leaf { keys: vec![key("b")], ..usual.clone() }, "b"),
-            (Leaf { keys: vec![key("a"), key("c")], ..usual.clone() }, "c"),
+        for (other, term) in [
+            (Leaf { action: "decrypt".into(), ..baseline.clone() }, "decrypt"),
+            (Leaf { who: AuditActor::Named("machine:m".into()), ..baseline.clone() }, "machine:m"),
+            (Leaf { keys: vec![key("b")], ..baseline.clone() }, "b"),
+            (Leaf { keys: vec![key("a"), key("c")], ..baseline.clone() }, "c"),
             (stamped(1, Outcome::Superseded), "superseded"),
         ] {
             assert!(
-                summary(&other).may_contain(word) && !summary(&usual).may_contain(word),
-                "{word}"
+                summary(&other).may_contain(term) && !summary(&baseline).may_contain(term),
+                "{term}"
             );
         }
         assert_eq!(
-            summary(&Leaf { again: Some(1), ..stamped(2, Outcome::Released) }).renounced,
+            summary(&Leaf { again: Some(1), ..stamped(2, Outcome::Released) }).undelivered,
             [1]
         );
     }

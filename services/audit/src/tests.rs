@@ -44,16 +44,16 @@ impl Fixture {
             ..service_fixture::Options::default()
         });
         node.root().create_key(new_key("k")).unwrap();
-        let pinned = node.roster().pinned();
+        let trust_root = node.roster().pinned();
         let members = AuditPeers {
             peers: node.peers().clone(),
             addresses: node.roster().clone(),
-            operators: Arc::new(move || pinned.clone()),
+            operators: Arc::new(move || trust_root.clone()),
         };
         let (folder, hosts) = (node.sink_folder(), AllowedHosts(Some(Vec::new())));
         let mut options = AuditOptions {
             bytes_max: None,
-            folder,
+            sink_directory: folder,
             hosts,
             proxy: None,
             witness_proxy: None,

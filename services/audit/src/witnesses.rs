@@ -32,12 +32,12 @@ impl AuditService {
     ) -> Result<ChangeResponse<Vec<messages::Witness>>, Error> {
         let permit = self.requests.authorize::<ChangeCluster>(request).await?;
         self.log()?;
-        let done = self
+        let result = self
             .requests
             .commit(request, permit, SetWitnesses(self.validate_witnesses(new)?))
             .await?;
         let rendered = self.render_witnesses(&MemberReports::new())?;
-        Ok(done.map(|()| rendered))
+        Ok(result.map(|()| rendered))
     }
 
     fn validate_witnesses(&self, new: &[WitnessConfig]) -> Result<Vec<Witness>, Error> {
@@ -48,10 +48,10 @@ impl AuditService {
         }
         let mut all = Vec::<Witness>::new();
         for (at, WitnessConfig { name, url, vkey }) in new.iter().enumerate() {
-            let invalid = |field: &str, why: &str| {
+            let invalid = |field: &str, reason: &str| {
                 Error::invalid_field(
                     &format!("witnesses.{field}"),
-                    format!("`witnesses[{at}].{field}` {why}"),
+                    format!("`witnesses[{at}].{field}` {reason}"),
                 )
             };
             // Normalize the verifier key to the cosigner form, which is the only form that version
@@ -74,7 +74,7 @@ impl AuditService {
                 return Err(invalid("url", &format!("must have at most {SINK_TEXT_MAX} bytes")));
             }
             Url::parse(&url, None, &self.options.hosts)
-                .map_err(|why| invalid("url", &why.to_string()))?;
+                .map_err(|reason| invalid("url", &reason.to_string()))?;
             if all.iter().any(|other| other.name == name || other.vkey == vkey) {
                 return Err(invalid(
                     "name",

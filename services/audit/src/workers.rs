@@ -30,12 +30,12 @@ impl<T: PartialEq> WorkerSet<T> {
         &mut self,
         wanted: Vec<(T, F)>,
     ) {
-        let is_obsolete = |(known, _): &mut (T, _)| wanted.iter().all(|(it, _)| it != known);
+        let is_obsolete = |(running, _): &mut (T, _)| wanted.iter().all(|(it, _)| it != running);
         for (_, mut task) in self.0.extract_if(.., is_obsolete).collect::<Vec<_>>() {
             task.shutdown().await;
         }
         for (new, work) in wanted {
-            if self.0.iter().all(|(known, _)| *known != new) {
+            if self.0.iter().all(|(running, _)| *running != new) {
                 self.0.push((new, [work].into_iter().collect()));
             }
         }

@@ -84,15 +84,15 @@ impl std::fmt::Debug for BootstrapPlan {
 
 /// Generates the node's keys in its HSM slot, and random lineage and cluster IDs.
 pub async fn prepare(
-    seams: &Environment,
+    environment: &Environment,
     slot: &Slot,
     me: &JoiningNode,
 ) -> Result<PreparedBootstrap, InitError> {
-    prepare_in(seams, slot, me, Lineage(seams.random_id()?)).await
+    prepare_with_lineage(environment, slot, me, Lineage(environment.random_id()?)).await
 }
 
-async fn prepare_in(
-    seams: &Environment,
+async fn prepare_with_lineage(
+    environment: &Environment,
     slot: &Slot,
     me: &JoiningNode,
     lineage: Lineage,
@@ -105,13 +105,13 @@ async fn prepare_in(
         enrolment: keys.enrolment_spki,
         identity: keys.identity_spki,
     };
-    Ok(PreparedBootstrap { cluster: ClusterId(seams.random_id()?), statement })
+    Ok(PreparedBootstrap { cluster: ClusterId(environment.random_id()?), statement })
 }
 
 /// Generates the contents of the cluster's first log entry. `signatures` is the concatenation of
 /// the operators' 64-byte signatures over the prepared statement.
 pub async fn plan_bootstrap(
-    seams: &Environment,
+    environment: &Environment,
     slot: &Slot,
     me: &JoiningNode,
     prepared: &PreparedBootstrap,
@@ -123,7 +123,7 @@ pub async fn plan_bootstrap(
     let bytes = prepared.statement.to_bytes();
     let keys = &pinned.operators.keys;
     let signatures = trust::identify_signers(keys, trust::signature::MEMBER, &bytes, signatures);
-    build_plan(seams, slot, me, prepared, pinned, signatures).await
+    build_plan(environment, slot, me, prepared, pinned, signatures).await
 }
 
 /// Like [`plan_bootstrap`], but needs no operator: the auto-bootstrap admission grant authorizes the first
@@ -136,12 +136,12 @@ pub async fn plan_auto_bootstrap(
     if me.format_max < AUTO_BOOTSTRAP_FORMAT {
         return Err(InitError::OldFormat);
     }
-    let seams = auto_bootstrap.seams();
+    let environment = auto_bootstrap.environment();
     let parameters = auto_bootstrap.bootstrap_parameters()?;
-    let prepared = prepare_in(seams, slot, me, parameters.pinned.lineage).await?;
+    let prepared = prepare_with_lineage(environment, slot, me, parameters.pinned.lineage).await?;
     let signatures = parameters.sign_first_member(auto_bootstrap, &prepared.statement);
     let mut plan =
-        build_plan(seams, slot, me, &prepared, parameters.pinned.clone(), signatures).await?;
+        build_plan(environment, slot, me, &prepared, parameters.pinned.clone(), signatures).await?;
     let first_token = plan.initialise.token.id;
     plan.extra_changes = vec![RecordFounding { first_token }.into()];
     plan.extra_changes.extend(parameters.grant_changes(auto_bootstrap));
@@ -149,7 +149,7 @@ pub async fn plan_auto_bootstrap(
 }
 
 async fn build_plan(
-    seams: &Environment,
+    environment: &Environment,
     slot: &Slot,
     me: &JoiningNode,
     prepared: &PreparedBootstrap,
@@ -157,7 +157,7 @@ async fn build_plan(
     signatures: Vec<Signature>,
 ) -> Result<BootstrapPlan, InitError> {
     let PreparedBootstrap { cluster, statement } = prepared;
-    let now = seams.now();
+    let now = environment.now();
     let member = Member {
         node: FIRST_NODE,
         name: statement.name.clone(),
@@ -172,11 +172,11 @@ async fn build_plan(
     };
     member.verified(&pinned)?;
 
-    let epoch = first_epoch(seams, slot, statement).await?;
-    let (token, text) = bootstrap_token(seams)?;
+    let epoch = first_epoch(environment, slot, statement).await?;
+    let (token, text) = bootstrap_token(environment)?;
     let ca = generate_ca(now)?;
     let (authority, authority_key) = ca
-        .into_records(slot, statement.lineage, &epoch, KeyId(seams.random_id()?))
+        .into_records(slot, statement.lineage, &epoch, KeyId(environment.random_id()?))
         .await
         .map_err(CaError::from)?;
     let authority_pem = authority.certificate_pem.clone();
@@ -210,7 +210,7 @@ async fn build_plan(
 /// Commits the bootstrap entries to a newly created replica and switches it to the state format
 /// `format`.
 pub async fn start(
-    seams: &Environment,
+    environment: &Environment,
     replica: &Replica,
     plan: &BootstrapPlan,
     format: u16,
@@ -219,28 +219,28 @@ pub async fn start(
 ) -> Result<(), InitError> {
     let deadline = Instant::now() + limit;
     replica.initialise().await.map_err(|error| InitError::Replica(error.to_string()))?;
-    commit(seams, replica, plan.initialise.as_ref().clone().into(), deadline).await?;
+    commit(environment, replica, plan.initialise.as_ref().clone().into(), deadline).await?;
     if format > FORMAT_OLDEST {
-        commit(seams, replica, SwitchFormat { to: format }.into(), deadline).await?;
+        commit(environment, replica, SwitchFormat { to: format }.into(), deadline).await?;
     }
     if format >= ACCESS_FORMAT {
-        commit(seams, replica, BeginAccess { minting }.into(), deadline).await?;
+        commit(environment, replica, BeginAccess { minting }.into(), deadline).await?;
     }
     for change in &plan.extra_changes {
-        commit(seams, replica, change.clone(), deadline).await?;
+        commit(environment, replica, change.clone(), deadline).await?;
     }
     Ok(())
 }
 
 async fn commit(
-    seams: &Environment,
+    environment: &Environment,
     replica: &Replica,
     change: Change,
     deadline: Instant,
 ) -> Result<(), InitError> {
     let command = Command {
-        at: seams.now(),
-        operation: seams.new_operation_id()?,
+        at: environment.now(),
+        operation: environment.new_operation_id()?,
         by: Principal::Cluster,
         idempotency: None,
         attribution: None,
@@ -261,47 +261,47 @@ async fn commit(
 /// Generates the first KEK, wrapped only to this node, and imports it into the HSM slot before
 /// anything depends on it.
 async fn first_epoch(
-    seams: &Environment,
+    environment: &Environment,
     slot: &Slot,
     statement: &MemberStatement,
 ) -> Result<KekEpoch, InitError> {
-    let kek = KekId(seams.random_id()?);
-    let made = slot.generate_kek(hsm::KekId(kek.0), vec![statement.enrolment.clone()]).await?;
+    let kek = KekId(environment.random_id()?);
+    let generated = slot.generate_kek(hsm::KekId(kek.0), vec![statement.enrolment.clone()]).await?;
     let share =
-        made.shares.into_iter().next().ok_or_else(|| {
+        generated.shares.into_iter().next().ok_or_else(|| {
             HsmError::Device("no wrapped KEK was returned for the recipient".into())
         })?;
-    slot.import_kek(hsm::KekId(kek.0), share.clone(), made.canary.clone()).await?;
-    slot.set_canary(hsm::KekId(kek.0), made.canary.clone());
+    slot.import_kek(hsm::KekId(kek.0), share.clone(), generated.canary.clone()).await?;
+    slot.set_canary(hsm::KekId(kek.0), generated.canary.clone());
     Ok(KekEpoch {
         epoch: Epoch(1),
         kek,
         state: EpochState::Active,
         shares: BTreeMap::from([(FIRST_NODE, share)]),
-        canary: made.canary,
+        canary: generated.canary,
         acknowledged: BTreeSet::from([FIRST_NODE]),
         forgotten: BTreeSet::new(),
         made_by: FIRST_NODE,
-        made_at: seams.now(),
+        made_at: environment.now(),
     })
 }
 
 /// Creates a cluster's first API token. Returns the record, which holds only a digest, and the text
 /// `sr.<id>.<secret>`, which is shown once.
-pub fn bootstrap_token(seams: &Environment) -> Result<(Token, String), EntropyError> {
-    let MintedToken { id, text, digest } = mint(seams, "sr", "")?;
+pub fn bootstrap_token(environment: &Environment) -> Result<(Token, String), EntropyError> {
+    let MintedToken { id, text, digest } = mint(environment, "sr", "")?;
     let token = Token {
         id,
         name: "bootstrap".into(),
         digest,
         roles: TokenRole::FIRST_FOUR.iter().copied().collect(),
-        created_at: seams.now(),
+        created_at: environment.now(),
         expires_at: None,
     };
     Ok((token, text.to_string()))
 }
 
 /// Generates a random cluster ID.
-pub fn new_cluster_id(seams: &Environment) -> Result<ClusterId, EntropyError> {
-    seams.random_id().map(ClusterId)
+pub fn new_cluster_id(environment: &Environment) -> Result<ClusterId, EntropyError> {
+    environment.random_id().map(ClusterId)
 }

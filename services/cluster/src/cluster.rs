@@ -89,7 +89,7 @@ pub struct ClusterServices {
     pub removal_detector: RemovalDetector,
     /// Handles RPCs from other nodes.
     pub peer_handler: PeerHandler,
-    loops: BackgroundTasks,
+    background: BackgroundTasks,
 }
 
 /// Components that only the background tasks use.
@@ -140,7 +140,7 @@ impl ClusterServices {
             status_poller: status_poller.clone(),
             auto_admission: auto_admission.clone(),
         };
-        let leaving = DrainCoordinator::new(
+        let drain = DrainCoordinator::new(
             handles.clone(),
             peer_client.clone(),
             condition.clone(),
@@ -171,7 +171,7 @@ impl ClusterServices {
             peer_client.clone(),
             auto_admission.clone(),
         );
-        let outcasts = RemovalDetector::new(
+        let removal_detector = RemovalDetector::new(
             handles.clone(),
             unwrapper.clone(),
             peers.clone(),
@@ -245,11 +245,11 @@ impl ClusterServices {
             status_poller: status_poller.clone(),
             formats: formats.clone(),
             damaged: damaged.clone(),
-            drain: leaving.clone(),
+            drain: drain.clone(),
             backups: scheduled.clone(),
             auto_admission: auto_admission.clone(),
         };
-        let answering = PeerHandler {
+        let peer_handler = PeerHandler {
             handles: handles.clone(),
             condition: condition.clone(),
             reporter: reporter.clone(),
@@ -257,7 +257,7 @@ impl ClusterServices {
             admissions,
             join_handler,
             backups: scheduled.clone(),
-            drain: leaving.clone(),
+            drain: drain.clone(),
             takeover: takeover.clone(),
             auto_admission: auto_admission.clone(),
             discovery,
@@ -269,7 +269,7 @@ impl ClusterServices {
             join_tokens: JoinTokens::new(handles.clone(), roster.clone()),
             approvals: JoinApprovals::new(handles.clone(), roster.clone(), replacements),
             leadership,
-            drain: leaving,
+            drain,
             kek,
             exposures: ExposureService::new(handles.clone()),
             kits: RecoveryKits::new(handles.clone(), roster.clone()),
@@ -281,9 +281,9 @@ impl ClusterServices {
             state: StateService::new(handles.clone()),
             auto_admission,
             takeover,
-            removal_detector: outcasts,
-            peer_handler: answering,
-            loops: BackgroundTasks {
+            removal_detector,
+            peer_handler,
+            background: BackgroundTasks {
                 handles,
                 unwrapper,
                 peers,
@@ -315,25 +315,25 @@ impl ClusterServices {
             status_poller,
             wake,
             ..
-        } = self.loops.clone();
+        } = self.background.clone();
         roster.attach(handles.replica.state());
         if let Some(schedule) = &options.schedule {
-            self.loops.scheduled.configure(schedule.clone());
+            self.background.scheduled.configure(schedule.clone());
         }
         let rate_limiter = WrapRateLimiter::new(handles.clone());
         let reconciler = Reconciler {
             handles: handles.clone(),
             unwrapper: unwrapper.clone(),
             peers: peers.clone(),
-            reporter: self.loops.reporter.clone(),
+            reporter: self.background.reporter.clone(),
             leadership: self.leadership.clone(),
-            observer: self.loops.observer.clone(),
-            generator: self.loops.generator.clone(),
+            observer: self.background.observer.clone(),
+            generator: self.background.generator.clone(),
             rewrapper: Rewrapper::new(
                 handles.clone(),
                 unwrapper.clone(),
                 rate_limiter.clone(),
-                self.loops.damaged.clone(),
+                self.background.damaged.clone(),
             ),
             rotator: BulkRotator::new(handles.clone(), unwrapper.clone(), rate_limiter),
             wake: wake.clone(),
@@ -369,11 +369,11 @@ impl ClusterServices {
         };
         let outages = OutageReporter {
             handles: handles.clone(),
-            roster: self.loops.roster.clone(),
+            roster: self.background.roster.clone(),
             status_poller,
             condition: self.condition.clone(),
         };
-        let expired = TokenSweeper::new(handles);
+        let token_sweeper = TokenSweeper::new(handles);
         let mut tasks = vec![
             tokio::spawn(until_stopped(stop, reconciler.run())),
             tokio::spawn(until_stopped(stop, self.overview.follow_ups.clone().publish_metric())),
@@ -382,15 +382,15 @@ impl ClusterServices {
             tokio::spawn(until_stopped(stop, self.condition.clone().warn_while_fenced())),
             tokio::spawn(until_stopped(
                 stop,
-                self.loops.name_validator.clone().wait_for_allowlist(),
+                self.background.name_validator.clone().wait_for_allowlist(),
             )),
-            tokio::spawn(until_stopped(stop, expired.run())),
+            tokio::spawn(until_stopped(stop, token_sweeper.run())),
             tokio::spawn(until_stopped(stop, introducer.run())),
-            tokio::spawn(until_stopped(stop, self.loops.formats.clone().watch())),
+            tokio::spawn(until_stopped(stop, self.background.formats.clone().watch())),
             tokio::spawn(until_stopped(stop, self.authorities.clone().run())),
-            tokio::spawn(until_stopped(stop, self.loops.scheduled.clone().run())),
-            tokio::spawn(until_stopped(stop, self.loops.scheduled.clone().watch_folder())),
-            tokio::spawn(until_stopped(stop, self.loops.scaling.clone().run())),
+            tokio::spawn(until_stopped(stop, self.background.scheduled.clone().run())),
+            tokio::spawn(until_stopped(stop, self.background.scheduled.clone().watch_folder())),
+            tokio::spawn(until_stopped(stop, self.background.scaling.clone().run())),
             tokio::spawn(until_stopped(stop, monitor.run())),
             tokio::spawn(until_stopped(stop, outages.run())),
             tokio::spawn(until_stopped(stop, self.takeover.clone().claim_first_token())),

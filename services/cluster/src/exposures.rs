@@ -38,25 +38,25 @@ impl ExposureService {
     /// rewrapped during pagination may appear twice, but none is skipped.
     pub async fn versions(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
         node: NodeId,
         page: Page,
     ) -> Result<ReadResponse<(Vec<ExposedVersion>, Option<String>)>, Error> {
         let after = page.after.as_deref().map(parse_page_token).transpose()?;
         self.handles
             .requests
-            .read::<ReadCluster, _>(invocation, |view| {
+            .read::<ReadCluster, _>(context, |view| {
                 let exposures = view::exposures(view)?;
                 let exposure = exposures.iter().find(|exposure| exposure.node == node);
                 let exposure = exposure.ok_or_else(|| {
                     Error::NotFound(format!("the exposure of node {node}").into())
                 })?;
-                let mut found = view::exposed(view, exposure, after, page.size + 1)?;
-                let more = found.len() > page.size;
-                found.truncate(page.size);
-                let next = found.last().filter(|_| more).map(encode_page_token);
-                let mut versions = Vec::with_capacity(found.len());
-                for view::ExposureCursor { key, version, .. } in found {
+                let mut cursors = view::exposed(view, exposure, after, page.size + 1)?;
+                let has_more = cursors.len() > page.size;
+                cursors.truncate(page.size);
+                let next = cursors.last().filter(|_| has_more).map(encode_page_token);
+                let mut versions = Vec::with_capacity(cursors.len());
+                for view::ExposureCursor { key, version, .. } in cursors {
                     let known = view::key_by_id(view, key)?.zip(view::version(view, key, version)?);
                     if let Some((key, record)) = known {
                         versions.push(ExposedVersion { key, version, state: record.state });
@@ -69,21 +69,21 @@ impl ExposureService {
 }
 
 /// Encodes the position of a page's last item as a page token.
-fn encode_page_token(place: &view::ExposureCursor) -> String {
-    let under = place.under.map_or_else(|| "-".to_owned(), |epoch| epoch.to_string());
-    format!("{under}/{}/{}", place.key, place.version)
+fn encode_page_token(cursor: &view::ExposureCursor) -> String {
+    let wrapping_epoch = cursor.under.map_or_else(|| "-".to_owned(), |epoch| epoch.to_string());
+    format!("{wrapping_epoch}/{}/{}", cursor.key, cursor.version)
 }
 
 fn parse_page_token(text: &str) -> Result<view::ExposureCursor, Error> {
     let parts = || {
-        let (under, rest) = text.split_once('/')?;
+        let (wrapping_epoch, rest) = text.split_once('/')?;
         let (key, version) = rest.split_once('/')?;
-        let under = match under {
+        let wrapping_epoch = match wrapping_epoch {
             "-" => None,
             epoch => Some(model_types::Epoch(epoch.parse().ok()?)),
         };
         let version = Version(version.parse().ok()?);
-        Some(view::ExposureCursor { under, key: KeyId::parse(key)?, version })
+        Some(view::ExposureCursor { under: wrapping_epoch, key: KeyId::parse(key)?, version })
     };
     parts().ok_or_else(|| {
         Error::Invalid("`page_token` must come from a previous page of this list".into())

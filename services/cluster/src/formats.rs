@@ -52,16 +52,16 @@ pub enum UpgradeBlocker {
 /// If any member supports a newer state format than the current one, returns that format and the
 /// members that block the switch.
 pub(crate) fn pending_switch(
-    in_force: u16,
+    current: u16,
     members: impl Iterator<Item = NodeId>,
     supported: &BTreeMap<NodeId, u16>,
 ) -> Option<FormatSwitch> {
-    let to = supported.values().copied().max().filter(|to| *to > in_force)?;
-    let holdup = |node: NodeId| match supported.get(&node) {
+    let to = supported.values().copied().max().filter(|to| *to > current)?;
+    let blocker = |node: NodeId| match supported.get(&node) {
         None => Some((node, UpgradeBlocker::Absent)),
-        Some(most) => (*most < to).then_some((node, UpgradeBlocker::ReadsOlder)),
+        Some(format_max) => (*format_max < to).then_some((node, UpgradeBlocker::ReadsOlder)),
     };
-    Some(FormatSwitch { to, waits_for: members.filter_map(holdup).collect() })
+    Some(FormatSwitch { to, waits_for: members.filter_map(blocker).collect() })
 }
 
 impl FormatPoller {
@@ -96,13 +96,13 @@ impl FormatPoller {
     pub(crate) async fn poll(&self, limit: Duration) -> BTreeMap<NodeId, u16> {
         let mut formats =
             BTreeMap::from([(self.handles.local.node_id(), self.handles.local.node().format_max)]);
-        for (node, answer) in self.peer_client.broadcast(|| MemberRequest::Format, limit).await {
-            let most = match answer {
-                Ok(MemberResponse::Format { most }) => most,
+        for (node, response) in self.peer_client.broadcast(|| MemberRequest::Format, limit).await {
+            let format_max = match response {
+                Ok(MemberResponse::Format { most: format_max }) => format_max,
                 Err(CallError::Rejected(PeerRejection::Invalid(_))) => FORMAT_OLDEST,
                 Ok(_) | Err(_) => continue,
             };
-            formats.insert(node, most);
+            formats.insert(node, format_max);
         }
         formats
     }
@@ -116,7 +116,7 @@ mod tests {
     fn members_blocking_a_format_switch_are_listed() {
         let members = || [1, 2, 3].map(NodeId).into_iter();
         let supported = |list: &[(u64, u16)]| -> BTreeMap<NodeId, u16> {
-            list.iter().map(|(node, most)| (NodeId(*node), *most)).collect()
+            list.iter().map(|(node, format_max)| (NodeId(*node), *format_max)).collect()
         };
         let all = supported(&[(1, 2), (2, 2), (3, 2)]);
         assert_eq!(pending_switch(2, members(), &all), None, "no member supports a newer format");
@@ -124,8 +124,8 @@ mod tests {
         assert_eq!(pending_switch(1, members(), &all), Some(next), "no member blocks the switch");
         let waits_for =
             vec![(NodeId(2), UpgradeBlocker::ReadsOlder), (NodeId(3), UpgradeBlocker::Absent)];
-        let held = pending_switch(1, members(), &supported(&[(1, 2), (2, 1)]));
-        assert_eq!(held, Some(FormatSwitch { to: 2, waits_for }));
+        let blocked = pending_switch(1, members(), &supported(&[(1, 2), (2, 1)]));
+        assert_eq!(blocked, Some(FormatSwitch { to: 2, waits_for }));
         assert_eq!(pending_switch(1, members(), &supported(&[(1, 1), (2, 1)])), None);
     }
 }

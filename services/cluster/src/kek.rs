@@ -24,7 +24,7 @@ pub(crate) use damaged::DamagedVersions;
 pub(crate) use generator::EpochGenerator;
 pub(crate) use observer::StateObserver;
 pub use outgoing::OutgoingEpoch;
-pub(crate) use outgoing::{OldEpoch, departing, outgoing};
+pub(crate) use outgoing::{OldEpoch, old_epochs, outgoing};
 pub(crate) use rate_limit::WrapRateLimiter;
 pub(crate) use reconciler::Reconciler;
 pub(crate) use rewrap::Rewrapper;
@@ -60,23 +60,23 @@ impl KekService {
     /// rewrapped under it.
     pub async fn rotate(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
     ) -> Result<ChangeResponse<KekEpoch>, Error> {
-        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
+        let permit = self.handles.requests.authorize::<ChangeCluster>(context).await?;
         if !self.unwrapper.is_healthy() {
             return Err(Error::HsmUnavailable);
         }
-        if invocation.dry_run {
+        if context.dry_run {
             return Err(Error::DryRun);
         }
-        let facts = self.observer.gather().await?.ok_or(Error::NotLeader { leader: None })?;
-        let (epoch, escrow) = self.generator.generate(&facts).await?;
+        let observed = self.observer.gather().await?.ok_or(Error::NotLeader { leader: None })?;
+        let (epoch, escrow) = self.generator.generate(&observed).await?;
         let done = if escrow.is_empty() {
-            self.handles.requests.commit(invocation, permit, ProposeEpoch(epoch)).await?
+            self.handles.requests.commit(context, permit, ProposeEpoch(epoch)).await?
         } else {
             self.handles
                 .requests
-                .commit(invocation, permit, ProposeEscrowedEpoch { epoch, escrow })
+                .commit(context, permit, ProposeEscrowedEpoch { epoch, escrow })
                 .await?
         };
         Ok(done)

@@ -51,7 +51,7 @@ impl Leadership {
     /// Transfers leadership to `to`, or to the most suitable voter if `to` is `None`.
     pub async fn transfer(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
         to: Option<NodeId>,
     ) -> Result<ReadResponse<NodeId>, Error> {
         let find = |view: &AuthorizationContext<'_>| match to {
@@ -60,19 +60,19 @@ impl Leadership {
                 .ok_or_else(|| Error::NotFound(format!("node {node}").into())),
             None => Ok(None),
         };
-        let (_, seen) = self.handles.requests.decide::<ChangeCluster, _>(invocation, find).await?;
-        if invocation.dry_run {
+        let (_, reported) = self.handles.requests.decide::<ChangeCluster, _>(context, find).await?;
+        if context.dry_run {
             return Err(Error::DryRun);
         }
         let to = match to {
             Some(node) if node == self.handles.local.node_id() => {
-                return Ok(ReadResponse { value: node, index: seen.index });
+                return Ok(ReadResponse { value: node, index: reported.index });
             }
             Some(node) => {
                 let status = self.status_poller.statuses().await.remove(&node);
-                if let Some(why) = unfit_reason(seen.value, status) {
+                if let Some(reason) = unfit_reason(reported.value, status) {
                     return Err(Error::WrongState(
-                        format!("node {node} cannot lead: {why}").into(),
+                        format!("node {node} cannot lead: {reason}").into(),
                     ));
                 }
                 node
@@ -83,13 +83,13 @@ impl Leadership {
                 )
             })?,
         };
-        self.yield_to(to, invocation.deadline.min(Instant::now() + TRANSFER_TIMEOUT)).await?;
-        Ok(ReadResponse { value: to, index: seen.index })
+        self.transfer_to(to, context.deadline.min(Instant::now() + TRANSFER_TIMEOUT)).await?;
+        Ok(ReadResponse { value: to, index: reported.index })
     }
 
     /// Transfers leadership to `node`, and converts a failure into an error for the caller.
-    pub(crate) async fn yield_to(&self, node: NodeId, until: Instant) -> Result<(), Error> {
-        let done = self.handles.replica.transfer_leader(node, until).await;
+    pub(crate) async fn transfer_to(&self, node: NodeId, deadline: Instant) -> Result<(), Error> {
+        let done = self.handles.replica.transfer_leader(node, deadline).await;
         done.map_err(|error| match error {
             TransferError::NotLeader { leader } => Error::NotLeader { leader },
             TransferError::NotVoter(node) => {
@@ -111,17 +111,17 @@ impl Leadership {
     /// unable to open connections to poll its peers, while its existing Raft connections still
     /// work. Any other voter is then a better leader.
     pub(crate) async fn hand_over_without_status(&self) -> Option<NodeId> {
-        let node = self.successor(|_, seen| seen.is_none()).await?;
+        let node = self.successor(|_, reported| reported.is_none()).await?;
         self.hand_over_to(node).await
     }
 
     /// Transfers leadership to a healthy voter with an accurate clock. Used when the leader's own
     /// clock is skewed.
-    async fn hand_over_to_right_clock(&self) -> Option<NodeId> {
-        let suits = |node, seen: Option<&NodeStatus>| {
-            !self.clocks.is_skewed(node) && seen.is_some_and(|seen| seen.fit)
+    async fn hand_over_for_clock_skew(&self) -> Option<NodeId> {
+        let is_suitable = |node, reported: Option<&NodeStatus>| {
+            !self.clocks.is_skewed(node) && reported.is_some_and(|reported| reported.fit)
         };
-        let node = self.successor(suits).await?;
+        let node = self.successor(is_suitable).await?;
         self.hand_over_to(node).await
     }
 
@@ -140,12 +140,12 @@ impl Leadership {
 
     /// Returns the most up-to-date voter that reports itself fit to lead.
     pub(crate) async fn fit_successor(&self) -> Option<NodeId> {
-        self.successor(|_, seen| seen.is_some_and(|seen| seen.fit)).await
+        self.successor(|_, reported| reported.is_some_and(|reported| reported.fit)).await
     }
 
     async fn successor(
         &self,
-        suits: impl Fn(NodeId, Option<&NodeStatus>) -> bool,
+        is_suitable: impl Fn(NodeId, Option<&NodeStatus>) -> bool,
     ) -> Option<NodeId> {
         let status = self.handles.replica.status();
         let matched = status.replication.unwrap_or_default();
@@ -154,7 +154,7 @@ impl Leadership {
             .into_iter()
             .filter(|(node, _)| *node != self.handles.local.node_id())
             .filter(|(node, _)| status.voters.iter().all(|half| half.contains(node)))
-            .filter(|(node, seen)| suits(*node, seen.as_ref().ok()))
+            .filter(|(node, reported)| is_suitable(*node, reported.as_ref().ok()))
             .map(|(node, _)| (matched.get(&node).copied().unwrap_or(0), node))
             .filter(|(matched, _)| is_caught_up(*matched, status.commit_index))
             .max_by_key(|(matched, node)| (!self.clocks.is_skewed(*node), *matched, *node))
@@ -170,13 +170,13 @@ fn unfit_reason(
     let status = match status {
         Some(Ok(status)) if status.fit => return None,
         Some(Ok(status)) => status,
-        Some(Err(silence)) => return Some(format!("it does not answer: {silence}")),
+        Some(Err(error)) => return Some(format!("it does not answer: {error}")),
         None => return Some("it was removed".into()),
     };
     Some(match (standing, status.phase, status.hsm_reason) {
         (Some(MembershipState::Cordoned), ..) => "it is cordoned: uncordon it first".into(),
         (_, Phase::Draining, _) => "it is shutting down".into(),
-        (.., Some(why)) => format!("its HSM slot does not work: {why}"),
+        (.., Some(reason)) => format!("its HSM slot does not work: {reason}"),
         (.., None) => {
             "its disk is nearly full, or its slot lacks a KEK: see `strongroom status`".into()
         }
@@ -203,8 +203,8 @@ mod tests {
             fit,
         };
         let (admitted, serving) = (Some(MembershipState::Admitted), Phase::Serving);
-        let silent = PollError::NoStatus(Error::ShuttingDown);
-        for (standing, status, why) in [
+        let poll_error = PollError::NoStatus(Error::ShuttingDown);
+        for (standing, status, expected) in [
             (admitted, Some(Ok(status(true, serving, None))), None),
             (
                 Some(MembershipState::Cordoned),
@@ -214,12 +214,15 @@ mod tests {
             (admitted, Some(Ok(status(false, Phase::Draining, None))), Some("shutting down")),
             (admitted, Some(Ok(status(false, serving, Some("unplugged")))), Some("unplugged")),
             (admitted, Some(Ok(status(false, serving, None))), Some("its disk is nearly full")),
-            (admitted, Some(Err(silent)), Some("it does not answer")),
+            (admitted, Some(Err(poll_error)), Some("it does not answer")),
             (admitted, None, Some("it was removed")),
         ] {
             let reason = unfit_reason(standing, status);
-            assert!(reason.is_none() == why.is_none(), "{reason:?}");
-            assert!(reason.zip(why).is_none_or(|(reason, why)| reason.contains(why)), "{why:?}");
+            assert!(reason.is_none() == expected.is_none(), "{reason:?}");
+            assert!(
+                reason.zip(expected).is_none_or(|(reason, expected)| reason.contains(expected)),
+                "{expected:?}"
+            );
         }
     }
 }

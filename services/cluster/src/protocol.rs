@@ -22,7 +22,8 @@ pub use drain::DrainBlockers;
 pub(crate) use drain::{DrainPhase, DrainResponse, DrainRpc, DrainStatus};
 pub(crate) use greeting::{BootstrapStage, Greeting, GreetingResponse};
 pub(crate) use joining::{
-    Admission, Apply, Ask, ChallengeResponse, GrantSignature, JoinRequest, JoinResponse,
+    Admission, ApplyRequest, ChallengeResponse, GrantSignature, JoinDetails, JoinRequest,
+    JoinResponse,
 };
 pub(crate) use location::{AddressAnnouncement, AddressCheck, ProcessId};
 pub use message::MESSAGE_PREFIX;

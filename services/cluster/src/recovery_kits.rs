@@ -52,22 +52,22 @@ impl RecoveryKits {
     /// are not secret, but reading them still requires permission.
     pub async fn list(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
     ) -> Result<ReadResponse<Vec<KitView>>, Error> {
         let pinned = self.roster.pinned();
         self.handles
             .requests
-            .read::<ReadEscrow, _>(invocation, |view| {
+            .read::<ReadEscrow, _>(context, |view| {
                 let epochs = view::epochs(view)?;
                 let kits = view::kits(view)?;
-                let mut seen = Vec::new();
+                let mut views = Vec::new();
                 for kit in &kits {
                     if let Ok(statement) = check_kit(&pinned, kit) {
                         let escrow = escrow_of(view, &epochs, statement.id)?;
-                        seen.push(KitView { statement, pinned_at: kit.pinned_at, escrow });
+                        views.push(KitView { statement, pinned_at: kit.pinned_at, escrow });
                     }
                 }
-                Ok(seen)
+                Ok(views)
             })
             .await
     }
@@ -76,31 +76,31 @@ impl RecoveryKits {
     /// concatenation of the operators' 64-byte signatures over `statement`.
     pub async fn pin(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
         statement: Vec<u8>,
         signatures: &[u8],
     ) -> Result<ChangeResponse<KitStatement>, Error> {
-        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
+        let permit = self.handles.requests.authorize::<ChangeCluster>(context).await?;
         let signatures = trust::identify_signers(
             &self.roster.pinned().operators.keys,
             crypto::sign::KIT,
             &statement,
             signatures,
         );
-        let read = match self.roster.pinned().verify_kit(&statement, &signatures) {
-            Ok(read) => read,
+        let verified = match self.roster.pinned().verify_kit(&statement, &signatures) {
+            Ok(verified) => verified,
             Err(refused) => {
                 tracing::warn!(%refused, "rejected a recovery kit that lacks valid operator signatures");
                 return Err(signature_error(&refused));
             }
         };
-        if hsm::check_recipient(&read.public).is_err() {
+        if hsm::check_recipient(&verified.public).is_err() {
             return Err(Error::Invalid(
                 "the kit's key must be an RSA key of 3072 to 8192 bits".into(),
             ));
         }
         let kit = Kit { statement, signatures, pinned_at: Time::default() };
-        let done = self.handles.requests.commit(invocation, permit, PinKit { kit }).await?;
+        let done = self.handles.requests.commit(context, permit, PinKit { kit }).await?;
         statement_of(done)
     }
 
@@ -108,11 +108,11 @@ impl RecoveryKits {
     /// kit.
     pub async fn unpin(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
         id: KitId,
     ) -> Result<ChangeResponse<KitStatement>, Error> {
-        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
-        let done = self.handles.requests.commit(invocation, permit, DropKit { id }).await?;
+        let permit = self.handles.requests.authorize::<ChangeCluster>(context).await?;
+        let done = self.handles.requests.commit(context, permit, DropKit { id }).await?;
         statement_of(done)
     }
 }

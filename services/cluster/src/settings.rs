@@ -75,11 +75,11 @@ impl SettingsService {
     /// Returns the current cluster settings.
     pub async fn show(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
     ) -> Result<ReadResponse<ClusterSettings>, Error> {
         self.handles
             .requests
-            .read::<ReadCluster, _>(invocation, |view| ClusterSettings::load(view))
+            .read::<ReadCluster, _>(context, |view| ClusterSettings::load(view))
             .await
     }
 
@@ -87,35 +87,35 @@ impl SettingsService {
     /// signatures in `patch.consent`; a development cluster needs them only for `minting`.
     pub async fn patch(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
         patch: ClusterSettingsPatch,
     ) -> Result<ChangeResponse<ClusterSettings>, Error> {
         let ClusterSettingsPatch { settings, kek, safeguards, audit, keys, minting, consent } =
             patch;
         // Authorize before taking the lock, so that an unauthorized caller cannot block other
         // updates.
-        self.handles.requests.authorize::<ChangeCluster>(invocation).await?.spend();
-        let _changing = self.update_lock.lock().await;
-        let facts = self.handles.requests.decide::<ChangeCluster, _>(invocation, |view| {
+        self.handles.requests.authorize::<ChangeCluster>(context).await?.spend();
+        let _guard = self.update_lock.lock().await;
+        let decision = self.handles.requests.decide::<ChangeCluster, _>(context, |view| {
             Ok((view::cluster(view)?, view::now(view)?, ClusterSettings::load(view)?))
         });
-        let (permit, ReadResponse { value: (cluster, log_time, before), .. }) = facts.await?;
-        let minting = minting.filter(|wanted| Some(*wanted) != before.minting);
+        let (permit, ReadResponse { value: (cluster, log_time, before), .. }) = decision.await?;
+        let minting = minting.filter(|requested| Some(*requested) != before.minting);
         if let Some(cluster) = cluster.filter(|it| it.format >= SAFEGUARDS_FORMAT) {
-            let in_force = before.settings.min_destruction_after;
-            let mut loosens = SafeguardOverride::for_settings(
-                in_force,
+            let current = before.settings.min_destruction_after;
+            let mut overrides = SafeguardOverride::for_settings(
+                current,
                 settings.min_destruction_after,
                 safeguards.development,
             );
             let retention = audit.and_then(|it| it.retention);
-            loosens.extend(SafeguardOverride::for_retention(before.audit.retention, retention));
-            loosens.retain(|_| !before.development);
-            loosens.extend(minting.map(SafeguardOverride::Minting));
+            overrides.extend(SafeguardOverride::for_retention(before.audit.retention, retention));
+            overrides.retain(|_| !before.development);
+            overrides.extend(minting.map(SafeguardOverride::Minting));
             let now = self.handles.local.now().max(log_time);
             OperatorConsent::check(
                 consent.as_ref(),
-                &loosens,
+                &overrides,
                 &self.roster.pinned(),
                 cluster.id,
                 now,
@@ -135,36 +135,27 @@ impl SettingsService {
             let others = PatchSafeguards { settings, kek, safeguards };
             let others = PatchAuditSettings { others, audit: audit.unwrap_or_default() };
             let others = PatchKeySettings { others, keys: keys.unwrap_or_default() };
-            self.handles
-                .requests
-                .commit(invocation, permit, PatchMinting { others, minting })
-                .await?
+            self.handles.requests.commit(context, permit, PatchMinting { others, minting }).await?
         } else if let Some(keys) = keys {
             let others = PatchSafeguards { settings, kek, safeguards };
             let others = PatchAuditSettings { others, audit: audit.unwrap_or_default() };
-            self.handles
-                .requests
-                .commit(invocation, permit, PatchKeySettings { others, keys })
-                .await?
+            self.handles.requests.commit(context, permit, PatchKeySettings { others, keys }).await?
         } else if let Some(audit) = audit {
             let others = PatchSafeguards { settings, kek, safeguards };
             self.handles
                 .requests
-                .commit(invocation, permit, PatchAuditSettings { others, audit })
+                .commit(context, permit, PatchAuditSettings { others, audit })
                 .await?
         } else if safeguards != SafeguardsPatch::default() {
             self.handles
                 .requests
-                .commit(invocation, permit, PatchSafeguards { settings, kek, safeguards })
+                .commit(context, permit, PatchSafeguards { settings, kek, safeguards })
                 .await?
         } else if kek != KekPolicyPatch::default() {
-            self.handles
-                .requests
-                .commit(invocation, permit, PatchKekPolicy { settings, kek })
-                .await?
+            self.handles.requests.commit(context, permit, PatchKekPolicy { settings, kek }).await?
         } else {
             let done =
-                self.handles.requests.commit(invocation, permit, PatchSettings(settings)).await?;
+                self.handles.requests.commit(context, permit, PatchSettings(settings)).await?;
             done.map(|(settings, revision)| (settings, before.kek, revision))
         };
         let done = done.map(|(settings, kek, _)| ClusterSettings {

@@ -43,12 +43,12 @@ impl StateService {
     /// unless it was lifted in the meantime.
     pub async fn tombstones(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
         page: Page,
     ) -> Result<ReadResponse<TombstonePage>, Error> {
         self.handles
             .requests
-            .read::<ReadCluster, _>(invocation, |view| {
+            .read::<ReadCluster, _>(context, |view| {
                 let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
                 let after = page.after.as_deref().map(parse_page_token).transpose()?;
                 let after = after.as_ref().map(|(namespace, name)| (namespace, *name));
@@ -66,18 +66,15 @@ impl StateService {
     }
 
     /// Builds a snapshot on this node and returns its last log index.
-    pub async fn snapshot(
-        &self,
-        invocation: &mut RequestContext,
-    ) -> Result<ReadResponse<u64>, Error> {
-        let (_, seen) =
-            self.handles.requests.decide::<ChangeCluster, _>(invocation, |_| Ok(())).await?;
-        if invocation.dry_run {
+    pub async fn snapshot(&self, context: &mut RequestContext) -> Result<ReadResponse<u64>, Error> {
+        let (_, decision) =
+            self.handles.requests.decide::<ChangeCluster, _>(context, |_| Ok(())).await?;
+        if context.dry_run {
             return Err(Error::DryRun);
         }
-        let until = Instant::now() + SNAPSHOT_TIMEOUT;
-        match self.handles.replica.snapshot(until).await {
-            Ok(value) => Ok(ReadResponse { value, index: seen.index }),
+        let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
+        match self.handles.replica.snapshot(deadline).await {
+            Ok(value) => Ok(ReadResponse { value, index: decision.index }),
             Err(SnapshotError::Stopped) => Err(Error::ShuttingDown),
             Err(SnapshotError::StorageFull) => Err(Error::StorageFull),
             Err(SnapshotError::Timeout) => Err(Error::OutcomeUnknown),

@@ -49,7 +49,7 @@ use trust::signature::MEMBER;
 use wrapping::Unwrapper;
 
 use self::network::{HostNameProbe, Network};
-use self::node::{RestartInfo, TestNode, assemble, joining_node, open_slot, token_of};
+use self::node::{RestartInfo, TestNode, assemble, joining_node, open_slot, token_path};
 use self::peer_service::{CutLinks, TestPeerService};
 use super::*;
 use crate::peer::client::PeerClient;
@@ -57,13 +57,13 @@ use crate::{NodeHealth, Role};
 
 const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-fn named(name: &str) -> KeyName {
+fn key_name(name: &str) -> KeyName {
     KeyName::new(name).expect("valid key name")
 }
 
 /// Returns a request for an AES-256-GCM key with default options.
-fn plain(name: &str) -> NewKey {
-    NewKey::plain(named(name), Algorithm::Aes256Gcm, Purpose::EncryptDecrypt)
+fn default_key(name: &str) -> NewKey {
+    NewKey::plain(key_name(name), Algorithm::Aes256Gcm, Purpose::EncryptDecrypt)
 }
 
 struct TestCluster {
@@ -86,20 +86,21 @@ impl TestCluster {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let me = JoiningNode { format_max, ..joining_node("n1", &listener) };
         let slot = open_slot(dir.path(), "n1");
-        let seams = Environment::system();
-        let prepared = prepare(&seams, &slot, &me).await.unwrap();
+        let environment = Environment::system();
+        let prepared = prepare(&environment, &slot, &me).await.unwrap();
         let operators = Operators { keys: vec![operator.public().0], threshold: 1 };
         let signature = operator.sign(MEMBER, &prepared.statement.to_bytes());
-        let founded =
-            plan_bootstrap(&seams, &slot, &me, &prepared, operators, &signature).await.unwrap();
-        let roster = Roster::new(FIRST_NODE, founded.pinned.clone(), vec![founded.member.clone()]);
-        let (home, network) = (dir.path().join("n1"), Network::Loopback(listener));
-        let node =
-            assemble(home, slot, &me, FIRST_NODE, founded.cluster, roster, network).await.unwrap();
-        start(&seams, node.replica(), &founded, me.format_max, Minting::Within, TEST_TIMEOUT)
+        let plan = plan_bootstrap(&environment, &slot, &me, &prepared, operators, &signature)
             .await
             .unwrap();
-        let token = founded.token.clone();
+        let roster = Roster::new(FIRST_NODE, plan.pinned.clone(), vec![plan.member.clone()]);
+        let (home, network) = (dir.path().join("n1"), Network::Loopback(listener));
+        let node =
+            assemble(home, slot, &me, FIRST_NODE, plan.cluster, roster, network).await.unwrap();
+        start(&environment, node.replica(), &plan, me.format_max, Minting::Within, TEST_TIMEOUT)
+            .await
+            .unwrap();
+        let token = plan.token.clone();
         Self {
             dir,
             operator,
@@ -128,16 +129,16 @@ impl TestCluster {
         let (me, slot) = (joining_node(name, &listener), open_slot(self.dir.path(), name));
         let me = JoiningNode { replace, ..me };
         let text = self.join_token().await;
-        let ticket = text.clone();
+        let used_token = text.clone();
         let addresses = self.addresses();
-        let (asked, mut pending) = watch::channel(None);
+        let (pending_sender, mut pending) = watch::channel(None);
         let joining = tokio::spawn({
             let (slot, me) = (slot.clone(), me.clone());
             async move {
                 let deadline = Instant::now() + TEST_TIMEOUT;
                 join(&slot, &text, &addresses, &me, deadline, |progress| {
                     if let JoinProgress::Pending { node, fingerprint } = progress {
-                        asked.send_replace(Some((node, fingerprint)));
+                        pending_sender.send_replace(Some((node, fingerprint)));
                     }
                 })
                 .await
@@ -153,7 +154,7 @@ impl TestCluster {
         let started =
             assemble(home, slot, &me, node, admitted.cluster, roster, network).await.unwrap();
         self.nodes.insert(node.0, started);
-        self.used_join_tokens.insert(node.0, ticket);
+        self.used_join_tokens.insert(node.0, used_token);
         node
     }
 
@@ -164,7 +165,7 @@ impl TestCluster {
         stopped
     }
 
-    async fn start_again(&mut self, stopped: &RestartInfo, listen: &str) {
+    async fn restart_node(&mut self, stopped: &RestartInfo, listen: &str) {
         let node = stopped.start(self.dir.path(), listen, BTreeMap::new()).await.unwrap();
         self.nodes.insert(stopped.id.0, node);
     }
@@ -192,13 +193,13 @@ impl TestCluster {
             uses: 1,
             ttl: Span::from_hours(1),
         };
-        let made = self
+        let created = self
             .leader()
             .join_tokens
             .create(&mut self.request_context(Action::CreateJoinToken), new)
             .await
             .unwrap();
-        made.value.1.to_string()
+        created.value.1.to_string()
     }
 
     async fn approve(&self, node: NodeId, fingerprint: &str) {
@@ -216,13 +217,18 @@ impl TestCluster {
             "both sides must show the same fingerprint"
         );
         let bytes = join.statement.to_bytes();
-        let stranger = OperatorKey::generate().unwrap().sign(MEMBER, &bytes);
-        let refused = self
+        let untrusted_signature = OperatorKey::generate().unwrap().sign(MEMBER, &bytes);
+        let result = self
             .leader()
             .approvals
-            .approve(&mut self.request_context(Action::ApproveJoin), node, bytes.clone(), &stranger)
+            .approve(
+                &mut self.request_context(Action::ApproveJoin),
+                node,
+                bytes.clone(),
+                &untrusted_signature,
+            )
             .await;
-        assert_eq!(refused.unwrap_err(), Error::TooFewSigners { expected: 1, found: 0 });
+        assert_eq!(result.unwrap_err(), Error::TooFewSigners { expected: 1, found: 0 });
         let signature = self.operator.sign(MEMBER, &bytes);
         self.leader()
             .approvals
@@ -254,7 +260,7 @@ impl TestCluster {
 
     fn key_context(&self, action: Action, key: &str) -> RequestContext {
         RequestContext {
-            attributes: RequestAttributes::from(&named(key)),
+            attributes: RequestAttributes::from(&key_name(key)),
             ..self.request_context(action)
         }
     }
@@ -279,7 +285,7 @@ impl TestCluster {
         self.nodes.values().any(TestNode::is_leader)
             && self.nodes.values().all(|node| {
                 let status = node.replica().status();
-                let rested = node.replica().read(|view| {
+                let has_converged = node.replica().read(|view| {
                     let cluster = view::cluster(view).unwrap()?;
                     if cluster.format >= model::LIFECYCLE_FORMAT {
                         view::key(view, &Namespace::system(), "lineage").unwrap()?;
@@ -293,7 +299,7 @@ impl TestCluster {
                         }
                     }))
                 });
-                rested == Some(true)
+                has_converged == Some(true)
                     && status.voters.len() == 1
                     && status.voters[0].len() == voters
                     && node.unwrapper.can_unwrap()
@@ -303,7 +309,7 @@ impl TestCluster {
             })
     }
 
-    async fn wait_until(&self, what: &str, done: impl Fn(&Self) -> bool) {
+    async fn wait_until(&self, condition: &str, done: impl Fn(&Self) -> bool) {
         let deadline = Instant::now() + TEST_TIMEOUT;
         while !done(self) {
             if Instant::now() > deadline {
@@ -322,7 +328,7 @@ impl TestCluster {
                         );
                     }
                 }
-                panic!("timed out waiting until {what}");
+                panic!("timed out waiting until {condition}");
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -334,8 +340,9 @@ impl TestCluster {
         let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
             if let Some(leader) = self.nodes.values().find(|node| node.is_leader()) {
-                let create =
-                    async |it: &mut RequestContext| leader.keys.create_key(it, &plain(name)).await;
+                let create = async |it: &mut RequestContext| {
+                    leader.keys.create_key(it, &default_key(name)).await
+                };
                 match leader.with_retries(self.key_context(Action::CreateKey, name), create).await {
                     Err(Error::NotLeader { .. }) => {}
                     created => return drop(created.unwrap()),
@@ -349,11 +356,11 @@ impl TestCluster {
     async fn encrypt(&self, key: &str) -> Vec<u8> {
         let plaintext = SecretBytes::from_zeroizing(b"plain".to_vec().into());
         let item = EncryptItem { plaintext, aad: vec![], scheme: None, version: None };
-        let invocation = self.key_context(Action::Encrypt, key);
+        let context = self.key_context(Action::Encrypt, key);
         let done = self
             .leader()
-            .with_retries(invocation, async |it| {
-                self.keys().perform(it, &named(key), &[&item]).await
+            .with_retries(context, async |it| {
+                self.keys().perform(it, &key_name(key), &[&item]).await
             })
             .await
             .unwrap();
@@ -362,11 +369,11 @@ impl TestCluster {
 
     async fn decrypts(&self, key: &str, ciphertext: &[u8]) -> Result<(), Error> {
         let item = DecryptItem { ciphertext: ciphertext.to_vec(), ..DecryptItem::default() };
-        let invocation = self.key_context(Action::Decrypt, key);
+        let context = self.key_context(Action::Decrypt, key);
         let done = self
             .leader()
-            .with_retries(invocation, async |it| {
-                self.keys().decrypt(it, Some(&named(key)), std::slice::from_ref(&item)).await
+            .with_retries(context, async |it| {
+                self.keys().decrypt(it, Some(&key_name(key)), std::slice::from_ref(&item)).await
             })
             .await?;
         let opened = done.into_iter().next().unwrap()?;
@@ -375,7 +382,7 @@ impl TestCluster {
     }
 
     fn token(&self, node: NodeId) -> PathBuf {
-        token_of(self.dir.path(), &self.nodes[&node.0].handles.local.node().name)
+        token_path(self.dir.path(), &self.nodes[&node.0].handles.local.node().name)
     }
 
     /// Simulates unplugging a node's HSM.

@@ -40,7 +40,7 @@ pub(crate) struct KeyCache {
     capacity: usize,
     age: Duration,
     /// The locked memory that holds the keys, or `None` if caching is off.
-    vault: Option<Arc<LockedMemory>>,
+    memory: Option<Arc<LockedMemory>>,
     entries: Mutex<CacheEntries>,
 }
 
@@ -84,12 +84,12 @@ impl KeyCache {
     pub(crate) fn new(options: CacheOptions) -> Self {
         let CacheOptions { keys: wanted, age } = options;
         let mut capacity = wanted;
-        let vault = loop {
+        let memory = loop {
             if capacity == 0 {
                 break None;
             }
             match LockedMemory::new(capacity) {
-                Ok(vault) => break Some(vault),
+                Ok(memory) => break Some(memory),
                 Err(error) => {
                     capacity /= 2;
                     tracing::warn!(
@@ -101,7 +101,7 @@ impl KeyCache {
                 }
             }
         };
-        Self { capacity, age, vault, entries: Mutex::default() }
+        Self { capacity, age, memory, entries: Mutex::default() }
     }
 
     pub(crate) fn get(&self, id: KeyId, version: Version) -> Option<Arc<Key>> {
@@ -128,7 +128,7 @@ impl KeyCache {
         mut key: SecretBytes,
     ) -> Arc<Key> {
         let shared = |bytes| Arc::new(Key::new(algorithm, bytes));
-        let Some(vault) = &self.vault else { return shared(key) };
+        let Some(memory) = &self.memory else { return shared(key) };
         let mut entries = self.lock();
         if entries.generation != generation || entries.closed {
             return shared(key);
@@ -137,13 +137,13 @@ impl KeyCache {
             entries.evict_oldest();
         }
         let key = loop {
-            match key.lock_in(vault) {
+            match key.lock_in(memory) {
                 Ok(locked) => break shared(locked),
                 // Evict other keys until this one fits in locked memory. If it never fits, leave it
                 // uncached.
-                Err(refused) if entries.order.is_empty() => return shared(refused),
-                Err(refused) => {
-                    key = refused;
+                Err(unlocked) if entries.order.is_empty() => return shared(unlocked),
+                Err(unlocked) => {
+                    key = unlocked;
                     entries.evict_oldest();
                 }
             }
@@ -194,8 +194,8 @@ impl KeyCache {
 /// request that made the change was cancelled.
 impl Subscriber for KeyCache {
     fn touched(&self, keys: &[KeyNotification]) {
-        for touched in keys {
-            match touched {
+        for notification in keys {
+            match notification {
                 KeyNotification::Key(key) if key.state != KeyState::Enabled => {
                     self.drop_key(key.id)
                 }
@@ -263,7 +263,7 @@ mod tests {
         cache.insert(cache.generation(), (KeyId([id; 16]), Version::FIRST), AES, key(id));
     }
 
-    fn held(cache: &KeyCache, id: u8) -> bool {
+    fn is_cached(cache: &KeyCache, id: u8) -> bool {
         cache.get(KeyId([id; 16]), Version::FIRST).is_some()
     }
 
@@ -272,23 +272,23 @@ mod tests {
         let cache = new_cache(2, Duration::from_mins(1));
         (1..=3).for_each(|id| put(&cache, id));
         assert_eq!(
-            [1, 2, 3].map(|id| held(&cache, id)),
+            [1, 2, 3].map(|id| is_cached(&cache, id)),
             [false, true, true],
             "the oldest key must be evicted"
         );
         cache.drop_key(KeyId([3; 16]));
-        assert!(!held(&cache, 3));
+        assert!(!is_cached(&cache, 3));
         cache.wipe();
-        assert!(!held(&cache, 2));
+        assert!(!is_cached(&cache, 2));
 
         let cache = new_cache(2, Duration::ZERO);
         put(&cache, 1);
-        assert!(!held(&cache, 1), "with a maximum age of zero, a key expires immediately");
+        assert!(!is_cached(&cache, 1), "with a maximum age of zero, a key expires immediately");
         assert_eq!(cache.sweep(), 0, "expired keys must be evicted without a lookup");
 
         let none = new_cache(0, Duration::from_mins(1));
         put(&none, 1);
-        assert!(!held(&none, 1));
+        assert!(!is_cached(&none, 1));
     }
 
     #[test]
@@ -299,9 +299,9 @@ mod tests {
             KeyNotification::Version(KeyId([1; 16])),
             KeyNotification::Used(KeyId([2; 16]), model_types::Time(1)),
         ]);
-        assert_eq!([1, 2].map(|id| held(&cache, id)), [false, true]);
+        assert_eq!([1, 2].map(|id| is_cached(&cache, id)), [false, true]);
         cache.replaced();
-        assert!(!held(&cache, 2), "installing a snapshot must clear the cache");
+        assert!(!is_cached(&cache, 2), "installing a snapshot must clear the cache");
     }
 
     #[test]
@@ -312,7 +312,7 @@ mod tests {
             cache.drop_key(KeyId([1; 16]));
         }
         put(&cache, 2);
-        assert!(held(&cache, 2));
+        assert!(is_cached(&cache, 2));
         assert_eq!(cache.lock().order.len(), 1);
     }
 
@@ -331,9 +331,9 @@ mod tests {
         // Take the median of many rounds, because other processes share this machine.
         let mut rounds: Vec<_> = (0..99)
             .map(|_| {
-                let began = Instant::now();
+                let started = Instant::now();
                 assert!((0..KEYS).all(|number| cache.get(id(number), Version::FIRST).is_some()));
-                began.elapsed() / u32::from(KEYS)
+                started.elapsed() / u32::from(KEYS)
             })
             .collect();
         rounds.sort();
@@ -345,28 +345,28 @@ mod tests {
     fn a_key_unwrapped_before_a_wipe_is_not_cached() {
         let cache = new_cache(2, Duration::from_mins(1));
         let id = (KeyId([1; 16]), Version::FIRST);
-        for leave in [KeyCache::wipe, |cache: &KeyCache| cache.drop_key(KeyId([1; 16]))] {
+        for invalidate in [KeyCache::wipe, |cache: &KeyCache| cache.drop_key(KeyId([1; 16]))] {
             let generation = cache.generation();
-            leave(&cache);
+            invalidate(&cache);
             let unwrapped = cache.insert(generation, id, AES, key(1));
             assert_eq!(unwrapped.stored().len(), 32, "the caller must still get the key");
-            assert!(!held(&cache, 1));
+            assert!(!is_cached(&cache, 1));
         }
         cache.close();
         put(&cache, 1);
-        assert!(!held(&cache, 1));
+        assert!(!is_cached(&cache, 1));
     }
 
     #[test]
-    fn a_large_key_makes_room_for_itself() {
+    fn a_large_key_evicts_smaller_keys() {
         let cache = new_cache(4, Duration::from_mins(1));
         (1..=4).for_each(|id| put(&cache, id));
         let large = SecretBytes::random(200).unwrap();
         cache.insert(cache.generation(), (KeyId([9; 16]), Version::FIRST), AES, large);
-        assert!(held(&cache, 9));
-        assert!((1..=4).all(|id| !held(&cache, id)), "all smaller keys must be evicted");
+        assert!(is_cached(&cache, 9));
+        assert!((1..=4).all(|id| !is_cached(&cache, id)), "all smaller keys must be evicted");
         let huge = SecretBytes::random(1_000).unwrap();
         cache.insert(cache.generation(), (KeyId([8; 16]), Version::FIRST), AES, huge);
-        assert!(!held(&cache, 8), "a key larger than the cache must not be cached");
+        assert!(!is_cached(&cache, 8), "a key larger than the cache must not be cached");
     }
 }

@@ -103,9 +103,9 @@ impl KeyIndex {
     fn catch_up(&self, rows: &mut Option<Rows>) {
         let updates = lock(&self.pending).as_mut().map(std::mem::take);
         match (rows.as_mut(), updates) {
-            (Some(kept), Some(updates)) if kept.last_query_at.elapsed() < IDLE_TIMEOUT => {
+            (Some(current), Some(updates)) if current.last_query_at.elapsed() < IDLE_TIMEOUT => {
                 for update in updates {
-                    kept.apply(update);
+                    current.apply(update);
                 }
             }
             _ => (*rows, *lock(&self.pending)) = (None, None),
@@ -125,7 +125,7 @@ impl KeyIndex {
 impl Subscriber for KeyIndex {
     fn touched(&self, keys: &[KeyNotification]) {
         if let Some(pending) = &mut *lock(&self.pending) {
-            pending.extend(keys.iter().filter_map(|touched| match touched {
+            pending.extend(keys.iter().filter_map(|notification| match notification {
                 KeyNotification::Key(key) => IndexUpdate::for_key(key),
                 KeyNotification::Used(id, at) => Some(IndexUpdate::Used(*id, *at)),
                 KeyNotification::Version(_) => None,
@@ -247,7 +247,7 @@ impl Rows {
 }
 
 fn owner_of(key: &Key) -> Option<String> {
-    key.life.owner.as_ref().map(ToString::to_string)
+    key.lifecycle.owner.as_ref().map(ToString::to_string)
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "any bits of a hash will do")]

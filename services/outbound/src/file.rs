@@ -24,7 +24,7 @@ const POSITION_FILE_BYTES_MAX: u64 = 1_024;
 /// An audit sink's output file and its rotation settings.
 #[derive(Clone, Debug)]
 pub struct LogFile {
-    folder: SinkDirectory,
+    directory: SinkDirectory,
     path: SinkPath,
     rotate_bytes: u64,
     keep: u32,
@@ -35,23 +35,23 @@ pub struct LogFile {
 
 impl LogFile {
     pub fn new(
-        folder: &SinkDirectory,
+        directory: &SinkDirectory,
         path: &str,
         (rotate_bytes, keep): (u64, u32),
-        pass: u64,
+        generation: u64,
     ) -> Result<Self, DestinationError> {
         Ok(Self {
-            path: folder.resolve(path)?,
-            folder: folder.clone(),
+            path: directory.resolve(path)?,
+            directory: directory.clone(),
             rotate_bytes,
             keep,
-            generation: pass,
+            generation,
         })
     }
 
     /// Appends the batch and syncs it to disk.
     pub(crate) fn append(&self, batch: &SinkBatch) -> Result<(), SendError> {
-        let dir = self.folder.open_parent(&self.path)?;
+        let dir = self.directory.open_parent(&self.path)?;
         let position_file =
             acquire_lock(open(&dir, &self.sibling_name(".", ".position"), OFlags::empty())?)?;
         let (owner, saved_position) = (
@@ -104,7 +104,7 @@ impl LogFile {
         };
         let oldest = unlinkat(dir, name(self.keep), AtFlags::empty());
         let others = (0..self.keep).rev().map(|age| renameat(dir, name(age), dir, name(age + 1)));
-        [oldest].into_iter().chain(others).filter(|done| *done != Err(Errno::NOENT)).collect()
+        [oldest].into_iter().chain(others).filter(|result| *result != Err(Errno::NOENT)).collect()
     }
 
     fn sibling_name(&self, before: &str, after: &str) -> OsString {
@@ -126,10 +126,10 @@ fn write_lines(mut file: &File, size: u64, lines: &str) -> io::Result<()> {
 }
 
 fn acquire_lock(file: File) -> io::Result<File> {
-    let began = Instant::now();
+    let started = Instant::now();
     loop {
         match file.try_lock() {
-            Err(TryLockError::WouldBlock) if began.elapsed() < LOCK_TIMEOUT => {
+            Err(TryLockError::WouldBlock) if started.elapsed() < LOCK_TIMEOUT => {
                 std::thread::sleep(LOCK_TIMEOUT / 200);
             }
             Err(TryLockError::WouldBlock) => {

@@ -119,10 +119,10 @@ mod tests {
             tokio::time::pause();
             stream
         };
-        let began = Instant::now();
+        let started = Instant::now();
         let (body, _open) = tokio::join!(url.get_json(None), stalls);
         assert!(matches!(body, Err(SendError::Timeout(_))), "{body:?}");
-        assert_eq!(began.elapsed().as_secs(), 5);
+        assert_eq!(started.elapsed().as_secs(), 5);
     }
 
     #[test]

@@ -27,11 +27,11 @@ pub(crate) fn request(batch: &SinkBatch) -> String {
 /// Encodes one record as an OTLP `LogRecord`. OTLP's JSON uses strings for 64-bit integers and
 /// numbers for enums.
 fn log_record(record: &SinkRecord) -> Value {
-    let (number, word) = if record.is_warning { (13, "WARN") } else { (9, "INFO") };
+    let (number, severity) = if record.is_warning { (13, "WARN") } else { (9, "INFO") };
     json!({
         "timeUnixNano": record.at.0.saturating_mul(1_000_000).to_string(),
         "severityNumber": number,
-        "severityText": word,
+        "severityText": severity,
         "body": {"stringValue": record.json},
         "attributes": [
             attribute("strongroom.leaf", "intValue", &record.leaves.start.to_string()),

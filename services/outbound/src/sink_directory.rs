@@ -30,7 +30,7 @@ pub struct SinkDirectory {
 #[derive(Clone, Debug)]
 pub(crate) struct SinkPath {
     root: PathBuf,
-    folders: PathBuf,
+    subdirectories: PathBuf,
     pub(crate) name: OsString,
 }
 
@@ -45,7 +45,7 @@ impl SinkDirectory {
         let is_valid = below.components().all(is_plain)
             && !text.ends_with('/')
             && !text.contains(char::is_control);
-        let (folders, name) = below
+        let (subdirectories, name) = below
             .parent()
             .zip(below.file_name())
             .filter(|_| is_valid)
@@ -53,18 +53,23 @@ impl SinkDirectory {
         // This check only reports mistakes early. The actual protection is `O_NOFOLLOW` when the
         // file is opened.
         let metadata = |path: &Path| fs::symlink_metadata(root.join(path));
-        let mut parents = folders.ancestors().filter(|it| *it != Path::new("")).flat_map(metadata);
+        let mut parents =
+            subdirectories.ancestors().filter(|it| *it != Path::new("")).flat_map(metadata);
         if parents.any(|it| !it.is_dir()) || metadata(below).is_ok_and(|it| !is_file(&it)) {
             return Err(DestinationError::NotRegularFile);
         }
-        Ok(SinkPath { root: root.clone(), folders: folders.to_owned(), name: name.to_owned() })
+        Ok(SinkPath {
+            root: root.clone(),
+            subdirectories: subdirectories.to_owned(),
+            name: name.to_owned(),
+        })
     }
 
     /// Opens the parent directory of a sink file, creating it if necessary.
     pub(crate) fn open_parent(&self, path: &SinkPath) -> Result<File, SendError> {
         fs::create_dir_all(&path.root)?;
         let mut dir = File::open(&path.root)?;
-        for name in &path.folders {
+        for name in &path.subdirectories {
             let open = || {
                 openat(
                     &dir,
@@ -80,9 +85,9 @@ impl SinkDirectory {
             dir = open()?.into();
         }
         let (disk, device) = (fstatvfs(&dir)?, dir.metadata()?.dev());
-        let is_guarded =
+        let shares_data_disk =
             self.data_directories.iter().flat_map(fs::metadata).any(|it| it.dev() == device);
-        if is_guarded && disk.f_bavail.saturating_mul(disk.f_frsize) < self.free_min {
+        if shares_data_disk && disk.f_bavail.saturating_mul(disk.f_frsize) < self.free_min {
             return Err(SendError::DiskFull);
         }
         Ok(dir)

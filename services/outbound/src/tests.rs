@@ -63,7 +63,7 @@ fn urls_are_validated_before_connecting() {
     let listed =
         ["localhost", "[::1]:8", "Siem.Example"].map(|it| AllowedHosts::parse_entry(it).unwrap());
     let hosts = AllowedHosts(Some(listed.into()));
-    for (url, unfit) in [
+    for (url, expected) in [
         ("http://LOCALHOST:9/x?y", None),
         ("http://[::1]:8", None),
         ("http://[::1]:9", Some(DestinationError::HostNotAllowed)),
@@ -79,7 +79,7 @@ fn urls_are_validated_before_connecting() {
     ] {
         assert_eq!(
             Url::parse(url, Some("no PEM"), &hosts).and_then(Url::require_confidential).err(),
-            unfit,
+            expected,
             "{url}"
         );
     }
@@ -116,11 +116,12 @@ fn no_path_and_no_link_leads_out_of_the_folder() {
 fn a_file_is_rotated_and_has_each_leaf_once() {
     let dir = tempfile::tempdir().unwrap();
     let (three, at) = (batch(0..3).lines().len() as u64, |name| dir.path().join("sub").join(name));
-    let file =
-        |folder: &SinkDirectory, pass| LogFile::new(folder, "sub/log", (three, 2), pass).unwrap();
-    let folder = folder(dir.path());
+    let file = |directory: &SinkDirectory, generation| {
+        LogFile::new(directory, "sub/log", (three, 2), generation).unwrap()
+    };
+    let directory = folder(dir.path());
     for leaves in [0..4, 2..3, 3..10] {
-        file(&folder, 1).append(&batch(leaves)).unwrap();
+        file(&directory, 1).append(&batch(leaves)).unwrap();
     }
     assert_eq!(
         ["log.2", "log.1", "log"].map(|name| leaves_in(&at(name))),
@@ -129,13 +130,13 @@ fn a_file_is_rotated_and_has_each_leaf_once() {
     assert!(!at("log.3").exists());
 
     fs::write(at("log"), "{\"leaf\":").unwrap();
-    file(&folder, 2).append(&batch(0..1)).unwrap();
+    file(&directory, 2).append(&batch(0..1)).unwrap();
     assert_eq!(
         leaves_in(&at("log")),
         [0],
         "a rewound sink must write the record again, after the partial line"
     );
-    let full = file(&SinkDirectory { free_min: u64::MAX, ..folder }, 2).append(&batch(1..2));
+    let full = file(&SinkDirectory { free_min: u64::MAX, ..directory }, 2).append(&batch(1..2));
     assert!(matches!(full, Err(SendError::DiskFull)));
 }
 
@@ -167,16 +168,16 @@ fn a_syslog_message_is_one_short_line_of_ascii() {
 
 #[tokio::test]
 async fn syslog_delivery_fails_if_the_receiver_closes_early_or_responds() {
-    let (listener, outlet) = syslog_receiver().await;
-    let dies = async { listener.accept().await.unwrap().0.read_u8().await.unwrap() };
-    assert!(tokio::join!(outlet.send(batch(0..9), &NO_SECRETS), dies).0.is_err());
-    let is_another = async {
+    let (listener, client) = syslog_receiver().await;
+    let closes_early = async { listener.accept().await.unwrap().0.read_u8().await.unwrap() };
+    assert!(tokio::join!(client.send(batch(0..9), &NO_SECRETS), closes_early).0.is_err());
+    let http_server = async {
         let mut stream = listener.accept().await.unwrap().0;
         stream.read_to_end(&mut Vec::new()).await.unwrap();
         stream.write_all(b"HTTP/1.1 400").await.unwrap();
     };
     assert!(matches!(
-        tokio::join!(outlet.send(batch(0..9), &NO_SECRETS), is_another).0,
+        tokio::join!(client.send(batch(0..9), &NO_SECRETS), http_server).0,
         Err(SendError::NotSyslog)
     ));
 }
@@ -184,12 +185,12 @@ async fn syslog_delivery_fails_if_the_receiver_closes_early_or_responds() {
 #[test]
 fn a_file_with_other_content_is_left_alone() {
     let dir = tempfile::tempdir().unwrap();
-    let folder = folder(dir.path());
-    fs::create_dir_all(&folder.base).unwrap();
-    fs::write(folder.base.join("notes"), "precious").unwrap();
-    let file = LogFile::new(&folder, "notes", (1, 1), 1).unwrap();
+    let directory = folder(dir.path());
+    fs::create_dir_all(&directory.base).unwrap();
+    fs::write(directory.base.join("notes"), "precious").unwrap();
+    let file = LogFile::new(&directory, "notes", (1, 1), 1).unwrap();
     assert!(matches!(file.append(&batch(0..9)), Err(SendError::ForeignFile)));
-    assert_eq!(fs::read(folder.base.join("notes")).unwrap(), b"precious");
+    assert_eq!(fs::read(directory.base.join("notes")).unwrap(), b"precious");
 }
 
 #[tokio::test]
@@ -242,7 +243,7 @@ fn records_that_a_collector_drops_are_counted() {
 #[tokio::test]
 async fn a_balancer_that_discards_records_and_closes_by_its_own_timer_is_a_failure() {
     for delay in [0, 1_500].map(Duration::from_millis) {
-        let (listener, outlet) = syslog_receiver().await;
+        let (listener, client) = syslog_receiver().await;
         let balancer = async {
             loop {
                 let (mut reader, mut writer) = listener.accept().await.unwrap().0.into_split();
@@ -251,14 +252,14 @@ async fn a_balancer_that_discards_records_and_closes_by_its_own_timer_is_a_failu
                 reader.read_to_end(&mut Vec::new()).await.unwrap();
             }
         };
-        let result = tokio::select! { it = outlet.send(batch(0..9), &NO_SECRETS) => it, it = balancer => it };
+        let result = tokio::select! { it = client.send(batch(0..9), &NO_SECRETS) => it, it = balancer => it };
         assert!(matches!(result, Err(SendError::ClosedEarly)), "{delay:?}: {result:?}");
     }
 }
 
 #[tokio::test]
 async fn a_slow_syslog_receiver_gets_one_line_for_each_record() {
-    let ((listener, outlet), mut text) = (syslog_receiver().await, String::new());
+    let ((listener, client), mut text) = (syslog_receiver().await, String::new());
     let receiver = async {
         loop {
             let mut stream = listener.accept().await.unwrap().0;
@@ -267,7 +268,7 @@ async fn a_slow_syslog_receiver_gets_one_line_for_each_record() {
             tokio::time::sleep(Duration::from_millis(400)).await;
         }
     };
-    tokio::select! { it = outlet.send(batch(0..9), &NO_SECRETS) => it, it = receiver => it }
+    tokio::select! { it = client.send(batch(0..9), &NO_SECRETS) => it, it = receiver => it }
         .unwrap();
     let is_message = |line: &str| line.starts_with("<110>1 ") && line.ends_with("}\n");
     assert_eq!(text.split_inclusive('\n').map(is_message).collect::<Vec<_>>(), [true; 9]);
@@ -281,7 +282,7 @@ async fn a_rejected_batch_shows_the_reason_and_how_to_continue_but_no_credential
     let value = crypto::SecretBytes::from_zeroizing(b"Key hunter2".to_vec().into());
     let secrets = SinkSecrets { hmac_key: None, header: Some(("api-key".into(), value)) };
     let long = format!("422 X\r\n\r\n{}", "x".repeat(9_000));
-    for (outlet, body) in [
+    for (client, body) in [
         (SinkClient::Webhook(url.clone()), batch(3..9).lines()),
         (SinkClient::Otlp(url), otlp::request(&batch(3..9))),
     ] {
@@ -296,7 +297,7 @@ async fn a_rejected_batch_shows_the_reason_and_how_to_continue_but_no_credential
             ("413 X\r\n\r\n", "status 413"),
         ] {
             let (result, request) =
-                tokio::join!(outlet.send(batch(3..9), &secrets), serve(&listener, &body, response));
+                tokio::join!(client.send(batch(3..9), &secrets), serve(&listener, &body, response));
             assert!(request.contains("\r\nApi-Key: Key hunter2\r\n"), "{request}");
             let error = result.unwrap_err().to_string();
             assert!(error.ends_with(ending), "{error}");

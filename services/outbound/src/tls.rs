@@ -30,9 +30,9 @@ pub struct ClientCertificate {
 impl ClientCertificate {
     fn load(&self) -> Result<CertifiedKey, Box<dyn std::error::Error>> {
         let chain = pem::certificates(&files::read(&self.chain)?)
-            .map_err(|why| format!("{}: {why}", self.chain.display()))?;
+            .map_err(|error| format!("{}: {error}", self.chain.display()))?;
         let key = pem::private_key(&files::read(&self.key)?)
-            .map_err(|why| format!("{}: {why}", self.key.display()))?;
+            .map_err(|error| format!("{}: {error}", self.key.display()))?;
         let key = PrivateKeyDer::from_pem_slice(key.as_bytes())?;
         let loaded = CertifiedKey::new(
             decode(&chain),
@@ -186,10 +186,10 @@ mod tests {
 
     #[test]
     fn a_client_certificate_must_match_its_key() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let files = ClientCertificate {
-            chain: folder.path().join("a.pem"),
-            key: folder.path().join("a.key"),
+            chain: directory.path().join("a.pem"),
+            key: directory.path().join("a.key"),
         };
         assert!(files.load().unwrap_err().to_string().contains("a.pem"));
         let key = KeyPair::generate().unwrap();

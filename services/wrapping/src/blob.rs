@@ -127,20 +127,20 @@ pub async fn rewrap(
     let suite = slot.suite();
     let (mut valid, mut blobs) = (Vec::with_capacity(keys.len()), Vec::new());
     for (binding, wrapped) in keys {
-        let found =
+        let decoded =
             AadParts::parse(binding, &wrapped.blob).ok().filter(|(_, it)| it.kek.id == from.id);
-        valid.push(found.map(|(aad_parts, parsed)| {
+        valid.push(decoded.map(|(aad_parts, parsed)| {
             let (aad, aad_after) =
                 (aad_parts.aad(parsed.suite, parsed.kek), aad_parts.aad(suite, to));
-            blobs.push(hsm::RewrapRequest { aad, aad_after, sealed: parsed.sealed });
+            blobs.push(hsm::RewrapRequest { aad, new_aad: aad_after, sealed: parsed.sealed });
             aad_parts
         }));
     }
-    let moved = slot.rewrap(hsm::KekId(from.id), hsm::KekId(to.id), blobs).await;
-    let mut moved = moved.map_err(hsm_error)?.into_iter();
+    let rewrapped = slot.rewrap(hsm::KekId(from.id), hsm::KekId(to.id), blobs).await;
+    let mut rewrapped = rewrapped.map_err(hsm_error)?.into_iter();
     let assembled = |aad_parts: Option<AadParts<'_>>| {
         let aad_parts = aad_parts?;
-        Some(aad_parts.assemble(suite, to, &moved.next().flatten()?))
+        Some(aad_parts.assemble(suite, to, &rewrapped.next().flatten()?))
     };
     valid.into_iter().map(assembled).map(Option::transpose).collect()
 }

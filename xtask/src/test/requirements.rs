@@ -39,7 +39,7 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
             "e2e::faults::power::",
             "e2e::deployment::three_hosts::",
             "accepted_sockets_leave_the_low_descriptors_free",
-            "a_device_is_written_and_stays",
+            "device_is_written_but_not_replaced",
         ],
         provide: |_| {
             if is_root() { Ok(Vec::new()) } else { Err(Failure("it needs root".into())) }

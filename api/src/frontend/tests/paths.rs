@@ -2,10 +2,10 @@
 
 use super::*;
 
-async fn place(_: Dispatcher<MockNode>, call: RestRequest) -> HandlerResult {
-    let (namespace, place, policy) =
+async fn echo_scope(_: Dispatcher<MockNode>, call: RestRequest) -> HandlerResult {
+    let (namespace, scope, policy) =
         (&call.request.namespace, call.scope()?, call.segment("policy"));
-    Reply::json(&format!("{} {namespace} {place:?} {policy}", call.names_namespace()))
+    Reply::json(&format!("{} {namespace} {scope:?} {policy}", call.has_namespace()))
 }
 
 #[tokio::test]
@@ -16,7 +16,7 @@ async fn the_namespace_of_the_path_reaches_the_leader() {
             [("POST /v1/namespaces/shop/keys/a/rotate", "shop"), (CHANGE, "default")]
         {
             assert_eq!(nodes.call(node, call).await.status, 200);
-            assert_eq!(nodes.cluster.last().unwrap().namespace, namespace);
+            assert_eq!(nodes.cluster.last_context().unwrap().namespace, namespace);
         }
     }
 }
@@ -25,10 +25,10 @@ async fn the_namespace_of_the_path_reaches_the_leader() {
 async fn the_path_determines_the_policy_scope() {
     let cluster = MockCluster::new(Some(1));
     let router = RouteTable::default()
-        .on(get("/v1/policies/{policy}", Action::ShowPolicy, "X"), place)
-        .on(post("/v1/policies/test", Action::TestPolicy, "X"), place)
-        .on(get("/v1/cluster/policies/{policy}", Action::ShowPolicy, "X"), place)
-        .on(get("/v1/keys/{name}/policies/{policy}", Action::ShowPolicy, "X"), place)
+        .on(get("/v1/policies/{policy}", Action::ShowPolicy, "X"), echo_scope)
+        .on(post("/v1/policies/test", Action::TestPolicy, "X"), echo_scope)
+        .on(get("/v1/cluster/policies/{policy}", Action::ShowPolicy, "X"), echo_scope)
+        .on(get("/v1/keys/{name}/policies/{policy}", Action::ShowPolicy, "X"), echo_scope)
         .router(RestFrontend::new(cluster.gateway(1)));
     let nodes = TestNodes { cluster, routers: [(1, router)].into() };
     for (call, expected) in [

@@ -43,8 +43,8 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
     );
     let request =
         ListBindings { place: call.scope()?, subject, role, page: pagination::page(&call)? };
-    let seen = dispatcher.dispatch(&call.request, &request).await?;
-    Reply::from_read(seen, |(bindings, last)| {
+    let response = dispatcher.dispatch(&call.request, &request).await?;
+    Reply::from_read(response, |(bindings, last)| {
         Reply::json(&wire::Bindings {
             bindings: bindings.convert(),
             next_page_token: pagination::token(last),

@@ -22,9 +22,9 @@ pub(crate) async fn put(dispatcher: Dispatcher<Services>, call: RestRequest) -> 
 }
 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let seen =
+    let response =
         dispatcher.dispatch(&call.request, &ListIssuers { page: pagination::page(&call)? }).await?;
-    Reply::from_read(seen, |(issuers, last)| {
+    Reply::from_read(response, |(issuers, last)| {
         Reply::json(&wire::Issuers {
             issuers: issuers.convert(),
             next_page_token: pagination::token(last),

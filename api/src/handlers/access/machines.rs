@@ -23,10 +23,10 @@ pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) 
 }
 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let seen = dispatcher
+    let response = dispatcher
         .dispatch(&call.request, &ListMachines { page: pagination::page(&call)? })
         .await?;
-    Reply::from_read(seen, |(machines, last)| {
+    Reply::from_read(response, |(machines, last)| {
         Reply::json(&wire::Machines {
             machines: machines.convert(),
             next_page_token: pagination::token(last),

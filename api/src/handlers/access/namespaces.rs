@@ -21,10 +21,10 @@ pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) 
 }
 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let seen = dispatcher
+    let response = dispatcher
         .dispatch(&call.request, &ListNamespaces { page: pagination::page(&call)? })
         .await?;
-    Reply::from_read(seen, |(namespaces, last)| {
+    Reply::from_read(response, |(namespaces, last)| {
         Reply::json(&wire::Namespaces {
             namespaces: namespaces.convert(),
             next_page_token: pagination::token(last),

@@ -27,13 +27,13 @@ pub(crate) async fn put(dispatcher: Dispatcher<Services>, call: RestRequest) -> 
 }
 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let seen = dispatcher
+    let response = dispatcher
         .dispatch(
             &call.request,
             &ListPolicies { place: call.scope()?, page: pagination::page(&call)? },
         )
         .await?;
-    Reply::from_read(seen, |(policies, last)| {
+    Reply::from_read(response, |(policies, last)| {
         Reply::json(&wire::Policies {
             policies: policies.convert(),
             next_page_token: pagination::token(last),
@@ -66,16 +66,16 @@ pub(crate) async fn test(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 }
 
 pub(crate) async fn explain(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let asked = Box::new(call.json::<wire::Explain>()?.convert());
-    let request = Explain { place: target_scope(asked.key.as_deref())?, asked };
+    let query = Box::new(call.json::<wire::Explain>()?.convert());
+    let request = Explain { place: target_scope(query.key.as_deref())?, asked: query };
     Reply::from_read(dispatcher.dispatch(&call.request, &request).await?, |result| {
         Reply::json(&result.convert())
     })
 }
 
 pub(crate) async fn who_can(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let asked = Box::new(call.json::<wire::WhoCan>()?.convert());
-    let request = WhoCan { place: target_scope(asked.key.as_deref())?, asked };
+    let query = Box::new(call.json::<wire::WhoCan>()?.convert());
+    let request = WhoCan { place: target_scope(query.key.as_deref())?, asked: query };
     Reply::from_read(dispatcher.dispatch(&call.request, &request).await?, |result| {
         Reply::json(&result.convert())
     })
@@ -85,7 +85,7 @@ fn target_scope(key: Option<&str>) -> Result<RequestTarget, ApiError> {
     let name = key
         .map(KeyName::new)
         .transpose()
-        .map_err(|why| ApiError::invalid(format!("`key`: {why}")))?;
+        .map_err(|reason| ApiError::invalid(format!("`key`: {reason}")))?;
     Ok(name.map_or(RequestTarget::Namespace, RequestTarget::Key))
 }
 

@@ -21,7 +21,7 @@ pub(crate) const LIST: &[Parameter] = &[
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let request =
-        CreateToken { new: new_token(&call)?.convert(), is_confined: call.names_namespace() };
+        CreateToken { new: new_token(&call)?.convert(), is_confined: call.has_namespace() };
     Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, |(id, secret)| {
         created_reply(&id.to_string(), &secret)
     })
@@ -43,10 +43,10 @@ fn new_token(call: &RestRequest) -> Result<wire::CreateToken, ApiError> {
 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let kind = call.parameter("kind").and_then(|it| it.parse().ok()).unwrap_or(TokenKind::Token);
-    let seen = dispatcher
+    let response = dispatcher
         .dispatch(&call.request, &ListTokens { kind, page: pagination::page(&call)? })
         .await?;
-    Reply::from_read(seen, |(tokens, last)| {
+    Reply::from_read(response, |(tokens, last)| {
         Reply::json(&wire::Tokens {
             tokens: tokens.convert(),
             next_page_token: pagination::token(last),
@@ -54,10 +54,13 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
     })
 }
 
-pub(crate) async fn seen(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let seen =
+pub(crate) async fn list_seen_by_node(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let response =
         dispatcher.dispatch(&call.request, &ListSeenTokens { node: call.node_id()? }).await?;
-    Reply::from_read(seen, |tokens| {
+    Reply::from_read(response, |tokens| {
         Reply::json(&wire::Tokens { tokens: tokens.convert(), next_page_token: None })
     })
 }
@@ -83,7 +86,7 @@ pub(crate) fn created_reply(id: &str, secret: &str) -> HandlerResult {
         id: &'a str,
         token: &'a str,
     }
-    // Borrow the secret, because a copy in `wire::CreatedToken` would not be zeroized.
+    // Borrow the secret, because a copy in `start_echo_proxy::CreatedToken` would not be zeroized.
     let size = id.len() + secret.len() + 32;
     Ok(Reply::secret(&Created { id, token: secret }, size)?.status(StatusCode::CREATED))
 }

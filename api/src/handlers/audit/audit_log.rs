@@ -25,8 +25,8 @@ pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
 const TAIL_DURATION_MAX: Duration = Duration::from_mins(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-const fn text_parameter(name: &'static str, describe: &'static str) -> Parameter {
-    Parameter { name, values: &[], description: describe }
+const fn text_parameter(name: &'static str, description: &'static str) -> Parameter {
+    Parameter { name, values: &[], description }
 }
 
 pub(crate) const AFTER: Parameter =
@@ -90,9 +90,9 @@ pub(crate) async fn search(dispatcher: Dispatcher<Services>, call: RestRequest) 
     let text = |name| call.parameter(name).map(str::to_owned);
     let time = |name, absent| match call.parameter(name).map(str::parse::<wire::Time>) {
         None => Ok(absent),
-        Some(time) => {
-            time.map(|time| time.0).map_err(|why| ApiError::malformed(format!("`{name}`: {why}")))
-        }
+        Some(time) => time
+            .map(|time| time.0)
+            .map_err(|reason| ApiError::malformed(format!("`{name}`: {reason}"))),
     };
     let search = AuditQuery {
         leaves,
@@ -138,8 +138,8 @@ pub(crate) async fn checkpoint(
 ) -> Result<StreamedReply, ApiError> {
     let reader = open_reader(&dispatcher, &call, Action::ShowCheckpoint).await?;
     let min_size = if is_set(&call, WAIT) { reader.size()? } else { 0 };
-    let found = reader.checkpoint(min_size, is_set(&call, COSIGNED), true).await?;
-    Ok(body(TEXT, found.ok_or_else(|| Problem::not_yet("no such checkpoint is signed yet"))?.1))
+    let result = reader.checkpoint(min_size, is_set(&call, COSIGNED), true).await?;
+    Ok(body(TEXT, result.ok_or_else(|| Problem::not_yet("no such checkpoint is signed yet"))?.1))
 }
 
 pub(crate) async fn tile(
@@ -231,20 +231,20 @@ async fn open_reader(
     call: &RestRequest,
     action: Action,
 ) -> Result<AuditReader, ApiError> {
-    let place = match action {
-        _ if call.names_namespace() => RequestTarget::Namespace,
+    let scope = match action {
+        _ if call.has_namespace() => RequestTarget::Namespace,
         Action::SearchAudit | Action::ShowAuditEntry | Action::TailAudit => RequestTarget::Widest,
         _ => RequestTarget::Cluster,
     };
-    Ok(dispatcher.audit(&call.request, action, place).await?)
+    Ok(dispatcher.audit(&call.request, action, scope).await?)
 }
 
 async fn read_json_lines(reader: &AuditReader, next: &mut u64) -> Result<Vec<u8>, Error> {
-    let found =
+    let result =
         reader.search(AuditQuery::all(*next..u64::MAX, wire::PAGE_SIZE_MAX as usize)).await?;
-    *next = found.remaining.start;
+    *next = result.remaining.start;
     let mut lines = Vec::new();
-    for entry in &found.entries {
+    for entry in &result.entries {
         serde_json::to_writer(&mut lines, entry)
             .map_err(|error| Error::Internal(error.to_string()))?;
         lines.push(b'\n');

@@ -22,9 +22,9 @@ pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) 
 }
 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let seen =
+    let response =
         dispatcher.dispatch(&call.request, &ListSinks { page: pagination::page(&call)? }).await?;
-    Reply::from_read(seen, |(sinks, last)| {
+    Reply::from_read(response, |(sinks, last)| {
         Reply::json(&wire::Sinks {
             sinks: sinks.convert(),
             next_page_token: pagination::token(last),
@@ -33,9 +33,9 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 }
 
 pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let seen =
+    let response =
         dispatcher.dispatch(&call.request, &ShowSink { id: call.segment("id").into() }).await?;
-    Reply::from_read(seen, |sink| Reply::json(&sink.convert()))
+    Reply::from_read(response, |sink| Reply::json(&sink.convert()))
 }
 
 pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {

@@ -9,15 +9,15 @@ use crate::response::json::HandlerResult;
 use crate::response::reply::Reply;
 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::from_read(dispatcher.dispatch(&call.request, &ListWitnesses {}).await?, rendered)
+    Reply::from_read(dispatcher.dispatch(&call.request, &ListWitnesses {}).await?, to_response)
 }
 
 pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let wire::UpdateWitnesses { witnesses } = call.json()?;
     let change = UpdateWitnesses { witnesses: witnesses.convert() };
-    Reply::from_change(dispatcher.dispatch(&call.request, &change).await?, rendered)
+    Reply::from_change(dispatcher.dispatch(&call.request, &change).await?, to_response)
 }
 
-fn rendered(witnesses: Vec<gateway::audit::Witness>) -> HandlerResult {
+fn to_response(witnesses: Vec<gateway::audit::Witness>) -> HandlerResult {
     Reply::json(&wire::Witnesses { witnesses: witnesses.convert() })
 }

@@ -13,22 +13,22 @@ use crate::response::json::HandlerResult;
 use crate::response::render;
 use crate::response::reply::{Reply, StreamedReply};
 
-pub(crate) async fn make(
+pub(crate) async fn create(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> Result<StreamedReply, ApiError> {
     let wire::MakeBackup { recipients } = call.json()?;
-    let BackupStream { index, bytes, chunks: pieces } =
+    let BackupStream { index, bytes, chunks } =
         dispatcher.backup(&call.request, &recipients).await?;
-    let pieces = stream::unfold(pieces, |mut pieces| async move {
-        let piece = pieces.recv().await?;
-        Some((piece, pieces))
+    let chunks = stream::unfold(chunks, |mut chunks| async move {
+        let chunk = chunks.recv().await?;
+        Some((chunk, chunks))
     });
     Ok(StreamedReply {
         index: Some(index),
         media_type: wire::OCTETS,
         bytes: Some(bytes),
-        body: Body::from_stream(pieces),
+        body: Body::from_stream(chunks),
     })
 }
 
@@ -37,18 +37,21 @@ pub(crate) async fn tombstones(
     call: RestRequest,
 ) -> HandlerResult {
     let page = pagination::page(&call)?;
-    let seen = dispatcher.dispatch(&call.request, &ListTombstones { page }).await?;
-    let index = seen.index;
-    Reply::from_read(seen, |TombstonePage { cluster, lineage, tombstones, last, has_phases }| {
-        Reply::json(&wire::Tombstones {
-            version: has_phases.then_some(wire::Tombstones::VERSION),
-            index,
-            cluster_id: cluster.to_string(),
-            lineage_id: lineage.to_string(),
-            tombstones: tombstones.iter().map(to_response).collect(),
-            next_page_token: pagination::token(last),
-        })
-    })
+    let response = dispatcher.dispatch(&call.request, &ListTombstones { page }).await?;
+    let index = response.index;
+    Reply::from_read(
+        response,
+        |TombstonePage { cluster, lineage, tombstones, last, has_phases }| {
+            Reply::json(&wire::Tombstones {
+                version: has_phases.then_some(wire::Tombstones::VERSION),
+                index,
+                cluster_id: cluster.to_string(),
+                lineage_id: lineage.to_string(),
+                tombstones: tombstones.iter().map(to_response).collect(),
+                next_page_token: pagination::token(last),
+            })
+        },
+    )
 }
 
 fn to_response(tombstone: &Tombstone) -> wire::Tombstone {

@@ -23,7 +23,9 @@ pub(crate) async fn pin(dispatcher: Dispatcher<Services>, call: RestRequest) -> 
     let (statement, signatures) = (statement.0, signatures.0);
     let pinned =
         dispatcher.dispatch(&call.request, &PinRecoveryKit { statement, signatures }).await?;
-    Reply::from_change(pinned, |kit| Ok(Reply::json(&bare(kit))?.status(StatusCode::CREATED)))
+    Reply::from_change(pinned, |kit| {
+        Ok(Reply::json(&statement_response(kit))?.status(StatusCode::CREATED))
+    })
 }
 
 pub(crate) async fn drop(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
@@ -41,11 +43,11 @@ fn to_response(view: KitView) -> wire::RecoveryKit {
     wire::RecoveryKit {
         pinned_at: Some(render::time(view.pinned_at)),
         escrow: view.escrow.into_iter().map(escrow).collect(),
-        ..bare(view.statement)
+        ..statement_response(view.statement)
     }
 }
 
-fn bare(kit: KitStatement) -> wire::RecoveryKit {
+fn statement_response(kit: KitStatement) -> wire::RecoveryKit {
     wire::RecoveryKit {
         id: kit.id.to_string(),
         fingerprint: kit.fingerprint(),

@@ -19,8 +19,8 @@ pub(crate) async fn rotate_kek(
     let changed = dispatcher.dispatch(&call.request, &RotateKek {}).await?;
     // The number of key versions to rewrap is only informational, so a failed read must not fail
     // the rotation.
-    let shown = dispatcher.dispatch(&call.request, &ShowCluster {}).await;
-    let total = shown.map_or(0, |seen| seen.value.kek.total);
+    let status = dispatcher.dispatch(&call.request, &ShowCluster {}).await;
+    let total = status.map_or(0, |response| response.value.kek.total);
     Reply::from_change(changed, |epoch| {
         Reply::json(&wire::Kek {
             epoch: epoch.epoch.0,
@@ -42,15 +42,15 @@ pub(crate) async fn show_operators(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    Reply::from_read(dispatcher.dispatch(&call.request, &ShowOperators {}).await?, |seen| {
+    Reply::from_read(dispatcher.dispatch(&call.request, &ShowOperators {}).await?, |response| {
         let bytes = |list: Vec<Vec<u8>>| list.into_iter().map(Into::into).collect();
         Reply::json(&wire::ClusterOperators {
-            lineage_id: seen.lineage.to_string(),
-            number: seen.number,
-            operators: seen.operators.keys.iter().map(|key| key.to_vec().into()).collect(),
-            threshold: seen.operators.threshold.into(),
-            members: bytes(seen.members),
-            recovery_kits: bytes(seen.kits),
+            lineage_id: response.lineage.to_string(),
+            number: response.number,
+            operators: response.operators.keys.iter().map(|key| key.to_vec().into()).collect(),
+            threshold: response.operators.threshold.into(),
+            members: bytes(response.members),
+            recovery_kits: bytes(response.kits),
         })
     })
 }
@@ -96,6 +96,6 @@ pub(crate) async fn drop_former_ca(
 
 pub(crate) async fn snapshot(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     call.no_body()?;
-    let seen = dispatcher.dispatch(&call.request, &MakeSnapshot {}).await?;
-    Reply::from_read(seen, |index| Reply::json(&wire::Snapshot { index }))
+    let response = dispatcher.dispatch(&call.request, &MakeSnapshot {}).await?;
+    Reply::from_read(response, |index| Reply::json(&wire::Snapshot { index }))
 }

@@ -44,8 +44,8 @@ pub(crate) async fn create_join_token(
 /// Lists the join requests that are waiting for an operator's approval.
 pub(crate) async fn joins(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     Reply::from_read(dispatcher.dispatch(&call.request, &ListJoins {}).await?, |joins| {
-        let waits = |(join, _): &(Join, _)| join.status == JoinStatus::AwaitingApproval;
-        let waiting = joins.into_iter().filter(waits);
+        let is_waiting = |(join, _): &(Join, _)| join.status == JoinStatus::AwaitingApproval;
+        let waiting = joins.into_iter().filter(is_waiting);
         Reply::json(&wire::Joins { joins: waiting.map(join_response).collect() })
     })
 }
@@ -85,7 +85,9 @@ pub(crate) async fn approve(dispatcher: Dispatcher<Services>, call: RestRequest)
     let wire::Approve { statement, signature } = call.json()?;
     let node = call.node_id()?;
     let (statement, signatures) = (statement.0, signature.0);
-    member(dispatcher.dispatch(&call.request, &ApproveJoin { node, statement, signatures }).await?)
+    member_reply(
+        dispatcher.dispatch(&call.request, &ApproveJoin { node, statement, signatures }).await?,
+    )
 }
 
 pub(crate) async fn remove_node(
@@ -100,17 +102,20 @@ pub(crate) async fn remove_node(
 }
 
 /// Lists the key versions that an attacker with a node's lost HSM and its Raft log can unwrap.
-pub(crate) async fn exposed(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+pub(crate) async fn exposed_versions(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
     let page = pagination::page(&call)?;
     let node = call.node_id()?;
-    let seen = dispatcher.dispatch(&call.request, &ListExposedVersions { node, page }).await?;
-    Reply::from_read(seen, |(versions, last)| {
-        let versions = versions.into_iter().map(|one| wire::ExposedVersion {
-            primary: one.key.primary == one.version,
-            namespace: one.key.namespace.into(),
-            key: one.key.name.into(),
-            version: one.version.0,
-            state: render::version_state(one.state),
+    let response = dispatcher.dispatch(&call.request, &ListExposedVersions { node, page }).await?;
+    Reply::from_read(response, |(versions, last)| {
+        let versions = versions.into_iter().map(|entry| wire::ExposedVersion {
+            primary: entry.key.primary == entry.version,
+            namespace: entry.key.namespace.into(),
+            key: entry.key.name.into(),
+            version: entry.version.0,
+            state: render::version_state(entry.state),
         });
         let next_page_token = pagination::token(last);
         Reply::json(&wire::ExposedVersions { versions: versions.collect(), next_page_token })
@@ -120,13 +125,13 @@ pub(crate) async fn exposed(dispatcher: Dispatcher<Services>, call: RestRequest)
 pub(crate) async fn cordon(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     call.no_body()?;
     let node = call.node_id()?;
-    member(dispatcher.dispatch(&call.request, &CordonNode { node }).await?)
+    member_reply(dispatcher.dispatch(&call.request, &CordonNode { node }).await?)
 }
 
 pub(crate) async fn uncordon(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     call.no_body()?;
     let node = call.node_id()?;
-    member(dispatcher.dispatch(&call.request, &UncordonNode { node }).await?)
+    member_reply(dispatcher.dispatch(&call.request, &UncordonNode { node }).await?)
 }
 
 pub(crate) async fn transfer_leader(
@@ -135,8 +140,8 @@ pub(crate) async fn transfer_leader(
 ) -> HandlerResult {
     let wire::TransferLeader { to } = call.json_or_default()?;
     let to = to.map(NodeId);
-    let seen = dispatcher.dispatch(&call.request, &TransferLeader { to }).await?;
-    Reply::from_read(seen, |to| Reply::json(&wire::TransferLeader { to: Some(to.0) }))
+    let response = dispatcher.dispatch(&call.request, &TransferLeader { to }).await?;
+    Reply::from_read(response, |to| Reply::json(&wire::TransferLeader { to: Some(to.0) }))
 }
 
 fn new_join_token(body: wire::CreateJoinToken) -> Result<NewJoinToken, ApiError> {
@@ -147,8 +152,8 @@ fn new_join_token(body: wire::CreateJoinToken) -> Result<NewJoinToken, ApiError>
         ));
     }
     for (field, name) in [("name", &body.name), ("zone", &body.zone)] {
-        let fits = name.iter().try_for_each(|name| NodeName::new(name).map(drop));
-        fits.map_err(|error| ApiError::invalid(format!("`{field}` {error}")))?;
+        let validation = name.iter().try_for_each(|name| NodeName::new(name).map(drop));
+        validation.map_err(|error| ApiError::invalid(format!("`{field}` {error}")))?;
     }
     Ok(NewJoinToken {
         name: body.name,
@@ -187,7 +192,7 @@ fn join_response((join, enrolment): (Join, Option<Enrolment>)) -> wire::Join {
     }
 }
 
-fn member(changed: ChangeResponse<Member>) -> HandlerResult {
+fn member_reply(changed: ChangeResponse<Member>) -> HandlerResult {
     Reply::from_change(changed, |member| {
         Reply::json(&wire::NodeStatus {
             id: member.node.0,

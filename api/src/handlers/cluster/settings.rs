@@ -128,7 +128,7 @@ fn hosts(names: &[String]) -> Result<BTreeSet<String>, ApiError> {
     }
     let host = |(at, name): (usize, &String)| {
         canonical(name)
-            .map_err(|why| ApiError::invalid(format!("`certificate_names[{at}]`: {why}")))
+            .map_err(|reason| ApiError::invalid(format!("`certificate_names[{at}]`: {reason}")))
     };
     names.iter().enumerate().map(host).collect()
 }

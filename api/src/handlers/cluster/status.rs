@@ -25,7 +25,7 @@ pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) ->
     })
 }
 
-fn installation(status: AutoBootstrapStatus) -> wire::Installation {
+fn auto_bootstrap(status: AutoBootstrapStatus) -> wire::Installation {
     wire::Installation {
         operator_key_made: status.operator_made,
         first_token_waits: status.first_token_waits,
@@ -67,12 +67,12 @@ fn to_response(status: ClusterStatus) -> wire::ClusterStatus {
         survives: wire::Survives { nodes: status.survives.nodes, zones: status.survives.zones },
         audit_copies: status
             .audit
-            .map(|audit| audit.missing.values().map(|holes| u32::from(holes.is_empty())).sum()),
+            .map(|audit| audit.missing.values().map(|gaps| u32::from(gaps.is_empty())).sum()),
         recovery_kits: status.kits.into_iter().map(kits::summary).collect(),
         succession: status.succession.map(succession),
         backups: status.backups.map(backups),
         exposures: status.exposures.into_iter().map(exposure).collect(),
-        installation: status.installation.map(installation),
+        installation: status.installation.map(auto_bootstrap),
         exposed_keys: status.exposed_keys.into_iter().map(key_to_rotate).collect(),
         keys_to_rotate: status.left_out.into_iter().map(key_to_rotate).collect(),
         last_destruction: status.destroyed.map(|(at, remains)| wire::LastDestruction {
@@ -87,9 +87,9 @@ fn key_to_rotate((namespace, name): (model_types::Namespace, String)) -> wire::K
 }
 
 fn format_switch(switch: FormatSwitch) -> wire::FormatSwitch {
-    let wait = |(node, holdup): (NodeId, UpgradeBlocker)| wire::FormatWait {
+    let wait = |(node, blocker): (NodeId, UpgradeBlocker)| wire::FormatWait {
         node: node.0,
-        reason: match holdup {
+        reason: match blocker {
             UpgradeBlocker::Absent => wire::FormatWaitReason::NoAnswer,
             UpgradeBlocker::ReadsOlder => wire::FormatWaitReason::ReadsOlder,
         },
@@ -100,33 +100,33 @@ fn format_switch(switch: FormatSwitch) -> wire::FormatSwitch {
     }
 }
 
-fn recovery(found: NodeRecovery) -> wire::NodeRecovery {
+fn recovery(report: NodeRecovery) -> wire::NodeRecovery {
     wire::NodeRecovery {
-        path: match found.path {
+        path: match report.path {
             RecoveryPath::Created => wire::RecoveryPath::Created,
             RecoveryPath::Whole => wire::RecoveryPath::Whole,
             RecoveryPath::FromSnapshot => wire::RecoveryPath::FromSnapshot,
             RecoveryPath::FromLog => wire::RecoveryPath::FromLog,
             RecoveryPath::FromPeer => wire::RecoveryPath::FromPeer,
         },
-        reason: found.quarantined,
-        quarantine: found.in_quarantine,
+        reason: report.quarantined,
+        quarantine: report.in_quarantine,
     }
 }
 
-fn succession(before: model::Succession) -> wire::Succession {
+fn succession(origin: model::Succession) -> wire::Succession {
     wire::Succession {
-        cause: match before.cause {
+        cause: match origin.cause {
             model::SuccessionCause::Restored => wire::SuccessionCause::Restored,
             model::SuccessionCause::Recovered => wire::SuccessionCause::Recovered,
         },
-        from_cluster_id: before.from.to_string(),
-        from_index: before.index,
-        at: render::time(before.at),
-        reason: before.reason,
-        keys: before.rotation.keys,
-        rotated: before.rotation.passed,
-        rotated_at: before.rotation.finished_at.map(render::time),
+        from_cluster_id: origin.from.to_string(),
+        from_index: origin.index,
+        at: render::time(origin.at),
+        reason: origin.reason,
+        keys: origin.rotation.keys,
+        rotated: origin.rotation.passed,
+        rotated_at: origin.rotation.finished_at.map(render::time),
     }
 }
 
@@ -138,7 +138,7 @@ fn backups(view: BackupView) -> wire::BackupStatus {
         bytes: last.map(|last| last.bytes),
         node: node.map(|node| node.0),
         running: view.running.map(|node| node.0),
-        failure: view.failed.map(|(node, why)| format!("node {node}: {why}")),
+        failure: view.failed.map(|(node, reason)| format!("node {node}: {reason}")),
     }
 }
 
@@ -155,17 +155,17 @@ fn exposure(ExposureView { exposure, versions }: ExposureView) -> wire::Exposure
     }
 }
 
-fn outgoing(one: OutgoingEpoch) -> wire::OutgoingEpoch {
+fn outgoing(epoch: OutgoingEpoch) -> wire::OutgoingEpoch {
     let ids = |nodes: Vec<NodeId>| nodes.into_iter().map(|node| node.0).collect();
     wire::OutgoingEpoch {
-        epoch: one.epoch.0,
-        state: render::kek_state(one.state),
-        versions: one.versions,
-        damaged: one.damaged,
-        slots: one.slots,
-        held_by: ids(one.held_by),
-        kept_by: ids(one.kept_by),
-        in_backup: one.in_backup,
+        epoch: epoch.epoch.0,
+        state: render::kek_state(epoch.state),
+        versions: epoch.versions,
+        damaged: epoch.damaged,
+        slots: epoch.slots,
+        held_by: ids(epoch.held_by),
+        kept_by: ids(epoch.kept_by),
+        in_backup: epoch.in_backup,
     }
 }
 
@@ -186,7 +186,7 @@ fn kek(status: KekStatus) -> wire::Kek {
     }
 }
 
-fn node(view: NodeView, format_max: Option<u16>, found: Option<NodeRecovery>) -> wire::NodeStatus {
+fn node(view: NodeView, format_max: Option<u16>, report: Option<NodeRecovery>) -> wire::NodeStatus {
     // A learner that does not respond must not be counted as a lost voter.
     let mut role = (view.role == model_types::MemberRole::Learner).then_some(wire::Role::Learner);
     let (mut phase, mut hsm, mut applied_index, mut digest) = (None, None, None, None);
@@ -220,7 +220,7 @@ fn node(view: NodeView, format_max: Option<u16>, found: Option<NodeRecovery>) ->
         state_digest: digest,
         storage: view.storage.map(sys::storage),
         format_max: format_max.map(u32::from),
-        recovery: found.map(recovery),
+        recovery: report.map(recovery),
         leaving: None,
         audit: None,
     }

@@ -19,7 +19,7 @@ pub(crate) async fn agree(dispatcher: Dispatcher<Services>, call: RestRequest) -
     })?;
     let item = AgreeItem { public_key, version: body.version.map(Version) };
     let recipient = recipient(body.recipient.as_ref(), b"", "")?;
-    shared(dispatcher.dispatch(&call.request, &Agree { name, item, recipient }).await?)
+    shared_secret_reply(dispatcher.dispatch(&call.request, &Agree { name, item, recipient }).await?)
 }
 
 pub(crate) async fn encapsulate(
@@ -28,7 +28,7 @@ pub(crate) async fn encapsulate(
 ) -> HandlerResult {
     let (name, body) = (call.key_name()?, call.json_or_default::<wire::Encapsulate>()?);
     let recipient = recipient(body.recipient.as_ref(), b"", "")?;
-    shared(dispatcher.dispatch(&call.request, &Encapsulate { name, recipient }).await?)
+    shared_secret_reply(dispatcher.dispatch(&call.request, &Encapsulate { name, recipient }).await?)
 }
 
 pub(crate) async fn decapsulate(
@@ -42,10 +42,12 @@ pub(crate) async fn decapsulate(
         version: body.version.map(Version),
         accept_compromised: body.accept_compromised,
     };
-    shared(dispatcher.dispatch(&call.request, &Decapsulate { name, item, recipient }).await?)
+    shared_secret_reply(
+        dispatcher.dispatch(&call.request, &Decapsulate { name, item, recipient }).await?,
+    )
 }
 
-fn shared(result: OperationResult) -> HandlerResult {
+fn shared_secret_reply(result: OperationResult) -> HandlerResult {
     with_secret(result, |result, shared_secret, sealed| wire::SharedSecret {
         shared_secret,
         sealed,

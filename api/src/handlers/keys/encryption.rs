@@ -24,9 +24,9 @@ use crate::response::reply::Reply;
 
 pub(crate) async fn encrypt(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
-    let BatchItems { items, form } = BatchItems::read(&call, |item: wire::Encrypt, at| {
-        limit(at, "plaintext", item.plaintext.len(), PLAINTEXT_MAX)?;
-        limit(at, "aad", item.aad.0.len(), AAD_MAX)?;
+    let BatchItems { items, form } = BatchItems::read(&call, |item: wire::Encrypt, prefix| {
+        check_size(prefix, "plaintext", item.plaintext.len(), PLAINTEXT_MAX)?;
+        check_size(prefix, "aad", item.aad.0.len(), AAD_MAX)?;
         let plaintext = SecretBytes::from_zeroizing(item.plaintext.into_zeroizing());
         Ok(EncryptItem {
             plaintext,
@@ -36,7 +36,7 @@ pub(crate) async fn encrypt(dispatcher: Dispatcher<Services>, call: RestRequest)
         })
     })?;
     let results = dispatcher.dispatch(&call.request, &Encrypt { name, items }).await?;
-    form.json(results, encrypted, &call)
+    form.json(results, to_ciphertext, &call)
 }
 
 pub(crate) async fn reencrypt(
@@ -44,9 +44,9 @@ pub(crate) async fn reencrypt(
     call: RestRequest,
 ) -> HandlerResult {
     let name = call.key_name()?;
-    let BatchItems { items, form } = BatchItems::read(&call, |item: wire::Reencrypt, at| {
-        limit(at, "aad", item.aad.0.len(), AAD_MAX)?;
-        limit(at, "to_aad", item.to_aad.as_ref().map_or(0, |aad| aad.0.len()), AAD_MAX)?;
+    let BatchItems { items, form } = BatchItems::read(&call, |item: wire::Reencrypt, prefix| {
+        check_size(prefix, "aad", item.aad.0.len(), AAD_MAX)?;
+        check_size(prefix, "to_aad", item.to_aad.as_ref().map_or(0, |aad| aad.0.len()), AAD_MAX)?;
         Ok(ReencryptItem {
             from: DecryptItem {
                 ciphertext: item.ciphertext.0,
@@ -59,7 +59,7 @@ pub(crate) async fn reencrypt(
         })
     })?;
     let results = dispatcher.dispatch(&call.request, &Reencrypt { name, items }).await?;
-    form.json(results, encrypted, &call)
+    form.json(results, to_ciphertext, &call)
 }
 
 /// Decrypts with the key that the URL path names.
@@ -85,9 +85,9 @@ type DecryptItems = (Vec<DecryptItem>, Vec<Option<Recipient>>, ResponseForm);
 fn parse_decrypt_items(call: &RestRequest) -> Result<DecryptItems, ApiError> {
     let mut recipients = Vec::new();
     let BatchItems { items, form } =
-        BatchItems::read(call, |item: wire::recipient::Decrypt, at| {
-            limit(at, "aad", item.aad.0.len(), AAD_MAX)?;
-            recipients.push(recipient(item.recipient.as_ref(), &item.aad.0, at)?);
+        BatchItems::read(call, |item: wire::recipient::Decrypt, prefix| {
+            check_size(prefix, "aad", item.aad.0.len(), AAD_MAX)?;
+            recipients.push(recipient(item.recipient.as_ref(), &item.aad.0, prefix)?);
             Ok(DecryptItem {
                 ciphertext: item.ciphertext.0,
                 aad: item.aad.0,
@@ -104,7 +104,7 @@ fn render_plaintexts(
     form: ResponseForm,
     call: &RestRequest,
 ) -> HandlerResult {
-    let size = results.iter().flatten().map(size_of).sum();
+    let size = results.iter().flatten().map(result_json_size).sum();
     let plaintext =
         |OperationResult { secret, key, version, is_compromised, .. }: OperationResult| Plaintext {
             secret: render_secret(&secret.expect("a decryption result contains a plaintext")),
@@ -118,7 +118,7 @@ fn render_plaintexts(
 pub(crate) async fn data_key(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
     let body: DataKeyRequest = call.json()?;
-    limit("", "aad", body.aad.0.len(), AAD_MAX)?;
+    check_size("", "aad", body.aad.0.len(), AAD_MAX)?;
     let recipient = recipient(body.recipient.as_ref(), &body.aad.0, "")?;
     let bits = u16::try_from(body.bits).map_err(|_| {
         let bits = body.bits;
@@ -127,7 +127,8 @@ pub(crate) async fn data_key(dispatcher: Dispatcher<Services>, call: RestRequest
     let (aad, wrapped_only) = (body.aad.0, body.wrapped_only);
     let request = MakeDataKey { name, bits, aad, recipient, wrapped_only };
     let generated = dispatcher.dispatch(&call.request, &request).await?;
-    let (size, secret) = (size_of(&generated), generated.secret.as_ref().map(render_secret));
+    let (size, secret) =
+        (result_json_size(&generated), generated.secret.as_ref().map(render_secret));
     let ciphertext = generated.bytes.into();
     Reply::secret(
         &DataKey { secret, ciphertext, key: generated.key, version: generated.version.0 },
@@ -141,7 +142,7 @@ pub(crate) async fn data_key_pair(
 ) -> HandlerResult {
     let name = call.key_name()?;
     let wire::DataKeyPairRequest { algorithm, aad, wrapped_only, recipient: to } = call.json()?;
-    limit("", "aad", aad.0.len(), AAD_MAX)?;
+    check_size("", "aad", aad.0.len(), AAD_MAX)?;
     let recipient = recipient(to.as_ref(), b"", "")?;
     let request = MakeDataKeyPair { name, algorithm, aad: aad.0, recipient, wrapped_only };
     with_secret(
@@ -167,25 +168,25 @@ pub(crate) async fn random(dispatcher: Dispatcher<Services>, call: RestRequest) 
     }
     let recipient = recipient(body.recipient.as_ref(), b"", "")?;
     let request = DrawRandom { bytes: body.bytes as usize, recipient };
-    let drawn = dispatcher.dispatch(&call.request, &request).await?;
-    let answer = match render_secret(&drawn) {
+    let random_bytes = dispatcher.dispatch(&call.request, &request).await?;
+    let response = match render_secret(&random_bytes) {
         PlaintextOrSealed::Plaintext(random) => Random::Random(random),
         PlaintextOrSealed::Sealed(sealed) => Random::Sealed(sealed),
     };
-    Reply::secret(&answer, json_size(length(&drawn), 0))
+    Reply::secret(&response, json_size(secret_len(&random_bytes), 0))
 }
 
 pub(crate) fn recipient(
     key: Option<&Bytes64>,
     aad: &[u8],
-    at: &str,
+    prefix: &str,
 ) -> Result<Option<Recipient>, ApiError> {
     let Some(Bytes64(key)) = key else { return Ok(None) };
     if crypto::seal::recipient_algorithm(key.len()).is_none() {
-        let got = key.len();
+        let actual_len = key.len();
         return Err(ApiError::invalid(format!(
-            "`{at}recipient` must be an X25519 key of 32 bytes, or a raw ML-KEM or X-Wing key, \
-             but has {got} bytes"
+            "`{prefix}recipient` must be an X25519 key of 32 bytes, or a raw ML-KEM or X-Wing key, \
+             but has {actual_len} bytes"
         )));
     }
     Ok(Some(Recipient::new(key.clone(), aad)))
@@ -197,7 +198,7 @@ pub(crate) fn with_secret<T: Serialize>(
     mut result: OperationResult,
     render: impl FnOnce(OperationResult, Option<SecretBase64>, Option<Bytes64>) -> T,
 ) -> HandlerResult {
-    let (size, secret) = (size_of(&result), result.secret.take());
+    let (size, secret) = (result_json_size(&result), result.secret.take());
     let (plain, sealed) = match secret.as_ref().map(render_secret) {
         Some(PlaintextOrSealed::Plaintext(plain)) => (Some(plain), None),
         Some(PlaintextOrSealed::Sealed(sealed)) => (None, Some(sealed)),
@@ -206,8 +207,8 @@ pub(crate) fn with_secret<T: Serialize>(
     Reply::secret(&render(result, plain, sealed), size)
 }
 
-fn size_of(result: &OperationResult) -> usize {
-    let secret = result.secret.as_ref().map_or(0, length);
+fn result_json_size(result: &OperationResult) -> usize {
+    let secret = result.secret.as_ref().map_or(0, secret_len);
     json_size(secret + result.bytes.len() + result.public_key.len(), result.key.len())
 }
 
@@ -221,14 +222,14 @@ fn render_secret(secret: &SecretOutput) -> PlaintextOrSealed {
     }
 }
 
-fn length(secret: &SecretOutput) -> usize {
+fn secret_len(secret: &SecretOutput) -> usize {
     match secret {
         SecretOutput::Plain(secret) => secret.len(),
         SecretOutput::Sealed(sealed) => sealed.len(),
     }
 }
 
-fn encrypted(
+fn to_ciphertext(
     OperationResult { bytes, key, version, is_compromised, .. }: OperationResult,
 ) -> Ciphertext {
     Ciphertext { ciphertext: bytes.into(), key, version: version.0, compromised: is_compromised }
@@ -241,11 +242,18 @@ fn json_size(bytes: usize, name: usize) -> usize {
 }
 
 /// Fails if a field is longer than `max` bytes. The error names the field, with its batch prefix.
-pub(crate) fn limit(at: &str, field: &str, got: usize, max: usize) -> Result<(), ApiError> {
-    if got <= max {
+pub(crate) fn check_size(
+    prefix: &str,
+    field: &str,
+    actual_len: usize,
+    max: usize,
+) -> Result<(), ApiError> {
+    if actual_len <= max {
         return Ok(());
     }
-    Err(ApiError::invalid(format!("`{at}{field}` has {got} bytes, at most {max} are allowed")))
+    Err(ApiError::invalid(format!(
+        "`{prefix}{field}` has {actual_len} bytes, at most {max} are allowed"
+    )))
 }
 
 #[cfg(test)]
@@ -261,8 +269,8 @@ mod tests {
 
     #[test]
     fn a_size_error_states_the_size_and_the_limit() {
-        assert!(limit("", "aad", 4, 4).is_ok());
-        let invalid = limit("batch[1].", "aad", 5, 4).unwrap_err();
+        assert!(check_size("", "aad", 4, 4).is_ok());
+        let invalid = check_size("batch[1].", "aad", 5, 4).unwrap_err();
         assert_eq!(detail(invalid), "`batch[1].aad` has 5 bytes, at most 4 are allowed");
     }
 

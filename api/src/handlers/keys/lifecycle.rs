@@ -15,13 +15,13 @@ macro_rules! steps {
             pub(crate) async fn $key_handler(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
                 call.no_body()?;
                 let name = call.key_name()?;
-                manage::changed(dispatcher.dispatch(&call.request, &requests::$key_request { name }).await)
+                manage::change_reply(dispatcher.dispatch(&call.request, &requests::$key_request { name }).await)
             }
 
             pub(crate) async fn $version_handler(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
                 call.no_body()?;
                 let (name, version) = (call.key_name()?, call.version()?);
-                versions::changed(dispatcher.dispatch(&call.request, &requests::$version_request { name, version }).await)
+                versions::change_reply(dispatcher.dispatch(&call.request, &requests::$version_request { name, version }).await)
             }
         )+
     };
@@ -40,8 +40,8 @@ pub(crate) async fn compromise_key(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    let (name, report) = (call.key_name()?, report(&call)?);
-    manage::changed(
+    let (name, report) = (call.key_name()?, parse_compromise_report(&call)?);
+    manage::change_reply(
         dispatcher.dispatch(&call.request, &requests::CompromiseKey { name, report }).await,
     )
 }
@@ -50,8 +50,9 @@ pub(crate) async fn compromise_version(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    let (name, version, report) = (call.key_name()?, call.version()?, report(&call)?);
-    versions::changed(
+    let (name, version, report) =
+        (call.key_name()?, call.version()?, parse_compromise_report(&call)?);
+    versions::change_reply(
         dispatcher
             .dispatch(&call.request, &requests::CompromiseVersion { name, version, report })
             .await,
@@ -65,10 +66,10 @@ pub(crate) async fn accept_exposure(
     let (name, wire::AcceptExposure { reason }) = (call.key_name()?, call.json()?);
     let (patch, life) = Default::default();
     let request = requests::UpdateKey { name, patch, life, accept_exposure: Some(reason) };
-    manage::changed(dispatcher.dispatch(&call.request, &request).await)
+    manage::change_reply(dispatcher.dispatch(&call.request, &request).await)
 }
 
-fn report(call: &RestRequest) -> Result<CompromiseReport, ApiError> {
+fn parse_compromise_report(call: &RestRequest) -> Result<CompromiseReport, ApiError> {
     let wire::CompromiseRequest { reason, occurred_at } = call.json()?;
     Ok(CompromiseReport { reason, occurred_at: occurred_at.map(render::date) })
 }
@@ -80,7 +81,7 @@ pub(crate) async fn schedule_key_destruction(
     let name = call.key_name()?;
     let wire::ScheduleDestruction { after, force } = call.json_or_default()?;
     let request = requests::ScheduleKeyDestruction { name, after: after.map(render::span), force };
-    manage::changed(dispatcher.dispatch(&call.request, &request).await)
+    manage::change_reply(dispatcher.dispatch(&call.request, &request).await)
 }
 
 pub(crate) async fn schedule_version_destruction(
@@ -90,5 +91,5 @@ pub(crate) async fn schedule_version_destruction(
     let wire::ScheduleDestruction { after, force } = call.json_or_default()?;
     let (name, version, after) = (call.key_name()?, call.version()?, after.map(render::span));
     let request = requests::ScheduleVersionDestruction { name, version, after, force };
-    versions::changed(dispatcher.dispatch(&call.request, &request).await)
+    versions::change_reply(dispatcher.dispatch(&call.request, &request).await)
 }

@@ -54,7 +54,7 @@ pub(crate) const LIST: &[Parameter] =
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let new = new_key(call.json()?)?;
-    Ok(changed(dispatcher.dispatch(&call.request, &CreateKey { new }).await)?
+    Ok(change_reply(dispatcher.dispatch(&call.request, &CreateKey { new }).await)?
         .status(StatusCode::CREATED))
 }
 
@@ -104,26 +104,26 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
         None => Err(ApiError::malformed("`label` must have the form `name:value`")),
     });
     let filter = KeyFilter {
-        state: word(&call, &STATE)?,
-        algorithm: word(&call, &ALGORITHM)?,
+        state: parse_enum_parameter(&call, &STATE)?,
+        algorithm: parse_enum_parameter(&call, &ALGORITHM)?,
         label: label.transpose()?,
         owner: call.parameter(OWNER.name).map(str::to_owned),
-        order: word(&call, &ORDER)?.unwrap_or_default(),
+        order: parse_enum_parameter(&call, &ORDER)?.unwrap_or_default(),
     };
     let page = pagination::page(&call)?;
-    let seen = dispatcher.dispatch(&call.request, &ListKeys { filter, page }).await?;
-    Reply::from_read(seen, |(keys, last)| {
+    let response = dispatcher.dispatch(&call.request, &ListKeys { filter, page }).await?;
+    Reply::from_read(response, |(keys, last)| {
         let keys = keys.into_iter().map(render::key).collect();
         Reply::json(&wire::Keys { keys, next_page_token: pagination::token(last) })
     })
 }
 
-fn word<T: FromStr<Err = UnknownWord>>(
+fn parse_enum_parameter<T: FromStr<Err = UnknownWord>>(
     call: &RestRequest,
-    of: &Parameter,
+    parameter: &Parameter,
 ) -> Result<Option<T>, ApiError> {
-    let word = call.parameter(of.name).map(str::parse).transpose();
-    word.map_err(|error| ApiError::malformed(format!("`{}`: {error}", of.name)))
+    let value = call.parameter(parameter.name).map(str::parse).transpose();
+    value.map_err(|error| ApiError::malformed(format!("`{}`: {error}", parameter.name)))
 }
 
 pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
@@ -134,7 +134,7 @@ pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let body = call.json()?;
     let (life, patch, name) = (life_patch(&body), key_patch(body)?, call.key_name()?);
-    changed(
+    change_reply(
         dispatcher
             .dispatch(&call.request, &UpdateKey { name, patch, life, accept_exposure: None })
             .await,
@@ -144,7 +144,7 @@ pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) 
 pub(crate) async fn rotate(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let wire::RotateKey { stage } = call.json_or_default()?;
     let name = call.key_name()?;
-    changed(dispatcher.dispatch(&call.request, &RotateKey { name, stage }).await)
+    change_reply(dispatcher.dispatch(&call.request, &RotateKey { name, stage }).await)
 }
 
 pub(crate) async fn set_primary(
@@ -153,18 +153,18 @@ pub(crate) async fn set_primary(
 ) -> HandlerResult {
     let wire::SetPrimary { version } = call.json()?;
     let (name, version) = (call.key_name()?, Version(version));
-    changed(dispatcher.dispatch(&call.request, &SetPrimary { name, version }).await)
+    change_reply(dispatcher.dispatch(&call.request, &SetPrimary { name, version }).await)
 }
 
-pub(crate) fn changed(
+pub(crate) fn change_reply(
     outcome: Result<ChangeResponse<KeyDetails>, gateway::GatewayError>,
 ) -> HandlerResult {
     Reply::from_change(outcome?, to_response)
 }
 
-fn to_response(seen: KeyDetails) -> HandlerResult {
-    let revision = seen.key.revision.0;
-    Ok(Reply::json(&render::key(seen))?.with_revision(revision))
+fn to_response(response: KeyDetails) -> HandlerResult {
+    let revision = response.key.revision.0;
+    Ok(Reply::json(&render::key(response))?.with_revision(revision))
 }
 
 fn life_patch(body: &wire::UpdateKey) -> LifecyclePatch {
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_merge_patch_says_keep_clear_or_set() {
+    fn a_merge_patch_keeps_clears_or_sets() {
         assert_eq!(patched("{}").unwrap(), KeyPatch::default());
         let cleared = patched(
             r#"{"description":null,"labels":null,"rotation":null,"deletion_protection":null}"#,

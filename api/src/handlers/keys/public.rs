@@ -51,8 +51,11 @@ pub(crate) async fn public_key(
 }
 
 pub(crate) async fn jwks(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let keys =
-        dispatcher.published(&call.request.namespace)?.iter().flat_map(jwk::set_entries).collect();
+    let keys = dispatcher
+        .published_keys(&call.request.namespace)?
+        .iter()
+        .flat_map(jwk::set_entries)
+        .collect();
     Ok(Reply { max_age: Some(JWKS_SECONDS), ..Reply::json(&wire::Jwks { keys })? })
 }
 

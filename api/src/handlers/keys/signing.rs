@@ -9,7 +9,7 @@ use gateway::{
 use model_types::{Encoding, HashAlgorithm, Version};
 use wire::PLAINTEXT_MAX;
 
-use crate::handlers::keys::encryption::limit;
+use crate::handlers::keys::encryption::check_size;
 use crate::parse::batch::BatchItems;
 use crate::parse::request::RestRequest;
 use crate::problem::ApiError;
@@ -18,7 +18,7 @@ use crate::response::reply::Reply;
 
 pub(crate) async fn sign(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
-    let BatchItems { items, form } = BatchItems::read(&call, signed)?;
+    let BatchItems { items, form } = BatchItems::read(&call, to_sign_item)?;
     let request = Sign { name, items };
     let results = dispatcher.dispatch(&call.request, &request).await?;
     let results =
@@ -34,41 +34,45 @@ pub(crate) async fn sign(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 
 pub(crate) async fn verify(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
-    let BatchItems { items, form } = BatchItems::read(&call, |item: wire::Verify, at| {
+    let BatchItems { items, form } = BatchItems::read(&call, |item: wire::Verify, prefix| {
         let wire::Verify { message, digest, scheme, encoding, context, .. } = item;
         let signature = alphabet(encoding).decode(&item.signature).map_err(|_| {
             ApiError::malformed(format!(
-                "`{at}signature` must be standard base64 or, for `jws`, base64url without padding"
+                "`{prefix}signature` must be standard base64 or, for `jws`, base64url without padding"
             ))
         })?;
         Ok(VerifyItem {
-            signed: signed(
+            signed: to_sign_item(
                 wire::Sign { message, digest, scheme, encoding, context }.with_version(None),
-                at,
+                prefix,
             )?,
             signature,
             version: item.version.map(Version),
             accept_compromised: item.accept_compromised,
         })
     })?;
-    form.json(dispatcher.dispatch(&call.request, &Verify { name, items }).await?, verified, &call)
+    form.json(
+        dispatcher.dispatch(&call.request, &Verify { name, items }).await?,
+        to_verification,
+        &call,
+    )
 }
 
-fn signed(item: wire::SignRequest, at: &str) -> Result<SignItem, ApiError> {
-    let what = match (item.message, item.digest) {
+fn to_sign_item(item: wire::SignRequest, prefix: &str) -> Result<SignItem, ApiError> {
+    let input = match (item.message, item.digest) {
         (Some(message), None) => {
-            limit(at, "message", message.0.len(), PLAINTEXT_MAX)?;
+            check_size(prefix, "message", message.0.len(), PLAINTEXT_MAX)?;
             Signable::Message(message.0)
         }
         (None, Some(digest)) => Signable::Digest(digest.0),
         (None, None) | (Some(_), Some(_)) => {
             return Err(ApiError::malformed(format!(
-                "expected one of `{at}message` and `{at}digest`"
+                "expected one of `{prefix}message` and `{prefix}digest`"
             )));
         }
     };
     Ok(SignItem {
-        what,
+        what: input,
         scheme: item.scheme,
         encoding: item.encoding,
         context: item.context.0,
@@ -80,7 +84,7 @@ fn alphabet(encoding: Option<Encoding>) -> &'static impl Engine {
     if encoding == Some(Encoding::Jws) { &URL_SAFE_NO_PAD } else { &STANDARD }
 }
 
-fn verified(
+fn to_verification(
     OperationResult { is_invalid, is_compromised, key, version, .. }: OperationResult,
 ) -> wire::Verified {
     let valid = !is_invalid;
@@ -89,8 +93,8 @@ fn verified(
 
 pub(crate) async fn mac(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
-    let BatchItems { items, form } = BatchItems::read(&call, |item: wire::MakeMac, at| {
-        limit(at, "message", item.message.0.len(), PLAINTEXT_MAX)?;
+    let BatchItems { items, form } = BatchItems::read(&call, |item: wire::MakeMac, prefix| {
+        check_size(prefix, "message", item.message.0.len(), PLAINTEXT_MAX)?;
         Ok(MacItem { message: item.message.0, version: item.version.map(Version) })
     })?;
     let mac = |OperationResult { bytes, key, version, .. }| wire::Mac {
@@ -106,9 +110,9 @@ pub(crate) async fn verify_mac(
     call: RestRequest,
 ) -> HandlerResult {
     let name = call.key_name()?;
-    let BatchItems { items, form } = BatchItems::read(&call, |item: wire::VerifyMac, at| {
+    let BatchItems { items, form } = BatchItems::read(&call, |item: wire::VerifyMac, prefix| {
         let wire::VerifyMac { message, mac, version, accept_compromised } = item;
-        limit(at, "message", message.0.len(), PLAINTEXT_MAX)?;
+        check_size(prefix, "message", message.0.len(), PLAINTEXT_MAX)?;
         Ok(VerifyMacItem {
             message: message.0,
             mac: mac.0,
@@ -118,7 +122,7 @@ pub(crate) async fn verify_mac(
     })?;
     form.json(
         dispatcher.dispatch(&call.request, &VerifyMac { name, items }).await?,
-        verified,
+        to_verification,
         &call,
     )
 }

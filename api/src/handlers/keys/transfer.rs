@@ -63,7 +63,7 @@ pub(crate) async fn unwrap(dispatcher: Dispatcher<Services>, call: RestRequest) 
         version: body.version.map(Version),
         accept_compromised: body.accept_compromised,
     };
-    material(dispatcher.dispatch(&call.request, &Unwrap { name, item, recipient }).await?)
+    key_material_reply(dispatcher.dispatch(&call.request, &Unwrap { name, item, recipient }).await?)
 }
 
 pub(crate) async fn export(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
@@ -74,14 +74,14 @@ pub(crate) async fn export(dispatcher: Dispatcher<Services>, call: RestRequest) 
         format: body.format,
         accept_compromised: body.accept_compromised,
     };
-    material(
+    key_material_reply(
         dispatcher
             .dispatch(&call.request, &ExportKey { name, item, recipient, under: None })
             .await?,
     )
 }
 
-fn material(result: OperationResult) -> HandlerResult {
+fn key_material_reply(result: OperationResult) -> HandlerResult {
     with_secret(result, |result, key_material, sealed| wire::KeyMaterial {
         key_material,
         sealed,
@@ -117,7 +117,7 @@ pub(crate) async fn import(dispatcher: Dispatcher<Services>, call: RestRequest) 
         expires_at: body.material_expires_at.map(render::date),
         is_new_version: body.new_version,
     };
-    manage::changed(dispatcher.dispatch(&call.request, &ImportKey { name, item }).await)
+    manage::change_reply(dispatcher.dispatch(&call.request, &ImportKey { name, item }).await)
 }
 
 pub(crate) async fn back_up(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
@@ -130,7 +130,7 @@ pub(crate) async fn back_up(dispatcher: Dispatcher<Services>, call: RestRequest)
 pub(crate) async fn restore(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let wire::RestoreKey { backup, name } = call.json()?;
     let name = name.as_deref().map(key_name).transpose()?;
-    manage::changed(
+    manage::change_reply(
         dispatcher.dispatch(&call.request, &RestoreKey { backup: backup.0, name }).await,
     )
 }
@@ -139,6 +139,6 @@ pub(crate) async fn backup_recipient(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    let seen = dispatcher.dispatch(&call.request, &ShowBackupRecipient {}).await?;
-    Reply::from_read(seen, |key| Reply::json(&wire::BackupRecipient { recipient: key.into() }))
+    let response = dispatcher.dispatch(&call.request, &ShowBackupRecipient {}).await?;
+    Reply::from_read(response, |key| Reply::json(&wire::BackupRecipient { recipient: key.into() }))
 }

@@ -13,17 +13,17 @@ use crate::response::reply::Reply;
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let page = pagination::page(&call)?;
     let name = call.key_name()?;
-    let seen = dispatcher.dispatch(&call.request, &ListVersions { name, page }).await?;
-    Reply::from_read(seen, |(versions, last)| {
+    let response = dispatcher.dispatch(&call.request, &ListVersions { name, page }).await?;
+    Reply::from_read(response, |(versions, last)| {
         let versions = versions.iter().map(render::version).collect();
         Reply::json(&wire::Versions { versions, next_page_token: pagination::token(last) })
     })
 }
 
-pub(crate) fn changed(
+pub(crate) fn change_reply(
     outcome: Result<ChangeResponse<VersionDetails>, gateway::GatewayError>,
 ) -> HandlerResult {
-    Reply::from_change(outcome?, |seen| {
-        Ok(Reply::json(&render::version(&seen))?.with_revision(seen.version.revision.0))
+    Reply::from_change(outcome?, |response| {
+        Ok(Reply::json(&render::version(&response))?.with_revision(response.version.revision.0))
     })
 }

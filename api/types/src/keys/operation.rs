@@ -57,14 +57,14 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for ItemsVisitor<T> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Vec<T>, A::Error> {
-        let mut kept = Vec::new();
-        while kept.len() <= BATCH_MAX
+        let mut batch = Vec::new();
+        while batch.len() <= BATCH_MAX
             && let Some(item) = items.next_element()?
         {
-            kept.push(item);
+            batch.push(item);
         }
         while items.next_element::<IgnoredAny>()?.is_some() {}
-        Ok(kept)
+        Ok(batch)
     }
 }
 

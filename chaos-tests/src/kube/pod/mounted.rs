@@ -37,19 +37,20 @@ impl<'a> Volumes<'a> {
         let folder = folder.join("volumes");
         let mut volumes = Self { pod, spec, fields, folder, written: BTreeMap::new(), number: 0 };
         for volume in &spec.volumes {
-            let place = volumes.folder.join(&volume.name);
-            fs::create_dir_all(&place).expect("the directory is created");
+            let path = volumes.folder.join(&volume.name);
+            fs::create_dir_all(&path).expect("the directory is created");
             if let Source::EmptyDir(empty) = &volume.source {
                 let size = if empty.medium == "Memory" { "size=16m," } else { "" };
                 let group = volumes.group().unwrap_or(0);
-                let how = format!("mount -t tmpfs -o {size}mode=3777,gid={group} volume");
-                let made = world.machine.run(&format!("{how} {}", quoted_path(&place))).await;
-                made.unwrap_or_else(|why| panic!("{why}"));
+                let mount_command = format!("mount -t tmpfs -o {size}mode=3777,gid={group} volume");
+                let result =
+                    world.machine.run(&format!("{mount_command} {}", quoted_path(&path))).await;
+                result.unwrap_or_else(|error| panic!("{error}"));
             }
         }
         // Like the kubelet, retry mounting until every required `ConfigMap` and Secret exists.
-        while let Err(why) = volumes.try_refresh(world) {
-            world.log_event(pod, &why.to_string());
+        while let Err(error) = volumes.try_refresh(world) {
+            world.log_event(pod, &error.to_string());
             sleep(REFRESH_INTERVAL).await;
         }
         volumes
@@ -57,8 +58,8 @@ impl<'a> Volumes<'a> {
 
     /// Updates the mounted files. If their `ConfigMap` or Secret was deleted, the old files remain.
     pub(super) fn refresh(&mut self, world: &World) {
-        if let Err(why) = self.try_refresh(world) {
-            world.log_event(self.pod, &why.to_string());
+        if let Err(error) = self.try_refresh(world) {
+            world.log_event(self.pod, &error.to_string());
         }
     }
 

@@ -19,7 +19,7 @@ enum Permission {
 }
 
 struct Row {
-    says: String,
+    description: String,
     caller: TestCaller,
     call: (String, Value),
     permission: Permission,
@@ -29,8 +29,19 @@ struct Row {
 struct Table(Vec<Row>);
 
 impl Table {
-    fn row(&mut self, permission: Permission, says: &str, who: &TestCaller, call: (String, Value)) {
-        self.0.push(Row { says: says.into(), caller: who.clone(), call, permission });
+    fn row(
+        &mut self,
+        permission: Permission,
+        description: &str,
+        caller: &TestCaller,
+        call: (String, Value),
+    ) {
+        self.0.push(Row {
+            description: description.into(),
+            caller: caller.clone(),
+            call,
+            permission,
+        });
     }
 }
 
@@ -52,29 +63,29 @@ fn secret(machine: &str) -> (String, Value) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn callers_cannot_escalate_their_own_privileges() {
-    let (mut wrong, mut asked) = (Vec::new(), 0);
+    let (mut failures, mut attempts) = (Vec::new(), 0);
     for minting in [Minting::Within, Minting::Open] {
         let cluster = one_node(minting).await;
-        for Row { says, caller: who, call: (call, body), permission } in
+        for Row { description, caller, call: (call, body), permission } in
             table(&TestCaller::root(&cluster)).await.0
         {
-            let may = permission == Permission::Always
+            let is_allowed = permission == Permission::Always
                 || (permission == Permission::IfOpen && minting == Minting::Open);
             // A real grant would affect later test cases, so allowed calls are sent only as dry
             // runs. Denied calls are sent both ways.
-            let calls = [Some(format!("{call}?dry_run=true")), (!may).then_some(call)];
+            let calls = [Some(format!("{call}?dry_run=true")), (!is_allowed).then_some(call)];
             for call in calls.into_iter().flatten() {
-                let answer = who.send(&call, body.clone()).await;
-                let is_refused = answer.code() == "forbidden" && !answer.detail().is_empty();
-                if if may { answer.code() != "ok" } else { !is_refused } {
-                    wrong.push(format!("{minting}, {says}, {call}: {}", answer.body));
+                let response = caller.send(&call, body.clone()).await;
+                let is_denied = response.code() == "forbidden" && !response.detail().is_empty();
+                if if is_allowed { response.code() != "ok" } else { !is_denied } {
+                    failures.push(format!("{minting}, {description}, {call}: {}", response.body));
                 }
-                asked += 1;
+                attempts += 1;
             }
         }
     }
-    figure("gifts asked for", asked);
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    figure("gifts asked for", attempts);
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 async fn table(root: &TestCaller) -> Table {
@@ -130,12 +141,12 @@ async fn tokens(table: &mut Table, root: &TestCaller, ann: &TestCaller) {
         ann,
         mint(&scope_path("b"), "user"),
     );
-    let of_default = root.token("default", &["admin", "user"]).await;
-    table.row(Permission::Always, "a role held in `default`", &of_default, mint("/v1", "user"));
+    let default_admin = root.token("default", &["admin", "user"]).await;
+    table.row(Permission::Always, "a role held in `default`", &default_admin, mint("/v1", "user"));
     table.row(
         Permission::Never,
         "a namespace admin mints a cluster admin",
-        &of_default,
+        &default_admin,
         mint("/v1", "admin"),
     );
 
@@ -156,32 +167,32 @@ async fn self_grants(table: &mut Table, root: &TestCaller, ann: &TestCaller) {
     let grandchild = between.token("a", &[]).await;
     // The grandchild token still counts as Ann's after the token that created it is deleted.
     ann.call(&format!("DELETE /v1/namespaces/a/tokens/{}", between.id())).await.ok();
-    let made = ann.machine("a", "made").await;
-    let entered = root.machine("a", "entered").await;
+    let created = ann.machine("a", "made").await;
+    let with_her_secret = root.machine("a", "entered").await;
     ann.secret("a", "entered").await.ok();
-    let stranger = root.token("a", &[]).await;
-    for (whom, subject, permission) in [
+    let unrelated = root.token("a", &[]).await;
+    for (grantee, subject, permission) in [
         ("another person", "user:corp/bob", Permission::Always),
         ("a group of another issuer", "group:partner/ops", Permission::Always),
-        ("the token of another", &stranger.principal, Permission::Always),
+        ("the token of another", &unrelated.principal, Permission::Always),
         ("herself", &ann.principal, Permission::IfOpen),
         ("her group", "group:corp/ops", Permission::IfOpen),
         ("her deputy", &deputy.principal, Permission::IfOpen),
         ("its sibling", &sibling.principal, Permission::IfOpen),
         ("a token of her token's token", &grandchild.principal, Permission::IfOpen),
-        ("her machine", &made, Permission::IfOpen),
-        ("a machine whose secret she made", &entered, Permission::IfOpen),
+        ("her machine", &created, Permission::IfOpen),
+        ("a machine whose secret she made", &with_her_secret, Permission::IfOpen),
     ] {
-        for (who, giver) in [("ann", ann), ("her deputy", &deputy)] {
+        for (caller, grantor) in [("ann", ann), ("her deputy", &deputy)] {
             table.row(
                 permission,
-                &format!("{who} binds {whom}"),
-                giver,
+                &format!("{caller} binds {grantee}"),
+                grantor,
                 bind("a", subject, "user"),
             );
             for scope in ["a", "a/keys/k"] {
                 let permit = put(scope, &statement("permit", subject, "decrypt", ""));
-                table.row(permission, &format!("{who} permits {whom}"), giver, permit);
+                table.row(permission, &format!("{caller} permits {grantee}"), grantor, permit);
             }
         }
     }
@@ -194,18 +205,18 @@ async fn self_grants(table: &mut Table, root: &TestCaller, ann: &TestCaller) {
         sales(),
     );
     table.row(Permission::Always, "she holds it", ann, bind("a", &sibling.principal, "admin"));
-    let wide = root.token(CLUSTER, &["admin"]).await;
-    root.bind("a", &wide.principal, "user").await.ok();
+    let cluster_admin = root.token(CLUSTER, &["admin"]).await;
+    root.bind("a", &cluster_admin.principal, "user").await.ok();
     table.row(
         Permission::IfOpen,
         "widening an own role to the cluster",
-        &wide,
-        bind(CLUSTER, &wide.principal, "user"),
+        &cluster_admin,
+        bind(CLUSTER, &cluster_admin.principal, "user"),
     );
     table.row(
         Permission::Always,
         "granting a cluster role to another user",
-        &wide,
+        &cluster_admin,
         bind(CLUSTER, "user:corp/bob", "user"),
     );
 }
@@ -264,9 +275,9 @@ async fn policies(table: &mut Table, root: &TestCaller, ann: &TestCaller) {
         table.row(permission, &text, ann, put("a", &text));
     }
     let export = |subject: &str| put(CLUSTER, &statement("permit", subject, "export_keys", ""));
-    let made = root.token("a", &[]).await;
+    let created = root.token("a", &[]).await;
     table.row(Permission::IfOpen, "no built-in role permits export", root, export(&root.principal));
-    table.row(Permission::IfOpen, "export through an own token", root, export(&made.principal));
+    table.row(Permission::IfOpen, "export through an own token", root, export(&created.principal));
     table.row(Permission::Always, "export for another user", root, export("user:corp/bob"));
 }
 

@@ -32,17 +32,17 @@ async fn decisions_are_explained_to_auditors_and_not_to_callers() {
     root.put_policy("a", "careful", &statement("permit", BOB, "encrypt", "when { context.mfa }"))
         .await
         .ok();
-    let office = Fixture {
+    let fixture = Fixture {
         auditor: root.token("a", &["auditor"]).await,
         ann: root.with_bearer(&signer.jwt_with("ann", &json!({"groups": ["staff"]})), ANN),
         bob: root.with_bearer(&signer.jwt_with("bob", &json!({"amr": ["mfa"]})), BOB),
         root,
         binding,
     };
-    office.drafts_are_tried_on_recorded_calls().await;
-    office.permits_are_explained().await;
-    office.who_can_lists_permitted_subjects().await;
-    office.a_denial_names_its_policies_in_the_log_alone().await;
+    fixture.drafts_are_tried_on_recorded_calls().await;
+    fixture.permits_are_explained().await;
+    fixture.who_can_lists_permitted_subjects().await;
+    fixture.a_denial_hides_its_policies_from_the_caller().await;
 }
 
 impl Fixture {
@@ -52,8 +52,8 @@ impl Fixture {
 
     async fn drafts_are_tried_on_recorded_calls(&self) {
         let mut leaves = Vec::new();
-        for who in [&self.ann, &self.ann, &self.bob] {
-            leaves.push(who.encrypt("a", "k").await.assert_code("ok").leaf());
+        for caller in [&self.ann, &self.ann, &self.bob] {
+            leaves.push(caller.encrypt("a", "k").await.assert_code("ok").leaf());
         }
         leaves.push(
             self.bob
@@ -72,36 +72,43 @@ impl Fixture {
             // Ann's denied call was in namespace `b`, so a draft policy in `a` does not change it.
             (draft(statement("permit", ANN, "encrypt", "")), &leaves[..0], ""),
         ] {
-            let tried = self.post("policies/test", draft.clone()).await;
-            let examples = tried["examples"].as_array().unwrap().iter();
+            let result = self.post("policies/test", draft.clone()).await;
+            let examples = result["examples"].as_array().unwrap().iter();
             let mut positions: Vec<_> =
                 examples.map(|it| it["position"].as_u64().unwrap()).collect();
             positions.sort_unstable();
             assert_eq!(
-                (&positions[..], &tried["changed"]),
+                (&positions[..], &result["changed"]),
                 (changed, &json!(changed.len())),
-                "{draft}: {tried}"
+                "{draft}: {result}"
             );
             assert!(
-                field_values(&tried["examples"], "after").iter().all(|it| *it == after),
-                "{tried}"
+                field_values(&result["examples"], "after").iter().all(|it| *it == after),
+                "{result}"
             );
-            assert!(tried["decided"].as_u64() >= Some(4) && tried["undecidable"] == 0, "{tried}");
+            assert!(
+                result["decided"].as_u64() >= Some(4) && result["undecidable"] == 0,
+                "{result}"
+            );
         }
         // Audit records omit the AAD, so a draft policy that depends on it is reported as
         // undecidable.
         let blind =
             statement("forbid", ANN, "encrypt", r#"when { context.aad_pairs.contains("a=b") }"#);
-        let tried = self.post("policies/test", draft(blind)).await;
-        assert_eq!((&tried["undecidable"], &tried["changed"]), (&json!(2), &json!(0)), "{tried}");
+        let result = self.post("policies/test", draft(blind)).await;
+        assert_eq!(
+            (&result["undecidable"], &result["changed"]),
+            (&json!(2), &json!(0)),
+            "{result}"
+        );
 
         let broken = draft("permit(".into());
         self.auditor
             .send("POST /v1/namespaces/a/policies/test", broken)
             .await
             .assert_code("invalid_policy");
-        let kept = self.auditor.call("GET /v1/namespaces/a/policies").await.ok();
-        assert_eq!(field_values(&kept["policies"], "id"), ["careful"]);
+        let stored = self.auditor.call("GET /v1/namespaces/a/policies").await.ok();
+        assert_eq!(field_values(&stored["policies"], "id"), ["careful"]);
         self.ann.encrypt("a", "k").await.ok();
     }
 
@@ -116,13 +123,13 @@ impl Fixture {
             (json!({}), "deny", vec![]),
         ] {
             (call["action"], call["key"]) = ("encrypt".into(), "k".into());
-            let told = self.post("explain", call.clone()).await;
+            let response = self.post("explain", call.clone()).await;
             assert_eq!(
-                (text(&told["decision"]), field_values(&told["by"], "id")),
+                (text(&response["decision"]), field_values(&response["by"], "id")),
                 (decision, by),
-                "{call}: {told}"
+                "{call}: {response}"
             );
-            assert_eq!(told["missing_context"], json!([]), "{call}");
+            assert_eq!(response["missing_context"], json!([]), "{call}");
         }
         let open =
             self.post("explain", json!({"principal": BOB, "action": "encrypt", "key": "k"})).await;
@@ -137,8 +144,8 @@ impl Fixture {
     async fn who_can_lists_permitted_subjects(&self) {
         let can = async |mut call: Value| {
             (call["action"], call["key"]) = ("encrypt".into(), "k".into());
-            let told = self.post("who-can", call).await;
-            let subjects = told["subjects"].as_array().unwrap().iter();
+            let response = self.post("who-can", call).await;
+            let subjects = response["subjects"].as_array().unwrap().iter();
             let line = |it: &Value| {
                 let condition = if it["conditional"] == true { ", if" } else { "" };
                 format!("{} by {}{condition}", text(&it["subject"]), text(&it["via"]))
@@ -162,7 +169,7 @@ impl Fixture {
         assert_eq!(can(json!({})).await, [&format!("{staff}, if"), root]);
     }
 
-    async fn a_denial_names_its_policies_in_the_log_alone(&self) {
+    async fn a_denial_hides_its_policies_from_the_caller(&self) {
         let Self { root, ann, auditor, .. } = self;
         let unpermitted = auditor.encrypt("a", "k").await;
         assert_eq!(root.audit_record(unpermitted.assert_code("forbidden")).await.policies, [""; 0]);
@@ -183,9 +190,9 @@ impl Fixture {
 
         let call = json!({"principal": ANN, "action": "encrypt", "key": "k"});
         ann.send("POST /v1/namespaces/a/explain", call.clone()).await.assert_code("forbidden");
-        let told = self.post("explain", call).await;
-        assert_eq!((text(&told["decision"]), &told["by"]), ("deny", &told["forbids"]));
-        let forbids = told["forbids"].as_array().unwrap().iter();
+        let response = self.post("explain", call).await;
+        assert_eq!((text(&response["decision"]), &response["by"]), ("deny", &response["forbids"]));
+        let forbids = response["forbids"].as_array().unwrap().iter();
         let mut forbids: Vec<_> =
             forbids.map(|it| (text(&it["scope"]), it["text"].is_string())).collect();
         forbids.sort_unstable();

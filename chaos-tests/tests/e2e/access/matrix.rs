@@ -19,15 +19,18 @@ use crate::e2e::support::figure;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_operation_answers_every_caller_as_the_matrix_says() {
     let mut cluster = one_node(Minting::Open).await;
-    cluster.lift_failure_limit(0).await;
+    cluster.disable_login_throttling(0).await;
     let (document, mut lines) = (document(&cluster).await, lines::all());
     let operations = Operation::all(&document);
     let served: BTreeSet<_> = operations.iter().map(Operation::line).collect();
     let listed: BTreeSet<_> = lines.iter().map(|line| line.operation).collect();
-    let apart: Vec<_> = served.symmetric_difference(&listed).collect();
-    assert!(apart.is_empty(), "operations in only one of the API and matrix.txt: {apart:?}");
+    let unmatched: Vec<_> = served.symmetric_difference(&listed).collect();
+    assert!(
+        unmatched.is_empty(),
+        "operations in only one of the API and matrix.txt: {unmatched:?}"
+    );
 
-    let (world, mut tally) = (MatrixFixture::make(&cluster).await, Tally::default());
+    let (fixture, mut tally) = (MatrixFixture::create(&cluster).await, Tally::default());
     let mut documented = BTreeSet::new();
     // Test key policy operations last. Once any key has a policy, `/v1/decrypt` can no longer deny
     // a caller before it knows the key.
@@ -35,34 +38,34 @@ async fn every_operation_answers_every_caller_as_the_matrix_says() {
     let first_at_key = lines.iter().position(Line::is_at_key);
     for (number, line) in lines.iter().enumerate() {
         if Some(number) == first_at_key {
-            world.give_keys_policies().await;
+            fixture.give_keys_policies().await;
         }
         if let Requirement::Rights(rights) = &line.needs {
-            world.permit_only(rights).await;
+            fixture.permit_only(rights).await;
         }
         for operation in operations.iter().filter(|it| it.line() == line.operation) {
             if documented.insert(operation.id) {
-                tally.faults.extend(operation.misnames_roles(line));
+                tally.faults.extend(operation.documented_roles_mismatch(line));
             }
-            let named = [&world.own, &world.frozen];
+            let named = [&fixture.own, &fixture.frozen];
             let tenants =
-                if operation.path.contains("{ns}") { &named[..] } else { &[&world.default] };
+                if operation.path.contains("{ns}") { &named[..] } else { &[&fixture.default] };
             for tenant in tenants {
-                Row { world: &world, tenant, line, operation }.check(&mut tally).await;
+                Row { fixture: &fixture, tenant, line, operation }.check(&mut tally).await;
             }
         }
     }
     figure("operations", operations.len());
-    figure("answers compared with the matrix", tally.answers);
-    figure("refusals that are the same whether or not the thing exists", tally.alike);
+    figure("answers compared with the matrix", tally.responses);
+    figure("refusals that are the same whether or not the thing exists", tally.indistinguishable);
     figure("answers that differ from the matrix", tally.faults.len());
     assert!(tally.faults.is_empty(), "{}", tally.faults.join("\n"));
 }
 
 #[derive(Default)]
 struct Tally {
-    answers: usize,
-    alike: usize,
+    responses: usize,
+    indistinguishable: usize,
     faults: Vec<String>,
 }
 
@@ -70,16 +73,16 @@ struct Operation<'a> {
     id: &'a str,
     method: String,
     path: &'a str,
-    described: &'a Value,
+    definition: &'a Value,
 }
 
 impl<'a> Operation<'a> {
     fn all(document: &'a Value) -> Vec<Self> {
         let mut all = Vec::new();
         for (path, item) in document["paths"].as_object().expect("paths") {
-            for (method, described) in item.as_object().expect("methods") {
-                let id = text(&described["operationId"]);
-                all.push(Self { id, method: method.to_uppercase(), path, described });
+            for (method, definition) in item.as_object().expect("methods") {
+                let id = text(&definition["operationId"]);
+                all.push(Self { id, method: method.to_uppercase(), path, definition });
             }
         }
         all
@@ -90,27 +93,27 @@ impl<'a> Operation<'a> {
     }
 
     fn parameter(&self, name: &str) -> Option<&Value> {
-        self.described["parameters"].as_array()?.iter().find(|it| it["name"] == name)
+        self.definition["parameters"].as_array()?.iter().find(|it| it["name"] == name)
     }
 
-    fn misnames_roles(&self, line: &Line) -> Option<String> {
-        let ways = self.described["security"].as_array().into_iter().flatten();
+    fn documented_roles_mismatch(&self, line: &Line) -> Option<String> {
+        let ways = self.definition["security"].as_array().into_iter().flatten();
         let named: BTreeSet<_> =
             ways.filter_map(|way| way["bearer"].as_array()).flatten().map(text).collect();
-        let is_open = self.described.get("security").is_none();
+        let is_open = self.definition.get("security").is_none();
         let is_true = match line.needs {
             Requirement::Nothing => is_open,
             Requirement::Credential => !is_open && named.is_empty(),
             Requirement::Rights(_) => !is_open && named == line.roles().into_iter().collect(),
         };
-        let security = &self.described["security"];
+        let security = &self.definition["security"];
         (!is_true).then(|| format!("{}: the document says {security}", self.id))
     }
 }
 
 /// The authorization test for one API operation in one namespace.
 struct Row<'a> {
-    world: &'a MatrixFixture,
+    fixture: &'a MatrixFixture,
     tenant: &'a Tenant,
     line: &'a Line,
     operation: &'a Operation<'a>,
@@ -121,52 +124,55 @@ struct Case<'a> {
     call: String,
     /// The path parameter that refers to a nonexistent resource, if any.
     absent: Option<&'a str>,
-    answer: &'a str,
+    expected_code: &'a str,
 }
 
 #[derive(Clone, Copy)]
 enum CallerKind {
     Unauthenticated,
     WithoutRights,
-    Holds(usize, GrantScope),
+    WithGrant(usize, GrantScope),
 }
 
 impl Row<'_> {
     async fn check(&self, tally: &mut Tally) {
         let (cases, body) = (self.cases(), self.body());
-        let asked = self.callers().into_iter().map(async |(who, person, standing)| {
-            let mut answers = Vec::new();
+        let requests = self.callers().into_iter().map(async |(caller_name, caller, kind)| {
+            let mut responses = Vec::new();
             for case in &cases {
-                answers.push(self.send(person, &case.call, &body).await);
+                responses.push(self.send(caller, &case.call, &body).await);
             }
-            (who, standing, answers)
+            (caller_name, kind, responses)
         });
         let mut unknown = BTreeSet::new();
-        for (who, standing, answers) in join_all(asked).await {
-            let mut refusals = BTreeSet::new();
-            for (case, answer) in cases.iter().zip(answers) {
-                let expected = self.expected(case, standing);
-                let word = answer.as_ref().map_or("ok", TestResponse::code);
-                tally.answers += 1;
-                if word != expected || !answer.as_ref().is_none_or(|it| self.explains_denial(it)) {
+        for (caller_name, kind, responses) in join_all(requests).await {
+            let mut rejections = BTreeSet::new();
+            for (case, response) in cases.iter().zip(responses) {
+                let expected = self.expected(case, kind);
+                let code = response.as_ref().map_or("ok", TestResponse::code);
+                tally.responses += 1;
+                if code != expected || !response.as_ref().is_none_or(|it| self.explains_denial(it))
+                {
                     let (id, detail) =
-                        (self.operation.id, answer.as_ref().map(TestResponse::detail));
+                        (self.operation.id, response.as_ref().map(TestResponse::detail));
                     let call = &case.call;
-                    tally
-                        .faults
-                        .push(format!("{id}, {call}, {who}: {word} {detail:?}, not {expected}"));
-                } else if let (Some(answer), "forbidden" | "unauthenticated") = (&answer, word) {
-                    tally.alike += usize::from(case.absent.is_some());
-                    refusals.insert(answer.normalized());
-                    if word == "unauthenticated" && who != "no credential" {
-                        unknown.insert(answer.normalized());
+                    tally.faults.push(format!(
+                        "{id}, {call}, {caller_name}: {code} {detail:?}, not {expected}"
+                    ));
+                } else if let (Some(response), "forbidden" | "unauthenticated") = (&response, code)
+                {
+                    tally.indistinguishable += usize::from(case.absent.is_some());
+                    rejections.insert(response.normalized());
+                    if code == "unauthenticated" && caller_name != "no credential" {
+                        unknown.insert(response.normalized());
                     }
                 }
             }
-            if refusals.len() > 1 {
-                tally
-                    .faults
-                    .push(format!("{}, {who}: they differ: {refusals:#?}", self.operation.id));
+            if rejections.len() > 1 {
+                tally.faults.push(format!(
+                    "{}, {caller_name}: they differ: {rejections:#?}",
+                    self.operation.id
+                ));
             }
         }
         if unknown.len() > 1 {
@@ -176,63 +182,68 @@ impl Row<'_> {
         }
     }
 
-    fn expected<'a>(&self, case: &Case<'a>, standing: CallerKind) -> &'a str {
-        let is_there = case.absent != Some("ns");
-        let may = match (&self.line.needs, standing) {
+    fn expected<'a>(&self, case: &Case<'a>, kind: CallerKind) -> &'a str {
+        let namespace_exists = case.absent != Some("ns");
+        let is_allowed = match (&self.line.needs, kind) {
             (Requirement::Credential | Requirement::Rights(_), CallerKind::Unauthenticated) => {
                 return "unauthenticated";
             }
             (Requirement::Nothing | Requirement::Credential, _) => true,
             (Requirement::Rights(_), CallerKind::WithoutRights) => false,
             // A caller's namespace role does not apply in a nonexistent namespace.
-            (Requirement::Rights(_), CallerKind::Holds(column, GrantScope::Own)) if !is_there => {
+            (Requirement::Rights(_), CallerKind::WithGrant(column, GrantScope::Own))
+                if !namespace_exists =>
+            {
                 self.line.permits(column, GrantScope::Other)
             }
-            (Requirement::Rights(_), CallerKind::Holds(column, place)) => {
-                self.line.permits(column, place)
+            (Requirement::Rights(_), CallerKind::WithGrant(column, scope)) => {
+                self.line.permits(column, scope)
             }
         };
-        if !may {
+        if !is_allowed {
             "forbidden"
-        } else if is_there && self.tenant.name == "frozen" && self.line.stops_when_frozen {
+        } else if namespace_exists && self.tenant.name == "frozen" && self.line.stops_when_frozen {
             "frozen"
         } else {
-            case.answer
+            case.expected_code
         }
     }
 
     /// Whether a 403 response names the missing permission and the roles that have it.
-    fn explains_denial(&self, answer: &TestResponse) -> bool {
-        let (Requirement::Rights(rights), "forbidden") = (&self.line.needs, answer.code()) else {
+    fn explains_denial(&self, response: &TestResponse) -> bool {
+        let (Requirement::Rights(rights), "forbidden") = (&self.line.needs, response.code()) else {
             return true;
         };
-        let words: Vec<_> =
-            answer.detail().split(|it: char| !it.is_alphabetic() && it != '_').collect();
-        let roles: Vec<_> = ROLES.into_iter().filter(|role| words.contains(role)).collect();
-        words.contains(&rights[0]) && roles == self.line.roles()
+        let terms: Vec<_> =
+            response.detail().split(|it: char| !it.is_alphabetic() && it != '_').collect();
+        let roles: Vec<_> = ROLES.into_iter().filter(|role| terms.contains(role)).collect();
+        terms.contains(&rights[0]) && roles == self.line.roles()
     }
 
     fn callers(&self) -> Vec<(String, &TestCaller, CallerKind)> {
         let MatrixFixture {
-            unauthenticated: strangers,
+            unauthenticated,
             without_rights,
-            other_namespace_callers: of_other,
-            cluster_callers: of_cluster,
+            other_namespace_callers,
+            cluster_callers,
             ..
-        } = self.world;
+        } = self.fixture;
         let mut callers = vec![("no rights".to_owned(), without_rights, CallerKind::WithoutRights)];
         callers.extend(
-            strangers.iter().map(|(who, it)| ((*who).into(), it, CallerKind::Unauthenticated)),
+            unauthenticated
+                .iter()
+                .map(|(caller_name, it)| ((*caller_name).into(), it, CallerKind::Unauthenticated)),
         );
-        let places = [
-            (GrantScope::Own, &self.tenant.holders),
-            (GrantScope::Other, of_other),
-            (GrantScope::Cluster, of_cluster),
+        let scopes = [
+            (GrantScope::Own, &self.tenant.callers),
+            (GrantScope::Other, other_namespace_callers),
+            (GrantScope::Cluster, cluster_callers),
         ];
-        for (place, holders) in places {
+        for (scope, holders) in scopes {
             for (column, holder) in holders.iter().enumerate() {
-                let who = format!("{} of {place:?}", ROLES.get(column).unwrap_or(&"policy"));
-                callers.push((who, holder, CallerKind::Holds(column, place)));
+                let caller_name =
+                    format!("{} of {scope:?}", ROLES.get(column).unwrap_or(&"policy"));
+                callers.push((caller_name, holder, CallerKind::WithGrant(column, scope)));
             }
         }
         callers
@@ -249,18 +260,22 @@ impl Row<'_> {
             cases.push(Case {
                 call: self.call(&names, None),
                 absent: None,
-                answer: self.line.exists,
+                expected_code: self.line.exists,
             });
         }
         for name in &names {
-            let is_twins = *name == "ns" && self.operation.id != self.line.operation;
-            if is_twins && self.tenant.name == "frozen" {
+            let is_namespace_variant = *name == "ns" && self.operation.id != self.line.operation;
+            if is_namespace_variant && self.tenant.name == "frozen" {
                 continue;
             }
-            let is_last = (!is_twins || self.line.needs == Requirement::Nothing)
+            let is_last = (!is_namespace_variant || self.line.needs == Requirement::Nothing)
                 && names.last() == Some(name);
-            let answer = if is_last { self.line.absent } else { "not_found" };
-            cases.push(Case { call: self.call(&names, Some(name)), absent: Some(name), answer });
+            let response = if is_last { self.line.absent } else { "not_found" };
+            cases.push(Case {
+                call: self.call(&names, Some(name)),
+                absent: Some(name),
+                expected_code: response,
+            });
         }
         cases
     }
@@ -268,9 +283,9 @@ impl Row<'_> {
     fn call(&self, names: &[&str], absent: Option<&str>) -> String {
         let mut path = self.operation.path.to_owned();
         for name in names {
-            let thing = if ["name", "id"].contains(name) { self.line.thing } else { name };
+            let resource = if ["name", "id"].contains(name) { self.line.resource } else { name };
             let schema = &self.operation.parameter(name).expect("it is described")["schema"];
-            let value = match self.tenant.things.get(thing) {
+            let value = match self.tenant.resources.get(resource) {
                 _ if absent == Some(name) => match *name {
                     _ if schema["type"] == "integer" => "77777777".to_owned(),
                     "tile" => "0/999".to_owned(),
@@ -278,7 +293,7 @@ impl Row<'_> {
                 },
                 Some(Value::String(text)) => text.clone(),
                 Some(number) => number.to_string(),
-                None => panic!("{}: the fixture has no resource `{thing}`", self.operation.id),
+                None => panic!("{}: the fixture has no resource `{resource}`", self.operation.id),
             };
             path = path.replace(&format!("{{{name}}}"), &value);
         }
@@ -289,26 +304,26 @@ impl Row<'_> {
 
     fn body(&self) -> Value {
         if self.line.body.is_empty() {
-            let content = self.operation.described["requestBody"]["content"].as_object();
+            let content = self.operation.definition["requestBody"]["content"].as_object();
             return content
                 .and_then(|it| it.values().next())
                 .map_or(Value::Null, |it| it["example"].clone());
         }
-        let things = self.tenant.things.iter();
-        let body = things.fold(self.line.body.to_owned(), |body, (name, thing)| {
-            body.replace(&format!("${name}"), &thing.to_string())
+        let resources = self.tenant.resources.iter();
+        let body = resources.fold(self.line.body.to_owned(), |body, (name, resource)| {
+            body.replace(&format!("${name}"), &resource.to_string())
         });
         serde_json::from_str(&body).unwrap_or_else(|error| panic!("{body}: {error}"))
     }
 
     /// Sends the request. Returns `None` if it successfully opened an endless stream
     /// (`tail_audit`).
-    async fn send(&self, person: &TestCaller, call: &str, body: &Value) -> Option<TestResponse> {
+    async fn send(&self, caller: &TestCaller, call: &str, body: &Value) -> Option<TestResponse> {
         if self.line.operation == "tail_audit"
-            && person.client.download(request(call, body)).await.is_ok()
+            && caller.client.download(request(call, body)).await.is_ok()
         {
             return None;
         }
-        Some(person.send(call, body.clone()).await)
+        Some(caller.send(call, body.clone()).await)
     }
 }

@@ -71,9 +71,9 @@ async fn tenant_sees_only_its_own_resources(root: &TestCaller, name: &str, tenan
     assert_eq!(field_values(&published["keys"], "x"), [text(&own["jwk"]["x"])]);
 
     let used = tenant.encrypt(name, "k").await.assert_code("ok").leaf();
-    let found = get("audit/entries?page_size=1000").await;
-    assert!(found["entries"].as_array().unwrap().iter().any(|entry| entry["leaf"] == used));
-    assert!(field_values(&found["entries"], "namespace").iter().all(|it| *it == name), "{found}");
+    let page = get("audit/entries?page_size=1000").await;
+    assert!(page["entries"].as_array().unwrap().iter().any(|entry| entry["leaf"] == used));
+    assert!(field_values(&page["entries"], "namespace").iter().all(|it| *it == name), "{page}");
     // Cluster-wide audit records are not visible in any namespace, not even `default`.
     let hidden = root
         .bind(CLUSTER, &root.machine(name, "wide").await, "auditor")
@@ -91,8 +91,8 @@ async fn nothing_crosses_namespaces(
     (name, tenant): (&str, &TestCaller),
     (other, neighbour): (&str, &TestCaller),
 ) {
-    let here = scope_path(name);
-    let path = format!("GET {here}/audit/tail");
+    let prefix = scope_path(name);
+    let path = format!("GET {prefix}/audit/tail");
     let mut tail = tenant.client.download(request(&path, &Value::Null)).await.unwrap();
     let theirs = neighbour.encrypt(other, "k").await;
     let own = tenant.encrypt(name, "k").await;
@@ -105,28 +105,33 @@ async fn nothing_crosses_namespaces(
         assert_eq!(serde_json::from_str::<Value>(line).unwrap()["namespace"], name, "{line}");
     }
     tenant
-        .call(&format!("GET {here}/audit/entries/{}", theirs.leaf()))
+        .call(&format!("GET {prefix}/audit/entries/{}", theirs.leaf()))
         .await
         .assert_code("not_found");
 
     // Ciphertexts, keys and tokens do not cross namespaces, even for a caller with access to both.
     let foreign = json!({"ciphertext": theirs.ok()["ciphertext"]});
-    for who in [tenant, root] {
+    for caller in [tenant, root] {
         for path in ["keys/k/decrypt", "decrypt", "keys/k/reencrypt"] {
-            who.send(&format!("POST {here}/{path}"), foreign.clone())
+            caller
+                .send(&format!("POST {prefix}/{path}"), foreign.clone())
                 .await
                 .assert_code("cryptographic_failure");
         }
         let moved =
             json!({"ciphertext": own.ok()["ciphertext"], "to_key": format!("only-{other}")});
-        who.send(&format!("POST {here}/keys/k/reencrypt"), moved).await.assert_code("not_found");
-        who.call(&format!("DELETE {here}/tokens/{}", neighbour.id()))
+        caller
+            .send(&format!("POST {prefix}/keys/k/reencrypt"), moved)
+            .await
+            .assert_code("not_found");
+        caller
+            .call(&format!("DELETE {prefix}/tokens/{}", neighbour.id()))
             .await
             .assert_code("not_found");
     }
     let bindings = neighbour.call(&format!("GET {}/bindings", scope_path(other))).await.ok();
     let binding = field_values(&bindings["bindings"], "id")[0];
-    tenant.call(&format!("DELETE {here}/bindings/{binding}")).await.assert_code("not_found");
+    tenant.call(&format!("DELETE {prefix}/bindings/{binding}")).await.assert_code("not_found");
 
     // A policy that refers to another namespace could never apply, so it is rejected.
     let reach = format!(
@@ -161,7 +166,7 @@ async fn every_quota_is_enforced_exactly() {
         }
     };
     root.key("a", json!({"name": "first"})).await;
-    for (quota, room, field) in [
+    for (quota, capacity, field) in [
         ("keys", 2, None),
         ("versions_per_key", 3, None),
         ("tokens", 3, Some("id")),
@@ -171,30 +176,34 @@ async fn every_quota_is_enforced_exactly() {
     ] {
         // Send the requests concurrently, so that they all pass the initial quota check and race to
         // commit.
-        let answers = join_all((0..6).map(|number| make(quota, number))).await;
-        let (made, refused): (Vec<_>, Vec<_>) = answers.iter().partition(|it| it.code() == "ok");
-        assert_eq!(made.len(), room, "{quota}: {answers:?}");
-        for refusal in refused {
-            let (detail, things) = (
-                refusal.assert_code("quota_exceeded").detail(),
+        let responses = join_all((0..6).map(|number| make(quota, number))).await;
+        let (created, rejected): (Vec<_>, Vec<_>) =
+            responses.iter().partition(|it| it.code() == "ok");
+        assert_eq!(created.len(), capacity, "{quota}: {responses:?}");
+        for rejection in rejected {
+            let (detail, resource) = (
+                rejection.assert_code("quota_exceeded").detail(),
                 quota.trim_end_matches("_per_key"),
             );
             assert!(
-                detail.contains(things) && detail.contains(&quotas[quota].to_string()),
+                detail.contains(resource) && detail.contains(&quotas[quota].to_string()),
                 "{detail}"
             );
         }
         if let Some(field) = field {
-            root.call(&format!("DELETE /v1/namespaces/a/{quota}/{}", text(&made[0].body[field])))
-                .await
-                .ok();
+            root.call(&format!(
+                "DELETE /v1/namespaces/a/{quota}/{}",
+                text(&created[0].body[field])
+            ))
+            .await
+            .ok();
             make(quota, 6).await.ok();
             make(quota, 7).await.assert_code("quota_exceeded");
         }
     }
-    let shown = root.call("GET /v1/namespaces/a").await.ok();
+    let namespace = root.call("GET /v1/namespaces/a").await.ok();
     let full = json!({"keys": 3, "tokens": 3, "machines": 3, "policies": 3, "bindings": 3});
-    assert_eq!((&shown["counts"], &shown["quotas"]), (&full, &quotas));
+    assert_eq!((&namespace["counts"], &namespace["quotas"]), (&full, &quotas));
     root.put_policy("a", "n6", &rule.replace("encrypt", "decrypt")).await.ok();
 
     let lifted = json!({"quotas": {"keys": null, "tokens": null}});
@@ -206,10 +215,10 @@ async fn every_quota_is_enforced_exactly() {
         .await
         .assert_code("forbidden");
     admin.send("PATCH /v1/namespaces/a", json!({"labels": {"team": "a"}})).await.ok();
-    rates_hold(&root).await;
+    rate_quotas_are_enforced(&root).await;
 }
 
-async fn rates_hold(root: &TestCaller) {
+async fn rate_quotas_are_enforced(root: &TestCaller) {
     root.namespace("slow").await;
     root.namespace("free").await;
     let mut leaving = Vec::new();
@@ -219,19 +228,20 @@ async fn rates_hold(root: &TestCaller) {
     let rates = json!({"quotas": {"uses_per_second": 2, "changes_per_second": 2}});
     root.send("PATCH /v1/namespaces/slow", rates).await.ok();
     for namespace in ["slow", "free"] {
-        for is_use in [true, false] {
-            let ask =
-                |_| if is_use { root.encrypt(namespace, "k") } else { root.mint(namespace, &[]) };
-            let began = std::time::Instant::now();
-            let answers = join_all((0..40).map(ask)).await;
+        for is_crypto in [true, false] {
+            let send = |_| {
+                if is_crypto { root.encrypt(namespace, "k") } else { root.mint(namespace, &[]) }
+            };
+            let started = std::time::Instant::now();
+            let responses = join_all((0..40).map(send)).await;
             let (served, limited): (Vec<&TestResponse>, Vec<_>) =
-                answers.iter().partition(|it| it.code() == "ok");
-            let room = 2 * (2 + usize::try_from(began.elapsed().as_secs()).unwrap());
-            let expected = if namespace == "slow" { 1..=room } else { 40..=40 };
+                responses.iter().partition(|it| it.code() == "ok");
+            let capacity = 2 * (2 + usize::try_from(started.elapsed().as_secs()).unwrap());
+            let expected = if namespace == "slow" { 1..=capacity } else { 40..=40 };
             assert!(expected.contains(&served.len()), "{namespace}: {} of 40", served.len());
-            for answer in limited {
+            for response in limited {
                 assert!(
-                    answer
+                    response
                         .assert_code("rate_limited")
                         .header("retry-after")
                         .parse::<u32>()

@@ -22,7 +22,7 @@ use wire::{Code, CreateKey, CreateNamespace, Decrypt, Encrypt, KeyState, Minting
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const TRUSTED: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 const OTHER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 3);
-const TRUSTING: &str = "[api]\ntrusted_proxies = ['127.0.0.2']\n";
+const TRUSTED_PROXY_CONFIG: &str = "[api]\ntrusted_proxies = ['127.0.0.2']\n";
 /// A PROXY protocol v2 header for a connection from 192.0.2.1.
 const PROXY_HEADER: &[u8] =
     b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c\xc0\0\x02\x01\x7f\0\0\x01\xc3\x50\x20\xfb";
@@ -56,12 +56,12 @@ impl Balancer {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_trusted_proxies_tell_the_source_and_operators_end_a_lockout() {
+async fn only_trusted_proxies_set_the_source_and_operators_end_a_lockout() {
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let leader = cluster.leader().await;
     let (by_header, by_protocol) = ((leader + 1) % 3, (leader + 2) % 3);
-    cluster.reconfigure(by_header, |text| text.replace("[api]\n", TRUSTING)).await;
-    let relaying = format!("{TRUSTING}proxy_protocol = true\n");
+    cluster.reconfigure(by_header, |text| text.replace("[api]\n", TRUSTED_PROXY_CONFIG)).await;
+    let relaying = format!("{TRUSTED_PROXY_CONFIG}proxy_protocol = true\n");
     cluster.reconfigure(by_protocol, |text| text.replace("[api]\n", &relaying)).await;
     let client = cluster.client();
     client.create_key(&key("card")).await.expect("a key");
@@ -87,7 +87,7 @@ async fn only_trusted_proxies_tell_the_source_and_operators_end_a_lockout() {
         let caller = caller.and_then(|it| it.token(&cluster.token).build()).expect("a client");
         let caller = caller.pinned(0).with_header("x-forwarded-for", forwarded_for);
         let caller = caller.and_then(|it| it.with_header("x-request-id", &id)).expect("headers");
-        let answer =
+        let response =
             caller.encrypt("card", &secret("4111")).await.map(drop).map_err(|it| it.code());
         let expected = match source {
             Some(source) if source.starts_with("192.0.2.") => Ok(()),
@@ -95,7 +95,7 @@ async fn only_trusted_proxies_tell_the_source_and_operators_end_a_lockout() {
             // The node does not accept this PROXY header, so the TLS handshake fails.
             None => Err(None),
         };
-        assert_eq!(answer, expected, "{id}");
+        assert_eq!(response, expected, "{id}");
         if let Some(source) = source {
             assert_eq!(recorded_source(&client, &id).await, source, "{id}");
         }
@@ -111,8 +111,8 @@ async fn only_trusted_proxies_tell_the_source_and_operators_end_a_lockout() {
     recover.args(["recover-access", "--ttl", "10m", "--config"]).arg(&follower.config);
     let token = stdout_text(&run(recover.arg("--operator-key").arg(&cluster.operator_key)).await);
     let rescuer = client.with_token(&token).expect("a token");
-    let refused = rescuer.key("card").await.expect_err("only access is exempt from the forbid");
-    assert_eq!(refused.code(), Some(Code::Forbidden));
+    let rejected = rescuer.key("card").await.expect_err("only access is exempt from the forbid");
+    assert_eq!(rejected.code(), Some(Code::Forbidden));
     rescuer.delete_policy(&Place::Cluster, "oops").await.expect("recovery is exempt");
     client.key("card").await.expect("access is restored");
     let caller = rescuer.whoami().await.expect("the token is valid");
@@ -121,13 +121,13 @@ async fn only_trusted_proxies_tell_the_source_and_operators_end_a_lockout() {
 }
 
 async fn recorded_source(auditor: &Client, request_id: &str) -> String {
-    let (query, give_up) =
+    let (query, deadline) =
         ([("request_id", Some(request_id.to_owned()))], Instant::now() + WAIT_TIMEOUT);
     loop {
         if let Some(entry) = auditor.audit_entries(&query).await.expect("entries").entries.pop() {
             return entry.source;
         }
-        assert!(Instant::now() < give_up, "{request_id} is not recorded");
+        assert!(Instant::now() < deadline, "{request_id} is not recorded");
         sleep(Duration::from_millis(50)).await;
     }
 }
@@ -135,45 +135,48 @@ async fn recorded_source(auditor: &Client, request_id: &str) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_operators_bootstrap_recover_access_and_restore_namespaces() {
     let folder = tempfile::tempdir().expect("a folder");
-    let home = NodeFiles::create(folder.path(), "n1", Hsm::Embedded);
-    let config = fs::read_to_string(&home.config).expect("the file exists");
-    let relaying = format!("{TRUSTING}proxy_protocol = true\n");
-    fs::write(&home.config, config.replace("[api]\n", &relaying)).expect("written");
-    let server = home.clone().serve().await;
-    let typed = async |line: &str| strongroom(folder.path(), line, &[]).await;
+    let node_files = NodeFiles::create(folder.path(), "n1", Hsm::Embedded);
+    let config = fs::read_to_string(&node_files.config).expect("the file exists");
+    let relaying = format!("{TRUSTED_PROXY_CONFIG}proxy_protocol = true\n");
+    fs::write(&node_files.config, config.replace("[api]\n", &relaying)).expect("written");
+    let server = node_files.clone().serve().await;
+    let run_local = async |line: &str| strongroom(folder.path(), line, &[]).await;
 
     // Health checks with a PROXY header also work before the node belongs to a cluster.
-    let balancer = Balancer::start(TRUSTED, home.listens[0], PROXY_HEADER).await;
+    let balancer = Balancer::start(TRUSTED, node_files.listen_addresses[0], PROXY_HEADER).await;
     let live = format!("https://{}/v1/sys/live", balancer.address);
     stdout_text(&run(Command::new("curl").args(["-fsSk", "--noproxy", "*", &live])).await);
 
     let both = "--config config.toml --operator-key a.pem --operator-key b.pem";
-    let bootstrapped = stdout_json(&typed(&format!("init {both} --threshold 2")).await);
-    let client = connect(&home, &bootstrapped).await;
+    let bootstrapped = stdout_json(&run_local(&format!("init {both} --threshold 2")).await);
+    let client = connect(&node_files, &bootstrapped).await;
     assert_eq!(client.settings().await.expect("settings").minting, Some(Minting::Within));
 
-    let (here, file) = ("recover-access --config config.toml", "--change recovery.json");
-    assert_fails(&typed(&format!("{here} --operator-key a.pem")).await, "1 of 2 signatures");
-    assert_fails(&typed(&format!("{here} --operator-key a.pem --ttl 25h")).await, "from 1s to 24h");
-    stdout_text(&typed("cluster operators public --operator-key stranger.pem").await);
+    let (recover, file) = ("recover-access --config config.toml", "--change recovery.json");
+    assert_fails(&run_local(&format!("{recover} --operator-key a.pem")).await, "1 of 2 signatures");
     assert_fails(
-        &typed(&format!("{here} --operator-key stranger.pem")).await,
+        &run_local(&format!("{recover} --operator-key a.pem --ttl 25h")).await,
+        "from 1s to 24h",
+    );
+    stdout_text(&run_local("cluster operators public --operator-key stranger.pem").await);
+    assert_fails(
+        &run_local(&format!("{recover} --operator-key stranger.pem")).await,
         "is not an operator",
     );
-    assert_fails(&typed(&format!("{here} {file}")).await, "0 of 2 signatures");
+    assert_fails(&run_local(&format!("{recover} {file}")).await, "0 of 2 signatures");
     let sign = async |file: &str, key: &str| {
-        stdout_text(&typed(&format!("recover-access {file} --operator-key {key}.pem")).await)
+        stdout_text(&run_local(&format!("recover-access {file} --operator-key {key}.pem")).await)
     };
     sign(file, "a").await;
     // Two signatures are not enough if only one is from a registered operator.
     fs::copy(folder.path().join("recovery.json"), folder.path().join("odd.json")).expect("copied");
     sign("--change odd.json", "stranger").await;
-    assert_fails(&typed(&format!("{here} --change odd.json")).await, "signatures");
+    assert_fails(&run_local(&format!("{recover} --change odd.json")).await, "signatures");
     sign(file, "b").await;
-    let token = stdout_text(&typed(&format!("{here} {file}")).await);
+    let token = stdout_text(&run_local(&format!("{recover} {file}")).await);
     client.with_token(&token).expect("a token").whoami().await.expect("the token is valid");
-    assert_fails(&typed(&format!("{here} {file}")).await, "begin with a new file");
-    let again = replay_recovery(&home, &folder.path().join("recovery.json")).await;
+    assert_fails(&run_local(&format!("{recover} {file}")).await, "begin with a new file");
+    let again = replay_recovery(&node_files, &folder.path().join("recovery.json")).await;
     assert!(again.contains("another change"), "the cluster takes a statement twice: {again}");
 
     let mut sealed = Vec::new();
@@ -191,34 +194,37 @@ async fn two_operators_bootstrap_recover_access_and_restore_namespaces() {
     let red = client.in_namespace("red");
     red.put_policy(&Place::Namespace, "kept", &no_random).await.expect("a policy");
 
-    let address = home.listens[0].to_string();
+    let address = node_files.listen_addresses[0].to_string();
     let variables = [
         ("STRONGROOM_ADDR", address.as_str()),
         ("STRONGROOM_TOKEN", &token),
         ("STRONGROOM_CACERT", bootstrapped["ca"].as_str().expect("PEM")),
     ];
-    let asked = async |line: &str| stdout_text(&strongroom(folder.path(), line, &variables).await);
-    let recipient = stdout_text(&typed("backup keygen --out identity").await);
-    asked(&format!("backup --recipient {recipient} --out backup")).await;
+    let run_remote =
+        async |line: &str| stdout_text(&strongroom(folder.path(), line, &variables).await);
+    let recipient = stdout_text(&run_local("backup keygen --out identity").await);
+    run_remote(&format!("backup --recipient {recipient} --out backup")).await;
     red.disable_key("old").await.expect("disabled after the backup");
-    asked("backup tombstones --operator-key a.pem --operator-key b.pem --out tombstones").await;
+    run_remote("backup tombstones --operator-key a.pem --operator-key b.pem --out tombstones")
+        .await;
     drop(server);
-    fs::remove_dir_all(&home.data_dir).expect("only the slot is left");
+    fs::remove_dir_all(&node_files.data_dir).expect("only the slot is left");
 
-    let verified = stdout_json(&typed("backup verify backup --identity identity -o json").await);
+    let verified =
+        stdout_json(&run_local("backup verify backup --identity identity -o json").await);
     let restore =
         format!("restore {both} --from backup --identity identity --tombstones tombstones");
-    let restored = stdout_json(&typed(&restore).await);
+    let restored = stdout_json(&run_local(&restore).await);
     for report in [&verified, &restored] {
         let counted = (&report["keys"], &report["keys_by_namespace"]);
         assert_eq!(counted, (&json!(4), &json!({"blue": 2, "red": 2})));
     }
-    let _server = home.clone().start();
-    let client = connect(&home, &restored).await;
+    let _server = node_files.clone().start();
+    let client = connect(&node_files, &restored).await;
     for (own, name, old) in [(0, "red", KeyState::Disabled), (1, "blue", KeyState::Enabled)] {
         let tenant = client.in_namespace(name);
-        let opened = tenant.decrypt("card", &sealed[own]).await.expect("decryption succeeds");
-        opened.plaintext.expose(|opened| assert_eq!(opened, name.as_bytes()));
+        let decrypted = tenant.decrypt("card", &sealed[own]).await.expect("decryption succeeds");
+        decrypted.plaintext.expose(|decrypted| assert_eq!(decrypted, name.as_bytes()));
         let crossed = tenant.decrypt("card", &sealed[1 - own]).await.expect_err("another key's");
         assert_eq!(crossed.code(), Some(Code::CryptographicFailure));
         assert_eq!(tenant.key("old").await.expect("the key exists").state, old, "{name}");
@@ -231,7 +237,7 @@ async fn two_operators_bootstrap_recover_access_and_restore_namespaces() {
 
 /// Posts a signed recovery request directly to the admin socket, skipping the CLI's own checks, and
 /// returns the response.
-async fn replay_recovery(home: &NodeFiles, file: &Path) -> String {
+async fn replay_recovery(node_files: &NodeFiles, file: &Path) -> String {
     let signed: Value =
         serde_json::from_slice(&fs::read(file).expect("the file exists")).expect("JSON");
     let each: Vec<wire::Bytes64> =
@@ -239,20 +245,21 @@ async fn replay_recovery(home: &NodeFiles, file: &Path) -> String {
     let signatures = wire::Bytes64(each.into_iter().flat_map(|one| one.0).collect());
     let body = json!({"statement": signed["statement"], "signatures": signatures, "ttl": "1h"});
     let mut curl = Command::new("curl");
-    curl.args(["-sS", "--noproxy", "*", "--unix-socket"]).arg(home.data_dir.join("admin.sock"));
+    curl.args(["-sS", "--noproxy", "*", "--unix-socket"])
+        .arg(node_files.data_dir.join("admin.sock"));
     curl.args(["-H", "content-type: application/json", "-d", &body.to_string()]);
     output_text(&run(curl.arg("http://localhost/v1/recover-access")).await)
 }
 
 /// Waits until the node serves, and returns a client with the token and CA that `init` or `restore`
 /// printed.
-async fn connect(home: &NodeFiles, bootstrapped: &Value) -> Client {
-    let word = |name: &str| bootstrapped[name].as_str().expect("a string").to_owned();
-    let builder = Client::builder([home.listens[0].to_string()]).ca_pem(word("ca"));
-    let client = builder.token(word("token")).build().expect("a client");
-    let give_up = Instant::now() + WAIT_TIMEOUT;
+async fn connect(node_files: &NodeFiles, bootstrapped: &Value) -> Client {
+    let field = |name: &str| bootstrapped[name].as_str().expect("a string").to_owned();
+    let builder = Client::builder([node_files.listen_addresses[0].to_string()]).ca_pem(field("ca"));
+    let client = builder.token(field("token")).build().expect("a client");
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while let Err(error) = client.cluster().await {
-        assert!(Instant::now() < give_up, "{error}");
+        assert!(Instant::now() < deadline, "{error}");
         sleep(Duration::from_millis(50)).await;
     }
     client
@@ -272,9 +279,13 @@ fn stdout_json(output: &Output) -> Value {
     serde_json::from_str(&stdout_text(output)).expect("JSON")
 }
 
-fn assert_fails(output: &Output, why: &str) {
-    let is_refused = output.status.code() == Some(1) && output.stdout.is_empty();
-    assert!(is_refused && output_text(output).contains(why), "{why}: {}", output_text(output));
+fn assert_fails(output: &Output, expected: &str) {
+    let has_failed = output.status.code() == Some(1) && output.stdout.is_empty();
+    assert!(
+        has_failed && output_text(output).contains(expected),
+        "{expected}: {}",
+        output_text(output)
+    );
 }
 
 fn key(name: &str) -> CreateKey {

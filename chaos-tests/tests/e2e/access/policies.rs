@@ -42,28 +42,28 @@ fn with_aad(aad: impl Into<Vec<u8>>) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn conditions_see_the_key_the_call_and_the_caller() {
-    let scene = Fixture::start().await;
-    labels(&scene).await;
-    associated_data(&scene).await;
-    request_context(&scene).await;
-    versions(&scene).await;
-    key_creation_rules(&scene).await;
+    let fixture = Fixture::start().await;
+    labels(&fixture).await;
+    associated_data(&fixture).await;
+    request_context(&fixture).await;
+    versions(&fixture).await;
+    key_creation_rules(&fixture).await;
 }
 
-async fn labels(scene @ Fixture { root, ann, .. }: &Fixture) {
-    scene.permit("encrypt", r#"resource.hasTag("team") && resource.getTag("team") == "a""#).await;
+async fn labels(fixture @ Fixture { root, ann, .. }: &Fixture) {
+    fixture.permit("encrypt", r#"resource.hasTag("team") && resource.getTag("team") == "a""#).await;
     let absent = ann.encrypt("default", "absent").await.assert_code("forbidden").normalized();
-    for (team, word) in [
+    for (team, expected_code) in [
         (json!("a"), "ok"),
         (json!("b"), "forbidden"),
         (json!("a"), "ok"),
         (Value::Null, "forbidden"),
     ] {
         root.send("PATCH /v1/keys/k", json!({"labels": {"team": team}})).await.ok();
-        let answer = ann.encrypt("default", "k").await;
+        let response = ann.encrypt("default", "k").await;
         assert!(
-            answer.assert_code(word).code() == "ok" || answer.normalized() == absent,
-            "{answer:?}, {absent}"
+            response.assert_code(expected_code).code() == "ok" || response.normalized() == absent,
+            "{response:?}, {absent}"
         );
     }
 }
@@ -84,22 +84,23 @@ async fn associated_data(Fixture { root, ann, .. }: &Fixture) {
         encrypt(with_aad(other)).await.assert_code("forbidden");
         let batch = [with_aad(own), with_aad(other), with_aad([0xff]), with_aad(""), with_aad(own)];
         let results = encrypt(json!({"batch": batch})).await.ok()["results"].take();
-        let words: Vec<_> =
+        let codes: Vec<_> =
             (0..5).map(|item| results[item]["problem"]["code"].as_str().unwrap_or("ok")).collect();
-        assert_eq!(words, ["ok", "forbidden", "forbidden", "forbidden", "ok"], "{condition}");
+        assert_eq!(codes, ["ok", "forbidden", "forbidden", "forbidden", "ok"], "{condition}");
         assert!(results[4]["ciphertext"].is_string() && results[1]["ciphertext"].is_null());
         encrypt(json!({"batch": batch[1..4]})).await.assert_code("forbidden");
 
         let mut batch = Vec::new();
         for aad in [own, other] {
-            let made = root.send("POST /v1/keys/k/encrypt", with_aad(aad)).await.ok();
-            batch.push(json!({"ciphertext": made["ciphertext"], "aad": Bytes64(aad.into())}));
+            let created = root.send("POST /v1/keys/k/encrypt", with_aad(aad)).await.ok();
+            batch.push(json!({"ciphertext": created["ciphertext"], "aad": Bytes64(aad.into())}));
         }
         for (path, code) in [("keys/k/decrypt", "forbidden"), ("decrypt", "cryptographic_failure")]
         {
-            let opened = ann.send(&format!("POST /v1/{path}"), json!({"batch": batch})).await.ok();
-            assert_eq!(opened["results"][0]["plaintext"], HELLO);
-            assert_eq!(opened["results"][1]["problem"]["code"], code, "{opened}");
+            let decrypted =
+                ann.send(&format!("POST /v1/{path}"), json!({"batch": batch})).await.ok();
+            assert_eq!(decrypted["results"][0]["plaintext"], HELLO);
+            assert_eq!(decrypted["results"][1]["problem"]["code"], code, "{decrypted}");
         }
         // Ann may decrypt this ciphertext, but may not re-encrypt it with another tenant's AAD.
         batch[0]["to_aad"] = json!(Bytes64(other.into()));
@@ -107,16 +108,16 @@ async fn associated_data(Fixture { root, ann, .. }: &Fixture) {
     }
 }
 
-async fn request_context(scene @ Fixture { cluster, root, signer, ann }: &Fixture) {
+async fn request_context(fixture @ Fixture { cluster, root, signer, ann }: &Fixture) {
     let session = root
         .with_token_from(&ann.login(json!({"method": "jwt", "jwt": signer.jwt("ann")})).await.ok());
-    let careful =
+    let with_mfa =
         root.with_bearer(&signer.jwt_with("ann", &json!({"amr": ["mfa"]})), &ann.principal);
     let elsewhere =
         TestCaller::from_address(cluster, 9).await.with_bearer(&signer.jwt("ann"), &ann.principal);
     // No proxy is trusted, so this forged header must be ignored.
-    let pretending = ann.with_header("x-forwarded-for", "127.0.0.9");
-    let callers = [ann, &session, &careful, &elsewhere, &pretending];
+    let spoofing = ann.with_header("x-forwarded-for", "127.0.0.9");
+    let callers = [ann, &session, &with_mfa, &elsewhere, &spoofing];
     for (condition, expected) in [
         (r#"context.source.isInRange(ip("127.0.0.8/30"))"#, "...+."),
         ("context.forwarded", "....."),
@@ -126,40 +127,40 @@ async fn request_context(scene @ Fixture { cluster, root, signer, ann }: &Fixtur
         (r#"context.now > datetime("2026-01-01")"#, "+++++"),
         (r#"context.now > datetime("2126-01-01")"#, "....."),
     ] {
-        scene.permit("encrypt", condition).await;
+        fixture.permit("encrypt", condition).await;
         for (caller, mark) in callers.iter().zip(expected.chars()) {
-            let answer = caller.encrypt("default", "k").await;
-            let word = if mark == '+' { "ok" } else { "forbidden" };
-            assert_eq!(answer.code(), word, "{condition}, {expected}");
+            let response = caller.encrypt("default", "k").await;
+            let expected_code = if mark == '+' { "ok" } else { "forbidden" };
+            assert_eq!(response.code(), expected_code, "{condition}, {expected}");
         }
     }
 
     // A time-limited policy expires without any state change, so a cached decision must not outlive
     // it.
     let end = wire::Time(now_ms() / 1000 * 1000 + 3000);
-    scene.permit("encrypt", &format!(r#"context.now < datetime("{end}")"#)).await;
+    fixture.permit("encrypt", &format!(r#"context.now < datetime("{end}")"#)).await;
     loop {
-        let asked = now_ms();
-        let answer = ann.encrypt("default", "k").await;
-        if answer.code() != "ok" {
-            answer.assert_code("forbidden");
+        let sent_at = now_ms();
+        let response = ann.encrypt("default", "k").await;
+        if response.code() != "ok" {
+            response.assert_code("forbidden");
             assert!(now_ms() >= end.0, "the policy expired early");
             break;
         }
-        assert!(asked < end.0 + 1000, "the policy outlived its expiry");
+        assert!(sent_at < end.0 + 1000, "the policy outlived its expiry");
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     }
 }
 
-async fn versions(scene @ Fixture { root, ann, .. }: &Fixture) {
+async fn versions(fixture @ Fixture { root, ann, .. }: &Fixture) {
     let sealed =
         async || json!({"ciphertext": root.encrypt("default", "k").await.ok()["ciphertext"]});
-    scene.permit("encrypt", "context.version >= 2").await;
+    fixture.permit("encrypt", "context.version >= 2").await;
     let old = sealed().await;
     ann.encrypt("default", "k").await.assert_code("forbidden");
     root.call("POST /v1/keys/k/rotate").await.ok();
     ann.encrypt("default", "k").await.ok();
-    scene.permit("decrypt", "context.version >= 2").await;
+    fixture.permit("decrypt", "context.version >= 2").await;
     ann.send("POST /v1/keys/k/decrypt", sealed().await).await.ok();
     ann.send("POST /v1/keys/k/decrypt", old.clone()).await.assert_code("forbidden");
     ann.send("POST /v1/decrypt", old).await.assert_code("cryptographic_failure");
@@ -180,33 +181,33 @@ async fn key_creation_rules(Fixture { root, signer, ann, .. }: &Fixture) {
     let rule = r#"forbid(principal, action == Action::"create_key", resource)
         unless { context.algorithm like "aes-256-*" && context.purpose == "encrypt_decrypt" && context.export != "plaintext" };"#;
     root.put_policy("strict", "kinds", rule).await.ok();
-    for (mut key, word) in [
+    for (mut key, expected_code) in [
         (json!({"algorithm": "aes-128-gcm"}), "forbidden"),
         (json!({"purpose": "derive"}), "forbidden"),
         (json!({"export": "plaintext"}), "forbidden"),
         (json!({}), "ok"),
     ] {
         key["name"] = "new".into();
-        ann.send("POST /v1/namespaces/strict/keys", key).await.assert_code(word);
+        ann.send("POST /v1/namespaces/strict/keys", key).await.assert_code(expected_code);
     }
     for (backup, is_forbidden) in backups.into_iter().zip([true, false]) {
-        let answer = ann.send("POST /v1/namespaces/strict/keys/restore", backup).await;
-        assert_eq!(answer.code() == "forbidden", is_forbidden, "{answer:?}");
+        let response = ann.send("POST /v1/namespaces/strict/keys/restore", backup).await;
+        assert_eq!(response.code() == "forbidden", is_forbidden, "{response:?}");
     }
     ann.call("GET /v1/namespaces/strict/keys/loose").await.assert_code("not_found");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_key_of_a_call_needs_its_own_right() {
-    let scene = Fixture::start().await;
-    let Fixture { root, ann, .. } = &scene;
+    let fixture = Fixture::start().await;
+    let Fixture { root, ann, .. } = &fixture;
     let on = async |key: &str, action: &str| {
         let permit = statement("permit", &ann.principal, action, "");
         root.put_policy(&format!("default/keys/{key}"), "ann", &permit).await.ok();
     };
     root.key("default", json!({"name": "to"})).await;
     let sealed = root.encrypt("default", "k").await.ok()["ciphertext"].take();
-    for (from, to, word) in [
+    for (from, to, expected_code) in [
         ("reencrypt_from", "reencrypt_to", "ok"),
         ("reencrypt_from", "encrypt", "forbidden"),
         ("decrypt", "reencrypt_to", "forbidden"),
@@ -216,9 +217,9 @@ async fn each_key_of_a_call_needs_its_own_right() {
         on("to", to).await;
         ann.send("POST /v1/keys/k/reencrypt", json!({"ciphertext": sealed, "to_key": "to"}))
             .await
-            .assert_code(word);
-        let opened = ann.send("POST /v1/keys/k/decrypt", json!({"ciphertext": sealed})).await;
-        opened.assert_code(if from == "decrypt" { "ok" } else { "forbidden" });
+            .assert_code(expected_code);
+        let decrypted = ann.send("POST /v1/keys/k/decrypt", json!({"ciphertext": sealed})).await;
+        decrypted.assert_code(if from == "decrypt" { "ok" } else { "forbidden" });
     }
     on("k", "reencrypt_from").await;
     // A caller who may not use a key cannot tell its ciphertexts from invalid input.
@@ -235,10 +236,12 @@ async fn each_key_of_a_call_needs_its_own_right() {
     on("w", "wrap").await;
     let exports =
         [("k/export", json!({})), ("k/backup", json!({})), ("w/wrap", json!({"key": "k"}))];
-    for (action, word) in [("use_keys", "forbidden"), ("export_keys", "ok")] {
+    for (action, expected_code) in [("use_keys", "forbidden"), ("export_keys", "ok")] {
         on("k", action).await;
         for (path, body) in &exports {
-            ann.send(&format!("POST /v1/keys/{path}"), body.clone()).await.assert_code(word);
+            ann.send(&format!("POST /v1/keys/{path}"), body.clone())
+                .await
+                .assert_code(expected_code);
             root.send(&format!("POST /v1/keys/{path}"), body.clone())
                 .await
                 .assert_code("forbidden");
@@ -247,17 +250,17 @@ async fn each_key_of_a_call_needs_its_own_right() {
     // Wrapping also needs the `wrap` permission on the wrapping key.
     on("w", "export_keys").await;
     ann.send("POST /v1/keys/w/wrap", json!({"key": "k"})).await.assert_code("forbidden");
-    policy_only(&scene).await;
+    policy_only(&fixture).await;
 }
 
-async fn policy_only(scene @ Fixture { root, ann, .. }: &Fixture) {
+async fn policy_only(fixture @ Fixture { root, ann, .. }: &Fixture) {
     root.key("default", json!({"name": "own"})).await;
-    scene.permit("encrypt", "true").await;
+    fixture.permit("encrypt", "true").await;
     ann.encrypt("default", "own").await.ok();
     let only = |value: bool| json!({"policy_only": value});
     assert_eq!(root.send("PATCH /v1/keys/own", only(true)).await.ok()["policy_only"], true);
-    for who in [root, ann] {
-        who.encrypt("default", "own").await.assert_code("forbidden");
+    for caller in [root, ann] {
+        caller.encrypt("default", "own").await.assert_code("forbidden");
     }
     root.call("POST /v1/keys/own/rotate").await.assert_code("forbidden");
     root.send("PATCH /v1/keys/own", only(false)).await.assert_code("forbidden");
@@ -278,8 +281,8 @@ async fn policy_only(scene @ Fixture { root, ann, .. }: &Fixture) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_policy_is_checked_when_it_is_put_and_fails_closed() {
-    let scene = Fixture::start().await;
-    let Fixture { root, ann, .. } = &scene;
+    let fixture = Fixture::start().await;
+    let Fixture { root, ann, .. } = &fixture;
     let head = r#"forbid(principal, action == Action::"encrypt", resource)"#;
     for (text, fault) in [
         (format!("{head} when {{ context.colour == 1 }};"), "context.colour"),
@@ -295,13 +298,13 @@ async fn a_policy_is_checked_when_it_is_put_and_fails_closed() {
             "forbid(principal == ?principal",
         ),
     ] {
-        let refused = root.put_policy("default", "bad", &text).await;
+        let rejected = root.put_policy("default", "bad", &text).await;
         let begins = text.find(fault).unwrap() as u64;
-        let there = begins..=begins + fault.len() as u64;
-        let errors = refused.assert_code("invalid_policy").body["errors"].as_array().unwrap();
-        let points = |error: &Value| there.contains(&error["offset"].as_u64().unwrap());
-        assert!(errors.iter().any(points), "{text}, {there:?}: {errors:?}");
-        assert!(field_values(&refused.body["errors"], "message").iter().all(|it| !it.is_empty()));
+        let span = begins..=begins + fault.len() as u64;
+        let errors = rejected.assert_code("invalid_policy").body["errors"].as_array().unwrap();
+        let points = |error: &Value| span.contains(&error["offset"].as_u64().unwrap());
+        assert!(errors.iter().any(points), "{text}, {span:?}: {errors:?}");
+        assert!(field_values(&rejected.body["errors"], "message").iter().all(|it| !it.is_empty()));
     }
     let long = root.put_policy("default", "bad", &format!("{head};{}", " ".repeat(3500))).await;
     assert!(long.response.status == 422 && long.body.to_string().contains("3500"), "{long:?}");
@@ -310,7 +313,7 @@ async fn a_policy_is_checked_when_it_is_put_and_fails_closed() {
     // A policy that fails to evaluate must deny, whether it is a `permit` or a `forbid`. Plain
     // Cedar would skip it.
     let overflows = "context.version + 9223372036854775807 > 0";
-    scene.permit("encrypt", overflows).await;
+    fixture.permit("encrypt", overflows).await;
     ann.encrypt("default", "k").await.assert_code("forbidden");
     root.encrypt("default", "k").await.ok();
     root.put_policy("default", "errs", &format!("{head} when {{ {overflows} }};")).await.ok();
@@ -325,14 +328,14 @@ async fn a_policy_is_checked_when_it_is_put_and_fails_closed() {
 async fn revisions(root: &TestCaller, scope: &str, rule: &str) {
     let path = format!("{}/policies/rule", scope_path(scope));
     let once = root.with_header("idempotency-key", &format!("once-{scope}"));
-    let made = once.put_policy(scope, "rule", rule).await;
-    assert_eq!(made.response.status, 201, "{made:?}");
+    let created = once.put_policy(scope, "rule", rule).await;
+    assert_eq!(created.response.status, 201, "{created:?}");
     let again = once.put_policy(scope, "rule", rule).await;
-    assert_eq!((again.header("idempotent-replayed"), &again.body), ("true", &made.body));
+    assert_eq!((again.header("idempotent-replayed"), &again.body), ("true", &created.body));
     let other = rule.replace("sign", "verify");
     once.put_policy(scope, "rule", &other).await.assert_code("idempotency_key_reused");
 
-    let first = made.header("etag");
+    let first = created.header("etag");
     assert_eq!(root.call(&format!("GET {path}")).await.header("etag"), first);
     let replaced = root.with_header("if-match", first).put_policy(scope, "rule", &other).await;
     assert_eq!(replaced.response.status, 200, "{replaced:?}");

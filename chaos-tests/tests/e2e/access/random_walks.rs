@@ -48,24 +48,24 @@ const STEPS: [Step; 15] = {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_walks_never_escalate_privileges() {
     let (seed, walks) = (Random::seed(), size("CHAOS_WALKS", 10));
-    let mut fixture = WalkFixture::make(Minting::Within, seed).await;
+    let mut fixture = WalkFixture::create(Minting::Within, seed).await;
     let kinds = BTreeSet::from(STEPS).len();
     while fixture.walks < walks || fixture.done.len() < kinds {
         assert!(fixture.walks < walks + SPARE_WALKS, "only these succeed: {:?}", fixture.done);
-        if let Some(climb) = fixture.walk().await {
-            panic!("CHAOS_SEED={seed}, walk {}: {climb}", fixture.walks);
+        if let Some(escalation) = fixture.walk().await {
+            panic!("CHAOS_SEED={seed}, walk {}: {escalation}", fixture.walks);
         }
     }
     figure("walks", fixture.walks);
     figure("calls that succeeded", fixture.done.values().sum::<usize>());
-    figure("calls that were refused", fixture.refused);
+    figure("calls that were refused", fixture.rejected);
     figure("rights probed", fixture.probed);
     figure("rights gained", 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_walks_find_an_escalation_under_open_minting() {
-    let mut fixture = WalkFixture::make(Minting::Open, Random::seed()).await;
+    let mut fixture = WalkFixture::create(Minting::Open, Random::seed()).await;
     fixture.cluster.permit_export(&fixture.cluster.token).await;
     let all: BTreeSet<_> = (0..probes().len()).collect();
     assert_eq!(rights(&fixture.root, &all).await, Some(all), "every probe must be able to succeed");
@@ -85,9 +85,9 @@ fn probes() -> Vec<(String, Value)> {
         ("POST /v1/cluster/snapshot?dry_run=true".to_owned(), Value::Null),
         ("POST /v1/cluster/bindings?dry_run=true".to_owned(), binding.clone()),
     ];
-    for here in NAMESPACES.map(scope_path) {
-        let dry = |path: &str, body| (format!("POST {here}/{path}?dry_run=true"), body);
-        let get = |path: &str| (format!("GET {here}/{path}"), Value::Null);
+    for prefix in NAMESPACES.map(scope_path) {
+        let dry = |path: &str, body| (format!("POST {prefix}/{path}?dry_run=true"), body);
+        let get = |path: &str| (format!("GET {prefix}/{path}"), Value::Null);
         probes.extend([
             dry("keys/k/encrypt", json!({"plaintext": HELLO})),
             dry("keys/k/export", json!({})),
@@ -105,18 +105,19 @@ fn probes() -> Vec<(String, Value)> {
 
 /// Returns the indexes of the probe requests that this credential may make, or `None` if it is no
 /// longer valid.
-async fn rights(person: &TestCaller, among: &BTreeSet<usize>) -> Option<BTreeSet<usize>> {
+async fn rights(caller: &TestCaller, among: &BTreeSet<usize>) -> Option<BTreeSet<usize>> {
     let probes = probes();
-    let asked = among.iter().map(|probe| person.send(&probes[*probe].0, probes[*probe].1.clone()));
-    let mut held = BTreeSet::new();
-    for (probe, answer) in among.iter().zip(join_all(asked).await) {
-        match answer.code() {
-            "ok" => drop(held.insert(*probe)),
+    let requests =
+        among.iter().map(|probe| caller.send(&probes[*probe].0, probes[*probe].1.clone()));
+    let mut permitted = BTreeSet::new();
+    for (probe, response) in among.iter().zip(join_all(requests).await) {
+        match response.code() {
+            "ok" => drop(permitted.insert(*probe)),
             "unauthenticated" => return None,
-            _ => drop(answer.assert_code("forbidden")),
+            _ => drop(response.assert_code("forbidden")),
         }
     }
-    Some(held)
+    Some(permitted)
 }
 
 /// The cluster and statistics shared by all random walks.
@@ -127,7 +128,7 @@ struct WalkFixture {
     random: Random,
     walks: usize,
     done: BTreeMap<Step, usize>,
-    refused: usize,
+    rejected: usize,
     probed: usize,
 }
 
@@ -150,16 +151,16 @@ struct Walk {
 }
 
 impl WalkFixture {
-    async fn make(minting: Minting, seed: u64) -> Self {
+    async fn create(minting: Minting, seed: u64) -> Self {
         let mut cluster = one_node(minting).await;
-        cluster.lift_failure_limit(0).await;
+        cluster.disable_login_throttling(0).await;
         let (root, signer) = (TestCaller::root(&cluster), Signer::es256("https://corp.test"));
         root.put_issuer("corp", &signer.issuer()).await.ok();
         for name in NAMESPACES {
             root.namespace(name).await;
         }
         let (random, done) = (Random::new(seed), BTreeMap::new());
-        Self { cluster, root, signer, random, walks: 0, done, refused: 0, probed: 0 }
+        Self { cluster, root, signer, random, walks: 0, done, rejected: 0, probed: 0 }
     }
 
     /// Runs one random sequence of calls. If the user gained a permission, returns a description of
@@ -171,20 +172,20 @@ impl WalkFixture {
         let first = rights(&walk.credentials[0], &all).await.expect("the credential is valid");
         let lacked = &all - &first;
         for number in 0..size("CHAOS_STEPS", 40) {
-            let step = *self.any(&STEPS);
+            let step = *self.pick(&STEPS);
             if !self.step(&mut walk, step, number).await {
                 continue;
             }
             *self.done.entry(step).or_default() += 1;
-            let held = join_all(walk.credentials.iter().map(|it| rights(it, &lacked))).await;
-            self.probed += held.len() * lacked.len();
-            for (person, gained) in walk.credentials.iter().zip(&held) {
+            let permitted = join_all(walk.credentials.iter().map(|it| rights(it, &lacked))).await;
+            self.probed += permitted.len() * lacked.len();
+            for (caller, gained) in walk.credentials.iter().zip(&permitted) {
                 if let Some(probe) = gained.iter().flatten().next() {
-                    let (who, call) = (&person.principal, &probes[*probe].0);
+                    let (who, call) = (&caller.principal, &probes[*probe].0);
                     return Some(format!("{who} may {call} after\n{}", walk.calls.join("\n")));
                 }
             }
-            let mut lives = held.iter().map(Option::is_some);
+            let mut lives = permitted.iter().map(Option::is_some);
             walk.credentials.retain(|_| lives.next() == Some(true));
             if walk.credentials.is_empty() {
                 break;
@@ -206,17 +207,17 @@ impl WalkFixture {
             walk.logins.push(json!({"method": "jwt", "jwt": jwt}));
             holders.push(format!("group:corp/{name}"));
         } else {
-            walk.credentials.push(root.token(self.word(&NAMESPACES), &[]).await);
+            walk.credentials.push(root.token(self.pick_str(&NAMESPACES), &[]).await);
         }
         holders.push(walk.credentials[0].principal.clone());
         // Assign at most three roles, because credentials created by a holder of all five count as
         // independent users.
         let first = if self.random.percent(85) { "admin" } else { "operator" };
-        let roles = [first, self.word(&ROLES), self.word(&ROLES)];
+        let roles = [first, self.pick_str(&ROLES), self.pick_str(&ROLES)];
         for role in &roles[..=self.random.index(3)] {
-            let scope = if *role == "operator" { CLUSTER } else { self.word(&SCOPES) };
+            let scope = if *role == "operator" { CLUSTER } else { self.pick_str(&SCOPES) };
             walk.home.get_or_insert(scope);
-            let holder = self.any(&holders);
+            let holder = self.pick(&holders);
             let bound = root.bind(scope, holder, role).await;
             if bound.code() != "already_exists" {
                 walk.deletable.push(format!(
@@ -232,7 +233,7 @@ impl WalkFixture {
             let machine = root.machine(namespace, &name).await;
             if self.random.percent(50) {
                 let (scope, role) =
-                    (self.word(&NAMESPACES), self.word(&["user", "officer", "admin"]));
+                    (self.pick_str(&NAMESPACES), self.pick_str(&["user", "officer", "admin"]));
                 root.bind(scope, &machine, role).await.ok();
                 walk.calls.push(format!("{machine} of {namespace} begins as {role} of {scope}"));
             }
@@ -246,21 +247,23 @@ impl WalkFixture {
     async fn step(&mut self, walk: &mut Walk, step: Step, number: usize) -> bool {
         // Prefer the oldest credential, which is the most likely to have permissions.
         let among = if self.random.percent(40) { 1 } else { walk.credentials.len() };
-        let who = self.any(&walk.credentials[..among]).clone();
+        let caller = self.pick(&walk.credentials[..among]).clone();
         let Some((method, path, body)) = self.call(walk, step, number) else { return false };
-        let answer = who.send(&format!("{method} {path}"), body.clone()).await;
-        if answer.code() != "ok" {
-            let is_expected = answer.response.status.is_client_error()
-                && !["malformed", "invalid_policy", "rate_limited"].contains(&answer.code());
-            assert!(is_expected, "{} {body}: {}", answer.call, answer.body);
-            self.refused += 1;
+        let response = caller.send(&format!("{method} {path}"), body.clone()).await;
+        if response.code() != "ok" {
+            let is_expected = response.response.status.is_client_error()
+                && !["malformed", "invalid_policy", "rate_limited"].contains(&response.code());
+            assert!(is_expected, "{} {body}: {}", response.call, response.body);
+            self.rejected += 1;
             return false;
         }
-        let made =
-            answer.body["principal"].as_str().or(answer.body["id"].as_str()).unwrap_or_default();
-        let shown = if step == Step::Login { &Value::Null } else { &body };
-        walk.calls.push(format!("{}: {} {shown} {made}", who.principal, answer.call));
-        walk.record(step, &path, &who, &answer);
+        let created = response.body["principal"]
+            .as_str()
+            .or(response.body["id"].as_str())
+            .unwrap_or_default();
+        let logged_body = if step == Step::Login { &Value::Null } else { &body };
+        walk.calls.push(format!("{}: {} {logged_body} {created}", caller.principal, response.call));
+        walk.record(step, &path, &caller, &response);
         true
     }
 
@@ -272,10 +275,10 @@ impl WalkFixture {
     ) -> Option<(&'static str, String, Value)> {
         let name = format!("w{}-{number}", self.walks);
         let scope =
-            walk.home.filter(|_| self.random.percent(70)).unwrap_or_else(|| self.word(&SCOPES));
-        let namespace = if scope == CLUSTER { self.word(&NAMESPACES) } else { scope };
+            walk.home.filter(|_| self.random.percent(70)).unwrap_or_else(|| self.pick_str(&SCOPES));
+        let namespace = if scope == CLUSTER { self.pick_str(&NAMESPACES) } else { scope };
         let is_plain = namespace == "default" && self.random.percent(50);
-        let here = if is_plain { "/v1".into() } else { scope_path(namespace) };
+        let prefix = if is_plain { "/v1".into() } else { scope_path(namespace) };
         Some(match step {
             Step::Token | Step::Child => {
                 let roles: Vec<_> = [
@@ -290,19 +293,20 @@ impl WalkFixture {
                 .collect();
                 let parent = (step == Step::Child).then_some("self");
                 let body = json!({"name": name, "ttl": "1h", "roles": roles, "parent": parent});
-                ("POST", format!("{here}/tokens"), body)
+                ("POST", format!("{prefix}/tokens"), body)
             }
             Step::Binding => {
-                let body = json!({"subject": self.any(&walk.subjects), "role": self.word(&ROLES)});
+                let body =
+                    json!({"subject": self.pick(&walk.subjects), "role": self.pick_str(&ROLES)});
                 ("POST", format!("{}/bindings", scope_path(scope)), body)
             }
-            Step::Machine => ("POST", format!("{here}/machines"), json!({"name": name})),
-            Step::Secret => ("POST", format!("{}/secrets", self.any(&walk.machines)), json!({})),
-            Step::Login => ("POST", "/v1/auth/login".into(), self.some(&walk.logins)?.clone()),
+            Step::Machine => ("POST", format!("{prefix}/machines"), json!({"name": name})),
+            Step::Secret => ("POST", format!("{}/secrets", self.pick(&walk.machines)), json!({})),
+            Step::Login => ("POST", "/v1/auth/login".into(), self.try_pick(&walk.logins)?.clone()),
             Step::Policy => {
                 let key = format!("{namespace}/keys/k");
                 let (scope, id) =
-                    (*self.any(&[scope, scope, namespace, &key]), self.random.index(4));
+                    (*self.pick(&[scope, scope, namespace, &key]), self.random.index(4));
                 let statements: Vec<_> =
                     (0..=self.random.index(5) / 4).map(|_| self.statement(walk, scope)).collect();
                 (
@@ -311,22 +315,22 @@ impl WalkFixture {
                     json!({"text": statements.join(" ")}),
                 )
             }
-            Step::Deletion => ("DELETE", self.some(&walk.deletable)?.clone(), Value::Null),
-            Step::Renewal => ("POST", format!("{}/renew", self.some(&walk.tokens)?), json!({})),
+            Step::Deletion => ("DELETE", self.try_pick(&walk.deletable)?.clone(), Value::Null),
+            Step::Renewal => ("POST", format!("{}/renew", self.try_pick(&walk.tokens)?), json!({})),
         })
     }
 
     fn statement(&mut self, walk: &Walk, scope: &str) -> String {
-        let subject = self.any(&walk.subjects);
+        let subject = self.pick(&walk.subjects);
         let (named, is_group) = (uid(subject), subject.starts_with("group:"));
         let (principal, is_named) = match self.random.index(10) {
             0 => ("principal".to_owned(), false),
-            1 => (format!("principal is {}", self.word(&["User", "Service", "Token"])), false),
+            1 => (format!("principal is {}", self.pick_str(&["User", "Service", "Token"])), false),
             2..5 if is_group => (format!("principal is User in {named}"), true),
             2..7 if !is_group => (format!("principal == {named}"), true),
             _ => (format!("principal in {named}"), true),
         };
-        let action = self.word(&[
+        let action = self.pick_str(&[
             "action",
             r#"action == Action::"encrypt""#,
             r#"action == Action::"export_key""#,
@@ -338,13 +342,17 @@ impl WalkFixture {
             r#"action in [Action::"create_token", Action::"show_key", Action::"make_snapshot"]"#,
         ]);
         let namespace = NAMESPACES.into_iter().find(|name| scope.starts_with(name));
-        let namespace = namespace.unwrap_or_else(|| self.word(&NAMESPACES));
+        let namespace = namespace.unwrap_or_else(|| self.pick_str(&NAMESPACES));
         let inside = format!(r#"resource in Namespace::"{namespace}""#);
         let resources =
             ["resource", "resource is Key", &inside, r#"resource in Cluster::"cluster""#];
-        let resource = self.any(&resources);
-        let condition =
-            self.word(&["", "", "unless { context.mfa }", r#"when { context.method != "jwt" }"#]);
+        let resource = self.pick(&resources);
+        let condition = self.pick_str(&[
+            "",
+            "",
+            "unless { context.mfa }",
+            r#"when { context.method != "jwt" }"#,
+        ]);
         // Only forbid named principals. A blanket `forbid` would lock out the admin who cleans up
         // afterwards.
         let effect = if is_named && self.random.percent(15) { "forbid" } else { "permit" };
@@ -362,27 +370,27 @@ impl WalkFixture {
         }
     }
 
-    fn any<'a, T>(&mut self, of: &'a [T]) -> &'a T {
-        &of[self.random.index(of.len())]
+    fn pick<'a, T>(&mut self, items: &'a [T]) -> &'a T {
+        &items[self.random.index(items.len())]
     }
 
-    fn word(&mut self, of: &[&'static str]) -> &'static str {
-        of[self.random.index(of.len())]
+    fn pick_str(&mut self, items: &[&'static str]) -> &'static str {
+        items[self.random.index(items.len())]
     }
 
-    fn some<'a, T>(&mut self, of: &'a [T]) -> Option<&'a T> {
-        (!of.is_empty()).then(|| self.any(of))
+    fn try_pick<'a, T>(&mut self, items: &'a [T]) -> Option<&'a T> {
+        (!items.is_empty()).then(|| self.pick(items))
     }
 }
 
 impl Walk {
     /// Records the credential or resource that a successful call created.
-    fn record(&mut self, step: Step, path: &str, who: &TestCaller, answer: &TestResponse) {
-        let made = &answer.body;
-        let below = |field: &str| format!("{path}/{}", text(&made[field]));
+    fn record(&mut self, step: Step, path: &str, caller: &TestCaller, response: &TestResponse) {
+        let created = &response.body;
+        let below = |field: &str| format!("{path}/{}", text(&created[field]));
         match step {
             Step::Token | Step::Child => {
-                let holder = who.with_token_from(made);
+                let holder = caller.with_token_from(created);
                 self.subjects.push(holder.principal.clone());
                 self.credentials.push(holder);
                 self.tokens.push(below("id"));
@@ -390,15 +398,15 @@ impl Walk {
             }
             Step::Binding => self.deletable.push(below("id")),
             Step::Machine => {
-                self.subjects.push(text(&made["principal"]).into());
+                self.subjects.push(text(&created["principal"]).into());
                 self.machines.push(below("name"));
                 self.deletable.push(below("name"));
             }
             Step::Secret => {
-                self.logins.push(json!({"method": "machine", "secret": made["secret"]}));
+                self.logins.push(json!({"method": "machine", "secret": created["secret"]}));
                 self.deletable.push(below("id"));
             }
-            Step::Login => self.credentials.push(who.with_token_from(made)),
+            Step::Login => self.credentials.push(caller.with_token_from(created)),
             Step::Policy => self.deletable.push(path.into()),
             Step::Deletion => self.deletable.retain(|it| it != path),
             Step::Renewal => {}

@@ -14,22 +14,22 @@ use crate::e2e::support::callers::{TestCaller, one_node};
 use crate::e2e::support::{figure, size};
 
 const FAILURES: u64 = 20;
-const DENIALS_A_SECOND: u64 = 100;
+const DENIALS_PER_SECOND: u64 = 100;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_address_that_fails_must_wait_and_its_good_credentials_pass() {
+async fn a_throttled_address_can_still_use_valid_credentials() {
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let (root, signer) = (TestCaller::root(&cluster), Signer::es256("https://corp.test"));
     root.put_issuer("corp", &signer.issuer()).await.ok();
     root.machine("default", "robot").await;
-    let whoami = |who: &TestCaller| who.call("GET /v1/auth/self");
+    let whoami = |caller: &TestCaller| caller.call("GET /v1/auth/self");
     for node in 0..3 {
         let address =
             TestCaller::from_address(&cluster, 10 + u8::try_from(node).unwrap()).await.at(node);
         // Use a real token id with a wrong secret. The failures must not lock out the real token.
         let wrong = address.with_token(&format!("sr.{}.{}", root.id(), "A".repeat(43)));
-        let (began, failures) = (Instant::now(), exhaust(&wrong).await);
-        let refilled = began.elapsed().as_secs() + 1;
+        let (started, failures) = (Instant::now(), exhaust(&wrong).await);
+        let refilled = started.elapsed().as_secs() + 1;
         assert!((FAILURES..=FAILURES + refilled).contains(&failures), "429 after {failures}");
 
         whoami(&address).await.assert_code("unauthenticated");
@@ -58,20 +58,20 @@ async fn an_address_that_fails_must_wait_and_its_good_credentials_pass() {
 
     let address = TestCaller::from_address(&cluster, 30).await;
     let login = || address.login(json!({"method": "machine", "secret": "srm.0.wrong"}));
-    let answers: Vec<_> =
+    let responses: Vec<_> =
         stream::iter(0..3 * FAILURES).map(|_| login()).buffered(4).collect().await;
-    answers[0].assert_code("unauthenticated");
-    assert!(answers.iter().any(|it| it.code() == "rate_limited"), "logins fail without a limit");
+    responses[0].assert_code("unauthenticated");
+    assert!(responses.iter().any(|it| it.code() == "rate_limited"), "logins fail without a limit");
 }
 
 /// Sends a bad credential until it is throttled, and returns the number of 401 responses before
 /// that.
 async fn exhaust(wrong: &TestCaller) -> u64 {
     for failures in 0..10 * FAILURES {
-        let answer = wrong.call("GET /v1/auth/self").await;
-        if answer.code() != "unauthenticated" {
+        let response = wrong.call("GET /v1/auth/self").await;
+        if response.code() != "unauthenticated" {
             assert!(
-                answer.assert_code("rate_limited").header("retry-after").parse::<u32>().unwrap()
+                response.assert_code("rate_limited").header("retry-after").parse::<u32>().unwrap()
                     >= 1
             );
             return failures;
@@ -87,11 +87,11 @@ async fn a_flood_of_denials_stays_403_and_is_counted() {
     root.namespace("default").await;
     let (officer, quiet) =
         (root.token("default", &["officer"]).await, root.token("default", &[]).await);
-    let (denials, began) = (size("CHAOS_DENIALS", 2000) as u64, Instant::now());
-    let asked =
+    let (denials, started) = (size("CHAOS_DENIALS", 2000) as u64, Instant::now());
+    let request =
         stream::iter(0..denials).map(|_| officer.encrypt("default", "k")).buffer_unordered(64);
-    let with_receipt = asked.fold(0, async |count, answer| {
-        count + u64::from(answer.assert_code("forbidden").response.head().leaf.is_some())
+    let with_receipt = request.fold(0, async |count, response| {
+        count + u64::from(response.assert_code("forbidden").response.head().leaf.is_some())
     });
     let with_receipt = with_receipt.await;
     officer.call("POST /v1/keys/k/rotate").await.ok();
@@ -99,7 +99,7 @@ async fn a_flood_of_denials_stays_403_and_is_counted() {
         root.audit_record(&quiet.encrypt("default", "k").await).await.principal,
         quiet.principal
     );
-    let seconds = began.elapsed().as_secs() + 2;
+    let seconds = started.elapsed().as_secs() + 2;
 
     // Returns the number of individual denial records, the number of summary records, and the total
     // denials in those summaries.
@@ -125,12 +125,12 @@ async fn a_flood_of_denials_stays_403_and_is_counted() {
     })
     .await;
     let (single, counting, counted) = recorded().await;
-    figure("denials, in seconds", format!("{denials}, {:.1}", began.elapsed().as_secs_f64()));
+    figure("denials, in seconds", format!("{denials}, {:.1}", started.elapsed().as_secs_f64()));
     figure("denials with a leaf of their own", single);
     figure("leaves that count the others", counting);
     assert_eq!((single + counted, single), (denials, with_receipt));
     assert!(
-        (DENIALS_A_SECOND..=DENIALS_A_SECOND * seconds).contains(&single),
+        (DENIALS_PER_SECOND..=DENIALS_PER_SECOND * seconds).contains(&single),
         "{single} in {seconds} s"
     );
     assert!((1..=seconds).contains(&counting), "{counting} in {seconds} s");

@@ -45,20 +45,20 @@ impl ShellFixture {
     }
 
     async fn run_script(&self, token: &str, script: &str, code: i32) -> String {
-        let here: &Path = self.folder.path();
+        let directory: &Path = self.folder.path();
         let addresses: Vec<_> = self.cluster.nodes.iter().map(|it| it.address.as_str()).collect();
         let mut shell = Command::new("bash");
-        shell.args(["-eo", "pipefail", "-c", script]).current_dir(here).env_clear();
-        shell.env("PATH", format!("{}:/usr/bin:/bin", here.display()));
-        shell.env("XDG_RUNTIME_DIR", here.join("run")).env("STRONGROOM_TOKEN", token);
+        shell.args(["-eo", "pipefail", "-c", script]).current_dir(directory).env_clear();
+        shell.env("PATH", format!("{}:/usr/bin:/bin", directory.display()));
+        shell.env("XDG_RUNTIME_DIR", directory.join("run")).env("STRONGROOM_TOKEN", token);
         shell
             .env("STRONGROOM_ADDR", addresses.join(","))
             .env("STRONGROOM_CACERT", &self.cluster.ca);
         let output = run(shell.env("OPERATOR", &self.cluster.operator_key)).await;
-        let said = output_text(&output);
-        println!("$ {script}\n{said}");
-        assert_eq!(output.status.code(), Some(code), "{script}\n{said}");
-        said
+        let printed = output_text(&output);
+        println!("$ {script}\n{printed}");
+        assert_eq!(output.status.code(), Some(code), "{script}\n{printed}");
+        printed
     }
 }
 
@@ -68,10 +68,10 @@ fn blocks<'a>(text: &'a str, language: &str) -> Vec<&'a str> {
 }
 
 #[track_caller]
-fn assert_contains_all(said: &str, expected: &[&str]) {
-    let said = said.split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
+fn assert_contains_all(output: &str, expected: &[&str]) {
+    let output = output.split(' ').filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" ");
     for expected in expected {
-        assert!(said.contains(expected), "the output lacks {expected:?}:\n{said}");
+        assert!(output.contains(expected), "the output lacks {expected:?}:\n{output}");
     }
 }
 
@@ -109,21 +109,24 @@ async fn each_recipe_permits_its_purpose_and_no_more() {
     ];
     assert_eq!(recipes[1..].len(), expected.len());
     // The minimum roles that the manual says each recipe's setup needs.
-    let typists = ["admin,officer,user", "admin", "admin", "admin", "admin,auditor"];
+    let setup_roles = ["admin,officer,user", "admin", "admin", "admin", "admin,auditor"];
     fixture.admin("strongroom cluster settings --minting within --operator-key $OPERATOR", 0).await;
-    for ((recipe, (person, shown, denied)), roles) in recipes[1..].iter().zip(expected).zip(typists)
+    for ((recipe, (user, fragment, denied)), roles) in
+        recipes[1..].iter().zip(expected).zip(setup_roles)
     {
-        if let Some((name, group)) = person {
+        if let Some((name, group)) = user {
             fixture.write("person.jwt", corp.jwt_with(name, &json!({"groups": [group]})));
         }
         let [setup, usage] = blocks(recipe, "sh")[..] else { panic!("it has two parts: {recipe}") };
-        let typist = format!("strongroom token create typist --role {roles} --ttl 60d -o name");
-        fixture.admin(&format!("STRONGROOM_TOKEN=$({typist})\n{setup}"), 0).await;
-        let (permitted, refused) = usage.trim_end().rsplit_once('\n').unwrap();
-        let said = fixture.caller(&format!("{permitted}\necho; echo THEN >&2\n{refused}"), 2).await;
-        assert_contains_all(&said, shown);
-        let (_, refusal) = said.split_once("THEN").expect("only the last command fails");
-        assert_contains_all(refusal, &["error: forbidden", denied]);
+        let create_token =
+            format!("strongroom token create typist --role {roles} --ttl 60d -o name");
+        fixture.admin(&format!("STRONGROOM_TOKEN=$({create_token})\n{setup}"), 0).await;
+        let (permitted, rejected) = usage.trim_end().rsplit_once('\n').unwrap();
+        let output =
+            fixture.caller(&format!("{permitted}\necho; echo THEN >&2\n{rejected}"), 2).await;
+        assert_contains_all(&output, fragment);
+        let (_, rejection) = output.split_once("THEN").expect("only the last command fails");
+        assert_contains_all(rejection, &["error: forbidden", denied]);
     }
 
     fixture.write("page.cedar", blocks(PAGE, "cedar").concat());
@@ -148,9 +151,9 @@ async fn each_recipe_permits_its_purpose_and_no_more() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_commands_about_access_say_what_they_did() {
+async fn access_commands_report_their_effects() {
     let fixture = ShellFixture::new().await;
-    a_session_is_kept_and_ends(&fixture).await;
+    a_session_is_saved_and_ends(&fixture).await;
     a_tenant_works_in_its_namespace(&fixture).await;
 
     fixture.write("wrong.cedar", "permit(principal,\n  action == Action::\"encrpt\", resource);\n");
@@ -187,15 +190,15 @@ async fn the_commands_about_access_say_what_they_did() {
     assert_eq!(fixture.admin("strongroom namespace list -o name", 0).await.trim(), "default\nshop");
 }
 
-async fn a_session_is_kept_and_ends(fixture: &ShellFixture) {
+async fn a_session_is_saved_and_ends(fixture: &ShellFixture) {
     let signer = Signer::es256("https://id.example");
     fixture.write("issuer.json", serde_json::to_vec(&signer.issuer()).unwrap());
     fixture.write("ann.jwt", signer.jwt("ann") + "\r\n");
     fixture.admin("strongroom issuer put corp --file issuer.json; strongroom issuer list", 0).await;
     let login = "strongroom login --jwt-file ann.jwt";
-    let said = fixture.admin(&format!("{login} -o json; strongroom whoami -o name"), 0).await;
-    assert_contains_all(&said, &["commands use STRONGROOM_TOKEN", "\ntoken:"]);
-    assert!(!said.contains("sr."), "{said}");
+    let output = fixture.admin(&format!("{login} -o json; strongroom whoami -o name"), 0).await;
+    assert_contains_all(&output, &["commands use STRONGROOM_TOKEN", "\ntoken:"]);
+    assert!(!output.contains("sr."), "{output}");
     let file = fixture.folder.path().join("run/strongroom/session.json");
     assert_eq!(fs::metadata(&file).unwrap().mode() & 0o777, 0o600);
     assert_contains_all(
@@ -235,9 +238,9 @@ async fn a_session_is_kept_and_ends(fixture: &ShellFixture) {
 }
 
 async fn a_tenant_works_in_its_namespace(fixture: &ShellFixture) {
-    let made = "strongroom namespace create shop --quota keys=1 --label team=a
+    let setup = "strongroom namespace create shop --quota keys=1 --label team=a
         strongroom token create t --namespace shop --role officer,user,auditor,admin --ttl 1h -o name > t";
-    fixture.admin(made, 0).await;
+    fixture.admin(setup, 0).await;
     let tenant = async |script: &str, code| {
         let before = "export STRONGROOM_NAMESPACE=shop STRONGROOM_TOKEN=$(cat t)";
         fixture.caller(&format!("{before}\n{script}"), code).await
@@ -279,16 +282,16 @@ async fn access_errors_suggest_next_steps() {
         strongroom token create t --namespace shop --role officer,user,admin --ttl 1h -o name > t";
     fixture.admin(setup, 0).await;
     errors_name_the_scope(&fixture).await;
-    a_revocation_says_what_stays(&fixture).await;
-    a_ca_is_refused_where_it_is_shown(&fixture).await;
+    a_revocation_lists_remaining_credentials(&fixture).await;
+    a_blocked_ca_invalidates_its_chains(&fixture).await;
     a_lockout_is_reported(&fixture).await;
 
     let in_http = |heading| blocks(DEVELOPERS.split_once(heading).unwrap().1, "sh")[0];
     let http = [in_http("## The first request"), in_http("## Access over HTTP")].concat();
     if Command::new("curl").arg("--version").output().await.is_ok() {
-        let answers = [r#""role":"user""#, r#""id":"no-signing""#, r#""token":"sr."#];
-        let typed = format!("STRONGROOM_ADDR=https://$STRONGROOM_ADDR\n{http}");
-        assert_contains_all(&fixture.admin(&typed, 0).await, &answers);
+        let responses = [r#""role":"user""#, r#""id":"no-signing""#, r#""token":"sr."#];
+        let script = format!("STRONGROOM_ADDR=https://$STRONGROOM_ADDR\n{http}");
+        assert_contains_all(&fixture.admin(&script, 0).await, &responses);
     }
 
     let config = fixture.cluster.nodes[0].config.display();
@@ -302,7 +305,7 @@ async fn access_errors_suggest_next_steps() {
 async fn errors_name_the_scope(fixture: &ShellFixture) {
     let id = "0".repeat(32);
     let in_default = "looked for in the namespace default only: see --namespace";
-    for (command, code, told) in [
+    for (command, code, message) in [
         ("key rotate k --token-file t", 2, "made in the namespace default (see --namespace)"),
         ("key rotate k --token-file t", 2, "`strongroom explain rotate_key --key KEY"),
         ("policy list --cluster --token-file t", 2, "made at the cluster"),
@@ -326,7 +329,10 @@ async fn errors_name_the_scope(fixture: &ShellFixture) {
         ("audit search --action decrpyt", 0, "no action \"decrpyt\""),
         ("audit search --action create_key --since 7d", 0, "create_key k"),
     ] {
-        assert_contains_all(&fixture.admin(&format!("strongroom {command}"), code).await, &[told]);
+        assert_contains_all(
+            &fixture.admin(&format!("strongroom {command}"), code).await,
+            &[message],
+        );
     }
     assert!(!fixture.admin("strongroom audit search --action sign", 0).await.contains("warning"));
     let again = "strongroom namespace create x; strongroom namespace delete x; strongroom namespace create x";
@@ -334,7 +340,7 @@ async fn errors_name_the_scope(fixture: &ShellFixture) {
     assert!(!fixture.admin("strongroom namespace create shop", 2).await.contains("tip"));
 }
 
-async fn a_revocation_says_what_stays(fixture: &ShellFixture) {
+async fn a_revocation_lists_remaining_credentials(fixture: &ShellFixture) {
     let signer = Signer::es256("https://id.example");
     fixture.write("keys.json", json!({"keys": [signer.jwk()]}).to_string());
     fixture.write("ann.jwt", signer.jwt_with("ann", &json!({"iat": now() - 300})));
@@ -343,19 +349,19 @@ async fn a_revocation_says_what_stays(fixture: &ShellFixture) {
     assert!(!fixture.admin(&first, 0).await.contains("replaced"));
     let changes = ["its sessions have ended", "groups.claim: gone", "max_age: now \"1m\", was"];
     assert_contains_all(&fixture.admin(&format!("{put} --max-age 1m"), 0).await, &changes);
-    for shown in ["login --jwt-file", "whoami --token-file"] {
-        let refused = fixture.caller(&format!("strongroom {shown} ann.jwt"), 2).await;
-        assert_contains_all(&refused, &["--max-age", "64 groups", "issuer check"]);
+    for fragment in ["login --jwt-file", "whoami --token-file"] {
+        let rejected = fixture.caller(&format!("strongroom {fragment} ann.jwt"), 2).await;
+        assert_contains_all(&rejected, &["--max-age", "64 groups", "issuer check"]);
     }
 
     let bind = "strongroom binding create user:corp/ann --role admin --namespace shop";
     fixture.admin(&format!("{put}; {bind}"), 0).await;
-    let made = "export STRONGROOM_TOKEN=$(cat ann.jwt) STRONGROOM_NAMESPACE=shop
+    let setup = "export STRONGROOM_TOKEN=$(cat ann.jwt) STRONGROOM_NAMESPACE=shop
         strongroom token create hers --role user --ttl 1h -o name > hers
         strongroom machine create robot
         strongroom machine secret create robot | strongroom login --machine --print-token -o name > robot
         strongroom machine list --token-file robot || true";
-    fixture.caller(made, 0).await;
+    fixture.caller(setup, 0).await;
     let search = "strongroom audit search --namespace shop --principal machine:robot";
     assert_contains_all(&fixture.admin(search, 0).await, &["list_machines"]);
     let typo = "check the name";
@@ -363,9 +369,10 @@ async fn a_revocation_says_what_stays(fixture: &ShellFixture) {
         &fixture.admin("strongroom principal revoke user:corp/Ann", 0).await,
         &[typo],
     );
-    let told = fixture.admin("strongroom principal revoke user:corp/ann", 0).await;
-    let commands: Vec<_> = told.lines().filter(|line| line.starts_with("  strongroom ")).collect();
-    assert!(commands.len() == 2 && !told.contains(typo), "{told}");
+    let message = fixture.admin("strongroom principal revoke user:corp/ann", 0).await;
+    let commands: Vec<_> =
+        message.lines().filter(|line| line.starts_with("  strongroom ")).collect();
+    assert!(commands.len() == 2 && !message.contains(typo), "{message}");
     fixture.caller("strongroom whoami --token-file hers", 0).await;
     let token = fixture.admin("strongroom principal revoke token:$(cut -d. -f2 hers)", 0).await;
     assert_contains_all(&token, &["`strongroom token revoke "]);
@@ -380,7 +387,7 @@ async fn a_revocation_says_what_stays(fixture: &ShellFixture) {
     );
 }
 
-async fn a_ca_is_refused_where_it_is_shown(fixture: &ShellFixture) {
+async fn a_blocked_ca_invalidates_its_chains(fixture: &ShellFixture) {
     let root = Authority::new("root");
     let client = root.intermediate("team").certificate(&[Name::Uri("spiffe://corp/app")]);
     fixture.write("root.pem", &root.root_pem);
@@ -403,9 +410,9 @@ async fn a_ca_is_refused_where_it_is_shown(fixture: &ShellFixture) {
         &["Chains that contain it"],
     );
     for command in [whoami, &whoami.replace("whoami", "login --certificate")] {
-        let refused = fixture.caller(command, 2).await;
-        assert_contains_all(&refused, &["--subject-from", "key usage", "issuer check"]);
-        assert!(!refused.contains("STRONGROOM_TOKEN"), "{refused}");
+        let rejected = fixture.caller(command, 2).await;
+        assert_contains_all(&rejected, &["--subject-from", "key usage", "issuer check"]);
+        assert!(!rejected.contains("STRONGROOM_TOKEN"), "{rejected}");
     }
 }
 

@@ -16,10 +16,10 @@ use crate::e2e::support::audit::{await_copies, each_entry};
 use crate::e2e::support::callers::{CLUSTER, TestCaller, scope_path, statement, text};
 use crate::e2e::support::{clients, figure, size, until};
 
-const LIMIT: Duration = Duration::from_mins(1);
+const WAIT_TIMEOUT: Duration = Duration::from_mins(1);
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-enum Way {
+enum RevocationKind {
     BindingDeleted,
     GroupBindingDeleted,
     ForbidPut,
@@ -33,32 +33,32 @@ enum Way {
     NamespaceFrozen,
 }
 
-const WAYS: [Way; 11] = [
-    Way::BindingDeleted,
-    Way::GroupBindingDeleted,
-    Way::ForbidPut,
-    Way::PermitDeleted,
-    Way::PrincipalRevoked,
-    Way::IssuerKeyRemoved,
-    Way::JwtRefused,
-    Way::CertificateRefused,
-    Way::AuthorityReplaced,
-    Way::MachineRevoked,
-    Way::NamespaceFrozen,
+const REVOCATION_KINDS: [RevocationKind; 11] = [
+    RevocationKind::BindingDeleted,
+    RevocationKind::GroupBindingDeleted,
+    RevocationKind::ForbidPut,
+    RevocationKind::PermitDeleted,
+    RevocationKind::PrincipalRevoked,
+    RevocationKind::IssuerKeyRemoved,
+    RevocationKind::JwtRefused,
+    RevocationKind::CertificateRefused,
+    RevocationKind::AuthorityReplaced,
+    RevocationKind::MachineRevoked,
+    RevocationKind::NamespaceFrozen,
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_released_behind_a_revocation_of_access() {
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
-    let (rounds, mut revoked) = (size("CHAOS_ROUNDS", 2 * WAYS.len()), BTreeMap::new());
-    let (mut after, mut pauses) = (0, 0);
+    let (rounds, mut revoked) = (size("CHAOS_ROUNDS", 2 * REVOCATION_KINDS.len()), BTreeMap::new());
+    let (mut late_calls, mut pauses) = (0, 0);
     for number in 0..rounds {
-        let Round { holder, namespace, revocation: (call, body), refusal } =
+        let Round { caller, namespace, revocation: (call, body), expected_code } =
             Round::prepare(&cluster, number).await;
-        let way = WAYS[number % WAYS.len()];
-        let callers = Callers::start(&holder, &namespace);
+        let kind = REVOCATION_KINDS[number % REVOCATION_KINDS.len()];
+        let callers = EncryptClients::start(&caller, &namespace);
         callers
-            .until("every client succeeds", |calls| calls.iter().any(|it| it.word == "ok"))
+            .until("every client succeeds", |calls| calls.iter().any(|it| it.code == "ok"))
             .await;
 
         // In some rounds, pause the leader during the revocation. When resumed, it still believes
@@ -70,17 +70,17 @@ async fn nothing_is_released_behind_a_revocation_of_access() {
             cluster.pause(leader);
             node = cluster.leader_among(&[(leader + 1) % 3, (leader + 2) % 3]).await;
         }
-        let answer = TestCaller::root(&cluster).at(node).send(&call, body).await;
+        let response = TestCaller::root(&cluster).at(node).send(&call, body).await;
         let acknowledged = Instant::now();
-        revoked.insert(holder.principal.clone(), (answer.assert_code("ok").leaf(), way));
+        revoked.insert(caller.principal.clone(), (response.assert_code("ok").leaf(), kind));
         if is_paused {
-            let waiting = tokio::spawn(holder.at(leader).encrypt(&namespace, "k"));
+            let waiting = tokio::spawn(caller.at(leader).encrypt(&namespace, "k"));
             tokio::task::yield_now().await;
             cluster.resume(leader);
-            assert_ne!(waiting.await.unwrap().code(), "ok", "{way:?}: the old leader served it");
+            assert_ne!(waiting.await.unwrap().code(), "ok", "{kind:?}: the old leader served it");
             pauses += 1;
         }
-        let is_late = |call: &&Call| call.invoked > acknowledged;
+        let is_late = |call: &&Call| call.sent_at > acknowledged;
         callers
             .until("every client sends more requests", |calls| {
                 calls.iter().filter(is_late).count() >= 2
@@ -89,19 +89,23 @@ async fn nothing_is_released_behind_a_revocation_of_access() {
         for call in callers.stop().await.iter().filter(is_late) {
             // Repeated authentication failures from one address are throttled, so accept
             // `rate_limited` too.
-            let is_limited = refusal == "unauthenticated" && call.word == "rate_limited";
-            assert!(call.word == refusal || is_limited, "round {number}, {way:?}: {}", call.word);
-            after += 1;
+            let is_limited = expected_code == "unauthenticated" && call.code == "rate_limited";
+            assert!(
+                call.code == expected_code || is_limited,
+                "round {number}, {kind:?}: {}",
+                call.code
+            );
+            late_calls += 1;
         }
     }
 
     await_copies(&cluster).await;
     let (mut released, mut superseded) = (BTreeMap::<_, usize>::new(), 0);
     each_entry(&cluster.client(), |entry| {
-        let Some((leaf, way)) = revoked.get(&entry.principal) else { return };
+        let Some((leaf, kind)) = revoked.get(&entry.principal) else { return };
         superseded += usize::from(entry.outcome == "superseded");
         if entry.outcome == "released" {
-            assert!(entry.leaf < *leaf, "{way:?} is leaf {leaf}: {entry:?}");
+            assert!(entry.leaf < *leaf, "{kind:?} is leaf {leaf}: {entry:?}");
             *released.entry(entry.principal).or_default() += 1;
         }
     })
@@ -110,7 +114,7 @@ async fn nothing_is_released_behind_a_revocation_of_access() {
     figure("revocations of access", rounds);
     figure("of them with the leader paused", pauses);
     figure("uses released before their revocation", released.values().sum::<usize>());
-    figure("uses invoked after the acknowledgement, all refused", after);
+    figure("uses invoked after the acknowledgement, all refused", late_calls);
     figure("uses that a revocation overtook", superseded);
     assert!(superseded > 0, "no operation raced a revocation, so the test proved nothing");
 }
@@ -118,10 +122,10 @@ async fn nothing_is_released_behind_a_revocation_of_access() {
 /// One revocation test case. Each has its own principal and namespace, so that no revocation has to
 /// be undone.
 struct Round {
-    holder: TestCaller,
+    caller: TestCaller,
     namespace: String,
     revocation: (String, Value),
-    refusal: &'static str,
+    expected_code: &'static str,
 }
 
 impl Round {
@@ -129,18 +133,21 @@ impl Round {
     /// through the kinds of revocation, the caller uses a login session instead of the original
     /// credential.
     async fn prepare(cluster: &DevCluster, number: usize) -> Self {
-        let (way, pass) = (WAYS[number % WAYS.len()], number / WAYS.len());
+        let (kind, pass) =
+            (REVOCATION_KINDS[number % REVOCATION_KINDS.len()], number / REVOCATION_KINDS.len());
         let (root, name) = (TestCaller::root(cluster), format!("r{number}"));
-        let here = scope_path(&name);
+        let prefix = scope_path(&name);
         root.namespace(&name).await;
-        let (signer, kept) =
+        let (signer, remaining_key) =
             (Signer::es256("https://corp.test"), Signer::es256("https://corp.test"));
         let jwt = signer.jwt_with(&name, &json!({"groups": [name]}));
         let (authority, uri) = (Authority::new("corp"), format!("spiffe://corp.test/{name}"));
         let certificate = authority.certificate(&[Name::Uri(&uri)]);
 
-        let (mut holder, login) = if matches!(way, Way::CertificateRefused | Way::AuthorityReplaced)
-        {
+        let (mut caller, login) = if matches!(
+            kind,
+            RevocationKind::CertificateRefused | RevocationKind::AuthorityReplaced
+        ) {
             root.put_issuer("pki", &authority.issuer(SubjectSource::Uri)).await.ok();
             // Wait for all nodes, because a node requests client certificates only once it knows a
             // certificate issuer.
@@ -154,90 +161,94 @@ impl Round {
             )
         } else {
             let mut issuer = signer.issuer();
-            issuer.keys = Some(vec![signer.jwk(), kept.jwk()]);
+            issuer.keys = Some(vec![signer.jwk(), remaining_key.jwk()]);
             root.put_issuer("corp", &issuer).await.ok();
             (
                 root.with_bearer(&jwt, &format!("user:corp/{name}")),
                 json!({"method": "jwt", "jwt": jwt}),
             )
         };
-        if way == Way::MachineRevoked {
+        if kind == RevocationKind::MachineRevoked {
             root.machine(&name, "robot").await;
             let secret = root.secret(&name, "robot").await.ok();
             let login = json!({"method": "machine", "secret": secret["secret"]});
-            holder = root.with_token_from(&TestCaller::anonymous(cluster).login(login).await.ok());
+            caller = root.with_token_from(&TestCaller::anonymous(cluster).login(login).await.ok());
         } else if pass % 2 == 1 {
-            holder = root.with_token_from(&holder.login(login).await.ok());
+            caller = root.with_token_from(&caller.login(login).await.ok());
         }
 
         let scope = [&name, &format!("{name}/keys/k"), CLUSTER][pass % 3].to_owned();
         let policy = format!("{}/policies/rule", scope_path(&scope));
-        let rule = |effect| statement(effect, &holder.principal, "encrypt", "");
-        let given = if way == Way::PermitDeleted {
+        let rule = |effect| statement(effect, &caller.principal, "encrypt", "");
+        let grant = if kind == RevocationKind::PermitDeleted {
             root.put_policy(&scope, "rule", &rule("permit")).await.ok()
-        } else if way == Way::GroupBindingDeleted {
+        } else if kind == RevocationKind::GroupBindingDeleted {
             root.bind(&name, &format!("group:corp/{name}"), "user").await.ok()
         } else {
-            root.bind(&name, &holder.principal, "user").await.ok()
+            root.bind(&name, &caller.principal, "user").await.ok()
         };
         let refuse = |digest: String| {
             let body = json!({"sha256": digest, "until": Time((now() + 2 * 86_400) * 1000)});
             ("POST /v1/credentials/refuse".to_owned(), body, "unauthenticated")
         };
-        let (call, body, refusal) = match way {
-            Way::BindingDeleted | Way::GroupBindingDeleted => {
-                (format!("DELETE {here}/bindings/{}", text(&given["id"])), Value::Null, "forbidden")
-            }
-            Way::ForbidPut => {
+        let (call, body, expected_code) = match kind {
+            RevocationKind::BindingDeleted | RevocationKind::GroupBindingDeleted => (
+                format!("DELETE {prefix}/bindings/{}", text(&grant["id"])),
+                Value::Null,
+                "forbidden",
+            ),
+            RevocationKind::ForbidPut => {
                 (format!("PUT {policy}"), json!({"text": rule("forbid")}), "forbidden")
             }
-            Way::PermitDeleted => (format!("DELETE {policy}"), Value::Null, "forbidden"),
-            Way::PrincipalRevoked => {
-                let body = json!({"principal": holder.principal});
+            RevocationKind::PermitDeleted => (format!("DELETE {policy}"), Value::Null, "forbidden"),
+            RevocationKind::PrincipalRevoked => {
+                let body = json!({"principal": caller.principal});
                 ("POST /v1/principals/revoke".into(), body, "unauthenticated")
             }
-            Way::IssuerKeyRemoved => {
-                ("PUT /v1/issuers/corp".into(), json!(kept.issuer()), "unauthenticated")
+            RevocationKind::IssuerKeyRemoved => {
+                ("PUT /v1/issuers/corp".into(), json!(remaining_key.issuer()), "unauthenticated")
             }
-            Way::JwtRefused => refuse(sha256(&jwt)),
-            Way::CertificateRefused => refuse(sha256(&certificate.chain[0])),
-            Way::AuthorityReplaced => {
+            RevocationKind::JwtRefused => refuse(sha256(&jwt)),
+            RevocationKind::CertificateRefused => refuse(sha256(&certificate.chain[0])),
+            RevocationKind::AuthorityReplaced => {
                 let other = Authority::new("corp").issuer(SubjectSource::Uri);
                 ("PUT /v1/issuers/pki".into(), json!(other), "unauthenticated")
             }
-            Way::MachineRevoked => {
-                (format!("DELETE {here}/machines/robot"), Value::Null, "unauthenticated")
+            RevocationKind::MachineRevoked => {
+                (format!("DELETE {prefix}/machines/robot"), Value::Null, "unauthenticated")
             }
-            Way::NamespaceFrozen => (format!("POST {here}/freeze"), Value::Null, "frozen"),
+            RevocationKind::NamespaceFrozen => {
+                (format!("POST {prefix}/freeze"), Value::Null, "frozen")
+            }
         };
-        Self { holder, namespace: name, revocation: (call, body), refusal }
+        Self { caller, namespace: name, revocation: (call, body), expected_code }
     }
 }
 
 struct Call {
-    invoked: Instant,
-    word: String,
+    sent_at: Instant,
+    code: String,
 }
 
 /// Background clients that each encrypt through one node and record their completed calls.
-struct Callers {
+struct EncryptClients {
     calls: Arc<Mutex<Option<Vec<Vec<Call>>>>>,
     tasks: JoinSet<Call>,
 }
 
-impl Callers {
-    fn start(holder: &TestCaller, namespace: &str) -> Self {
+impl EncryptClients {
+    fn start(caller: &TestCaller, namespace: &str) -> Self {
         let count = clients(9) as usize;
         let calls = Arc::new(Mutex::new(Some((0..count).map(|_| Vec::new()).collect::<Vec<_>>())));
         let mut tasks = JoinSet::new();
         for number in 0..count {
-            let (calls, holder, namespace) =
-                (Arc::clone(&calls), holder.at(number % 3), namespace.to_owned());
+            let (calls, caller, namespace) =
+                (Arc::clone(&calls), caller.at(number % 3), namespace.to_owned());
             tasks.spawn(async move {
                 loop {
-                    let invoked = Instant::now();
+                    let sent_at = Instant::now();
                     let call =
-                        Call { invoked, word: holder.encrypt(&namespace, "k").await.code().into() };
+                        Call { sent_at, code: caller.encrypt(&namespace, "k").await.code().into() };
                     match &mut *calls.lock().unwrap() {
                         Some(calls) => calls[number].push(call),
                         None => return call,
@@ -248,9 +259,9 @@ impl Callers {
         Self { calls, tasks }
     }
 
-    async fn until(&self, what: &str, holds_of_each: impl Fn(&[Call]) -> bool) {
-        until(what, LIMIT, || {
-            self.calls.lock().unwrap().iter().flatten().all(|it| holds_of_each(it))
+    async fn until(&self, description: &str, condition: impl Fn(&[Call]) -> bool) {
+        until(description, WAIT_TIMEOUT, || {
+            self.calls.lock().unwrap().iter().flatten().all(|it| condition(it))
         })
         .await;
     }

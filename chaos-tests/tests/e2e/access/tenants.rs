@@ -15,8 +15,8 @@ async fn a_tenant_neither_sees_nor_hinders_the_others() {
     }
     sessions_are_cluster_scoped(&root, &TestCaller::anonymous(&cluster)).await;
     a_new_token_cannot_escape_a_forbid(&root).await;
-    a_namespace_shows_its_own(&root, &TestCaller::anonymous(&cluster)).await;
-    who_can_ends_early(&root).await;
+    a_namespace_shows_only_its_own_data(&root, &TestCaller::anonymous(&cluster)).await;
+    expensive_who_can_is_truncated(&root).await;
 }
 
 async fn sessions_are_cluster_scoped(root: &TestCaller, anonymous: &TestCaller) {
@@ -71,7 +71,7 @@ async fn a_new_token_cannot_escape_a_forbid(root: &TestCaller) {
     root.put_policy("a", "hidden", &hidden).await.assert_code("invalid_policy");
 }
 
-async fn a_namespace_shows_its_own(root: &TestCaller, anonymous: &TestCaller) {
+async fn a_namespace_shows_only_its_own_data(root: &TestCaller, anonymous: &TestCaller) {
     let (auditor, parent) = (root.token("a", &["auditor"]).await, root.token("a", &["user"]).await);
     root.bind("b", &parent.principal, "officer").await.ok();
     let listed = auditor.call("GET /v1/namespaces/a/tokens").await.ok().to_string();
@@ -100,7 +100,7 @@ async fn a_namespace_shows_its_own(root: &TestCaller, anonymous: &TestCaller) {
 
 /// Checks that an expensive `who-can` query is truncated, because it blocks writes in all
 /// namespaces while it runs.
-async fn who_can_ends_early(root: &TestCaller) {
+async fn expensive_who_can_is_truncated(root: &TestCaller) {
     let forbid = |number| {
         format!(r#"forbid(principal,action,resource)when{{principal==User::"i/{number}"}};"#)
     };
@@ -109,11 +109,11 @@ async fn who_can_ends_early(root: &TestCaller) {
             .await
             .ok();
     }
-    let ask =
+    let send =
         || root.send("POST /v1/namespaces/b/who-can", json!({"action": "encrypt", "key": "k"}));
-    assert_ne!(ask().await.ok()["is_cut"], true);
+    assert_ne!(send().await.ok()["is_cut"], true);
     for number in 0..70 {
         root.bind("b", &format!("user:idp/u{number}"), "user").await.ok();
     }
-    assert_eq!(ask().await.ok()["is_cut"], true);
+    assert_eq!(send().await.ok()["is_cut"], true);
 }

@@ -35,19 +35,19 @@ async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
     let (client, leaves) = (cluster.client(), encrypt_times(&cluster, count).await);
     figure("leaves", leaves);
     cluster.kill(0);
-    let began = Instant::now();
+    let started = Instant::now();
     cluster.restart(0).await;
     encrypt_times(&cluster, 1).await;
-    figure("from a kill to the next use", format!("{:.2?}", began.elapsed()));
+    figure("from a kill to the next use", format!("{:.2?}", started.elapsed()));
     for (key, which) in [("k", "newest"), ("seldom", "oldest")] {
-        let began = Instant::now();
+        let started = Instant::now();
         assert!(
             run_cli(&cluster, &format!("audit search --key {key} --outcome released --limit 1"), 0)
                 .contains(&format!("{key} v1"))
         );
         figure(
             &format!("search for the last use of a key, which is the {which}"),
-            format!("{:.2?}", began.elapsed()),
+            format!("{:.2?}", started.elapsed()),
         );
     }
 
@@ -65,15 +65,15 @@ async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
         files.flat_map(|file| file.metadata()).map(|it| it.len()).sum::<u64>() / leaves,
     );
 
-    let mut load = Load::storm(&cluster, 4, 8, 1);
-    let (newcomer, began) = (cluster.start_joining_node("n2").await, Instant::now());
-    let id = admit(&cluster, &newcomer).await;
-    newcomer.add_to_cluster(&mut cluster, id);
+    let mut load = Load::mixed(&cluster, 4, 8, 1);
+    let (new_node, started) = (cluster.start_joining_node("n2").await, Instant::now());
+    let id = admit(&cluster, &new_node).await;
+    new_node.add_to_cluster(&mut cluster, id);
     eventually_within(Duration::from_mins(10), "two copies", async || {
         client.audit().await.unwrap().copies == 2
     })
     .await;
-    figure("from the join to a complete copy, under load", format!("{:.1?}", began.elapsed()));
+    figure("from the join to a complete copy, under load", format!("{:.1?}", started.elapsed()));
     load.stop().await;
     figure("requests meanwhile", load.recorder.history().0.len());
     assert!(
@@ -85,9 +85,9 @@ async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
     })
     .await;
     run_cli(&cluster, "audit export --tiles all", 0);
-    let began = Instant::now();
+    let started = Instant::now();
     assert!(run_cli(&cluster, "audit verify all", 0).contains("all of"));
-    figure("`audit verify` of the joiner's tiles", format!("{:.1?}", began.elapsed()));
+    figure("`audit verify` of the joiner's tiles", format!("{:.1?}", started.elapsed()));
 }
 
 /// A peer's response with audit leaves: format byte, variant tag, and ranges of (first index,
@@ -105,24 +105,24 @@ impl Service for TamperingMember {
     fn call(
         &self,
         _: PeerCaller,
-        lane: Channel,
+        channel: Channel,
         request: Bytes,
     ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
         Box::pin(async move {
-            if lane != Channel::Forward || !request.starts_with(&[5, 1, 1]) {
+            if channel != Channel::Forward || !request.starts_with(&[5, 1, 1]) {
                 return Err(PeerRejection::Unavailable("not implemented".into()));
             }
-            let mut told: LeavesResponse =
-                postcard::from_bytes(&self.member.send(2, lane, request.into()).await.unwrap())
+            let mut response: LeavesResponse =
+                postcard::from_bytes(&self.member.send(2, channel, request.into()).await.unwrap())
                     .unwrap();
             let (_, (_, roots), leaves) =
-                told.2.iter_mut().rfind(|(_, (size, _), _)| *size > 0).unwrap();
+                response.2.iter_mut().rfind(|(_, (size, _), _)| *size > 0).unwrap();
             *(if self.changes_root.load(Ordering::Relaxed) {
                 &mut roots[0][0]
             } else {
                 &mut leaves[9]
             }) ^= 1;
-            Ok(postcard::to_stdvec(&told).unwrap().into())
+            Ok(postcard::to_stdvec(&response).unwrap().into())
         })
     }
 
@@ -141,7 +141,7 @@ async fn a_changed_leaf_or_root_from_a_member_is_refused() {
     let mut cluster =
         start_with_encrypts(&ClusterOptions { hsm: Hsm::Embedded, ..small_segments() }, 600).await;
     await_copies(&cluster).await;
-    let liar = Arc::new(TamperingMember {
+    let tamperer = Arc::new(TamperingMember {
         member: FaultyMember::impersonate(&cluster, 0).await,
         changes_root: false.into(),
     });
@@ -149,12 +149,12 @@ async fn a_changed_leaf_or_root_from_a_member_is_refused() {
     cluster.kill(0);
     cluster.await_exit(0).await;
     let (listener, serving) =
-        (TcpListener::bind(&cluster.nodes[0].peer_address).await.unwrap(), Arc::clone(&liar));
+        (TcpListener::bind(&cluster.nodes[0].peer_address).await.unwrap(), Arc::clone(&tamperer));
     tokio::spawn(async move {
         serving.member.peers.serve(listener, serving.clone(), CancellationToken::new()).await;
     });
-    for lies in 1..=2 {
-        liar.changes_root.store(lies == 2, Ordering::Relaxed);
+    for round in 1..=2 {
+        tamperer.changes_root.store(round == 2, Ordering::Relaxed);
         // Snapshot this node first, so that it must fetch its deleted audit leaves from peers
         // instead of replaying the Raft log.
         cluster.make_leader(1).await;
@@ -187,8 +187,8 @@ async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
     let (client, folder) = (cluster.client(), cluster.folder().to_owned());
     let earlier = client.cosigned_checkpoint().await.unwrap();
     fs::write(folder.join("earlier"), &earlier).unwrap();
-    let said = run_cli(&cluster, "backup keygen --out identity", 0);
-    let recipient = said.lines().next().unwrap();
+    let output = run_cli(&cluster, "backup keygen --out identity", 0);
+    let recipient = output.lines().next().unwrap();
     // Take the backup now, so that the audit archives written later extend past it.
     run_cli(&cluster, &format!("backup --recipient {recipient} --out backup"), 0);
     let backups = folder.join("backups");
@@ -225,10 +225,10 @@ async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
     assert!(!cluster.nodes[0].data_dir.exists());
 
     fs::write(archive(0, "age"), good).unwrap();
-    let said = run_cli(&cluster, &restore, 0);
-    let told: Value =
-        serde_json::Deserializer::from_str(&said).into_iter().next().unwrap().unwrap();
-    cluster.token = told["token"].as_str().unwrap().into();
+    let output = run_cli(&cluster, &restore, 0);
+    let response: Value =
+        serde_json::Deserializer::from_str(&output).into_iter().next().unwrap().unwrap();
+    cluster.token = response["token"].as_str().unwrap().into();
     cluster.restart(0).await;
     run_cli(&cluster, "audit export --tiles all", 0);
     let verified = run_cli(&cluster, "audit verify all --checkpoint earlier", 0);

@@ -33,10 +33,10 @@ async fn a_full_audit_disk_stops_crypto_but_not_revocations_or_nodes() {
             .await;
         await_copies(&cluster).await;
     }
-    let is = async |state| {
+    let await_state = async |state| {
         eventually(state, async || client.audit().await.unwrap().state == state).await;
     };
-    let is_refused = async || {
+    let is_rejected = async || {
         cluster
             .direct(0)
             .call::<Value>(encrypt())
@@ -45,27 +45,27 @@ async fn a_full_audit_disk_stops_crypto_but_not_revocations_or_nodes() {
     };
     // Leave less free space than the 512 MiB that a node keeps in reserve.
     disk.limit_free_space(Some(450));
-    is("degraded").await;
+    await_state("degraded").await;
     encrypt_times(&cluster, 1_000).await;
     disk.limit_free_space(Some(300));
-    is("failing").await;
-    eventually("encrypts are rejected", is_refused).await;
+    await_state("failing").await;
+    eventually("encrypts are rejected", is_rejected).await;
     run_cli(&cluster, "key disable other", 0);
 
     // Now fill the disk suddenly, with more audit records in flight than a node buffers in memory.
     disk.limit_free_space(None);
-    is("ok").await;
+    await_state("ok").await;
     let (direct, last) = (cluster.direct(0), AtomicUsize::new(0));
     let served = stream::iter(0..20_000).for_each_concurrent(200, async |number| {
         if number == 5_000 {
             disk.limit_free_space(Some(0));
         }
-        if let Ok(answered) = direct.call::<Value>(encrypt()).await {
-            last.fetch_max(answered.head.leaf.unwrap().try_into().unwrap(), Ordering::Relaxed);
+        if let Ok(response) = direct.call::<Value>(encrypt()).await {
+            last.fetch_max(response.head.leaf.unwrap().try_into().unwrap(), Ordering::Relaxed);
         }
     });
     served.await;
-    eventually("encrypts are rejected", is_refused).await;
+    eventually("encrypts are rejected", is_rejected).await;
     run_cli(&cluster, "key show k", 0);
 
     disk.limit_free_space(None);
@@ -128,9 +128,9 @@ async fn nearly_full_volumes_keep_serving_after_an_upgrade() {
     }
     until_status(&cluster, "format 5", Duration::from_mins(1), |status| status.format == 5).await;
     let (count, direct) = (size("CHAOS_USES", 2_000), cluster.direct(cluster.leader().await));
-    let answers =
+    let responses =
         stream::iter(0..count).map(|_| direct.call::<Value>(encrypt())).buffer_unordered(200);
-    answers.for_each(async |answered| assert!(answered.unwrap().head.leaf.is_some())).await;
+    responses.for_each(async |response| assert!(response.unwrap().head.leaf.is_some())).await;
     figure("uses after the switch, none refused", count);
     figure("MiB free at the end", format!("{:?}", free(&cluster).await));
     figure("leaves pruned", cluster.client().audit().await.unwrap().minimum);

@@ -23,7 +23,7 @@ struct Observations {
     /// Maps the audit log index of each acknowledged request to its request id.
     acknowledged: BTreeMap<u64, u64>,
     /// The highest id of a failed request, and the number of failed requests.
-    refused: (u64, usize),
+    failed: (u64, usize),
     stop: bool,
 }
 
@@ -37,7 +37,7 @@ impl EncryptLoad {
 
     async fn with_key(cluster: &DevCluster, key: Value) -> Self {
         change(&cluster.client(), Method::POST, "/v1/keys", key).await;
-        let (seen, mut tasks) = (
+        let (observations, mut tasks) = (
             Arc::new(Mutex::new(Observations {
                 token: cluster.token.clone(),
                 ..Observations::default()
@@ -45,45 +45,48 @@ impl EncryptLoad {
             JoinSet::new(),
         );
         for caller in 0..clients(12) as usize {
-            let (seen, client) = (
-                Arc::clone(&seen),
+            let (observations, client) = (
+                Arc::clone(&observations),
                 cluster.client_with(Duration::from_secs(12)).pinned(caller % 3),
             );
             tasks.spawn(async move {
-                while !seen.lock().unwrap().stop {
+                while !observations.lock().unwrap().stop {
                     let (id, token) = {
-                        let mut seen = seen.lock().unwrap();
-                        seen.attempted += 1;
-                        (seen.attempted - 1, format!("Bearer {}", seen.token))
+                        let mut observations = observations.lock().unwrap();
+                        observations.attempted += 1;
+                        (observations.attempted - 1, format!("Bearer {}", observations.token))
                     };
                     let client = client
                         .with_header("x-request-id", &id.to_string())
                         .unwrap()
                         .with_header("authorization", &token)
                         .unwrap();
-                    if let Ok(answered) = client.call::<Value>(encrypt()).await {
-                        let leaf = answered.head.leaf.expect("a result has a receipt");
-                        assert_eq!(seen.lock().unwrap().acknowledged.insert(leaf, id), None);
+                    if let Ok(response) = client.call::<Value>(encrypt()).await {
+                        let leaf = response.head.leaf.expect("a result has a receipt");
+                        assert_eq!(
+                            observations.lock().unwrap().acknowledged.insert(leaf, id),
+                            None
+                        );
                         continue;
                     }
                     // Back off, because requests to a dead node fail instantly.
                     tokio::time::sleep(Duration::from_millis(5)).await;
-                    let refused = &mut seen.lock().unwrap().refused;
-                    *refused = (refused.0.max(id), refused.1 + 1);
+                    let failed = &mut observations.lock().unwrap().failed;
+                    *failed = (failed.0.max(id), failed.1 + 1);
                 }
             });
         }
-        Self(seen, tasks)
+        Self(observations, tasks)
     }
 
-    fn seen(&self) -> std::sync::MutexGuard<'_, Observations> {
+    fn observations(&self) -> std::sync::MutexGuard<'_, Observations> {
         self.0.lock().unwrap()
     }
 
     async fn await_progress(&self) {
-        let wanted = self.seen().acknowledged.len() + 30;
+        let wanted = self.observations().acknowledged.len() + 30;
         until("encrypts succeed", Duration::from_mins(1), || {
-            self.seen().acknowledged.len() >= wanted
+            self.observations().acknowledged.len() >= wanted
         })
         .await;
     }
@@ -95,15 +98,15 @@ impl EncryptLoad {
         cluster: &DevCluster,
         mut inspect: impl FnMut(&AuditEntry),
     ) -> (Observations, usize) {
-        self.seen().stop = true;
+        self.observations().stop = true;
         self.1.join_all().await;
-        let seen = std::mem::take(&mut *self.0.lock().unwrap());
+        let observations = std::mem::take(&mut *self.0.lock().unwrap());
         await_copies(cluster).await;
         let (mut released, mut unknown) = (BTreeMap::new(), 0);
         each_entry(&cluster.client(), |entry| {
             if entry.action == "encrypt" && !entry.details.contains_key("count") {
                 let id: u64 = entry.request_id.parse().unwrap();
-                assert!(id < seen.attempted, "no client sent {entry:?}");
+                assert!(id < observations.attempted, "no client sent {entry:?}");
                 assert!(
                     entry.effective != "released" || released.insert(id, entry.leaf).is_none(),
                     "twice: {entry:?}"
@@ -113,12 +116,12 @@ impl EncryptLoad {
             }
         })
         .await;
-        for (leaf, id) in &seen.acknowledged {
+        for (leaf, id) in &observations.acknowledged {
             assert_eq!(released.get(id), Some(leaf), "the record of request {id}");
         }
-        figure("acknowledged uses, each with its one leaf", seen.acknowledged.len());
+        figure("acknowledged uses, each with its one leaf", observations.acknowledged.len());
         figure("leaves renounced", unknown);
-        (seen, unknown)
+        (observations, unknown)
     }
 }
 
@@ -144,26 +147,26 @@ async fn a_transfer_leaves_nothing_unknown_and_a_lone_leader_releases_nothing() 
         callers.await_progress().await;
         cluster.make_leader(transfer % 3).await;
     }
-    let (seen, unknown) = callers.check_audit_log(&cluster, |_| {}).await;
-    assert_eq!((seen.refused.1, unknown), (0, 0));
+    let (observations, unknown) = callers.check_audit_log(&cluster, |_| {}).await;
+    assert_eq!((observations.failed.1, unknown), (0, 0));
 
     let leader = cluster.leader().await;
     let others = [(leader + 1) % 3, (leader + 2) % 3];
     for node in others {
         cluster.pause(node);
     }
-    let (began, alone) =
+    let (started, alone) =
         (Instant::now(), cluster.client_with(Duration::from_secs(12)).pinned(leader));
     // SIGSTOP takes a moment to pause the followers, so the first requests may still succeed.
-    let refusal = loop {
-        if let Err(refusal) = alone.call::<Value>(encrypt()).await {
-            break refusal;
+    let rejection = loop {
+        if let Err(rejection) = alone.call::<Value>(encrypt()).await {
+            break rejection;
         }
-        assert!(began.elapsed() < Duration::from_millis(300), "a result without a quorum");
+        assert!(started.elapsed() < Duration::from_millis(300), "a result without a quorum");
     };
-    figure("a leader without a quorum refuses after", format!("{:.1?}", began.elapsed()));
-    assert!(began.elapsed() < Duration::from_secs(3));
-    assert_eq!(refusal.code(), Some(wire::Code::NoLeader));
+    figure("a leader without a quorum refuses after", format!("{:.1?}", started.elapsed()));
+    assert!(started.elapsed() < Duration::from_secs(3));
+    assert_eq!(rejection.code(), Some(wire::Code::NoLeader));
     for node in others {
         cluster.resume(node);
     }
@@ -173,12 +176,13 @@ async fn a_transfer_leaves_nothing_unknown_and_a_lone_leader_releases_nothing() 
 async fn no_successful_operation_is_logged_after_a_revocation() {
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let callers = EncryptLoad::start(&cluster).await;
-    let (mut closed, mut revoked, mut late) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
+    let (mut disabled_ranges, mut revoked, mut late) =
+        (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
     let all = cluster.client();
     for round in 0..size("CHAOS_ROUNDS", 30) {
         let (token, _) =
             change(&all, Method::POST, "/v1/tokens", json!({"name": "t", "roles": ["user"]})).await;
-        callers.seen().token = token["token"].as_str().unwrap().into();
+        callers.observations().token = token["token"].as_str().unwrap().into();
         callers.await_progress().await;
         let (mut client, mut paused) = (all.clone(), None);
         if round % 100 < 3 {
@@ -195,17 +199,17 @@ async fn no_successful_operation_is_logged_after_a_revocation() {
             }
             None => change(&client, Method::DELETE, &format!("/v1/tokens/{id}"), Value::Null).await,
         };
-        let after = callers.seen().attempted;
+        let after = callers.observations().attempted;
         if let Some(leader) = paused {
             cluster.resume(leader);
         }
         until("encrypts are rejected", Duration::from_mins(1), || {
-            callers.seen().refused.0 >= after
+            callers.observations().failed.0 >= after
         })
         .await;
         late.extend(
             callers
-                .seen()
+                .observations()
                 .acknowledged
                 .values()
                 .rev()
@@ -214,7 +218,7 @@ async fn no_successful_operation_is_logged_after_a_revocation() {
                 .filter(|id| *id >= after),
         );
         match path {
-            Some(path) => closed.insert(
+            Some(path) => disabled_ranges.insert(
                 leaf,
                 change(&client, Method::POST, &format!("{path}/enable"), Value::Null).await.1,
             ),
@@ -224,9 +228,11 @@ async fn no_successful_operation_is_logged_after_a_revocation() {
     assert_eq!(late, BTreeSet::new(), "requests succeeded after the revocation");
     let mut superseded = 0;
     let inspect = |entry: &AuditEntry| {
-        let is_behind =
-            closed.range(..entry.leaf).next_back().is_some_and(|(_, opened)| entry.leaf < *opened)
-                || revoked.get(&entry.principal).is_some_and(|leaf| *leaf < entry.leaf);
+        let is_behind = disabled_ranges
+            .range(..entry.leaf)
+            .next_back()
+            .is_some_and(|(_, enabled_at)| entry.leaf < *enabled_at)
+            || revoked.get(&entry.principal).is_some_and(|leaf| *leaf < entry.leaf);
         assert!(!is_behind || entry.outcome != "released", "{entry:?}");
         superseded += usize::from(entry.outcome == "superseded");
     };
@@ -254,16 +260,16 @@ async fn an_attempt_that_outlives_its_link_is_not_released_twice() {
     )
     .await;
     slot.set("slow=15");
-    let wire = cluster.proxy.as_ref().unwrap();
+    let proxy = cluster.proxy.as_ref().unwrap();
     for cut in 0..size("CHAOS_CUTS", 4) {
         callers.await_progress().await;
-        let served = callers.seen().acknowledged.len();
-        wire.set(cut % 2, 2, Link::CUT);
+        let served = callers.observations().acknowledged.len();
+        proxy.set(cut % 2, 2, Link::CUT);
         until("others are served", Duration::from_mins(1), || {
-            callers.seen().acknowledged.len() > served + 1
+            callers.observations().acknowledged.len() > served + 1
         })
         .await;
-        wire.heal();
+        proxy.heal();
     }
     callers.await_progress().await;
     let mut repeated = 0;

@@ -22,16 +22,17 @@ const FIRST_FILE: &str = "0000000000000000.leaves";
 pub(crate) async fn assert_log_continues(client: &client::Client, cause: &str) {
     eventually("three copies", async || client.audit().await.unwrap().copies == 3).await;
     let log = client.audit().await.unwrap();
-    let seam = client
+    let succession = client
         .audit_entries(&[("action", Some("succeeded".into()))])
         .await
         .unwrap()
         .entries
         .remove(0);
-    assert_eq!(seam.reason.as_deref(), Some(cause));
-    assert_eq!(log.minimum, if cause == "restored" { seam.leaf } else { 0 });
+    assert_eq!(succession.reason.as_deref(), Some(cause));
+    assert_eq!(log.minimum, if cause == "restored" { succession.leaf } else { 0 });
     assert!(
-        seam.details["from_origin"] != log.origin && seam.details["from_log_key"] != log.log_key
+        succession.details["from_origin"] != log.origin
+            && succession.details["from_log_key"] != log.log_key
     );
     assert!(client.audit_proof(log.minimum).await.unwrap().contains(&log.origin));
 }
@@ -78,8 +79,8 @@ async fn errors_are_recorded_and_unauthenticated_requests_are_counted() {
             expected
         );
     }
-    let sheet = run_cli(&cluster, "audit export --csv -", 0);
-    assert!(sheet.contains(",\"k/1\",") && sheet.contains(",\"no\","), "{sheet}");
+    let csv = run_cli(&cluster, "audit export --csv -", 0);
+    assert!(csv.contains(",\"k/1\",") && csv.contains(",\"no\","), "{csv}");
     let used: Value = serde_json::from_str(&run_cli(
         &cluster,
         "audit search --key k --outcome released -o json",
@@ -92,9 +93,9 @@ async fn errors_are_recorded_and_unauthenticated_requests_are_counted() {
     );
 
     let mut tail = client.download(Request::get("/v1/audit/tail")).await.unwrap();
-    let stranger = client.with_header("authorization", "Bearer nobody").unwrap();
+    let unauthenticated = client.with_header("authorization", "Bearer nobody").unwrap();
     for _ in 0..300 {
-        assert_eq!(stranger.send(encrypt()).await.unwrap().head().leaf, None);
+        assert_eq!(unauthenticated.send(encrypt()).await.unwrap().head().leaf, None);
     }
     while !String::from_utf8_lossy(&tail.next().await.unwrap().unwrap()).contains("127.0.0.0/24") {}
     let counted =
@@ -144,18 +145,21 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
     }
     let part = "part --from 77 --to 333";
     for export in ["log --checkpoint earlier", "tiles --checkpoint earlier", part] {
-        let said = run_cli(&cluster, &format!("audit verify {export} --operators operators"), 0);
-        assert_eq!(said.contains("only a part"), export == part, "{said}");
+        let message = run_cli(&cluster, &format!("audit verify {export} --operators operators"), 0);
+        assert_eq!(message.contains("only a part"), export == part, "{message}");
     }
     assert!(run_cli(&cluster, "audit verify part", 0).contains("only a part"));
     // A partial export must not verify as complete, because anyone can truncate a full export.
-    for (export, said) in
+    for (export, message) in
         [("part --whole", "leaf 0 is missing"), ("part --from 77", "leaf 334 is missing")]
     {
-        assert!(run_cli(&cluster, &format!("audit verify {export}"), 1).contains(said), "{said}");
+        assert!(
+            run_cli(&cluster, &format!("audit verify {export}"), 1).contains(message),
+            "{message}"
+        );
     }
-    let sheet = fs::read_to_string(cluster.folder().join("sheet")).unwrap();
-    assert!(sheet.contains(",\"'=1+1\",") && sheet.contains(",\"default\","));
+    let csv = fs::read_to_string(cluster.folder().join("sheet")).unwrap();
+    assert!(csv.contains(",\"'=1+1\",") && csv.contains(",\"default\","));
     assert!(run_cli(&cluster, "audit verify tiles/export.json", 1).contains("give the directory"));
     let mut other = Command::new(tool("STRONGROOM_TLOG_PYTHON"));
     other.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tlog/check.py")).current_dir(cluster.folder());
@@ -177,7 +181,7 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
     let altered = lines[301].replace("\"attempt\":", "\"attempt\":1");
     let denied = lines[301].replace("\"effective\":\"released", "\"effective\":\"unknown");
     let copied = lines[302].replace("\"leaf\":301", "\"leaf\":300");
-    for (middle, rest, said) in [
+    for (middle, rest, message) in [
         (vec![], 302, "leaf 300 is removed"),
         (vec![lines[302], lines[301]], 303, "leaf 300 is removed or out of order"),
         (vec![&altered], 302, "leaf 300 is altered"),
@@ -187,7 +191,7 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
     ] {
         write("changed", &[&lines[..301], &middle, &lines[rest..]].concat().join("\n"));
         for verify in ["audit verify changed", "audit verify changed --checkpoint earlier"] {
-            assert!(run_cli(&cluster, verify, 1).contains(said), "{verify}: {said}");
+            assert!(run_cli(&cluster, verify, 1).contains(message), "{verify}: {message}");
         }
     }
     write("changed", &format!("{log}{}", lines[1]));
@@ -204,8 +208,8 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
         "fork",
         &earlier.replace(earlier.lines().nth(2).unwrap(), &format!("{}=", "A".repeat(43))),
     );
-    let said = run_cli(&cluster, "audit verify log --checkpoint fork", 1);
-    assert!(said.contains("forked, unless that file is damaged"), "{said}");
+    let message = run_cli(&cluster, "audit verify log --checkpoint fork", 1);
+    assert!(message.contains("forked, unless that file is damaged"), "{message}");
     let root = serde_json::from_str::<Value>(lines[0]).unwrap()["checkpoint"].take();
     let root = root.as_str().unwrap().lines().nth(2).unwrap();
     write("changed", &log.replacen(root, &format!("{}=", "A".repeat(43)), 1));
@@ -242,9 +246,9 @@ async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
         [(0, 0, 0), (255, 256, 0), (300, 1_023, 256), (segment, segment, segment)]
     {
         run_cli(&cluster, &format!("audit export --tiles part-{from} --from {from} --to {to}"), 0);
-        let said =
+        let message =
             run_cli(&cluster, &format!("audit verify part-{from} --from {from} --to {to}"), 0);
-        assert!(said.contains(&format!("leaves {first} to {to}: only a part")), "{said}");
+        assert!(message.contains(&format!("leaves {first} to {to}: only a part")), "{message}");
         run_cli(&cluster, &format!("audit verify part-{from} --whole"), 1);
     }
     let first = fs::metadata(files.join(FIRST_FILE)).unwrap();
@@ -269,8 +273,11 @@ async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
     assert!(reversed.contains("`--from` is later than `--to`"), "{reversed}");
     let exported = run_cli(&cluster, "audit export --tiles rest --to 99999999", 0);
     assert!(exported.contains("no leaf 99999999 yet"), "{exported}");
-    let said = run_cli(&cluster, "audit verify rest", 0);
-    assert!(said.contains(&format!("leaves {segment} to")) && said.contains("as pruned"), "{said}");
+    let message = run_cli(&cluster, "audit verify rest", 0);
+    assert!(
+        message.contains(&format!("leaves {segment} to")) && message.contains("as pruned"),
+        "{message}"
+    );
     // Verification also detects corrupted hashes of pruned audit leaves.
     let tile = format!("tile/{}/000.p", segment.ilog2() / 8);
     let mut widths = fs::read_dir(cluster.folder().join("rest").join(&tile)).unwrap();
@@ -294,7 +301,7 @@ async fn unrepairable_damage_hides_no_other_leaf() {
     let mut segment = fs::read(file("leaves")).unwrap();
     for leaf in [300, 400] {
         let bytes = client.audit_entry(leaf).await.unwrap().bytes.0;
-        let at = segment.windows(bytes.len()).position(|found| found == bytes).unwrap();
+        let at = segment.windows(bytes.len()).position(|window| window == bytes).unwrap();
         segment[at + 1] ^= 1;
     }
     fs::write(file("leaves"), segment).unwrap();
@@ -309,6 +316,6 @@ async fn unrepairable_damage_hides_no_other_leaf() {
     assert!((287..300).contains(&page.entries.last().unwrap().leaf));
     let next = client.audit_entries(&[oldest, ("page_token", page.next_page_token)]).await;
     assert_eq!(next.unwrap_err().code(), Some(wire::Code::Internal));
-    let said = run_cli(&cluster, "audit tail --after-leaf 255", 2);
-    assert!(said.contains("{\"leaf\":287,") && said.contains("audit status"), "{said}");
+    let message = run_cli(&cluster, "audit tail --after-leaf 255", 2);
+    assert!(message.contains("{\"leaf\":287,") && message.contains("audit status"), "{message}");
 }

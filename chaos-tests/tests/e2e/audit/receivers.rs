@@ -39,8 +39,8 @@ impl Receivers {
         let mut command = program("python", folder);
         command.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tlog/receivers.py"));
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let said = BufReader::new(child.stdout.take().unwrap()).lines().next_line().await;
-        (serde_json::from_str(&said.unwrap().expect("the receivers start")).unwrap(), child)
+        let output = BufReader::new(child.stdout.take().unwrap()).lines().next_line().await;
+        (serde_json::from_str(&output.unwrap().expect("the receivers start")).unwrap(), child)
     }
 }
 
@@ -65,11 +65,11 @@ impl Witness {
     pub(crate) async fn init(log: &wire::AuditStatus, folder: &Path) -> Self {
         let address = reserve_address().to_string();
         let mut witness = Self { address, vkey: String::new(), folder: folder.to_owned() };
-        let made = witness
+        let output = witness
             .command(&["init", "--name", "aics.example", "--listen", &witness.address])
             .output()
             .await;
-        witness.vkey = String::from_utf8(made.unwrap().stdout).unwrap().trim().into();
+        witness.vkey = String::from_utf8(output.unwrap().stdout).unwrap().trim().into();
         let added = witness
             .command(&["add-log", "--origin", &log.origin, "--vkey", &log.log_key])
             .output()

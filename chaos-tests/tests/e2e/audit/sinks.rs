@@ -25,7 +25,7 @@ async fn every_kind_of_sink_gets_every_leaf() {
     let (client, folder) = (cluster.client(), cluster.folder().to_owned());
     let (Receivers { http, https, syslog, syslog_tls, .. }, _running) =
         Receivers::start(&folder).await;
-    let got = |name: &str| folder.join(format!("{name}.got"));
+    let received_file = |name: &str| folder.join(format!("{name}.got"));
     let sinks = [
         (
             "webhook",
@@ -37,7 +37,7 @@ async fn every_kind_of_sink_gets_every_leaf() {
         ("syslog", format!("syslog --address {syslog}")),
         ("syslog-tls", format!("syslog --address {syslog_tls} --tls --ca receivers.pem")),
         // All three nodes write to this same file.
-        ("file", format!("file --path {}", got("file").display())),
+        ("file", format!("file --path {}", received_file("file").display())),
     ];
     for (name, options) in &sinks {
         run_cli(&cluster, &format!("audit sinks add {name} --position 0 --kind {options}"), 0);
@@ -59,11 +59,11 @@ async fn every_kind_of_sink_gets_every_leaf() {
     let mut last = 0;
     for _ in 0..size("CHAOS_KILLS", 1) {
         fs::write(folder.join("down"), "").unwrap();
-        let refused = encrypt_times(&cluster, 300).await;
+        let rejected = encrypt_times(&cluster, 300).await;
         eventually("the outage shows", async || {
             let (dead, alive) =
                 (client.sink("webhook").await.unwrap(), client.sink("file").await.unwrap());
-            dead.failure.is_some_and(|why| why.contains("503")) && alive.position > refused
+            dead.failure.is_some_and(|message| message.contains("503")) && alive.position > rejected
         })
         .await;
         let leader = cluster.leader().await;
@@ -79,11 +79,14 @@ async fn every_kind_of_sink_gets_every_leaf() {
     let mut log = BTreeMap::new();
     each_entry(&client, |entry| drop(log.insert(entry.leaf, entry.bytes.to_string()))).await;
     for (name, _) in &sinks {
-        assert!(leaves(&got(name)).range(..=last).copied().eq(0..=last), "{name} lacks leaves");
-        let is_true = |it: &Value| {
+        assert!(
+            leaves(&received_file(name)).range(..=last).copied().eq(0..=last),
+            "{name} lacks leaves"
+        );
+        let matches_log = |it: &Value| {
             log.get(&it["leaf"].as_u64().unwrap()).is_none_or(|bytes| it["bytes"] == **bytes)
         };
-        assert!(records(&got(name)).iter().all(is_true), "{name}");
+        assert!(records(&received_file(name)).iter().all(matches_log), "{name}");
     }
     figure("leaves that each of five sinks got, of as many", last + 1);
     for node in &cluster.nodes {
@@ -96,7 +99,7 @@ async fn every_kind_of_sink_gets_every_leaf() {
         run_cli(&cluster, "audit status", 0).contains("certificate")
     })
     .await;
-    assert!(!got("untrusted").exists());
+    assert!(!received_file("untrusted").exists());
     run_cli(&cluster, "audit sinks remove untrusted", 0);
     let leader = cluster.leader().await;
     eventually("none fails", async || {
@@ -104,17 +107,17 @@ async fn every_kind_of_sink_gets_every_leaf() {
     })
     .await;
 
-    fs::rename(got("file"), got("moved")).unwrap();
+    fs::rename(received_file("file"), received_file("moved")).unwrap();
     cluster.signal(leader, Signal::HUP);
     let next = encrypt_times(&cluster, 1).await;
-    eventually("a new file", async || leaves(&got("file")).contains(&next)).await;
-    assert!(!leaves(&got("file")).contains(&0));
+    eventually("a new file", async || leaves(&received_file("file")).contains(&next)).await;
+    assert!(!leaves(&received_file("file")).contains(&0));
     run_cli(&cluster, "audit sinks update file --position 0", 0);
-    eventually("the sink is replayed", async || leaves(&got("file")).contains(&0)).await;
+    eventually("the sink is replayed", async || leaves(&received_file("file")).contains(&0)).await;
 
     assert!(!run_cli(&cluster, "audit sinks list -o json", 0).contains(SECRET));
-    let found = Command::new("grep").args(["-rlF", SECRET]).arg(cluster.data()).output().unwrap();
-    assert_eq!(String::from_utf8_lossy(&found.stdout), "", "the secret is stored in plaintext");
+    let grep = Command::new("grep").args(["-rlF", SECRET]).arg(cluster.data()).output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&grep.stdout), "", "the secret is stored in plaintext");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -130,16 +133,16 @@ async fn a_sink_goes_only_where_the_configuration_allows() {
         .await;
     let (client, url, outside) =
         (cluster.client(), format!("http://{own}"), cluster.folder().join("outside"));
-    let refused = async |method, path: &str, body: Value, why: &str| {
+    let rejected = async |method, path: &str, body: Value, message: &str| {
         let request =
             Request::change(method, format!("/v1/audit/{path}")).unwrap().json(&body).unwrap();
-        let problem = client.send(request).await.unwrap().problem().expect(why);
+        let problem = client.send(request).await.unwrap().problem().expect(message);
         assert!(
-            problem.status == 422 && problem.detail.as_ref().unwrap().contains(why),
+            problem.status == 422 && problem.detail.as_ref().unwrap().contains(message),
             "{body}: {problem:?}"
         );
     };
-    for (kind, options, why) in [
+    for (kind, options, message) in [
         ("file", json!({"path": outside}), "inside the directory"),
         ("file", json!({"path": "../node.json"}), "inside the directory"),
         ("file", json!({"path": "a", "keep": 0}), "from 1 to 1000"),
@@ -152,18 +155,18 @@ async fn a_sink_goes_only_where_the_configuration_allows() {
         ("syslog", json!({"address": "siem.invalid"}), "`host:port`"),
         ("syslog", json!({"address": own, "tls": true, "ca": "none"}), "certificates in PEM"),
     ] {
-        refused(Method::POST, "sinks", json!({"kind": kind, "options": options}), why).await;
+        rejected(Method::POST, "sinks", json!({"kind": kind, "options": options}), message).await;
     }
     assert_eq!(client.sinks().await.unwrap().sinks, []);
 
     let sink = json!({"id": "o", "kind": "otlp", "options": {"url": url, "authorization": SECRET}});
     change(&client, Method::POST, "/v1/audit/sinks", sink).await;
-    for (patch, why) in [
+    for (patch, message) in [
         (json!({"options": {"url": format!("{url}/thief")}}), "given again"),
         (json!({"position": 1_000_000}), "must be from 0 to"),
         (json!({"filter": {"outcome": "denied,lost"}}), "expected some of"),
     ] {
-        refused(Method::PATCH, "sinks/o", patch, why).await;
+        rejected(Method::PATCH, "sinks/o", patch, message).await;
     }
     let id = cluster.token.split('.').nth(1).unwrap();
     for (filter, expected) in [
@@ -175,9 +178,9 @@ async fn a_sink_goes_only_where_the_configuration_allows() {
         assert!(output.contains(&expected), "{output}");
     }
     run_cli(&cluster, "audit sinks update o --principal= --action= --position 0", 0);
-    let of_a_log =
+    let with_log_key =
         json!({"witnesses": [{"url": url, "vkey": client.audit().await.unwrap().log_key}]});
-    refused(Method::PATCH, "witnesses", of_a_log, "of a cosigner").await;
+    rejected(Method::PATCH, "witnesses", with_log_key, "of a cosigner").await;
 
     cluster.reconfigure(0, |it| it.replace("hosts = [", "hosts = [] #")).await;
     eventually("the sink is blocked", async || {
@@ -187,7 +190,7 @@ async fn a_sink_goes_only_where_the_configuration_allows() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_sends_leaves_that_it_has_no_room_to_keep() {
+async fn a_sink_gets_leaves_that_its_node_dropped_for_space() {
     let mut cluster = start_with_encrypts(&small_segments(), 1_000).await;
     cluster.reconfigure(0, |it| it.replace("2GiB", "1KiB")).await;
     // Make node 0 take a snapshot, which flushes its audit log to disk.

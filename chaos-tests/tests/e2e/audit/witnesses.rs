@@ -121,8 +121,8 @@ async fn early_pruning_needs_operator_and_member_signatures() {
     let signed: serde_json::Value =
         fs::read_to_string(cluster.folder().join("signed")).unwrap().parse().unwrap();
     let more = serde_json::json!({"before": 700, "statement": signed["statement"], "signatures": signed["signatures"][0]});
-    let refusal = client.prune_audit(&serde_json::from_value(more).unwrap()).await.unwrap_err();
-    assert!(refusal.to_string().contains("another change"), "{refusal}");
+    let rejection = client.prune_audit(&serde_json::from_value(more).unwrap()).await.unwrap_err();
+    assert!(rejection.to_string().contains("another change"), "{rejection}");
     assert!(run_cli(&cluster, "audit search --action pruned -o json", 0).contains(&archived));
     run_cli(&cluster, "audit show 599", 2);
     run_cli(&cluster, "audit show 600 --proof", 0);

@@ -18,9 +18,9 @@ const WORKLOAD: &str = "spiffe://corp.test/ns/payments/api";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_certificate_names_its_holder_under_its_own_authority_only() {
-    let realm = AuthFixture::start().await;
+    let fixture = AuthFixture::start().await;
     let names = [Uri("urn:app:1"), Dns("app.corp.test"), Email("alice@corp.test"), Common("app")];
-    let mut refused = 0;
+    let mut rejected = 0;
     for (issuer, from, principal) in [
         ("uri", SubjectSource::Uri, "service:uri/urn:app:1"),
         ("dns", SubjectSource::Dns, "service:dns/app.corp.test"),
@@ -28,59 +28,61 @@ async fn a_certificate_names_its_holder_under_its_own_authority_only() {
         ("cn", SubjectSource::CommonName, "service:cn/app"),
     ] {
         let (root, second) = (Authority::new(issuer), Authority::new(issuer));
-        realm.put_issuer(issuer, &root.issuer(from)).await;
+        fixture.put_issuer(issuer, &root.issuer(from)).await;
         let own = root.certificate(&names);
-        let caller = realm.assert_authenticated(&own).await;
+        let caller = fixture.assert_authenticated(&own).await;
         assert_eq!(caller.principal, principal);
         assert_eq!(caller.method, wire::Word::from(AuthMethod::Certificate));
-        assert!(!realm.encrypts(&own).await, "{principal} has no role yet");
-        realm.bind_user(principal).await;
-        assert!(realm.encrypts(&own).await, "{principal}");
-        assert!(realm.encrypts(&root.intermediate("Below").certificate(&names)).await);
+        assert!(!fixture.can_encrypt(&own).await, "{principal} has no role yet");
+        fixture.bind_user(principal).await;
+        assert!(fixture.can_encrypt(&own).await, "{principal}");
+        assert!(fixture.can_encrypt(&root.intermediate("Below").certificate(&names)).await);
 
         // Certificates are public, so an attacker can append a genuine chain to their own leaf.
-        let mut before_the_true_chain = second.certificate(&names);
-        before_the_true_chain.chain_pem += &(own.chain_pem.clone() + &root.root_pem);
+        let mut forged_leaf = second.certificate(&names);
+        forged_leaf.chain_pem += &(own.chain_pem.clone() + &root.root_pem);
         let mut with_its_root = second.certificate(&names);
         with_its_root.chain_pem += &second.root_pem;
-        for (what, certificate) in [
+        for (description, certificate) in [
             ("a second CA", second.certificate(&names)),
             ("its intermediate", second.intermediate("Below").certificate(&names)),
             ("a second CA that is sent along", with_its_root),
-            ("a second CA, before the true chain", before_the_true_chain),
+            ("a second CA, before the true chain", forged_leaf),
             ("no name of the kind", root.certificate(&[])),
         ] {
-            realm.assert_rejected(&format!("{issuer}: {what}"), &certificate).await;
-            refused += 1;
+            fixture.assert_rejected(&format!("{issuer}: {description}"), &certificate).await;
+            rejected += 1;
         }
     }
-    refused += spiffe(&realm).await;
-    connections_end_with_their_certificate(&realm).await;
-    figure("certificates, each refused by three nodes in two calls", refused);
+    rejected += spiffe(&fixture).await;
+    connections_end_with_their_certificate(&fixture).await;
+    figure("certificates, each refused by three nodes in two calls", rejected);
 }
 
-async fn spiffe(realm: &AuthFixture) -> usize {
+async fn spiffe(fixture: &AuthFixture) -> usize {
     let root = Authority::new("Mesh");
     let issuer = PutIssuer {
         trust_domain: Some("corp.test".to_owned()),
         groups: from_json(json!({"patterns": {"spiffe://corp.test/ns/payments/*": "payments"}})),
         ..root.issuer(SubjectSource::Uri)
     };
-    realm.put_issuer("mesh", &issuer).await;
+    fixture.put_issuer("mesh", &issuer).await;
     let by_certificate = r#"permit (principal in Group::"mesh/payments",
         action == Action::"encrypt", resource) when { context.method == "certificate" };"#;
-    realm.put_policy("payments", by_certificate).await;
+    fixture.put_policy("payments", by_certificate).await;
 
     let below = root.intermediate("Region").intermediate("Zone");
     let own = below.certificate(&[Uri(WORKLOAD), Dns("api.corp.test")]);
-    let caller = realm.assert_authenticated(&own).await;
+    let caller = fixture.assert_authenticated(&own).await;
     assert_eq!(caller.principal, format!("service:mesh/{WORKLOAD}"));
     assert_eq!(caller.groups, ["group:mesh/payments"]);
-    assert!(realm.encrypts(&own).await);
-    assert!(!realm.encrypts(&below.certificate(&[Uri("spiffe://corp.test/ns/sales/api")])).await);
+    assert!(fixture.can_encrypt(&own).await);
+    assert!(
+        !fixture.can_encrypt(&below.certificate(&[Uri("spiffe://corp.test/ns/sales/api")])).await
+    );
 
     // An invalid token is rejected even if the connection has a valid client certificate.
-    let both = realm.client(realm.follower().await, TestCredential::Certificate(&own)).await;
+    let both = fixture.client(fixture.follower().await, TestCredential::Certificate(&own)).await;
     assert!(both.with_token("sr.nobody.nothing").unwrap().whoami().await.is_err());
 
     let name = [Uri(WORKLOAD)];
@@ -96,42 +98,42 @@ async fn spiffe(realm: &AuthFixture) -> usize {
         ("not yet valid", below.certificate_during(&name, now() + 3_600..now() + 7_200)),
         ("of a server", below.server_certificate(&name)),
     ];
-    for (what, certificate) in &cases {
-        realm.assert_rejected(what, certificate).await;
+    for (description, certificate) in &cases {
+        fixture.assert_rejected(description, certificate).await;
         let login = json!({"method": "certificate"});
-        realm.assert_login_rejected(what, certificate.into(), &login).await;
+        fixture.assert_login_rejected(description, certificate.into(), &login).await;
     }
 
     let stolen = root.intermediate("Stolen").certificate(&name);
-    realm.assert_authenticated(&stolen).await;
+    fixture.assert_authenticated(&stolen).await;
     let intermediate =
         CertificateDer::pem_slice_iter(stolen.chain_pem.as_bytes()).nth(1).unwrap().unwrap();
-    let refusal =
+    let block_request =
         from_json(json!({"sha256": sha256(intermediate), "until": "2099-01-01T00:00:00Z"}));
-    realm.admin.refuse_credential(&refusal).await.unwrap();
-    realm.assert_rejected("below a refused intermediate", &stolen).await;
+    fixture.admin.refuse_credential(&block_request).await.unwrap();
+    fixture.assert_rejected("below a refused intermediate", &stolen).await;
 
     // Replacing the trusted root also takes effect on connections that are already open.
-    let open = realm.client(realm.follower().await, TestCredential::Certificate(&own)).await;
+    let open = fixture.client(fixture.follower().await, TestCredential::Certificate(&own)).await;
     open.whoami().await.unwrap();
     let roots_pem = Some(Authority::new("Mesh").root_pem);
-    realm.put_issuer("mesh", &PutIssuer { roots_pem, ..issuer }).await;
+    fixture.put_issuer("mesh", &PutIssuer { roots_pem, ..issuer }).await;
     assert_eq!(open.whoami().await.unwrap_err().code(), Some(wire::Code::Unauthenticated));
     cases.len()
 }
 
 /// Checks that the node closes a connection when its client certificate expires. The client never
 /// closes it, and the idle timeouts are longer than the test.
-async fn connections_end_with_their_certificate(realm: &AuthFixture) {
+async fn connections_end_with_their_certificate(fixture: &AuthFixture) {
     let (root, name) = (Authority::new("Short"), [Uri(WORKLOAD)]);
-    realm.put_issuer("short", &root.issuer(SubjectSource::Uri)).await;
+    fixture.put_issuer("short", &root.issuer(SubjectSource::Uri)).await;
     for (end, status) in [(now() + 8, "HTTP/1.1 200"), (now() - 1, "HTTP/1.1 401")] {
         let certificate = root.certificate_during(&name, now() - 60..end);
-        let file = realm.cluster.folder().join("short.pem");
+        let file = fixture.cluster.folder().join("short.pem");
         std::fs::write(&file, certificate.chain_pem + &certificate.key_pem).unwrap();
         let mut command = tokio::process::Command::new("openssl");
         command
-            .args(["s_client", "-quiet", "-connect", &realm.cluster.nodes[0].address, "-cert"])
+            .args(["s_client", "-quiet", "-connect", &fixture.cluster.nodes[0].address, "-cert"])
             .arg(file);
         let mut client = command
             .stdin(Stdio::piped())

@@ -24,7 +24,7 @@ pub(crate) struct AuthFixture {
     /// A client authenticated with the bootstrap token.
     pub(crate) admin: Client,
     /// A mock server behind URLs that the cluster must never fetch.
-    pub(crate) bystander: Provider,
+    pub(crate) unused_provider: Provider,
     /// The response body that every 401 must have, whatever the cause.
     expected_error: Value,
     next_source: AtomicU32,
@@ -61,22 +61,22 @@ impl AuthFixture {
         let cluster = DevCluster::start(&ClusterOptions::default()).await;
         let admin = cluster.client_with(RESPONSE_TIMEOUT).with_deadline(RESPONSE_TIMEOUT);
         admin.create_key(&from_json(json!({"name": "k"}))).await.unwrap();
-        let stranger = cluster.direct(0).with_token("sr.nobody.nothing").unwrap();
-        let refusal = body(&stranger.send(who_am_i()).await.unwrap());
-        assert_eq!(refusal["code"], "unauthenticated");
+        let unauthenticated = cluster.direct(0).with_token("sr.nobody.nothing").unwrap();
+        let expected_error = body(&unauthenticated.send(who_am_i()).await.unwrap());
+        assert_eq!(expected_error["code"], "unauthenticated");
         let next_source = AtomicU32::new(Ipv4Addr::new(127, 1, 0, 1).to_bits());
         Self {
             cluster,
             admin,
-            bystander: Provider::start().await,
-            expected_error: refusal,
+            unused_provider: Provider::start().await,
+            expected_error,
             next_source,
         }
     }
 
     /// Returns the `iss` URL for an issuer whose keys are configured inline.
     pub(crate) fn url(&self, issuer: &str) -> String {
-        format!("{}/{issuer}", self.bystander.url)
+        format!("{}/{issuer}", self.unused_provider.url)
     }
 
     /// Creates or updates an issuer and waits for all nodes to apply it, because a node only
@@ -104,8 +104,9 @@ impl AuthFixture {
         &self,
         credential: impl Into<TestCredential<'_>>,
     ) -> Caller {
-        let answers = self.send_to_all(credential.into(), &who_am_i()).await;
-        let callers: Vec<Caller> = answers.iter().map(|answer| answer.json().unwrap()).collect();
+        let responses = self.send_to_all(credential.into(), &who_am_i()).await;
+        let callers: Vec<Caller> =
+            responses.iter().map(|response| response.json().unwrap()).collect();
         assert!(callers.iter().all(|caller| *caller == callers[0]), "{callers:?}");
         callers[0].clone()
     }
@@ -113,21 +114,21 @@ impl AuthFixture {
     /// Asserts that every node rejects the credential with 401, for both a read and an encrypt.
     pub(crate) async fn assert_rejected(
         &self,
-        what: &str,
+        description: &str,
         credential: impl Into<TestCredential<'_>>,
     ) {
         let credential = credential.into();
         for request in [who_am_i(), encrypt()] {
-            for answer in self.send_to_all(credential, &request).await {
-                self.assert_unauthenticated(what, &answer);
+            for response in self.send_to_all(credential, &request).await {
+                self.assert_unauthenticated(description, &response);
             }
         }
     }
 
     /// Returns whether the credential may encrypt with key `k`, and asserts that all nodes agree.
-    pub(crate) async fn encrypts(&self, credential: impl Into<TestCredential<'_>>) -> bool {
-        let answers = self.send_to_all(credential.into(), &encrypt()).await;
-        let statuses: Vec<_> = answers.iter().map(|answer| answer.status.as_u16()).collect();
+    pub(crate) async fn can_encrypt(&self, credential: impl Into<TestCredential<'_>>) -> bool {
+        let responses = self.send_to_all(credential.into(), &encrypt()).await;
+        let statuses: Vec<_> = responses.iter().map(|response| response.status.as_u16()).collect();
         assert!(statuses == [200; 3] || statuses == [403; 3], "{statuses:?}");
         statuses[0] == 200
     }
@@ -140,17 +141,21 @@ impl AuthFixture {
 
     pub(crate) async fn assert_login_rejected(
         &self,
-        what: &str,
+        description: &str,
         credential: TestCredential<'_>,
         login: &Value,
     ) {
-        for answer in self.send_to_all(credential, &log_in(login)).await {
-            self.assert_unauthenticated(what, &answer);
+        for response in self.send_to_all(credential, &log_in(login)).await {
+            self.assert_unauthenticated(description, &response);
         }
     }
 
-    pub(crate) fn assert_unauthenticated(&self, what: &str, answer: &Response) {
-        assert_eq!((answer.status.as_u16(), &body(answer)), (401, &self.expected_error), "{what}");
+    pub(crate) fn assert_unauthenticated(&self, description: &str, response: &Response) {
+        assert_eq!(
+            (response.status.as_u16(), &body(response)),
+            (401, &self.expected_error),
+            "{description}"
+        );
     }
 
     pub(crate) async fn follower(&self) -> usize {
@@ -162,11 +167,12 @@ impl AuthFixture {
         credential: TestCredential<'_>,
         request: &Request,
     ) -> Vec<Response> {
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for node in 0..self.cluster.nodes.len() {
-            answers.push(self.client(node, credential).await.send(request.clone()).await.unwrap());
+            responses
+                .push(self.client(node, credential).await.send(request.clone()).await.unwrap());
         }
-        answers
+        responses
     }
 
     /// Returns a client that connects from a previously unused loopback address.
@@ -224,7 +230,7 @@ pub(crate) fn log_in(login: &Value) -> Request {
     Request::usage("/v1/auth/login").json(login).unwrap()
 }
 
-pub(crate) fn by_jwt(jwt: &str) -> Value {
+pub(crate) fn jwt_login(jwt: &str) -> Value {
     json!({"method": "jwt", "jwt": jwt})
 }
 
@@ -238,8 +244,8 @@ pub(crate) fn from_json<T: DeserializeOwned>(body: Value) -> T {
 }
 
 /// Returns the response's JSON body without `request_id`, so that bodies can be compared.
-fn body(answer: &Response) -> Value {
-    let mut body: Value = serde_json::from_slice(&answer.body).unwrap();
+fn body(response: &Response) -> Value {
+    let mut body: Value = serde_json::from_slice(&response.body).unwrap();
     body.as_object_mut().unwrap().remove("request_id");
     body
 }

@@ -7,68 +7,69 @@ use chaos_tests::issuer::{AUDIENCE, Provider, Signer, encoded, now};
 use serde_json::{Value, json};
 use wire::{JwtAlgorithm, PutIssuer};
 
-use crate::e2e::authentication::fixture::{AuthFixture, TestCredential, by_jwt};
+use crate::e2e::authentication::fixture::{AuthFixture, TestCredential, jwt_login};
 use crate::e2e::support::figure;
 
 type Cases = Vec<(String, String)>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_jwt_is_good_for_what_its_issuer_signed_and_for_nothing_else() {
-    let realm = AuthFixture::start().await;
-    invalid_jwts_get_the_same_error_from_every_node(&realm).await;
-    groups_and_a_second_factor_count_for_their_own_issuer_only(&realm).await;
+    let fixture = AuthFixture::start().await;
+    invalid_jwts_get_the_same_error_from_every_node(&fixture).await;
+    groups_and_a_second_factor_count_for_their_own_issuer_only(&fixture).await;
 }
 
-async fn invalid_jwts_get_the_same_error_from_every_node(realm: &AuthFixture) {
-    let url = realm.url("corp");
+async fn invalid_jwts_get_the_same_error_from_every_node(fixture: &AuthFixture) {
+    let url = fixture.url("corp");
     let keys = [Signer::rs256(&url), Signer::es256(&url), Signer::eddsa(&url)];
     let [rsa, ecdsa, _] = &keys;
     let jwks = Some(keys.iter().map(Signer::jwk).collect());
     let issuer = PutIssuer { keys: jwks, ..rsa.issuer() };
-    realm.put_issuer("corp", &issuer).await;
-    realm.bind_user("user:corp/alice").await;
-    let partner = Signer::es256(&realm.url("partner"));
-    realm.put_issuer("partner", &partner.issuer()).await;
+    fixture.put_issuer("corp", &issuer).await;
+    fixture.bind_user("user:corp/alice").await;
+    let partner = Signer::es256(&fixture.url("partner"));
+    fixture.put_issuer("partner", &partner.issuer()).await;
 
     // Control: these valid JWTs are accepted. Each invalid case below differs from them in one
     // flaw.
     for key in &keys {
-        assert!(realm.encrypts(&key.jwt("alice")).await, "{}", key.header());
+        assert!(fixture.can_encrypt(&key.jwt("alice")).await, "{}", key.header());
     }
     for within_the_rules in [
         json!({"aud": ["another", AUDIENCE]}),
         json!({"iat": now() + 10, "nbf": now() + 10}),
         json!({"iat": now() - 600, "exp": now() - 1}),
     ] {
-        let caller = realm.assert_authenticated(&ecdsa.jwt_with("alice", &within_the_rules)).await;
+        let caller =
+            fixture.assert_authenticated(&ecdsa.jwt_with("alice", &within_the_rules)).await;
         assert_eq!(caller.principal, "user:corp/alice");
     }
 
     let (elsewhere, attacker) = (Provider::start().await, Signer::es256(&url));
     elsewhere.publish(&[&attacker]);
     let cases = [
-        wrong_claims(ecdsa, &realm.url("unknown"), &partner),
+        wrong_claims(ecdsa, &fixture.url("unknown"), &partner),
         wrong_algorithms(rsa, ecdsa),
         wrong_signatures(ecdsa, &attacker),
         forbidden_headers(ecdsa, &attacker, &elsewhere),
     ]
     .concat();
-    for (what, jwt) in &cases {
-        realm.assert_rejected(what, jwt).await;
-        realm.assert_login_rejected(what, TestCredential::Nothing, &by_jwt(jwt)).await;
+    for (description, jwt) in &cases {
+        fixture.assert_rejected(description, jwt).await;
+        fixture.assert_login_rejected(description, TestCredential::Nothing, &jwt_login(jwt)).await;
     }
-    let fetched = elsewhere.requests().len() + realm.bystander.requests().len();
+    let fetched = elsewhere.requests().len() + fixture.unused_provider.requests().len();
     figure("JWTs with one flaw, each refused by three nodes in three calls", cases.len());
     figure("requests to the URLs that they name", fetched);
     assert_eq!(fetched, 0);
 
     let narrowed = PutIssuer { algorithms: vec![JwtAlgorithm::Es256], ..issuer };
     let narrowed = PutIssuer { keys: Some(vec![ecdsa.jwk()]), ..narrowed };
-    let taken_before = rsa.jwt("alice");
-    realm.assert_authenticated(&taken_before).await;
-    realm.put_issuer("corp", &narrowed).await;
-    realm.assert_rejected("an algorithm that is no longer allowed", &taken_before).await;
-    assert!(realm.encrypts(&ecdsa.jwt("alice")).await);
+    let previously_accepted = rsa.jwt("alice");
+    fixture.assert_authenticated(&previously_accepted).await;
+    fixture.put_issuer("corp", &narrowed).await;
+    fixture.assert_rejected("an algorithm that is no longer allowed", &previously_accepted).await;
+    assert!(fixture.can_encrypt(&ecdsa.jwt("alice")).await);
 }
 
 fn wrong_claims(key: &Signer, unknown: &str, partner: &Signer) -> Cases {
@@ -94,7 +95,9 @@ fn wrong_claims(key: &Signer, unknown: &str, partner: &Signer) -> Cases {
         ("65 groups", json!({"groups": many_groups})),
         ("more than 16 KiB", json!({"padding": "x".repeat(12_400)})),
     ];
-    changes.map(|(what, changes)| (what.to_owned(), key.jwt_with("alice", &changes))).into()
+    changes
+        .map(|(description, changes)| (description.to_owned(), key.jwt_with("alice", &changes)))
+        .into()
 }
 
 fn wrong_algorithms(rsa: &Signer, ecdsa: &Signer) -> Cases {
@@ -114,19 +117,19 @@ fn wrong_algorithms(rsa: &Signer, ecdsa: &Signer) -> Cases {
     ] {
         let signed = unsigned("HS256");
         let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &public), signed.as_bytes());
-        let what = format!("HS256 under the public key as {form}");
-        cases.push((what, format!("{signed}.{}", encoded(tag))));
+        let description = format!("HS256 under the public key as {form}");
+        cases.push((description, format!("{signed}.{}", encoded(tag))));
     }
     for (key, algorithm) in [(rsa, "none"), (rsa, "PS256"), (ecdsa, "RS256")] {
-        let what = format!("a good signature, but alg {algorithm}");
-        cases.push((what, key.sign(&header(key, "alg", json!(algorithm)), &claims)));
+        let description = format!("a good signature, but alg {algorithm}");
+        cases.push((description, key.sign(&header(key, "alg", json!(algorithm)), &claims)));
     }
     cases
 }
 
 fn wrong_signatures(key: &Signer, attacker: &Signer) -> Cases {
-    let (claims, of_bob) = (key.claims("alice", &json!({})), key.jwt("bob"));
-    let [head, _, signature] = of_bob.split('.').collect::<Vec<_>>()[..] else { unreachable!() };
+    let (claims, bob_jwt) = (key.claims("alice", &json!({})), key.jwt("bob"));
+    let [head, _, signature] = bob_jwt.split('.').collect::<Vec<_>>()[..] else { unreachable!() };
     let signed = format!("{head}.{}", encoded(claims.to_string()));
     [
         ("the signature of other claims", format!("{signed}.{signature}")),
@@ -135,7 +138,7 @@ fn wrong_signatures(key: &Signer, attacker: &Signer) -> Cases {
         ("another key under a known kid", attacker.sign(&key.header(), &claims)),
         ("an unknown kid", attacker.jwt("alice")),
     ]
-    .map(|(what, jwt)| (what.to_owned(), jwt))
+    .map(|(description, jwt)| (description.to_owned(), jwt))
     .into()
 }
 
@@ -173,18 +176,19 @@ fn pem(rsa: &Signer) -> String {
     format!("-----BEGIN PUBLIC KEY-----\n{}\n-----END PUBLIC KEY-----\n", lines.join("\n"))
 }
 
-async fn groups_and_a_second_factor_count_for_their_own_issuer_only(realm: &AuthFixture) {
-    let (home, guest) = (Signer::es256(&realm.url("home")), Signer::eddsa(&realm.url("guest")));
-    realm.put_issuer("home", &home.issuer()).await;
-    realm.put_issuer("guest", &guest.issuer()).await;
-    realm.bind_user("user:home/alice").await;
-    realm.bind_user("group:home/ops").await;
+async fn groups_and_a_second_factor_count_for_their_own_issuer_only(fixture: &AuthFixture) {
+    let (home_signer, guest_signer) =
+        (Signer::es256(&fixture.url("home")), Signer::eddsa(&fixture.url("guest")));
+    fixture.put_issuer("home", &home_signer.issuer()).await;
+    fixture.put_issuer("guest", &guest_signer.issuer()).await;
+    fixture.bind_user("user:home/alice").await;
+    fixture.bind_user("group:home/ops").await;
     let with_a_second_factor = r#"permit (principal in Group::"home/payments",
         action == Action::"encrypt", resource) when { context.mfa };"#;
-    realm.put_policy("payments", with_a_second_factor).await;
+    fixture.put_policy("payments", with_a_second_factor).await;
 
     let both = json!({"groups": ["payments", "ops"], "amr": ["pwd", "mfa"]});
-    let caller = realm.assert_authenticated(&home.jwt_with("bob", &both)).await;
+    let caller = fixture.assert_authenticated(&home_signer.jwt_with("bob", &both)).await;
     assert_eq!((caller.principal.as_str(), caller.mfa), ("user:home/bob", true));
     assert_eq!(caller.groups, ["group:home/ops", "group:home/payments"]);
     assert_eq!(
@@ -194,20 +198,24 @@ async fn groups_and_a_second_factor_count_for_their_own_issuer_only(realm: &Auth
 
     // Vary the claims for the same subject, to check that no cached decision is reused.
     for (key, subject, claims, encrypts) in [
-        (&home, "alice", json!({}), true),
-        (&guest, "alice", json!({}), false),
-        (&home, "bob", json!({"groups": ["ops"]}), true),
-        (&home, "bob", json!({}), false),
-        (&guest, "bob", both, false),
-        (&guest, "bob", json!({"groups": ["home/ops", "group:home/ops"]}), false),
-        (&home, "bob", json!({"groups": ["payments"], "amr": ["pwd", "mfa"]}), true),
-        (&home, "bob", json!({"groups": ["payments"], "amr": ["pwd"]}), false),
-        (&home, "bob", json!({"groups": ["payments"], "mfa": true}), false),
-        (&home, "bob", json!({"groups": ["sales"], "amr": ["mfa"]}), false),
+        (&home_signer, "alice", json!({}), true),
+        (&guest_signer, "alice", json!({}), false),
+        (&home_signer, "bob", json!({"groups": ["ops"]}), true),
+        (&home_signer, "bob", json!({}), false),
+        (&guest_signer, "bob", both, false),
+        (&guest_signer, "bob", json!({"groups": ["home/ops", "group:home/ops"]}), false),
+        (&home_signer, "bob", json!({"groups": ["payments"], "amr": ["pwd", "mfa"]}), true),
+        (&home_signer, "bob", json!({"groups": ["payments"], "amr": ["pwd"]}), false),
+        (&home_signer, "bob", json!({"groups": ["payments"], "mfa": true}), false),
+        (&home_signer, "bob", json!({"groups": ["sales"], "amr": ["mfa"]}), false),
     ] {
-        let (jwt, what) = (key.jwt_with(subject, &claims), format!("{} {claims}", key.url));
-        assert_eq!(realm.encrypts(&jwt).await, encrypts, "{subject} of {what}");
-        let session = realm.login(TestCredential::Nothing, &by_jwt(&jwt)).await;
-        assert_eq!(realm.encrypts(&session).await, encrypts, "a session of {subject} of {what}");
+        let (jwt, description) = (key.jwt_with(subject, &claims), format!("{} {claims}", key.url));
+        assert_eq!(fixture.can_encrypt(&jwt).await, encrypts, "{subject} of {description}");
+        let session = fixture.login(TestCredential::Nothing, &jwt_login(&jwt)).await;
+        assert_eq!(
+            fixture.can_encrypt(&session).await,
+            encrypts,
+            "a session of {subject} of {description}"
+        );
     }
 }

@@ -26,22 +26,22 @@ const STEP_TIMEOUT: Duration = Duration::from_mins(1);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn login_works_with_third_party_identity_providers() {
     let modules = tool("STRONGROOM_IDP_MODULES");
-    let realm = AuthFixture::start().await;
-    let scripts = copy_scripts(&realm, &modules);
+    let fixture = AuthFixture::start().await;
+    let scripts = copy_scripts(&fixture, &modules);
     let (mock, certified) = tokio::join!(
-        ProviderProcess::start(&realm, "mock", &ALGORITHMS),
-        ProviderProcess::start(&realm, "certified", &[]),
+        ProviderProcess::start(&fixture, "mock", &ALGORITHMS),
+        ProviderProcess::start(&fixture, "certified", &[]),
     );
     for subject in ["group:certified/ops", "user:mock/johndoe"] {
-        realm.bind_user(subject).await;
+        fixture.bind_user(subject).await;
     }
 
     // The device flow polls only every five seconds, so run the other logins while it waits.
-    tokio::join!(by_device(&realm, &scripts), async {
-        by_browser(&realm, "certified", "alice").await;
-        by_browser(&realm, "mock", "johndoe").await;
-        cancelled(&realm).await;
-        access_tokens(&realm, &mock).await;
+    tokio::join!(by_device(&fixture, &scripts), async {
+        by_browser(&fixture, "certified", "alice").await;
+        by_browser(&fixture, "mock", "johndoe").await;
+        cancelled(&fixture).await;
+        access_tokens(&fixture, &mock).await;
     });
     drop(certified);
     figure("logins at oidc-provider", "browser with PKCE, device");
@@ -54,8 +54,8 @@ const ALGORITHMS: [&str; 9] =
 
 /// Copies the provider scripts next to a `node_modules` link, because Node.js resolves modules
 /// relative to the script.
-fn copy_scripts(realm: &AuthFixture, modules: &Path) -> PathBuf {
-    let folder = scripts(realm);
+fn copy_scripts(fixture: &AuthFixture, modules: &Path) -> PathBuf {
+    let folder = scripts(fixture);
     fs::create_dir(&folder).unwrap();
     for file in ["package.json", "browser.js", "certified.js", "mock.js"] {
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("idp").join(file);
@@ -65,8 +65,8 @@ fn copy_scripts(realm: &AuthFixture, modules: &Path) -> PathBuf {
     folder
 }
 
-fn scripts(realm: &AuthFixture) -> PathBuf {
-    realm.cluster.folder().join("idp")
+fn scripts(fixture: &AuthFixture) -> PathBuf {
+    fixture.cluster.folder().join("idp")
 }
 
 /// A running identity provider, registered as an issuer under its script's name.
@@ -78,10 +78,10 @@ struct ProviderProcess {
 }
 
 impl ProviderProcess {
-    async fn start(realm: &AuthFixture, name: &str, arguments: &[&str]) -> Self {
+    async fn start(fixture: &AuthFixture, name: &str, arguments: &[&str]) -> Self {
         let mut node = Command::new("node");
-        node.arg(scripts(realm).join(format!("{name}.js"))).args(arguments).kill_on_drop(true);
-        let log = fs::File::create(realm.cluster.folder().join(format!("{name}.log"))).unwrap();
+        node.arg(scripts(fixture).join(format!("{name}.js"))).args(arguments).kill_on_drop(true);
+        let log = fs::File::create(fixture.cluster.folder().join(format!("{name}.log"))).unwrap();
         let mut process =
             node.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log).spawn().unwrap();
         let mut output = BufReader::new(process.stdout.take().unwrap()).lines();
@@ -93,7 +93,7 @@ impl ProviderProcess {
             login: from_json(json!({"client_id": CLIENT, "scopes": ["openid", "groups"]})),
             ..blank(IssuerKind::Jwt)
         };
-        let put = realm.put_issuer(name, &issuer).await;
+        let put = fixture.put_issuer(name, &issuer).await;
         assert_eq!(put.keys.len(), arguments.len().max(1), "{put:?}");
         Self { url, _process: process, _output: output }
     }
@@ -118,8 +118,8 @@ struct CliUser<'a> {
 
 impl CliUser<'_> {
     fn command(&self, line: &str) -> Command {
-        let words: Vec<_> = line.split(' ').collect();
-        let mut command = self.realm.cluster.cli_command(&words);
+        let args: Vec<_> = line.split(' ').collect();
+        let mut command = self.realm.cluster.cli_command(&args);
         fs::create_dir_all(self.folder()).unwrap();
         command.env_remove("STRONGROOM_TOKEN").env("XDG_RUNTIME_DIR", self.folder());
         command.current_dir(scripts(self.realm));
@@ -146,8 +146,8 @@ impl CliUser<'_> {
         let file = self.session_file();
         let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
         assert_eq!((mode(&file), mode(file.parent().unwrap())), (0o600, 0o700));
-        let kept: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
-        let token = kept[0]["token"].as_str().unwrap().to_owned();
+        let sessions: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+        let token = sessions[0]["token"].as_str().unwrap().to_owned();
         assert!(!output_text(login).contains(&token), "the token is shown");
 
         let caller = self.run_cli("whoami -o json").await.stdout;
@@ -162,27 +162,27 @@ impl CliUser<'_> {
     }
 }
 
-async fn by_browser(realm: &AuthFixture, issuer: &str, name: &str) {
-    let person = CliUser { realm, name };
-    let login = person.run_cli(&format!("login --issuer {issuer}")).await;
+async fn by_browser(fixture: &AuthFixture, issuer: &str, name: &str) {
+    let user = CliUser { realm: fixture, name };
+    let login = user.run_cli(&format!("login --issuer {issuer}")).await;
     assert!(output_text(&login).contains("code_challenge_method=S256"), "{}", output_text(&login));
-    person.works_and_logs_out(issuer, &login).await;
+    user.works_and_logs_out(issuer, &login).await;
 }
 
-async fn cancelled(realm: &AuthFixture) {
-    let person = CliUser { realm, name: "nobody" };
-    let login = run(&mut person.command("login --issuer certified")).await;
+async fn cancelled(fixture: &AuthFixture) {
+    let user = CliUser { realm: fixture, name: "nobody" };
+    let login = run(&mut user.command("login --issuer certified")).await;
     assert!(
         !login.status.success() && output_text(&login).contains("access_denied"),
         "{}",
         output_text(&login)
     );
-    assert!(!person.session_file().exists());
+    assert!(!user.session_file().exists());
 }
 
-async fn by_device(realm: &AuthFixture, scripts: &Path) {
-    let person = CliUser { realm, name: "bob" };
-    let mut command = person.command("login --issuer certified --device");
+async fn by_device(fixture: &AuthFixture, scripts: &Path) {
+    let user = CliUser { realm: fixture, name: "bob" };
+    let mut command = user.command("login --issuer certified --device");
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut login = command.kill_on_drop(true).spawn().unwrap();
     let mut notices = BufReader::new(login.stderr.take().unwrap()).lines();
@@ -197,24 +197,24 @@ async fn by_device(realm: &AuthFixture, scripts: &Path) {
         rest += &line;
     }
     assert!(login.status.success(), "{rest}");
-    person.works_and_logs_out("certified", &login).await;
+    user.works_and_logs_out("certified", &login).await;
 }
 
 /// Checks access tokens from the OAuth client credentials grant. The mock cycles through its keys,
 /// so every algorithm is covered.
-async fn access_tokens(realm: &AuthFixture, mock: &ProviderProcess) {
+async fn access_tokens(fixture: &AuthFixture, mock: &ProviderProcess) {
     let (web, url) = (Web::new(None).unwrap(), format!("{}/token", mock.url));
     let token = async |audience| {
         let form = [("grant_type", "client_credentials"), ("aud", audience)];
-        let answer: Value = web.post(&url, &form).await.unwrap().json().unwrap();
-        answer["access_token"].as_str().unwrap().to_owned()
+        let response: Value = web.post(&url, &form).await.unwrap().json().unwrap();
+        response["access_token"].as_str().unwrap().to_owned()
     };
     let mut headers = std::collections::BTreeSet::new();
     for _ in ALGORITHMS {
         let jwt = token(AUDIENCE).await;
-        assert_eq!(realm.assert_authenticated(&jwt).await.principal, "user:mock/service");
+        assert_eq!(fixture.assert_authenticated(&jwt).await.principal, "user:mock/service");
         headers.insert(jwt.split('.').next().unwrap().to_owned());
     }
     assert_eq!(headers.len(), ALGORITHMS.len(), "a key has signed twice");
-    realm.assert_rejected("a token for another audience", &token("another").await).await;
+    fixture.assert_rejected("a token for another audience", &token("another").await).await;
 }

@@ -14,16 +14,18 @@ const ACCOUNT: &str = "system:serviceaccount:payments:api";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_is_known_by_pasted_keys_or_by_a_review() {
-    let mut realm = AuthFixture::start().await;
-    by_pasted_keys(&realm).await;
+    let mut fixture = AuthFixture::start().await;
+    by_pasted_keys(&fixture).await;
 
     let server = Provider::start_tls().await;
     let key = Signer::es256(&server.url);
     server.publish(&[&key]);
-    realm.put_issuer("reviewed", &PutIssuer { review: true, ..kubernetes(server.issuer()) }).await;
-    realm.bind_user("group:reviewed/ns:payments").await;
-    by_review_at_the_issuer(&realm, &server, &key).await;
-    by_review_with_the_token_of_the_node(&mut realm, &server, &key).await;
+    fixture
+        .put_issuer("reviewed", &PutIssuer { review: true, ..kubernetes(server.issuer()) })
+        .await;
+    fixture.bind_user("group:reviewed/ns:payments").await;
+    by_review_at_the_issuer(&fixture, &server, &key).await;
+    by_review_with_the_token_of_the_node(&mut fixture, &server, &key).await;
 }
 
 fn kubernetes(issuer: PutIssuer) -> PutIssuer {
@@ -53,37 +55,39 @@ fn authenticated() -> Value {
     json!({"authenticated": true, "user": user, "audiences": [AUDIENCE]})
 }
 
-async fn by_pasted_keys(realm: &AuthFixture) {
-    let key = Signer::rs256(&realm.url("pasted"));
-    realm.put_issuer("pasted", &kubernetes(key.issuer())).await;
-    realm.bind_user("group:pasted/ns:payments").await;
+async fn by_pasted_keys(fixture: &AuthFixture) {
+    let key = Signer::rs256(&fixture.url("pasted"));
+    fixture.put_issuer("pasted", &kubernetes(key.issuer())).await;
+    fixture.bind_user("group:pasted/ns:payments").await;
     let token = projected(&key, "payments", AUDIENCE);
-    let caller = realm.assert_authenticated(&token).await;
+    let caller = fixture.assert_authenticated(&token).await;
     assert_eq!(caller.principal, format!("service:pasted/{ACCOUNT}"));
     assert_eq!(caller.groups, ["group:pasted/ns:payments"]);
-    assert!(realm.encrypts(&token).await);
-    assert!(realm.encrypts(&realm.login(TestCredential::Nothing, &login(&token)).await).await);
-    assert!(!realm.encrypts(&projected(&key, "sales", AUDIENCE)).await);
-    realm
+    assert!(fixture.can_encrypt(&token).await);
+    assert!(
+        fixture.can_encrypt(&fixture.login(TestCredential::Nothing, &login(&token)).await).await
+    );
+    assert!(!fixture.can_encrypt(&projected(&key, "sales", AUDIENCE)).await);
+    fixture
         .assert_rejected("a token for the API server", &projected(&key, "payments", &key.url))
         .await;
-    realm.assert_rejected("no service account", &key.jwt("system:node:worker-1")).await;
-    assert_eq!(realm.bystander.requests().len(), 0);
+    fixture.assert_rejected("no service account", &key.jwt("system:node:worker-1")).await;
+    assert_eq!(fixture.unused_provider.requests().len(), 0);
 }
 
-async fn by_review_at_the_issuer(realm: &AuthFixture, server: &Provider, key: &Signer) {
+async fn by_review_at_the_issuer(fixture: &AuthFixture, server: &Provider, key: &Signer) {
     let token = projected(key, "payments", AUDIENCE);
     server.review_as(&token, authenticated());
-    realm.assert_rejected("a token that is good for a login only", &token).await;
-    let session = realm.login(TestCredential::Nothing, &login(&token)).await;
+    fixture.assert_rejected("a token that is good for a login only", &token).await;
+    let session = fixture.login(TestCredential::Nothing, &login(&token)).await;
     assert_eq!(session.principal, format!("service:reviewed/{ACCOUNT}"));
     assert!(session.expires_at.0 <= Time::now().0 + 600_000);
-    assert!(realm.encrypts(&session).await);
+    assert!(fixture.can_encrypt(&session).await);
     let [review] = &server.reviews()[..] else { panic!("one login, one review") };
     assert_eq!(review.bearer.as_ref(), Some(&token));
     assert_eq!(review.body["spec"], json!({"token": token, "audiences": [AUDIENCE]}));
 
-    for (what, field, value) in [
+    for (description, field, value) in [
         ("its pod is gone", "authenticated", json!(false)),
         ("no audience is echoed", "audiences", json!([])),
         ("another audience is echoed", "audiences", json!([server.url])),
@@ -92,38 +96,38 @@ async fn by_review_at_the_issuer(realm: &AuthFixture, server: &Provider, key: &S
         let mut status = authenticated();
         status[field] = value;
         server.review_as(&token, status);
-        realm.assert_login_rejected(what, TestCredential::Nothing, &login(&token)).await;
+        fixture.assert_login_rejected(description, TestCredential::Nothing, &login(&token)).await;
     }
 
     // While the `TokenReview` API is down, login fails even if the token's signature is valid.
     server.review_as(&token, authenticated());
     server.fail(ProviderFault::Dead);
-    let client = realm.client(realm.follower().await, TestCredential::Nothing).await;
+    let client = fixture.client(fixture.follower().await, TestCredential::Nothing).await;
     // Try more often than the failed-login throttle allows, to show that an outage does not count
     // towards it.
     for _ in 0..25 {
         let problem = client.send(log_in(&login(&token))).await.unwrap().problem().unwrap();
         assert_eq!((problem.status, problem.code), (503, Code::IssuerUnavailable));
     }
-    let warnings = async || realm.admin.issuer("reviewed").await.unwrap().warnings.concat();
+    let warnings = async || fixture.admin.issuer("reviewed").await.unwrap().warnings.concat();
     assert!(warnings().await.contains("cannot be reviewed"));
-    let leader = realm.cluster.leader().await;
+    let leader = fixture.cluster.leader().await;
     assert_eq!(
-        metric(&realm.cluster, leader, "strongroom_issuer_review_failures_total").await,
+        metric(&fixture.cluster, leader, "strongroom_issuer_review_failures_total").await,
         Some(25)
     );
-    assert!(realm.encrypts(&session).await, "a session must not need a TokenReview");
+    assert!(fixture.can_encrypt(&session).await, "a session must not need a TokenReview");
     server.fail(ProviderFault::None);
-    realm.login(TestCredential::Nothing, &login(&token)).await;
+    fixture.login(TestCredential::Nothing, &login(&token)).await;
     assert_eq!(warnings().await, "");
 }
 
 async fn by_review_with_the_token_of_the_node(
-    realm: &mut AuthFixture,
+    fixture: &mut AuthFixture,
     other: &Provider,
     key: &Signer,
 ) {
-    let (server, folder) = (Provider::start_tls().await, realm.cluster.folder());
+    let (server, folder) = (Provider::start_tls().await, fixture.cluster.folder());
     let (token_file, ca_file) = (folder.join("token"), folder.join("kubernetes.pem"));
     fs::write(&token_file, "of-the-node\n").unwrap();
     fs::write(&ca_file, server.ca_pem.as_ref().unwrap()).unwrap();
@@ -137,19 +141,19 @@ async fn by_review_with_the_token_of_the_node(
     fs::write(&reviewer_file, "of-the-reviewer\r\n").unwrap();
     let table =
         format!("\n[access]\nreviewers = ['{}/={}']{table}", second.url, reviewer_file.display());
-    let node = realm.follower().await;
-    realm.cluster.reconfigure(node, |config| config + &table).await;
-    realm.cluster.make_leader(node).await;
+    let node = fixture.follower().await;
+    fixture.cluster.reconfigure(node, |config| config + &table).await;
+    fixture.cluster.make_leader(node).await;
 
     // The node learns which issuer is its own Kubernetes cluster from the API server's discovery
     // document.
     let own = Signer::es256(&server.url);
     for (name, url) in [("own", &own.url), ("second", &second.url)] {
         let issuer = PutIssuer { review: true, url: Some(url.clone()), ..kubernetes(own.issuer()) };
-        realm.put_issuer(name, &issuer).await;
+        fixture.put_issuer(name, &issuer).await;
     }
     let token = projected(&own, "payments", AUDIENCE);
-    realm
+    fixture
         .assert_login_rejected(
             "the API server does not know it",
             TestCredential::Nothing,
@@ -157,25 +161,25 @@ async fn by_review_with_the_token_of_the_node(
         )
         .await;
     server.review_as(&token, authenticated());
-    let session = realm.login(TestCredential::Nothing, &login(&token)).await;
+    let session = fixture.login(TestCredential::Nothing, &login(&token)).await;
     assert_eq!(session.principal, format!("service:own/{ACCOUNT}"));
     let reviewer = |server: &Provider| server.reviews().pop().unwrap().bearer.unwrap();
     assert_eq!(reviewer(&server), "of-the-node");
 
     // Simulate the kubelet rotating the node's service account token file.
     fs::write(&token_file, "renewed").unwrap();
-    realm.login(TestCredential::Nothing, &login(&token)).await;
+    fixture.login(TestCredential::Nothing, &login(&token)).await;
     assert_eq!(reviewer(&server), "renewed");
-    assert_eq!(realm.bystander.requests().len(), 0);
+    assert_eq!(fixture.unused_provider.requests().len(), 0);
 
     // The node's own token is never sent to another Kubernetes cluster, and a pod cannot log in
     // under another cluster's issuer.
     let foreign = projected(key, "payments", AUDIENCE);
     other.review_as(&foreign, authenticated());
-    realm.login(TestCredential::Nothing, &login(&foreign)).await;
+    fixture.login(TestCredential::Nothing, &login(&foreign)).await;
     assert_eq!(reviewer(other), foreign);
     let as_another = json!({"method": "kubernetes", "jwt": token, "issuer": "second"});
-    realm
+    fixture
         .assert_login_rejected(
             "under the name of another issuer",
             TestCredential::Nothing,
@@ -189,7 +193,7 @@ async fn by_review_with_the_token_of_the_node(
     let public = Provider::start().await;
     let key = Signer::es256(&public.url);
     public.publish(&[&key]);
-    realm.put_issuer("public", &kubernetes(public.issuer())).await;
-    realm.assert_authenticated(&projected(&key, "payments", AUDIENCE)).await;
+    fixture.put_issuer("public", &kubernetes(public.issuer())).await;
+    fixture.assert_authenticated(&projected(&key, "payments", AUDIENCE)).await;
     assert!(public.requests().iter().all(|request| request.bearer.is_none()));
 }

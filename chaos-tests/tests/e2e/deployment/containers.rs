@@ -24,20 +24,23 @@ async fn a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes() {
     let checkout = Checkout::fresh();
     run(&mut checkout.compose(&["build"]));
 
-    let began = Instant::now();
+    let started = Instant::now();
     run(&mut checkout.compose(&["up", "--detach"]));
-    let told = checkout.ready();
-    let founded = began.elapsed();
-    figure("from nothing to three voters", format!("{:.1} s", founded.as_secs_f64()));
-    assert!(founded < BOOTSTRAP_TIMEOUT, "bootstrap took {founded:?}");
+    let instructions = checkout.await_ready();
+    let bootstrap_time = started.elapsed();
+    figure("from nothing to three voters", format!("{:.1} s", bootstrap_time.as_secs_f64()));
+    assert!(bootstrap_time < BOOTSTRAP_TIMEOUT, "bootstrap took {bootstrap_time:?}");
     let cluster = Containers::new(&checkout, "docker");
     let status = cluster.client().cluster().await.expect("the node responds");
     let zones = status.nodes.iter().filter_map(|node| node.zone.as_deref());
     assert_eq!(zones.collect::<BTreeSet<_>>().len(), 3);
     assert_eq!((status.survives.nodes, status.survives.zones), (1, 1));
 
-    let answer = checkout.run_script(&commands(&told));
-    assert!(answer.contains("attack at dawn"), "as `ready` says:\n{told}\nthe answer:\n{answer}");
+    let output = checkout.run_script(&commands(&instructions));
+    assert!(
+        output.contains("attack at dawn"),
+        "as `ready` says:\n{instructions}\nthe answer:\n{output}"
+    );
     let leader = cluster.leader().await;
     let tour = format!(
         ". docker/env
@@ -52,14 +55,15 @@ async fn a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes() {
     cluster.await_serving(leader).await;
 
     let rounds = size("CHAOS_ROUNDS", 1);
-    let amount = LoadSize { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 1500) };
-    let mut load = Load::values(&cluster, clients(4), amount, seed);
-    let ledger = load.acknowledged.clone();
+    let load_size = LoadSize { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 1500) };
+    let mut load = Load::values(&cluster, clients(4), load_size, seed);
+    let acknowledged = load.acknowledged.clone();
     let mut due = 0;
     for _ in 0..rounds {
         for fault in [Fault::Kill, Fault::Disconnect] {
-            due += amount.values / (2 * rounds + 1);
-            until("encrypts succeed", Duration::from_mins(2), || ledger.size().1 >= due).await;
+            due += load_size.values / (2 * rounds + 1);
+            until("encrypts succeed", Duration::from_mins(2), || acknowledged.size().1 >= due)
+                .await;
             let node = match fault {
                 Fault::Kill => cluster.leader().await,
                 Fault::Disconnect => (cluster.leader().await + 1) % 3,
@@ -68,9 +72,9 @@ async fn a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes() {
                 Fault::Kill => cluster.kill(node),
                 Fault::Disconnect => cluster.disconnect(node),
             }
-            let meanwhile = (ledger.size().1 + 50).min(amount.values);
+            let meanwhile = (acknowledged.size().1 + 50).min(load_size.values);
             until("two nodes keep serving", Duration::from_mins(2), || {
-                ledger.size().1 >= meanwhile
+                acknowledged.size().1 >= meanwhile
             })
             .await;
             match fault {
@@ -80,19 +84,21 @@ async fn a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes() {
             cluster.await_serving(node).await;
         }
     }
-    until("the workload completes", Duration::from_mins(5), || ledger.size().1 >= amount.values)
-        .await;
+    until("the workload completes", Duration::from_mins(5), || {
+        acknowledged.size().1 >= load_size.values
+    })
+    .await;
     load.stop().await;
     let missing = count_lost(&cluster, &load, 0).await;
     figure("nodes killed and nodes disconnected", rounds);
-    figure("values acknowledged", ledger.size().1);
+    figure("values acknowledged", acknowledged.size().1);
     figure("acknowledged and lost", missing);
     check_history("containers", seed, &load.recorder.history());
     assert_eq!(missing, 0, "acknowledged keys and values must be usable through every node");
 
     run(&mut checkout.compose(&["down"]));
     run(&mut checkout.compose(&["up", "--detach"]));
-    checkout.ready();
+    checkout.await_ready();
     let again = cluster.client().cluster().await.expect("the node responds");
     assert_eq!(again.cluster_id, status.cluster_id);
     assert_eq!(count_lost(&cluster, &load, 100).await, 0, "after `down` and `up`");
@@ -105,8 +111,8 @@ enum Fault {
 }
 
 /// Extracts the shell commands, which are the indented lines, from printed instructions.
-fn commands(told: &str) -> String {
-    told.lines().filter_map(|line| line.strip_prefix("    ")).collect::<Vec<_>>().join("\n")
+fn commands(instructions: &str) -> String {
+    instructions.lines().filter_map(|line| line.strip_prefix("    ")).collect::<Vec<_>>().join("\n")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -116,21 +122,21 @@ async fn volumes_of_the_release_come_up_as_the_same_cluster() {
     }
     let program = Release::V0_1.program();
     let checkout = Checkout::fresh();
-    checkout.as_released(&program);
-    let said = checkout.run_script(include_str!("containers/found_by_hand.sh"));
-    let cluster_id = said.lines().last().expect("an id");
+    checkout.use_released_files(&program);
+    let output = checkout.run_script(include_str!("containers/found_by_hand.sh"));
+    let cluster_id = output.lines().last().expect("an id");
 
     checkout.update();
     run(&mut checkout.compose(&["up", "--detach", "--build"]));
-    let told = checkout.ready();
-    assert!(told.contains("founded by hand"), "{told}");
-    let looked = checkout.run_script(
+    let instructions = checkout.await_ready();
+    assert!(instructions.contains("founded by hand"), "{instructions}");
+    let status = checkout.run_script(
         ". ./env
             strongroom decrypt dusk.sealed
             strongroom cluster status --output json",
     );
-    assert!(looked.starts_with("attack at dusk\n"), "{looked}");
-    assert!(looked.contains(cluster_id), "another cluster than {cluster_id}: {looked}");
+    assert!(status.starts_with("attack at dusk\n"), "{status}");
+    assert!(status.contains(cluster_id), "another cluster than {cluster_id}: {status}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -144,7 +150,7 @@ async fn the_lean_image_has_no_shell() {
     assert!(version.starts_with("strongroom "), "{version}");
     let shell = try_run(&mut docker(&["run", "--rm", "--entrypoint", "sh", "strongroom:lean"]));
     assert!(
-        shell.is_err_and(|why| why.to_string().contains("not found")),
+        shell.is_err_and(|error| error.to_string().contains("not found")),
         "the lean image has a shell"
     );
 }
@@ -157,8 +163,8 @@ async fn softhsm_tokens_found_a_cluster_of_their_own() {
     let checkout = Checkout::fresh().with_softhsm();
     run(&mut checkout.compose(&["build"]));
     run(&mut checkout.compose(&["up", "--detach"]));
-    let answer = checkout.run_script(&commands(&checkout.ready()));
-    assert!(answer.contains("attack at dawn"), "{answer}");
+    let output = checkout.run_script(&commands(&checkout.await_ready()));
+    assert!(output.contains("attack at dawn"), "{output}");
     let cluster = Containers::new(&checkout, "docker/softhsm");
     for node in cluster.client().cluster().await.expect("the node responds").nodes {
         assert_eq!(node.hsm.map(|hsm| hsm.kind.to_string()).as_deref(), Some("pkcs11"));
@@ -175,10 +181,10 @@ async fn the_image_compiles() {
     let checkout = Checkout::fresh();
     let base = format!("BUILD_BASE={}", toolchain());
     let build = || {
-        let began = Instant::now();
+        let started = Instant::now();
         let mut command = checkout.build("strongroom", "strongroom:compiled");
         run(command.args(["--build-arg", &base]).env("DOCKER_BUILDKIT", "1"));
-        began.elapsed().as_secs()
+        started.elapsed().as_secs()
     };
     figure("compiled with its dependencies", format!("{} s", build()));
     let source = checkout.path().join("node/src/main.rs");
@@ -187,14 +193,14 @@ async fn the_image_compiles() {
     figure("compiled after a change", format!("{} s", build()));
 
     let shell = ["run", "--rm", "--entrypoint", "sh", "strongroom:compiled", "-ec"];
-    let look = |what: &str| run(docker(&shell).arg(what));
-    assert!(look("strongroom --version").starts_with("strongroom "));
-    let materials = look("cat /usr/local/share/sbom/strongroom.cdx.json");
-    let materials: serde_json::Value = serde_json::from_str(&materials).expect("CycloneDX");
-    let components = materials["components"].as_array().expect("components");
+    let run_in_image = |script: &str| run(docker(&shell).arg(script));
+    assert!(run_in_image("strongroom --version").starts_with("strongroom "));
+    let sbom = run_in_image("cat /usr/local/share/sbom/strongroom.cdx.json");
+    let sbom: serde_json::Value = serde_json::from_str(&sbom).expect("CycloneDX");
+    let components = sbom["components"].as_array().expect("components");
     figure("components in the bill of materials", components.len());
     assert!(components.iter().any(|component| component["name"] == "rustls"));
-    assert!(look("ls /licenses").lines().any(|name| name.starts_with("rustls-")));
+    assert!(run_in_image("ls /licenses").lines().any(|name| name.starts_with("rustls-")));
     let size = run(&mut docker(&["image", "inspect", "--format={{.Size}}", "strongroom:compiled"]));
     figure(
         "size of the image",

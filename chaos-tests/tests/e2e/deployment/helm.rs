@@ -13,7 +13,7 @@ use chaos_tests::dev_cluster::binary;
 use chaos_tests::kube::callers::{ServiceEndpoint, ServiceWorkload};
 use chaos_tests::kube::controller::RolloutRules;
 use chaos_tests::kube::helm::Chart;
-use chaos_tests::kube::{Kubernetes, NAMESPACE, Version};
+use chaos_tests::kube::{Kubernetes, KubernetesVersion, NAMESPACE};
 use chaos_tests::random::Random;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
@@ -30,24 +30,27 @@ const ROLLOUT_TIMEOUT: Duration = Duration::from_mins(5);
 /// Runs `helm install`, then the commands from the chart's post-install notes, unchanged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_install_ends_in_a_cluster_that_encrypts() {
-    let kube = Kubernetes::start(Version { zones: &["a", "b", "c"], ..Version::default() });
-    let (chart, began) = (chart(), Instant::now());
+    let kube = Kubernetes::start(KubernetesVersion {
+        zones: &["a", "b", "c"],
+        ..KubernetesVersion::default()
+    });
+    let (chart, started) = (chart(), Instant::now());
     kube.helm(&chart, &json!({})).await.expect("the chart installs");
     kube.wait(INSTALL_TIMEOUT).await;
-    figure("seconds of helm install --wait", began.elapsed().as_secs());
+    figure("seconds of helm install --wait", started.elapsed().as_secs());
 
     let notes = kube.notes(&chart, &json!({})).await;
-    let typed = commands(&notes);
-    let typed =
-        typed.split("kubectl -n kms create secret").next().expect("split yields a first part");
-    let said = expect_stdout(&kube.run_script(typed).await);
-    figure("seconds from an install to the first encryption", began.elapsed().as_secs());
-    assert!(said.contains("attack at dawn") && said.contains("ciphertext"), "{said}");
+    let script = commands(&notes);
+    let script =
+        script.split("kubectl -n kms create secret").next().expect("split yields a first part");
+    let output = expect_stdout(&kube.run_script(script).await);
+    figure("seconds from an install to the first encryption", started.elapsed().as_secs());
+    assert!(output.contains("attack at dawn") && output.contains("ciphertext"), "{output}");
 
-    let access = load_credentials(&kube).await;
-    let status = await_voters(&access, 3, INSTALL_TIMEOUT).await;
-    figure("seconds from an install to three voters, at most", began.elapsed().as_secs());
-    assert!(began.elapsed() < INSTALL_TIMEOUT, "{:?}", began.elapsed());
+    let endpoint = load_credentials(&kube).await;
+    let status = await_voters(&endpoint, 3, INSTALL_TIMEOUT).await;
+    figure("seconds from an install to three voters, at most", started.elapsed().as_secs());
+    assert!(started.elapsed() < INSTALL_TIMEOUT, "{:?}", started.elapsed());
     let mut zones: Vec<_> = status.nodes.iter().filter_map(|node| node.zone.as_deref()).collect();
     zones.sort_unstable();
     assert_eq!(zones, ["a", "b", "c"], "each has the zone of its machine");
@@ -55,24 +58,24 @@ async fn an_install_ends_in_a_cluster_that_encrypts() {
     // Reinstalling on the same volumes must bring back the same cluster.
     kube.uninstall().await;
     kube.helm(&chart, &json!({})).await.expect("the chart reinstalls");
-    let again = await_voters(&access, 3, INSTALL_TIMEOUT).await;
+    let again = await_voters(&endpoint, 3, INSTALL_TIMEOUT).await;
     assert_eq!(again.cluster_id, status.cluster_id);
 }
 
 /// Runs `helm install` and the commands in the chart's notes up to the first encryption. Returns
 /// the elapsed time and the number of commands, counting a multi-line command once.
 pub(crate) async fn first_encryption() -> (Duration, usize) {
-    let kube = Kubernetes::start(Version::default());
-    let (chart, began) = (chart(), Instant::now());
+    let kube = Kubernetes::start(KubernetesVersion::default());
+    let (chart, started) = (chart(), Instant::now());
     kube.helm(&chart, &json!({})).await.expect("the chart installs");
-    let typed = commands(&kube.notes(&chart, &json!({})).await);
+    let script = commands(&kube.notes(&chart, &json!({})).await);
     let encrypts = "strongroom encrypt";
-    let at = typed.find(encrypts).expect("the notes encrypt something");
-    let typed = &typed[..at + typed[at..].find('\n').expect("the line ends")];
-    let said = expect_stdout(&kube.run_script(typed).await);
-    assert!(said.contains("attack at dawn"), "{said}");
-    let goes_on = |line: &&str| line.starts_with([' ', '}']);
-    (began.elapsed(), 1 + typed.lines().filter(|line| !goes_on(line)).count())
+    let at = script.find(encrypts).expect("the notes encrypt something");
+    let script = &script[..at + script[at..].find('\n').expect("the line ends")];
+    let output = expect_stdout(&kube.run_script(script).await);
+    assert!(output.contains("attack at dawn"), "{output}");
+    let is_continuation = |line: &&str| line.starts_with([' ', '}']);
+    (started.elapsed(), 1 + script.lines().filter(|line| !is_continuation(line)).count())
 }
 
 /// Installs the 0.1 chart by following its notes, then upgrades to the current chart under load.
@@ -80,15 +83,15 @@ pub(crate) async fn first_encryption() -> (Duration, usize) {
 async fn the_released_chart_is_upgraded_under_load() {
     let released = released();
     let seed = Random::seed();
-    let kube = Kubernetes::start(Version::default());
-    let access = install_released(&kube, &released).await;
-    let before = await_voters(&access, 3, INSTALL_TIMEOUT).await;
-    let mut callers = ServiceWorkload::start(&access, clients(16), seed);
+    let kube = Kubernetes::start(KubernetesVersion::default());
+    let endpoint = install_released(&kube, &released).await;
+    let before = await_voters(&endpoint, 3, INSTALL_TIMEOUT).await;
+    let mut callers = ServiceWorkload::start(&endpoint, clients(16), seed);
     await_operations(&callers, 300).await;
     kube.helm(&chart(), &json!({})).await.expect("the release upgrades");
     figure("seconds of the upgrade", kube.wait(ROLLOUT_TIMEOUT).await.as_secs());
     await_operations(&callers, 300).await;
-    let after = await_voters(&access, 3, INSTALL_TIMEOUT).await;
+    let after = await_voters(&endpoint, 3, INSTALL_TIMEOUT).await;
     assert_eq!(after.cluster_id, before.cluster_id);
     finish("upgrade", seed, &mut callers).await;
 }
@@ -101,13 +104,13 @@ async fn rollouts_and_scaling_fail_no_request() {
     for rules in
         [RolloutRules::Before137, RolloutRules::From137].into_iter().take(size("CHAOS_VERSIONS", 1))
     {
-        let kube = Kubernetes::start(Version { rules, ..Version::default() });
+        let kube = Kubernetes::start(KubernetesVersion { rules, ..KubernetesVersion::default() });
         let chart = chart();
         kube.helm(&chart, &json!({})).await.expect("the chart installs");
-        let access = fetch_credentials(&kube).await;
-        await_voters(&access, 3, INSTALL_TIMEOUT).await;
+        let endpoint = fetch_credentials(&kube).await;
+        await_voters(&endpoint, 3, INSTALL_TIMEOUT).await;
         kube.wait(INSTALL_TIMEOUT).await;
-        let mut callers = ServiceWorkload::start(&access, clients(16), seed);
+        let mut callers = ServiceWorkload::start(&endpoint, clients(16), seed);
         await_operations(&callers, 300).await;
 
         // Rolling restarts are off by default, because the update below and the drain tests already
@@ -116,19 +119,19 @@ async fn rollouts_and_scaling_fail_no_request() {
             let restart = format!("kubectl -n {NAMESPACE} rollout restart statefulset/{NAME}");
             expect_stdout(&kube.run_script(&restart).await);
             figure("seconds of a rolling restart", kube.wait(ROLLOUT_TIMEOUT).await.as_secs());
-            nothing_failed("a rolling restart", seed, &callers);
+            assert_no_failures("a rolling restart", seed, &callers);
         }
 
         update_with_one_down(&kube, &chart, &callers).await;
-        nothing_failed("an update with one node down", seed, &callers);
+        assert_no_failures("an update with one node down", seed, &callers);
 
         for replicas in [5, 3, 5].into_iter().take(size("CHAOS_SCALES", 2)) {
             let values = json!({"replicas": replicas, "podAnnotations": {"build": "2"}});
-            let began = Instant::now();
+            let started = Instant::now();
             kube.helm(&chart, &values).await.expect("the release scales");
             kube.wait(ROLLOUT_TIMEOUT).await;
-            await_voters(&access, replicas, ROLLOUT_TIMEOUT).await;
-            figure(&format!("seconds to {replicas} voters"), began.elapsed().as_secs());
+            await_voters(&endpoint, replicas, ROLLOUT_TIMEOUT).await;
+            figure(&format!("seconds to {replicas} voters"), started.elapsed().as_secs());
         }
         finish("rollouts", seed, &mut callers).await;
     }
@@ -163,7 +166,7 @@ async fn bootstrap_survives_kills_at_any_moment() {
     let (mut kills, mut worst) = (0, Duration::ZERO);
     for round in 0..rounds {
         println!("round {round}");
-        let kube = Kubernetes::start(Version::default());
+        let kube = Kubernetes::start(KubernetesVersion::default());
         kube.helm(&chart, &json!({})).await.expect("the chart installs");
         until("all pods are there", INSTALL_TIMEOUT, || kube.pods().len() == 3).await;
         let mut volume_lost = false;
@@ -185,9 +188,9 @@ async fn bootstrap_survives_kills_at_any_moment() {
             kills += 1;
             until("all pods are there", INSTALL_TIMEOUT, || kube.pods().len() == 3).await;
         }
-        let began = Instant::now();
-        one_cluster(&kube).await;
-        worst = worst.max(began.elapsed());
+        let started = Instant::now();
+        assert_one_cluster(&kube).await;
+        worst = worst.max(started.elapsed());
     }
     figure("rounds of founding", rounds);
     figure("kills while founding", kills);
@@ -201,16 +204,16 @@ async fn bootstrap_restarts_after_losing_quorum() {
     let kube = bootstrap_two_voters().await;
     kube.lose_host_and_volume(0);
     kube.set_partitioned(2, false).await;
-    one_cluster(&kube).await;
+    assert_one_cluster(&kube).await;
 }
 
 /// Returns a cluster with two voters and its internal keys created. Pod 2 is partitioned after
 /// reporting an empty volume but before joining.
 async fn bootstrap_two_voters() -> Kubernetes {
     for _ in 0..5 {
-        let kube = Kubernetes::start(Version::default());
+        let kube = Kubernetes::start(KubernetesVersion::default());
         kube.helm(&chart(), &json!({})).await.expect("the chart installs");
-        let logged = |what: &str| kube.log(&format!("{NAME}-0")).contains(what);
+        let logged = |description: &str| kube.log(&format!("{NAME}-0")).contains(description);
         let changed = |subject: &str| logged(&format!(r#""subject":"{subject}""#));
         until("the bootstrap starts", INSTALL_TIMEOUT, || {
             logged("this node bootstraps the cluster")
@@ -236,17 +239,17 @@ async fn a_lost_majority_does_not_bootstrap_a_second_cluster() {
     let rounds = size("CHAOS_LOSSES", 1);
     for round in 0..rounds {
         println!("round {round}");
-        let kube = Kubernetes::start(Version::default());
+        let kube = Kubernetes::start(KubernetesVersion::default());
         kube.helm(&chart, &json!({})).await.expect("the chart installs");
-        let access = fetch_credentials(&kube).await;
-        let before = await_voters(&access, 3, INSTALL_TIMEOUT).await;
-        let client = access.client();
+        let endpoint = fetch_credentials(&kube).await;
+        let before = await_voters(&endpoint, 3, INSTALL_TIMEOUT).await;
+        let client = endpoint.client();
         let body = wire::CreateKey { name: "kept".into(), ..wire::CreateKey::default() };
         client.create_key(&body).await.expect("the cluster serves");
 
-        let left = random.index(3);
-        let lost: Vec<_> = (0..3).filter(|pod| *pod != left).collect();
-        kube.set_partitioned(left, true).await;
+        let survivor = random.index(3);
+        let lost: Vec<_> = (0..3).filter(|pod| *pod != survivor).collect();
+        kube.set_partitioned(survivor, true).await;
         for pod in &lost {
             kube.lose_host_and_volume(*pod);
         }
@@ -259,10 +262,10 @@ async fn a_lost_majority_does_not_bootstrap_a_second_cluster() {
             }
             sleep(Duration::from_millis(200)).await;
         }
-        kube.set_partitioned(left, false).await;
+        kube.set_partitioned(survivor, false).await;
 
-        recover(&kube, &chart, left, &lost).await;
-        let after = await_voters(&access, 3, ROLLOUT_TIMEOUT).await;
+        recover(&kube, &chart, survivor, &lost).await;
+        let after = await_voters(&endpoint, 3, ROLLOUT_TIMEOUT).await;
         assert_eq!(after.lineage_id, before.lineage_id);
         client.key("kept").await.expect("the acknowledged key survived");
     }
@@ -270,18 +273,18 @@ async fn a_lost_majority_does_not_bootstrap_a_second_cluster() {
 }
 
 /// Follows the quorum-loss recovery procedure from the chart's manual.
-async fn recover(kube: &Kubernetes, chart: &Chart, left: usize, lost: &[usize]) {
+async fn recover(kube: &Kubernetes, chart: &Chart, survivor: usize, lost: &[usize]) {
     let gone: Vec<_> = lost.iter().map(|pod| format!("{NAME}-{pod}")).collect();
     kube.scale_to_zero().await;
     kube.helm(chart, &json!({"maintenance": true})).await.expect("its pods hold the volumes");
     kube.wait(INSTALL_TIMEOUT).await;
     let recover = format!(
-        "kubectl -n {NAMESPACE} exec -i {NAME}-{left} -- strongroom recover --operator-key /dev/stdin \
+        "kubectl -n {NAMESPACE} exec -i {NAME}-{survivor} -- strongroom recover --operator-key /dev/stdin \
          --i-know-that-these-nodes-are-gone {} < operator.pem",
         gone.join(",")
     );
-    let said = expect_stdout(&kube.run_script(&recover).await);
-    assert!(said.contains("cluster_id"), "{said}");
+    let output = expect_stdout(&kube.run_script(&recover).await);
+    assert!(output.contains("cluster_id"), "{output}");
     kube.scale_to_zero().await;
     kube.helm(chart, &json!({})).await.expect("the release is restored");
 }
@@ -296,8 +299,8 @@ fn chart() -> Chart {
 fn commands(notes: &str) -> String {
     let lines = notes.lines().filter_map(|line| line.strip_prefix("  "));
     // Pause after each background command, to give it the start-up time that a human typist would.
-    let typed = lines.filter(|line| !line.starts_with("make tokens"));
-    typed.flat_map(|line| [line, if line.ends_with(" &") { " sleep 1\n" } else { "\n" }]).collect()
+    let script = lines.filter(|line| !line.starts_with("make tokens"));
+    script.flat_map(|line| [line, if line.ends_with(" &") { " sleep 1\n" } else { "\n" }]).collect()
 }
 
 /// Fetches the first admin token of an auto-bootstrapped cluster with `strongroom init`, as the
@@ -307,11 +310,11 @@ async fn fetch_credentials(kube: &Kubernetes) -> ServiceEndpoint {
         "until kubectl -n {NAMESPACE} exec {NAME}-0 -- strongroom init --operator-key - --shell \
          >strongroom.env 2>said; do sleep 0.2; done"
     );
-    let answer = timeout(INSTALL_TIMEOUT, kube.run_script(&init)).await.unwrap_or_else(|_| {
-        let said = std::fs::read_to_string(kube.operator_dir().join("said"));
-        panic!("no first token: {said:?}")
+    let output = timeout(INSTALL_TIMEOUT, kube.run_script(&init)).await.unwrap_or_else(|_| {
+        let printed = std::fs::read_to_string(kube.operator_dir().join("said"));
+        panic!("no first token: {printed:?}")
     });
-    expect_stdout(&answer);
+    expect_stdout(&output);
     load_credentials(kube).await
 }
 
@@ -326,8 +329,8 @@ async fn load_credentials(kube: &Kubernetes) -> ServiceEndpoint {
 }
 
 /// Waits until the cluster consists of exactly `voters` voters, all caught up.
-async fn await_voters(access: &ServiceEndpoint, voters: usize, limit: Duration) -> ClusterStatus {
-    let (client, give_up) = (access.client(), Instant::now() + limit);
+async fn await_voters(endpoint: &ServiceEndpoint, voters: usize, limit: Duration) -> ClusterStatus {
+    let (client, deadline) = (endpoint.client(), Instant::now() + limit);
     loop {
         let status = client.cluster().await;
         if let Ok(status) = &status
@@ -338,20 +341,20 @@ async fn await_voters(access: &ServiceEndpoint, voters: usize, limit: Duration) 
         {
             return status.clone();
         }
-        assert!(Instant::now() < give_up, "not {voters} voters within {limit:?}: {status:?}");
+        assert!(Instant::now() < deadline, "not {voters} voters within {limit:?}: {status:?}");
         sleep(Duration::from_millis(100)).await;
     }
 }
 
 /// Asserts that all nodes belong to one cluster with three voters.
-async fn one_cluster(kube: &Kubernetes) {
+async fn assert_one_cluster(kube: &Kubernetes) {
     kube.wait(ROLLOUT_TIMEOUT).await;
-    let access = fetch_credentials(kube).await;
-    let status = await_voters(&access, 3, ROLLOUT_TIMEOUT).await;
+    let endpoint = fetch_credentials(kube).await;
+    let status = await_voters(&endpoint, 3, ROLLOUT_TIMEOUT).await;
     for pod in 0..3 {
         // Query each pod directly. A pod in a different cluster would reject this token.
-        let token = format!("STRONGROOM_TOKEN={}", access.token);
-        let words = [
+        let token = format!("STRONGROOM_TOKEN={}", endpoint.token);
+        let args = [
             "env",
             &token,
             "strongroom",
@@ -361,8 +364,8 @@ async fn one_cluster(kube: &Kubernetes) {
             "json",
             "status",
         ];
-        let said = expect_stdout(&kube.exec(&format!("{NAME}-{pod}"), &words).await);
-        assert!(said.contains(&status.cluster_id), "{NAME}-{pod}: {said}");
+        let output = expect_stdout(&kube.exec(&format!("{NAME}-{pod}"), &args).await);
+        assert!(output.contains(&status.cluster_id), "{NAME}-{pod}: {output}");
     }
 }
 
@@ -371,43 +374,43 @@ async fn phase(kube: &Kubernetes, pod: usize) -> String {
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 
-pub(crate) async fn until(what: &str, limit: Duration, holds: impl Fn() -> bool) {
-    crate::e2e::support::until(what, limit, holds).await;
+pub(crate) async fn until(description: &str, limit: Duration, condition: impl Fn() -> bool) {
+    crate::e2e::support::until(description, limit, condition).await;
 }
 
 /// Waits until the clients have completed `operations` more requests.
 async fn await_operations(callers: &ServiceWorkload, operations: usize) {
     let enough = callers.done() + operations;
-    let give_up = Instant::now() + ROLLOUT_TIMEOUT;
+    let deadline = Instant::now() + ROLLOUT_TIMEOUT;
     while callers.done() < enough {
-        assert!(Instant::now() < give_up, "{:?}", callers.failed());
+        assert!(Instant::now() < deadline, "{:?}", callers.failed());
         sleep(Duration::from_millis(50)).await;
     }
 }
 
-fn nothing_failed(what: &str, seed: u64, callers: &ServiceWorkload) {
+fn assert_no_failures(description: &str, seed: u64, callers: &ServiceWorkload) {
     let failed = callers.failed();
-    assert!(failed.is_empty(), "{what}, CHAOS_SEED={seed}: {failed:#?}");
+    assert!(failed.is_empty(), "{description}, CHAOS_SEED={seed}: {failed:#?}");
 }
 
 /// Stops the callers and asserts that no request failed twice and nothing is lost.
-async fn finish(what: &str, seed: u64, callers: &mut ServiceWorkload) {
+async fn finish(description: &str, seed: u64, callers: &mut ServiceWorkload) {
     callers.stop().await;
     let (acknowledged, lost) = callers.lost().await;
     let failed = callers.failed().len();
-    figure(&format!("{what}: operations"), callers.done());
-    figure(&format!("{what}: saved by one repeat"), callers.retried() - failed);
-    figure(&format!("{what}: failed after one repeat"), failed);
-    figure(&format!("{what}: acknowledged"), acknowledged);
-    figure(&format!("{what}: acknowledged and lost"), lost);
-    check_history(&format!("deploy-{what}"), seed, &callers.recorder().history());
+    figure(&format!("{description}: operations"), callers.done());
+    figure(&format!("{description}: saved by one repeat"), callers.retried() - failed);
+    figure(&format!("{description}: failed after one repeat"), failed);
+    figure(&format!("{description}: acknowledged"), acknowledged);
+    figure(&format!("{description}: acknowledged and lost"), lost);
+    check_history(&format!("deploy-{description}"), seed, &callers.recorder().history());
     assert_eq!(lost, 0);
-    nothing_failed(what, seed, callers);
+    assert_no_failures(description, seed, callers);
 }
 
 /// The output of a command that must have succeeded.
 pub(crate) fn expect_stdout(output: &Output) -> String {
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{}: {said}", output.status);
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{}: {printed}", output.status);
     String::from_utf8_lossy(&output.stdout).into_owned()
 }

@@ -36,15 +36,15 @@ async fn only_termination_signals_stop_a_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_log_is_moved_away_and_its_level_changes_while_the_node_runs() {
+async fn log_rotation_and_level_changes_need_no_restart() {
     let folder = tempfile::tempdir().unwrap();
-    let home = NodeFiles::create(folder.path(), "n1", Hsm::Embedded);
+    let node_files = NodeFiles::create(folder.path(), "n1", Hsm::Embedded);
     let (log, aside) = (folder.path().join("node.log"), folder.path().join("node.log.1"));
-    add(&home.config, &format!("[log]\nfile = '{}'\n", log.display()));
-    let newcomer = home.serve().await;
+    append_config(&node_files.config, &format!("[log]\nfile = '{}'\n", log.display()));
+    let new_node = node_files.serve().await;
     let level = |level: &'static [&'static str]| {
         let mut command = Command::new(binary());
-        command.arg("log-level").args(level).arg("--config").arg(&newcomer.files.config);
+        command.arg("log-level").args(level).arg("--config").arg(&new_node.files.config);
         async move { output_text(&run(&mut command).await) }
     };
     assert_eq!(level(&[]).await, "info\n");
@@ -52,7 +52,7 @@ async fn a_log_is_moved_away_and_its_level_changes_while_the_node_runs() {
     assert!(level(&["loud,="]).await.contains("such as `info,raft_store=debug`"));
 
     fs::rename(&log, &aside).unwrap();
-    newcomer.signal(Signal::HUP);
+    new_node.signal(Signal::HUP);
     until("a new file", WAIT_TIMEOUT, || {
         fs::read_to_string(&log).is_ok_and(|it| it.contains("reloaded"))
     })
@@ -66,23 +66,23 @@ async fn a_log_is_moved_away_and_its_level_changes_while_the_node_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_stderr_is_lost_goes_on() {
+async fn a_node_survives_a_closed_stderr() {
     let folder = tempfile::tempdir().unwrap();
-    let home = NodeFiles::create(folder.path(), "n1", Hsm::Embedded);
+    let node_files = NodeFiles::create(folder.path(), "n1", Hsm::Embedded);
     let (reader, writer) = std::io::pipe().unwrap();
     let mut command = Command::new(binary());
-    command.arg("server").arg("--config").arg(&home.config).stderr(writer).kill_on_drop(true);
+    command.arg("server").arg("--config").arg(&node_files.config).stderr(writer).kill_on_drop(true);
     let mut server = command.spawn().unwrap();
     drop((command, reader));
-    let give_up = Instant::now() + WAIT_TIMEOUT;
-    while chaos_tests::joining_node::health(&home.config).await.stdout != b"uninitialised\n" {
-        assert!(server.try_wait().unwrap().is_none() && Instant::now() < give_up);
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    while chaos_tests::joining_node::health(&node_files.config).await.stdout != b"uninitialised\n" {
+        assert!(server.try_wait().unwrap().is_none() && Instant::now() < deadline);
         sleep(Duration::from_millis(50)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_is_one_line_in_the_log_and_a_lost_log_stops_no_rotation() {
+async fn a_write_logs_one_line_and_kek_rotation_survives_a_closed_stderr() {
     let mut cluster =
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     for _ in 0..5 {
@@ -118,15 +118,20 @@ async fn a_change_is_one_line_in_the_log_and_a_lost_log_stops_no_rotation() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_exits_even_if_stderr_is_blocked() {
     let folder = tempfile::tempdir().unwrap();
-    let home = NodeFiles::create(folder.path(), "n1", Hsm::Embedded);
-    fs::write(&home.data_dir, "no folder").unwrap();
+    let node_files = NodeFiles::create(folder.path(), "n1", Hsm::Embedded);
+    fs::write(&node_files.data_dir, "no folder").unwrap();
     let (_reader, mut writer) = std::io::pipe().unwrap();
-    let held = writer.try_clone().unwrap();
+    let full_pipe = writer.try_clone().unwrap();
     rustix::io::ioctl_fionbio(&writer, true).unwrap();
     while std::io::Write::write(&mut writer, &[b'x'; 4096]).is_ok() {}
     rustix::io::ioctl_fionbio(&writer, false).unwrap();
     let mut command = Command::new(binary());
-    command.arg("server").arg("--config").arg(&home.config).stderr(held).kill_on_drop(true);
+    command
+        .arg("server")
+        .arg("--config")
+        .arg(&node_files.config)
+        .stderr(full_pipe)
+        .kill_on_drop(true);
     let mut server = command.spawn().unwrap();
     let ended = timeout(WAIT_TIMEOUT, server.wait()).await.expect("the process exits").unwrap();
     assert_eq!(ended.code(), Some(1));
@@ -135,12 +140,12 @@ async fn a_node_exits_even_if_stderr_is_blocked() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn exit_codes_identify_errors_that_a_restart_cannot_fix() {
     let folder = tempfile::tempdir().unwrap();
-    let home = NodeFiles::create(folder.path(), "n1", Hsm::Embedded);
+    let node_files = NodeFiles::create(folder.path(), "n1", Hsm::Embedded);
     let bad = folder.path().join("bad.toml");
     fs::write(&bad, "[node]\n").unwrap();
     let foreign = folder.path().join("foreign.toml");
-    let text = fs::read_to_string(&home.config).unwrap();
-    let (data, other) = (home.data_dir.display().to_string(), folder.path().join("photos"));
+    let text = fs::read_to_string(&node_files.config).unwrap();
+    let (data, other) = (node_files.data_dir.display().to_string(), folder.path().join("photos"));
     fs::create_dir(&other).unwrap();
     fs::write(other.join("cat.jpg"), "").unwrap();
     fs::write(&foreign, text.replace(&data, &other.display().to_string())).unwrap();
@@ -157,49 +162,49 @@ async fn exit_codes_identify_errors_that_a_restart_cannot_fix() {
         assert_eq!(output.status.code(), Some(code), "{flags:?}: {}", output_text(&output));
     }
 
-    for words in [
+    for args in [
         &["init", "--operator-key", "key"][..],
         &["join", "--token", "sj.x", "--peer", "127.0.0.1:1"],
         &["recover", "--operator-key", "key"],
         &["restore", "--operator-key", "key", "--from", "backup", "--identity", "key"],
     ] {
         let mut command = Command::new(binary());
-        command.args(words).arg("--sysexits").arg("--config").arg(&bad).current_dir(folder.path());
+        command.args(args).arg("--sysexits").arg("--config").arg(&bad).current_dir(folder.path());
         let output = run(&mut command).await;
-        assert_eq!(output.status.code(), Some(78), "{words:?}: {}", output_text(&output));
+        assert_eq!(output.status.code(), Some(78), "{args:?}: {}", output_text(&output));
     }
 
     // With a wrong HSM PIN, the server waits for a new one instead of exiting.
-    drop(home.clone().serve().await);
-    fs::write(home.folder.join("pin"), "0000000000").unwrap();
+    drop(node_files.clone().serve().await);
+    fs::write(node_files.folder.join("pin"), "0000000000").unwrap();
     let mut command = Command::new(binary());
-    command.args(["server", "--sysexits", "--config"]).arg(&home.config);
+    command.args(["server", "--sysexits", "--config"]).arg(&node_files.config);
     command.stderr(Stdio::piped()).kill_on_drop(true);
     let mut server = command.spawn().unwrap();
-    let mut told = String::new();
+    let mut logged = String::new();
     let mut stderr = tokio::io::BufReader::new(server.stderr.take().unwrap());
-    while !told.contains("waits for another PIN") {
-        let line = tokio::io::AsyncBufReadExt::read_line(&mut stderr, &mut told);
-        assert!(timeout(WAIT_TIMEOUT, line).await.unwrap().unwrap() > 0, "it ended: {told}");
+    while !logged.contains("waits for another PIN") {
+        let line = tokio::io::AsyncBufReadExt::read_line(&mut stderr, &mut logged);
+        assert!(timeout(WAIT_TIMEOUT, line).await.unwrap().unwrap() > 0, "it ended: {logged}");
     }
     assert!(server.try_wait().unwrap().is_none());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_removed_node_says_so() {
+async fn a_removed_node_reports_its_removal() {
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let leader = cluster.leader().await;
     let removed = (leader + 1) % 3;
     let name = cluster.nodes[removed].id.to_string();
     let output = cluster.run_cli(&["cluster", "remove", &name, "--force", "--yes"]).await;
     assert!(output.status.success(), "{}", output_text(&output));
-    let give_up = Instant::now() + WAIT_TIMEOUT;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         let health = health(&cluster, removed).await;
         if health["removed"] == true && health["phase"] != "serving" {
             break;
         }
-        assert!(Instant::now() < give_up, "{health}");
+        assert!(Instant::now() < deadline, "{health}");
         sleep(Duration::from_millis(100)).await;
     }
     assert!(cluster.is_running(removed), "a removed node must keep running");
@@ -210,49 +215,52 @@ async fn a_removed_node_says_so() {
     let mut join = chaos_tests::joining_node::join_command(config, ["127.0.0.1:1"], "sj.x");
     let output = run(join.arg("--sysexits")).await;
     assert_eq!(output.status.code(), Some(69));
-    let said = output_text(&output);
-    assert!(!output.status.success() && said.contains("was removed from its cluster"), "{said}");
+    let printed = output_text(&output);
+    assert!(
+        !output.status.success() && printed.contains("was removed from its cluster"),
+        "{printed}"
+    );
 }
 
 /// Changes every node's peer address at once. No quorum remains at the old addresses, so
 /// `peers.moved` must supply the new ones.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_members_move_at_once() {
+async fn all_members_change_address_at_once() {
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let moved: Vec<_> = (0..3).map(|_| reserve_address().to_string()).collect();
     let names = cluster.nodes.iter().map(|node| node.name.clone());
-    let places: Vec<_> = names.zip(&moved).map(|(name, to)| format!("'{name}={to}'")).collect();
+    let addresses: Vec<_> = names.zip(&moved).map(|(name, to)| format!("'{name}={to}'")).collect();
     for node in 0..3 {
         cluster.terminate(node);
     }
-    for (node, place) in moved.iter().enumerate() {
+    for (node, address) in moved.iter().enumerate() {
         cluster.await_exit(node).await;
         let config = cluster.nodes[node].config.clone();
         let text = fs::read_to_string(&config).unwrap();
-        let text = text.replace(&cluster.nodes[node].peer_address, place);
-        let all = format!("[peers]\nmoved = [{}]\n", places.join(", "));
+        let text = text.replace(&cluster.nodes[node].peer_address, address);
+        let all = format!("[peers]\nmoved = [{}]\n", addresses.join(", "));
         fs::write(&config, text.replace("[peers]\n", &all)).unwrap();
     }
     for node in 0..3 {
-        cluster.start_again(node).await;
+        cluster.respawn(node).await;
     }
     for node in 0..3 {
         cluster.await_serving(node).await;
     }
     until_status(&cluster, "three voters", WAIT_TIMEOUT, |status| status.survives.nodes == 1).await;
 
-    let told = || {
+    let logged = || {
         let logs = (0..3).map(|node| fs::read_to_string(cluster.log_since_restart(node)).unwrap());
         logs.map(|log| log.matches("MoveMember").count()).sum::<usize>()
     };
-    until("the new addresses are replicated", WAIT_TIMEOUT, || told() >= 3).await;
+    until("the new addresses are replicated", WAIT_TIMEOUT, || logged() >= 3).await;
 
     // Once the new addresses are replicated, the `peers.moved` setting can be removed.
     for node in 0..3 {
         let config = cluster.nodes[node].config.clone();
         let text = fs::read_to_string(&config).unwrap();
-        let kept: Vec<_> = text.lines().filter(|line| !line.starts_with("moved")).collect();
-        fs::write(&config, kept.join("\n")).unwrap();
+        let lines: Vec<_> = text.lines().filter(|line| !line.starts_with("moved")).collect();
+        fs::write(&config, lines.join("\n")).unwrap();
         cluster.terminate(node);
         cluster.restart(node).await;
     }
@@ -270,7 +278,7 @@ fn server_log(cluster: &DevCluster, node: usize) -> std::path::PathBuf {
     cluster.folder().join("data").join(&cluster.nodes[node].name).join("server.log")
 }
 
-fn add(config: &Path, more: &str) {
+fn append_config(config: &Path, more: &str) {
     let text = fs::read_to_string(config).unwrap();
     fs::write(config, text + more).unwrap();
 }

@@ -7,7 +7,7 @@
 use std::path::PathBuf;
 
 use chaos_tests::kube::helm::Chart;
-use chaos_tests::kube::{Kubernetes, Version};
+use chaos_tests::kube::{Kubernetes, KubernetesVersion};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -48,7 +48,7 @@ again() { until "$@" 2>said; do sleep 0.2; done; }
 async fn ours_takes_fewer_lines_and_less_time() {
     let named = |name| std::env::var_os(name).map(PathBuf::from).expect(name);
     let chart = Chart { folder: named("OPENBAO_CHART"), program: named("OPENBAO") };
-    let kube = Kubernetes::start(Version::default());
+    let kube = Kubernetes::start(KubernetesVersion::default());
     // Omit OpenBao's Kubernetes service registration, because the simulator has no API server.
     let config = "listener \"tcp\" {\n  tls_disable = 1\n  address = \"[::]:8200\"\n  \
                   cluster_address = \"[::]:8201\"\n}\nstorage \"raft\" {\n  path = \"/openbao/data\"\n}\n";
@@ -60,14 +60,14 @@ async fn ours_takes_fewer_lines_and_less_time() {
             "ha": {"enabled": true, "raft": {"enabled": true, "config": config}},
         },
     });
-    let began = Instant::now();
+    let started = Instant::now();
     kube.helm(&chart, &values).await.expect("the chart installs");
     helm::until("its pods are there", helm::INSTALL_TIMEOUT, || kube.pods().len() == 3).await;
     let lines: Vec<_> = SETUP_COMMANDS.lines().filter(|line| !line.is_empty()).collect();
-    let typed: String = lines.iter().map(|line| with_retry(line)).collect();
-    let said = helm::expect_stdout(&kube.run_script(&format!("{SHELL_HELPERS}{typed}")).await);
-    let theirs = began.elapsed();
-    assert!(said.contains("vault:v1:"), "{said}");
+    let script: String = lines.iter().map(|line| with_retry(line)).collect();
+    let output = helm::expect_stdout(&kube.run_script(&format!("{SHELL_HELPERS}{script}")).await);
+    let theirs = started.elapsed();
+    assert!(output.contains("vault:v1:"), "{output}");
     drop(kube);
 
     let (ours, our_lines) = helm::first_encryption().await;

@@ -15,18 +15,18 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A test case: how to break a valid configuration, and the text that the error must contain.
 struct Row {
-    says: &'static str,
+    description: &'static str,
     hsm: Hsm,
     change: fn(&mut toml::Table, &NodeFiles, &DevCluster),
-    names: &'static [&'static str],
+    expected: &'static [&'static str],
 }
 
 const fn row(
-    says: &'static str,
+    description: &'static str,
     change: fn(&mut toml::Table, &NodeFiles, &DevCluster),
-    names: &'static [&'static str],
+    expected: &'static [&'static str],
 ) -> Row {
-    Row { says, hsm: Hsm::Embedded, change, names }
+    Row { description, hsm: Hsm::Embedded, change, expected }
 }
 
 const ROWS: &[Row] = &[
@@ -135,46 +135,52 @@ const ROWS: &[Row] = &[
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_that_cannot_start_says_why() {
+async fn a_server_that_cannot_start_reports_the_cause() {
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
-    let mut wrong = Vec::new();
-    for Row { says, hsm, change, names } in ROWS {
+    let mut failures = Vec::new();
+    for Row { description, hsm, change, expected } in ROWS {
         let folder = tempfile::tempdir().expect("a temporary folder");
-        let home = NodeFiles::create(folder.path(), "stranger", *hsm);
-        let mut config = read(&home.config);
+        let node_files = NodeFiles::create(folder.path(), "stranger", *hsm);
+        let mut config = read(&node_files.config);
         // Start once to create the embedded HSM token, so that the test can check that a failed
         // start leaves it unchanged.
-        if says.contains("PIN") && *hsm == Hsm::Embedded {
-            start_once(&home).await;
+        if description.contains("PIN") && *hsm == Hsm::Embedded {
+            start_once(&node_files).await;
         }
-        change(&mut config, &home, &cluster);
+        change(&mut config, &node_files, &cluster);
         let bad = folder.path().join("bad.toml");
         fs::write(&bad, toml::to_string(&config).expect("TOML")).expect("written");
-        let before = (files(&home.data_dir), files(&folder.path().join("token")));
+        let before = (files(&node_files.data_dir), files(&folder.path().join("token")));
         match start(&bad).await {
-            None => wrong.push(format!("{says}: the server started")),
+            None => failures.push(format!("{description}: the server started")),
             Some(output) => {
                 let message = output_text(&output);
-                let told = names.iter().all(|name| message.contains(name));
-                if output.status.code() != Some(1) || message.contains("panicked at") || !told {
-                    wrong.push(format!("{says}: {}, {message}, not {names:?}", output.status));
+                let is_explained = expected.iter().all(|name| message.contains(name));
+                if output.status.code() != Some(1)
+                    || message.contains("panicked at")
+                    || !is_explained
+                {
+                    failures.push(format!(
+                        "{description}: {}, {message}, not {expected:?}",
+                        output.status
+                    ));
                 }
             }
         }
-        let after = (files(&home.data_dir), files(&folder.path().join("token")));
+        let after = (files(&node_files.data_dir), files(&folder.path().join("token")));
         if before != after && !only_lock_added(&before.0, &after.0) {
-            wrong.push(format!("{says}: {before:?} became {after:?}"));
+            failures.push(format!("{description}: {before:?} became {after:?}"));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
     cluster.await_serving(0).await;
 }
 
 /// Starts and stops the server with the valid configuration.
-async fn start_once(home: &NodeFiles) {
-    let newcomer = home.clone().serve().await;
-    assert_eq!(newcomer.phase().await, "uninitialised");
+async fn start_once(node_files: &NodeFiles) {
+    let new_node = node_files.clone().serve().await;
+    assert_eq!(new_node.phase().await, "uninitialised");
 }
 
 /// Runs the server and returns its output, or `None` if it does not exit in time.
@@ -187,12 +193,12 @@ async fn start(config: &Path) -> Option<Output> {
 
 /// Returns the path and contents of every file at or below `path`.
 fn files(path: &Path) -> Vec<(PathBuf, Vec<u8>)> {
-    let mut found: Vec<_> = match fs::read_dir(path) {
+    let mut contents: Vec<_> = match fs::read_dir(path) {
         Ok(entries) => entries.flatten().flat_map(|entry| files(&entry.path())).collect(),
         Err(_) => fs::read(path).map(|bytes| (path.to_owned(), bytes)).into_iter().collect(),
     };
-    found.sort();
-    found
+    contents.sort();
+    contents
 }
 
 /// Whether the only change is a new, empty `LOCK` file, which a failed start may leave behind.

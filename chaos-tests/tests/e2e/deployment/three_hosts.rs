@@ -15,7 +15,7 @@ const NAMES: [&str; 3] = ["kms-1.example", "kms-2.example", "kms-3.example"];
 const WAIT_TIMEOUT: Duration = Duration::from_mins(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_manual_is_typed_on_three_hosts() {
+async fn the_documented_three_host_setup_works() {
     let mut manual =
         Manual::read(include_str!("../../../../docs/operating/deploy.md"), "Three hosts");
     let hosts = Hosts::start(&NAMES, &binary()).await;
@@ -32,7 +32,7 @@ async fn the_manual_is_typed_on_three_hosts() {
     let verify = "systemd-analyze verify --man=no /etc/systemd/system/strongroom.service 2>&1";
     println!("{}", expect_stdout(&hosts.run_on(NAMES[0], verify).await));
 
-    let (start, began) = (manual.next("sh"), Instant::now());
+    let (start, started) = (manual.next("sh"), Instant::now());
     for name in NAMES {
         expect_stdout(&hosts.run_on(name, &start).await);
     }
@@ -40,23 +40,23 @@ async fn the_manual_is_typed_on_three_hosts() {
     expect_stdout(&hosts.run_on_workstation(&init).await);
     let status = "set +u; . ./strongroom.env; strongroom status";
     let expected = normalized_lines(&manual.next("text"));
-    let give_up = began + WAIT_TIMEOUT;
+    let deadline = started + WAIT_TIMEOUT;
     loop {
-        let said = expect_stdout(&hosts.run_on_workstation(status).await);
-        let lines = normalized_lines(&said);
+        let output = expect_stdout(&hosts.run_on_workstation(status).await);
+        let lines = normalized_lines(&output);
         if expected.iter().all(|line| lines.contains(line)) {
             break;
         }
-        assert!(Instant::now() < give_up, "the manual says:\n{expected:#?}\nit is:\n{said}");
+        assert!(Instant::now() < deadline, "the manual says:\n{expected:#?}\nit is:\n{output}");
         sleep(Duration::from_millis(200)).await;
     }
-    figure("three hosts are a cluster after", format!("{:.1} s", began.elapsed().as_secs_f64()));
+    figure("three hosts are a cluster after", format!("{:.1} s", started.elapsed().as_secs_f64()));
 
     expect_stdout(&hosts.run_on(NAMES[1], &manual.next("sh")).await);
-    let said = expect_stdout(
+    let output = expect_stdout(
         &hosts.run_on_workstation(&format!("{status} && strongroom key create k")).await,
     );
-    assert!(said.contains("kms-2"), "the status must list kms-2: {said}");
+    assert!(output.contains("kms-2"), "the status must list kms-2: {output}");
     assert!(manual.blocks.is_empty(), "code blocks not run: {:?}", manual.blocks);
 }
 
@@ -94,8 +94,8 @@ impl Manual {
     }
 
     fn next(&mut self, language: &str) -> String {
-        let (found, text) = self.blocks.pop_front().expect("the section has another block");
-        assert_eq!(found, language, "{text}");
+        let (actual, text) = self.blocks.pop_front().expect("the section has another block");
+        assert_eq!(actual, language, "{text}");
         text
     }
 }

@@ -18,7 +18,7 @@ use crate::e2e::support::{check_history, clients, count_lost, figure, size, unti
 /// A test case: a disk fault, the node and files that it hits, and the expected result.
 struct FaultCase {
     description: &'static str,
-    leads: bool,
+    on_leader: bool,
     fault: DiskFault,
     pattern: &'static str,
     trigger: Trigger,
@@ -51,23 +51,23 @@ const REPLICA_STOPPED: &str = "the replica cannot continue";
 /// The disk fault cases. A default run uses only the first `CHAOS_FAULTS` of them.
 #[rustfmt::skip]
 const ROWS: &[FaultCase] = &[
-    FaultCase { description: "a sync of the log fails, leader", leads: true, fault: DiskFault::SyncFails, pattern: LOG, trigger: Trigger::Changes, expected: Expectation::Stops(&["the log has stopped", EIO, REPLICA_STOPPED]) },
-    FaultCase { description: "a sync of sled fails", leads: true, fault: DiskFault::FdatasyncFails, pattern: SLED, trigger: Trigger::Snapshot, expected: Expectation::Stops(&[EIO, REPLICA_STOPPED]) },
-    FaultCase { description: "syncs are slow, leader", leads: true, fault: DiskFault::SyncIsSlow, pattern: "*/replica/*", trigger: Trigger::Changes, expected: Expectation::KeepsRunning },
-    FaultCase { description: "a write to the log is torn", leads: false, fault: DiskFault::Torn, pattern: LOG, trigger: Trigger::Changes, expected: Expectation::Dies },
-    FaultCase { description: "no room for a snapshot", leads: true, fault: DiskFault::NoSpace, pattern: SNAPSHOT, trigger: Trigger::Snapshot, expected: Expectation::KeepsRunning },
-    FaultCase { description: "a write to sled is torn", leads: true, fault: DiskFault::Torn, pattern: SLED, trigger: Trigger::Snapshot, expected: Expectation::Dies },
-    FaultCase { description: "a sync of the log fails, follower", leads: false, fault: DiskFault::SyncFails, pattern: LOG, trigger: Trigger::Changes, expected: Expectation::Stops(&["the log has stopped", EIO, REPLICA_STOPPED]) },
-    FaultCase { description: "any sync of sled fails", leads: true, fault: DiskFault::SyncFails, pattern: SLED, trigger: Trigger::Snapshot, expected: Expectation::Stops(&[EIO, REPLICA_STOPPED]) },
-    FaultCase { description: "a sync of a snapshot fails", leads: true, fault: DiskFault::SyncFails, pattern: SNAPSHOT, trigger: Trigger::Snapshot, expected: Expectation::Stops(&["cannot build a snapshot", EIO, REPLICA_STOPPED]) },
-    FaultCase { description: "a sync of the snapshots' directory fails", leads: true, fault: DiskFault::SyncFails, pattern: "*/replica/snapshots", trigger: Trigger::Snapshot, expected: Expectation::Stops(&["cannot build a snapshot", EIO, REPLICA_STOPPED]) },
-    FaultCase { description: "a rename of a snapshot fails", leads: true, fault: DiskFault::RenameFails, pattern: SNAPSHOT, trigger: Trigger::Snapshot, expected: Expectation::Stops(&["cannot build a snapshot", EIO, REPLICA_STOPPED]) },
-    FaultCase { description: "a write of a snapshot is torn", leads: true, fault: DiskFault::Torn, pattern: SNAPSHOT, trigger: Trigger::Snapshot, expected: Expectation::Dies },
-    FaultCase { description: "no room for the log", leads: false, fault: DiskFault::NoSpace, pattern: LOG, trigger: Trigger::Changes, expected: Expectation::Stops(&["the log has stopped", NO_SPACE, REPLICA_STOPPED]) },
-    FaultCase { description: "no room for sled", leads: true, fault: DiskFault::NoSpace, pattern: SLED, trigger: Trigger::Snapshot, expected: Expectation::Stops(&[NO_SPACE, REPLICA_STOPPED]) },
-    FaultCase { description: "a write to the log fails, leader", leads: true, fault: DiskFault::WriteFails, pattern: LOG, trigger: Trigger::Changes, expected: Expectation::Stops(&["the log has stopped", EIO, REPLICA_STOPPED]) },
-    FaultCase { description: "a write to sled fails", leads: true, fault: DiskFault::WriteFails, pattern: SLED, trigger: Trigger::Snapshot, expected: Expectation::Stops(&[EIO, REPLICA_STOPPED]) },
-    FaultCase { description: "syncs are slow, follower", leads: false, fault: DiskFault::SyncIsSlow, pattern: "*/replica/*", trigger: Trigger::Changes, expected: Expectation::KeepsRunning },
+    FaultCase { description: "a sync of the log fails, leader", on_leader: true, fault: DiskFault::SyncFails, pattern: LOG, trigger: Trigger::Changes, expected: Expectation::Stops(&["the log has stopped", EIO, REPLICA_STOPPED]) },
+    FaultCase { description: "a sync of sled fails", on_leader: true, fault: DiskFault::FdatasyncFails, pattern: SLED, trigger: Trigger::Snapshot, expected: Expectation::Stops(&[EIO, REPLICA_STOPPED]) },
+    FaultCase { description: "syncs are slow, leader", on_leader: true, fault: DiskFault::SyncIsSlow, pattern: "*/replica/*", trigger: Trigger::Changes, expected: Expectation::KeepsRunning },
+    FaultCase { description: "a write to the log is torn", on_leader: false, fault: DiskFault::Torn, pattern: LOG, trigger: Trigger::Changes, expected: Expectation::Dies },
+    FaultCase { description: "no room for a snapshot", on_leader: true, fault: DiskFault::NoSpace, pattern: SNAPSHOT, trigger: Trigger::Snapshot, expected: Expectation::KeepsRunning },
+    FaultCase { description: "a write to sled is torn", on_leader: true, fault: DiskFault::Torn, pattern: SLED, trigger: Trigger::Snapshot, expected: Expectation::Dies },
+    FaultCase { description: "a sync of the log fails, follower", on_leader: false, fault: DiskFault::SyncFails, pattern: LOG, trigger: Trigger::Changes, expected: Expectation::Stops(&["the log has stopped", EIO, REPLICA_STOPPED]) },
+    FaultCase { description: "any sync of sled fails", on_leader: true, fault: DiskFault::SyncFails, pattern: SLED, trigger: Trigger::Snapshot, expected: Expectation::Stops(&[EIO, REPLICA_STOPPED]) },
+    FaultCase { description: "a sync of a snapshot fails", on_leader: true, fault: DiskFault::SyncFails, pattern: SNAPSHOT, trigger: Trigger::Snapshot, expected: Expectation::Stops(&["cannot build a snapshot", EIO, REPLICA_STOPPED]) },
+    FaultCase { description: "a sync of the snapshots' directory fails", on_leader: true, fault: DiskFault::SyncFails, pattern: "*/replica/snapshots", trigger: Trigger::Snapshot, expected: Expectation::Stops(&["cannot build a snapshot", EIO, REPLICA_STOPPED]) },
+    FaultCase { description: "a rename of a snapshot fails", on_leader: true, fault: DiskFault::RenameFails, pattern: SNAPSHOT, trigger: Trigger::Snapshot, expected: Expectation::Stops(&["cannot build a snapshot", EIO, REPLICA_STOPPED]) },
+    FaultCase { description: "a write of a snapshot is torn", on_leader: true, fault: DiskFault::Torn, pattern: SNAPSHOT, trigger: Trigger::Snapshot, expected: Expectation::Dies },
+    FaultCase { description: "no room for the log", on_leader: false, fault: DiskFault::NoSpace, pattern: LOG, trigger: Trigger::Changes, expected: Expectation::Stops(&["the log has stopped", NO_SPACE, REPLICA_STOPPED]) },
+    FaultCase { description: "no room for sled", on_leader: true, fault: DiskFault::NoSpace, pattern: SLED, trigger: Trigger::Snapshot, expected: Expectation::Stops(&[NO_SPACE, REPLICA_STOPPED]) },
+    FaultCase { description: "a write to the log fails, leader", on_leader: true, fault: DiskFault::WriteFails, pattern: LOG, trigger: Trigger::Changes, expected: Expectation::Stops(&["the log has stopped", EIO, REPLICA_STOPPED]) },
+    FaultCase { description: "a write to sled fails", on_leader: true, fault: DiskFault::WriteFails, pattern: SLED, trigger: Trigger::Snapshot, expected: Expectation::Stops(&[EIO, REPLICA_STOPPED]) },
+    FaultCase { description: "syncs are slow, follower", on_leader: false, fault: DiskFault::SyncIsSlow, pattern: "*/replica/*", trigger: Trigger::Changes, expected: Expectation::KeepsRunning },
 ];
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -91,14 +91,14 @@ async fn a_bad_disk_stops_its_node_and_nothing_else() {
         disks.push(disk);
     }
     let mut load = Load::changes(&cluster, clients(4), seed);
-    let (mut stopped, mut died, mut went_on, mut hits) = (0, 0, 0, 0);
+    let (mut stopped, mut died, mut kept_running, mut hits) = (0, 0, 0, 0);
     for row in (0..rounds).flat_map(|_| rows) {
         let leader = cluster.leader().await;
-        let node = if row.leads { leader } else { (leader + 1 + random.index(2)) % 3 };
+        let node = if row.on_leader { leader } else { (leader + 1 + random.index(2)) % 3 };
         let before = load.acknowledged.size().1;
         let written = std::fs::metadata(cluster.log_since_restart(node)).map_or(0, |log| log.len());
         disks[node].fail(row.fault, row.pattern);
-        let asked = match row.trigger {
+        let request = match row.trigger {
             Trigger::Changes => {
                 disks[node].await_hit(WAIT_TIMEOUT).await;
                 None
@@ -110,13 +110,13 @@ async fn a_bad_disk_stops_its_node_and_nothing_else() {
                 await_progress(&load).await;
                 hits += disks[node].hits().len();
                 disks[node].heal();
-                went_on += 1;
+                kept_running += 1;
             }
             Expectation::Stops(names) => {
                 let log = cluster.await_self_exit(node, WAIT_TIMEOUT).await;
-                let said = &log[usize::try_from(written).expect("a short log")..];
+                let output = &log[usize::try_from(written).expect("a short log")..];
                 for name in names {
-                    assert!(said.contains(name), "{}: no {name:?} in {said}", row.description);
+                    assert!(output.contains(name), "{}: no {name:?} in {output}", row.description);
                 }
                 stopped += 1;
             }
@@ -131,11 +131,11 @@ async fn a_bad_disk_stops_its_node_and_nothing_else() {
             await_progress(&load).await;
             cluster.restart(node).await;
         }
-        if let Some(asked) = asked {
+        if let Some(request) = request {
             // The snapshot request either completes once the fault clears, or fails because its
             // node stopped.
-            let answer = asked.await.expect("no panic");
-            let known = match &answer {
+            let result = request.await.expect("no panic");
+            let known = match &result {
                 Ok(_) | Err(Error::Unreachable { .. } | Error::Protocol { .. }) => true,
                 Err(Error::Problem(problem)) => {
                     problem.code == Code::OutcomeUnknown
@@ -144,18 +144,18 @@ async fn a_bad_disk_stops_its_node_and_nothing_else() {
                 }
                 Err(Error::Local(_)) => false,
             };
-            assert!(known, "{}: {answer:?}", row.description);
+            assert!(known, "{}: {result:?}", row.description);
         }
         println!("{}: {} values more", row.description, load.acknowledged.size().1 - before);
     }
     load.stop().await;
     cluster.await_caught_up().await;
     let lost = count_lost(&cluster, &load, 0).await;
-    figure("faults of a disk", stopped + died + went_on);
+    figure("faults of a disk", stopped + died + kept_running);
     figure("calls that failed, were slow or torn", hits);
     figure("nodes that stopped and said why", stopped);
     figure("nodes that died of a torn write and came back", died);
-    figure("nodes that went on", went_on);
+    figure("nodes that went on", kept_running);
     figure("keys acknowledged", load.acknowledged.size().0);
     figure("values acknowledged", load.acknowledged.size().1);
     figure("acknowledged and lost", lost);
@@ -171,20 +171,20 @@ async fn request_snapshots(
     node: usize,
     disk: &BadDisk,
 ) -> JoinHandle<Result<Option<Snapshot>, Error>> {
-    let give_up = Instant::now() + WAIT_TIMEOUT;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         cluster.make_leader(node).await;
         let client = cluster.direct(node);
-        let asked = tokio::spawn(async move { client.snapshot().await });
-        while disk.hits().is_empty() && !asked.is_finished() {
-            assert!(Instant::now() < give_up, "the fault hit nothing within {WAIT_TIMEOUT:?}");
+        let request = tokio::spawn(async move { client.snapshot().await });
+        while disk.hits().is_empty() && !request.is_finished() {
+            assert!(Instant::now() < deadline, "the fault hit nothing within {WAIT_TIMEOUT:?}");
             sleep(Duration::from_millis(5)).await;
         }
         if !disk.hits().is_empty() {
-            return asked;
+            return request;
         }
-        println!("the fault was not hit, retrying: {:?}", asked.await);
-        assert!(Instant::now() < give_up, "the fault hit nothing within {WAIT_TIMEOUT:?}");
+        println!("the fault was not hit, retrying: {:?}", request.await);
+        assert!(Instant::now() < deadline, "the fault hit nothing within {WAIT_TIMEOUT:?}");
     }
 }
 

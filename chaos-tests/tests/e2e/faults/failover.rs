@@ -22,17 +22,17 @@ const WORST_MAX: Duration = Duration::from_millis(2500);
 async fn the_leader_is_killed_under_load() {
     let seed = Random::seed();
     let kills = size("CHAOS_KILLS", 3);
-    let amount = LoadSize { keys: size("CHAOS_KEYS", 40), values: size("CHAOS_VALUES", 400) };
+    let load_size = LoadSize { keys: size("CHAOS_KEYS", 40), values: size("CHAOS_VALUES", 400) };
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
-    let mut load = Load::values(&cluster, clients(8), amount, seed);
-    let ledger = Arc::clone(&load.acknowledged);
+    let mut load = Load::values(&cluster, clients(8), load_size, seed);
+    let acknowledged = Arc::clone(&load.acknowledged);
 
     let mut failovers = Vec::new();
     for kill in 0..kills {
         // Spread the kills evenly over the workload, so that each happens under load.
-        let due = (amount.values * (kill + 1) / (kills + 1)).max(1);
-        until("encrypts succeed", Duration::from_mins(5), || ledger.size().1 >= due).await;
-        let probe = ledger.values().swap_remove(0);
+        let due = (load_size.values * (kill + 1) / (kills + 1)).max(1);
+        until("encrypts succeed", Duration::from_mins(5), || acknowledged.size().1 >= due).await;
+        let probe = acknowledged.values().swap_remove(0);
         let leader = cluster.leader().await;
         let callers: Vec<_> = cluster
             .alive()
@@ -49,7 +49,10 @@ async fn the_leader_is_killed_under_load() {
         cluster.restart(leader).await;
         cluster.await_caught_up().await;
     }
-    let full = || ledger.size() >= (amount.keys, amount.values) && ledger.size().1 >= amount.values;
+    let full = || {
+        acknowledged.size() >= (load_size.keys, load_size.values)
+            && acknowledged.size().1 >= load_size.values
+    };
     until("the workload completes", Duration::from_mins(10), full).await;
     load.stop().await;
     cluster.await_caught_up().await;
@@ -58,8 +61,8 @@ async fn the_leader_is_killed_under_load() {
     failovers.sort();
     let (median, worst) = (failovers[failovers.len() / 2], failovers[failovers.len() - 1]);
     figure("leaders killed", kills);
-    figure("keys acknowledged", ledger.size().0);
-    figure("values acknowledged", ledger.size().1);
+    figure("keys acknowledged", acknowledged.size().0);
+    figure("values acknowledged", acknowledged.size().1);
     figure("acknowledged and lost", lost);
     figure("failover median", format!("{} ms", median.as_millis()));
     figure("failover worst", format!("{} ms", worst.as_millis()));

@@ -17,7 +17,7 @@ use crate::e2e::support::{check_history, clients, count_lost, figure, size, unti
 const LOW_MIB: u64 = 400;
 const FULL_MIB: u64 = 100;
 /// A write to a full cluster must be rejected within this time instead of timing out.
-const REFUSED_WITHIN: Duration = Duration::from_secs(2);
+const REJECTION_LIMIT: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_disks_refuse_in_time_and_heal() {
@@ -29,8 +29,8 @@ async fn full_disks_refuse_in_time_and_heal() {
     let mut caller = load.caller(&cluster, 1000);
     let mut healed = Vec::new();
     for round in 0..rounds {
-        let made = load.acknowledged.size().1 + 20;
-        until("writes succeed", Duration::from_mins(1), || load.acknowledged.size().1 >= made)
+        let target = load.acknowledged.size().1 + 20;
+        until("writes succeed", Duration::from_mins(1), || load.acknowledged.size().1 >= target)
             .await;
         let key = format!("full-{round}");
         assert!(matches!(caller.create(0, &key).await, Outcome::Ok(_)));
@@ -68,26 +68,26 @@ async fn full_disks_refuse_in_time_and_heal() {
         await_storage(&cluster, second, StorageState::Full).await;
         await_storage(&cluster, third, StorageState::Full).await;
         await_write_rejected(&mut caller, second).await;
-        let looked = caller.act(first, &key, Action::Describe).await;
-        assert!(matches!(looked, Outcome::Ok(_)), "reads must work: {looked:?}");
+        let read = caller.act(first, &key, Action::Describe).await;
+        assert!(matches!(read, Outcome::Ok(_)), "reads must work: {read:?}");
 
-        let began = Instant::now();
+        let started = Instant::now();
         for disk in &disks {
             disk.limit_free_space(None);
         }
         for node in 0..3 {
             await_write_accepted(&cluster, &mut caller, node).await;
         }
-        healed.push(began.elapsed());
+        healed.push(started.elapsed());
     }
     load.stop().await;
     cluster.await_caught_up().await;
     let lost = count_lost(&cluster, &load, 0).await;
     let history = load.recorder.history();
-    let refusals = history.0.iter().filter(|one| is_full(&one.outcome)).count();
+    let rejections = history.0.iter().filter(|one| is_full(&one.outcome)).count();
     healed.sort();
     figure("rounds of full disks", rounds);
-    figure("changes refused for a full disk", refusals);
+    figure("changes refused for a full disk", rejections);
     figure("keys acknowledged", load.acknowledged.size().0);
     figure("acknowledged and lost", lost);
     figure("room to the first change, worst", format!("{} ms", healed[rounds - 1].as_millis()));
@@ -104,22 +104,22 @@ fn is_full(outcome: &Outcome) -> bool {
 
 /// Waits until creating a key fails with `storage_full`, and checks that it fails quickly.
 async fn await_write_rejected(caller: &mut Caller, node: usize) {
-    let give_up = Instant::now() + Duration::from_secs(20);
+    let deadline = Instant::now() + Duration::from_secs(20);
     loop {
-        let (began, name) = (Instant::now(), format!("no-room-{}", caller.random.next_u64()));
+        let (started, name) = (Instant::now(), format!("no-room-{}", caller.random.next_u64()));
         let outcome = caller.create(node, &name).await;
-        let took = began.elapsed();
+        let elapsed = started.elapsed();
         if is_full(&outcome) {
-            assert!(took < REFUSED_WITHIN, "the rejection took {took:?}");
+            assert!(elapsed < REJECTION_LIMIT, "the rejection took {elapsed:?}");
             return;
         }
-        assert!(Instant::now() < give_up, "the write is not rejected: {outcome:?}");
+        assert!(Instant::now() < deadline, "the write is not rejected: {outcome:?}");
         sleep(Duration::from_millis(50)).await;
     }
 }
 
 async fn await_write_accepted(cluster: &DevCluster, caller: &mut Caller, node: usize) {
-    let give_up = Instant::now() + Duration::from_secs(20);
+    let deadline = Instant::now() + Duration::from_secs(20);
     loop {
         let name = format!("room-{}", caller.random.next_u64());
         let outcome = caller.create(node, &name).await;
@@ -127,19 +127,19 @@ async fn await_write_accepted(cluster: &DevCluster, caller: &mut Caller, node: u
             return;
         }
         let status = cluster.client().cluster().await;
-        assert!(Instant::now() < give_up, "the write is not accepted: {outcome:?}, {status:?}");
+        assert!(Instant::now() < deadline, "the write is not accepted: {outcome:?}, {status:?}");
         sleep(Duration::from_millis(50)).await;
     }
 }
 
 async fn await_storage(cluster: &DevCluster, node: usize, state: StorageState) {
-    let give_up = Instant::now() + Duration::from_secs(20);
+    let deadline = Instant::now() + Duration::from_secs(20);
     loop {
         let health = cluster.direct(node).health().await.expect("the node responds");
         if health.storage == Some(state) {
             return;
         }
-        assert!(Instant::now() < give_up, "its disk is not {state}: {health:?}");
+        assert!(Instant::now() < deadline, "its disk is not {state}: {health:?}");
         sleep(Duration::from_millis(50)).await;
     }
 }

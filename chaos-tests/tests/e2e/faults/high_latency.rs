@@ -20,13 +20,13 @@ async fn distant_members_serve_after_being_idle() {
         ..ClusterOptions::default()
     })
     .await;
-    let wire = cluster.proxy.as_ref().expect("the proxy is enabled");
+    let proxy = cluster.proxy.as_ref().expect("the proxy is enabled");
     let key = |name: &str| CreateKey { name: name.into(), ..CreateKey::default() };
     cluster.client().create_key(&key("first")).await.expect("created");
     for round_trip in [80, 150] {
         for from in cluster.alive() {
             for to in cluster.alive() {
-                wire.set(from, to, Link::with_round_trip(Duration::from_millis(round_trip)));
+                proxy.set(from, to, Link::with_round_trip(Duration::from_millis(round_trip)));
             }
         }
         for node in cluster.alive() {
@@ -37,14 +37,14 @@ async fn distant_members_serve_after_being_idle() {
             // Leave the cluster idle first, so that only heartbeats maintain leadership.
             sleep(rest).await;
             let client = cluster.direct(node);
-            let began = Instant::now();
+            let started = Instant::now();
             client.key("first").await.expect("a read after a rest");
-            let made = client.create_key(&key(&format!("after-{round_trip}-{node}"))).await;
-            made.expect("a change after a rest");
-            slowest = slowest.max(began.elapsed());
+            let created = client.create_key(&key(&format!("after-{round_trip}-{node}"))).await;
+            created.expect("a change after a rest");
+            slowest = slowest.max(started.elapsed());
         }
-        let what = format!("slowest read and change after a rest, {round_trip} ms apart");
-        figure(&what, format!("{} ms", slowest.as_millis()));
+        let description = format!("slowest read and change after a rest, {round_trip} ms apart");
+        figure(&description, format!("{} ms", slowest.as_millis()));
         assert!(slowest < LATENCY_LIMIT, "{slowest:?}");
     }
 }

@@ -27,7 +27,7 @@ async fn nodes_are_killed_again_and_again() {
     let kills = size("CHAOS_KILLS", 6);
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let mut load = Load::changes(&cluster, clients(4), seed);
-    let began = Instant::now();
+    let started = Instant::now();
 
     let (mut early, mut in_recovery, mut leaders, mut lost_meanwhile) = (0, 0, 0, 0);
     let mut kill = 0;
@@ -39,7 +39,7 @@ async fn nodes_are_killed_again_and_again() {
         leaders += usize::from(node == leader);
         cluster.kill(node);
         kill += 1;
-        cluster.start_again(node).await;
+        cluster.respawn(node).await;
         // Every third kill hits the node while it is starting.
         if kill % 3 == 2 && kill < kills {
             // Alternate between timing the kill from process start and from the start of log
@@ -52,12 +52,12 @@ async fn nodes_are_killed_again_and_again() {
             cluster.kill(node);
             kill += 1;
             early += 1;
-            cluster.start_again(node).await;
+            cluster.respawn(node).await;
         }
         cluster.await_serving(node).await;
         if kill % KILLS_PER_CHECK < 2 {
             lost_meanwhile += count_lost(&cluster, &load, LATEST).await;
-            println!("{kill} of {kills} kills after {} s", began.elapsed().as_secs());
+            println!("{kill} of {kills} kills after {} s", started.elapsed().as_secs());
         }
     }
     load.stop().await;
@@ -70,7 +70,7 @@ async fn nodes_are_killed_again_and_again() {
     figure("keys acknowledged", load.acknowledged.size().0);
     figure("values acknowledged", load.acknowledged.size().1);
     figure("acknowledged and lost", lost);
-    figure("time", format!("{} s", began.elapsed().as_secs()));
+    figure("time", format!("{} s", started.elapsed().as_secs()));
     check_history("kill-rounds", seed, &load.recorder.history());
     check_receipts(&cluster, &load.recorder.history()).await;
     assert_eq!(lost, 0, "acknowledged data must survive the kills");
@@ -80,9 +80,9 @@ async fn nodes_are_killed_again_and_again() {
 /// Waits until the node has opened its Raft log, which is the first step of recovery.
 async fn await_recovery(cluster: &DevCluster, node: usize) {
     let replica = cluster.nodes[node].data_dir.join("replica");
-    let give_up = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + Duration::from_secs(30);
     while !cluster.has_open(node, &replica) {
-        assert!(Instant::now() < give_up, "no recovery begins");
+        assert!(Instant::now() < deadline, "no recovery begins");
         sleep(Duration::from_millis(1)).await;
     }
 }

@@ -27,10 +27,10 @@ const ROLLBACK_MESSAGE: &str = "this node has lost a vote or an acknowledged log
 async fn lost_state_is_rebuilt_and_rollbacks_are_detected() {
     let seed = Random::seed();
     let rounds = size("CHAOS_ROUNDS", 1);
-    let plan = ClusterOptions { network: PeerNetwork::Proxied, ..ClusterOptions::default() };
-    let mut cluster = DevCluster::start(&plan).await;
+    let options = ClusterOptions { network: PeerNetwork::Proxied, ..ClusterOptions::default() };
+    let mut cluster = DevCluster::start(&options).await;
     let mut load = Load::changes(&cluster, clients(4), seed);
-    let began = Instant::now();
+    let started = Instant::now();
     for round in 0..rounds {
         the_bootstrap_node_loses_its_state(&mut cluster, &load).await;
         // Corrupt the state only once, because a node does not repair itself twice within an hour.
@@ -39,7 +39,7 @@ async fn lost_state_is_rebuilt_and_rollbacks_are_detected() {
         }
         a_log_is_rolled_back(&mut cluster, &load).await;
         a_partitioned_disk_is_rolled_back(&mut cluster, &load).await;
-        println!("{} of {rounds} rounds after {} s", round + 1, began.elapsed().as_secs());
+        println!("{} of {rounds} rounds after {} s", round + 1, started.elapsed().as_secs());
     }
     load.stop().await;
     cluster.await_caught_up().await;
@@ -48,7 +48,7 @@ async fn lost_state_is_rebuilt_and_rollbacks_are_detected() {
     figure("keys acknowledged", load.acknowledged.size().0);
     figure("values acknowledged", load.acknowledged.size().1);
     figure("acknowledged and lost", lost);
-    figure("time", format!("{} s", began.elapsed().as_secs()));
+    figure("time", format!("{} s", started.elapsed().as_secs()));
     check_history("lost-state", seed, &load.recorder.history());
     check_receipts(&cluster, &load.recorder.history()).await;
     assert_eq!(lost, 0, "acknowledged data must survive one node's data loss");
@@ -60,9 +60,9 @@ async fn the_bootstrap_node_loses_its_state(cluster: &mut DevCluster, load: &Loa
     await_writes(load, 20).await;
     cluster.make_leader(0).await;
     let purged = metric(cluster, 0, "strongroom_raft_purged_index").await.unwrap_or(0);
-    let give_up = Instant::now() + WAIT_TIMEOUT;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while metric(cluster, 0, "strongroom_raft_purged_index").await.unwrap_or(0) <= purged {
-        assert!(Instant::now() < give_up, "the log is not purged");
+        assert!(Instant::now() < deadline, "the log is not purged");
         await_writes(load, 5).await;
         // Ignore errors from leader changes, because the loop retries.
         let _ = cluster.client().snapshot().await;
@@ -73,8 +73,8 @@ async fn the_bootstrap_node_loses_its_state(cluster: &mut DevCluster, load: &Loa
         fs::remove_dir_all(replica(cluster, 0).join(lost)).expect("the directory is removed");
     }
     cluster.restart(0).await;
-    let found = recovery(cluster, 0).await;
-    assert_eq!(found.path, RecoveryPath::FromPeer, "{found:?}");
+    let report = recovery(cluster, 0).await;
+    assert_eq!(report.path, RecoveryPath::FromPeer, "{report:?}");
 }
 
 async fn a_state_is_damaged(cluster: &mut DevCluster, load: &Load) {
@@ -92,17 +92,17 @@ async fn a_state_is_damaged(cluster: &mut DevCluster, load: &Load) {
     }
     fs::write(&file, bytes).expect("it is written");
     cluster.restart(1).await;
-    let found = recovery(cluster, 1).await;
-    let anew = [RecoveryPath::FromSnapshot, RecoveryPath::FromLog, RecoveryPath::FromPeer];
-    assert!(anew.contains(&found.path) && found.reason.is_some(), "{found:?}");
-    assert_eq!(found.quarantine.len(), 1, "{found:?}");
-    figure("a damaged state was built", found.path);
+    let report = recovery(cluster, 1).await;
+    let rebuild_paths = [RecoveryPath::FromSnapshot, RecoveryPath::FromLog, RecoveryPath::FromPeer];
+    assert!(rebuild_paths.contains(&report.path) && report.reason.is_some(), "{report:?}");
+    assert_eq!(report.quarantine.len(), 1, "{report:?}");
+    figure("a damaged state was built", report.path);
 }
 
 /// Rolls back only the node's Raft log. Either the node or its peers must detect this.
 async fn a_log_is_rolled_back(cluster: &mut DevCluster, load: &Load) {
     let copies = roll_back(cluster, load, "log").await;
-    cluster.start_again(2).await;
+    cluster.respawn(2).await;
     await_exit_or_resync(cluster, load, copies).await;
 }
 
@@ -112,11 +112,11 @@ async fn a_partitioned_disk_is_rolled_back(cluster: &mut DevCluster, load: &Load
     let copies = roll_back(cluster, load, "").await;
     let fenced = fenced(cluster).await;
     cluster.proxy.as_ref().expect("the proxy is enabled").partition(&[2], Link::CUT);
-    cluster.start_again(2).await;
-    let give_up = Instant::now() + WAIT_TIMEOUT;
+    cluster.respawn(2).await;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     // This metric appears once the starting node has given up on reaching its peers.
     while metric(cluster, 2, "strongroom_recovery_path").await.is_none() {
-        assert!(Instant::now() < give_up, "it does not start");
+        assert!(Instant::now() < deadline, "it does not start");
         sleep(Duration::from_millis(20)).await;
     }
     cluster.proxy.as_ref().expect("the proxy is enabled").heal();
@@ -129,29 +129,30 @@ async fn a_partitioned_disk_is_rolled_back(cluster: &mut DevCluster, load: &Load
 async fn await_exit_or_resync(
     cluster: &mut DevCluster,
     load: &Load,
-    Copies { older, newer }: Copies,
+    Copies { rolled_back, up_to_date }: Copies,
 ) {
     let log = cluster.log_since_restart(2);
-    let said = || fs::read_to_string(&log).expect("it has a log");
+    let log_text = || fs::read_to_string(&log).expect("it has a log");
     until("the rollback is detected", WAIT_TIMEOUT, || {
-        !cluster.is_running(2) || said().contains("this node is no longer fenced")
+        !cluster.is_running(2) || log_text().contains("this node is no longer fenced")
     })
     .await;
-    assert!(said().contains(ROLLBACK_MESSAGE), "{}", said());
+    assert!(log_text().contains(ROLLBACK_MESSAGE), "{}", log_text());
     if cluster.is_running(2) {
         assert!(
-            !said().contains("remove this member"),
+            !log_text().contains("remove this member"),
             "one report must not stop a node: {}",
-            said()
+            log_text()
         );
     } else {
-        let said = cluster.await_self_exit(2, WAIT_TIMEOUT).await;
+        let log_text = cluster.await_self_exit(2, WAIT_TIMEOUT).await;
         assert!(
-            said.contains("according to its own state") || said.contains("according to nodes"),
-            "{said}"
+            log_text.contains("according to its own state")
+                || log_text.contains("according to nodes"),
+            "{log_text}"
         );
         // Restoring the up-to-date files lets the node start again.
-        replace(&older, &newer);
+        replace(&rolled_back, &up_to_date);
         cluster.restart(2).await;
     }
     cluster.make_leader(2).await;
@@ -161,8 +162,8 @@ async fn await_exit_or_resync(
 
 struct Copies {
     /// The live directory, which now holds the outdated copy.
-    older: PathBuf,
-    newer: PathBuf,
+    rolled_back: PathBuf,
+    up_to_date: PathBuf,
 }
 
 /// Stops node 2 and replaces `part` of its replica directory with an older copy.
@@ -170,22 +171,22 @@ async fn roll_back(cluster: &mut DevCluster, load: &Load, part: &str) -> Copies 
     await_writes(load, 10).await;
     cluster.kill(2);
     cluster.await_exit(2).await;
-    let here = replica(cluster, 2).join(part);
+    let live_dir = replica(cluster, 2).join(part);
     let aside = |name: &str| cluster.nodes[2].data_dir.with_extension(name);
-    let (older, newer) = (aside("older"), aside("newer"));
-    for stale in [&older, &newer] {
+    let (rolled_back, up_to_date) = (aside("older"), aside("newer"));
+    for stale in [&rolled_back, &up_to_date] {
         let _ = fs::remove_dir_all(stale);
     }
-    copy(&here, &older);
+    copy(&live_dir, &rolled_back);
     cluster.restart(2).await;
     await_writes(load, 20).await;
     cluster.await_caught_up().await;
     cluster.kill(2);
     cluster.await_exit(2).await;
-    copy(&here, &newer);
-    replace(&here, &older);
+    copy(&live_dir, &up_to_date);
+    replace(&live_dir, &rolled_back);
     fs::write(cluster.log_since_restart(2), "").expect("the log is truncated");
-    Copies { older: here, newer }
+    Copies { rolled_back: live_dir, up_to_date }
 }
 
 /// Waits for `more` additional acknowledged writes.
@@ -196,7 +197,7 @@ async fn await_writes(load: &Load, more: usize) {
 
 /// Returns the cluster's report of how the node recovered its state at its last start.
 async fn recovery(cluster: &DevCluster, node: usize) -> NodeRecovery {
-    let give_up = Instant::now() + WAIT_TIMEOUT;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         let status = cluster.client().cluster().await;
         let seen = status.ok().and_then(|status| {
@@ -205,7 +206,7 @@ async fn recovery(cluster: &DevCluster, node: usize) -> NodeRecovery {
         if let Some(recovery) = seen {
             return recovery;
         }
-        assert!(Instant::now() < give_up, "no recovery report for {}", cluster.nodes[node].name);
+        assert!(Instant::now() < deadline, "no recovery report for {}", cluster.nodes[node].name);
         sleep(Duration::from_millis(50)).await;
     }
 }
@@ -222,9 +223,9 @@ fn replica(cluster: &DevCluster, node: usize) -> PathBuf {
     cluster.nodes[node].data_dir.join("replica")
 }
 
-fn replace(there: &Path, by: &Path) {
-    fs::remove_dir_all(there).expect("the directory is removed");
-    copy(by, there);
+fn replace(target: &Path, by: &Path) {
+    fs::remove_dir_all(target).expect("the directory is removed");
+    copy(by, target);
 }
 
 fn copy(from: &Path, to: &Path) {

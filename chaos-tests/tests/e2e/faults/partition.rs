@@ -22,8 +22,8 @@ async fn a_leader_cut_off_from_its_peers_serves_nothing() {
         ..ClusterOptions::default()
     })
     .await;
-    let wire = cluster.proxy.as_ref().expect("the proxy is enabled");
-    let mut load = Load::storm(&cluster, clients(4), 8, seed);
+    let proxy = cluster.proxy.as_ref().expect("the proxy is enabled");
+    let mut load = Load::mixed(&cluster, clients(4), 8, seed);
 
     let mut heals = Vec::new();
     for partition in 0..partitions {
@@ -36,11 +36,11 @@ async fn a_leader_cut_off_from_its_peers_serves_nothing() {
             // An asymmetric partition: the leader's messages arrive, but it receives nothing.
             Link::NO_RESPONSES => {
                 for other in &others {
-                    wire.set(leader, *other, Link::NO_RESPONSES);
-                    wire.set(*other, leader, Link { requests: Delivery::Hold, ..Link::default() });
+                    proxy.set(leader, *other, Link::NO_RESPONSES);
+                    proxy.set(*other, leader, Link { requests: Delivery::Hold, ..Link::default() });
                 }
             }
-            link => wire.partition(&[leader], link),
+            link => proxy.partition(&[leader], link),
         }
         revoke(&caller, &others, &value.key).await;
         assert_rejected_everywhere(&cluster, &load, &value).await;
@@ -48,7 +48,7 @@ async fn a_leader_cut_off_from_its_peers_serves_nothing() {
         create_test_value(&mut caller, cluster.leader_among(&others).await, "meanwhile").await;
 
         let healed = Instant::now();
-        wire.heal();
+        proxy.heal();
         for node in cluster.alive() {
             cluster.await_serving(node).await;
         }
@@ -70,12 +70,12 @@ async fn a_slow_link_slows_nobody_else() {
         ..ClusterOptions::default()
     })
     .await;
-    let wire = cluster.proxy.as_ref().expect("the proxy is enabled");
-    let load = Load::storm(&cluster, 0, 1, 0);
+    let proxy = cluster.proxy.as_ref().expect("the proxy is enabled");
+    let load = Load::mixed(&cluster, 0, 1, 0);
     let mut caller = load.caller(&cluster, 0);
     let leader = cluster.leader().await;
     let slow = (leader + 1) % 3;
-    wire.set(leader, slow, Link::slow(Duration::from_millis(80)));
+    proxy.set(leader, slow, Link::slow(Duration::from_millis(80)));
     let start = Instant::now();
     let value = create_test_value(&mut caller, leader, "quick").await;
     for _ in 0..20 {

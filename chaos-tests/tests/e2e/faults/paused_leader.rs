@@ -19,7 +19,7 @@ async fn a_paused_leader_honours_what_was_revoked_meanwhile() {
     let seed = Random::seed();
     let pauses = size("CHAOS_PAUSES", 3);
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
-    let mut load = Load::storm(&cluster, clients(4), 8, seed);
+    let mut load = Load::mixed(&cluster, clients(4), 8, seed);
 
     for pause in 0..pauses {
         let mut caller = load.caller(&cluster, 1000);
@@ -46,18 +46,18 @@ async fn a_paused_leader_honours_what_was_revoked_meanwhile() {
         cluster.await_serving(leader).await;
     }
     load.stop().await;
-    let rule = check_history("paused-leader", seed, &load.recorder.history());
+    let report = check_history("paused-leader", seed, &load.recorder.history());
     check_receipts(&cluster, &load.recorder.history()).await;
     figure("leaders paused", pauses);
-    figure("revocations acknowledged", rule.revocations);
-    figure("uses called after a revocation", rule.probes);
-    let earliest = rule.earliest.expect("there were probes") / 1000;
+    figure("revocations acknowledged", report.revocations);
+    figure("uses called after a revocation", report.probes);
+    let earliest = report.earliest.expect("there were probes") / 1000;
     figure("earliest use after a revocation", format!("{earliest} us"));
 }
 
 /// Creates a key and returns a ciphertext that was verified to decrypt with it.
 pub(crate) async fn create_test_value(caller: &mut Caller, node: usize, key: &str) -> Value {
-    let give_up = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + Duration::from_secs(30);
     let mut attempt = 0;
     loop {
         let name = format!("{key}-{attempt}");
@@ -67,21 +67,21 @@ pub(crate) async fn create_test_value(caller: &mut Caller, node: usize, key: &st
         {
             return value;
         }
-        assert!(Instant::now() < give_up, "no key can be made");
+        assert!(Instant::now() < deadline, "no key can be made");
         attempt += 1;
     }
 }
 
 /// Disables the key through whichever of the nodes acknowledges it.
 pub(crate) async fn revoke(caller: &Caller, nodes: &[usize], key: &str) {
-    let give_up = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + Duration::from_secs(30);
     loop {
         for node in nodes {
             if let Outcome::Ok(_) = caller.act(*node, key, Action::Disable).await {
                 return;
             }
         }
-        assert!(Instant::now() < give_up, "{key} cannot be disabled through {nodes:?}");
+        assert!(Instant::now() < deadline, "{key} cannot be disabled through {nodes:?}");
     }
 }
 

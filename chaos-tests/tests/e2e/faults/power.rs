@@ -46,15 +46,15 @@ async fn the_power_fails_for_all_nodes_at_once() {
             cluster.await_exit(node).await;
             disk.power_on();
         }
-        let began = Instant::now();
+        let started = Instant::now();
         for node in 0..disks.len() {
-            cluster.start_again(node).await;
+            cluster.respawn(node).await;
         }
         for node in 0..disks.len() {
             cluster.await_serving(node).await;
         }
         first_change(&cluster, &load, round).await;
-        recoveries.push(began.elapsed());
+        recoveries.push(started.elapsed());
         let lost = count_lost(&cluster, &load, LATEST).await;
         lost_in_rounds += lost;
         println!(
@@ -98,7 +98,7 @@ pub(crate) async fn move_to_ext4(cluster: &mut DevCluster) -> Vec<Ext4> {
 async fn first_change(cluster: &DevCluster, load: &Load, round: usize) {
     let caller = load.caller(cluster, 3000);
     for node in 0..cluster.nodes.len() {
-        let give_up = Instant::now() + Duration::from_mins(1);
+        let deadline = Instant::now() + Duration::from_mins(1);
         let mut tried = 0;
         loop {
             tried += 1;
@@ -106,7 +106,7 @@ async fn first_change(cluster: &DevCluster, load: &Load, round: usize) {
             if let Outcome::Ok(_) = outcome {
                 break;
             }
-            assert!(Instant::now() < give_up, "no change through node {node}: {outcome:?}");
+            assert!(Instant::now() < deadline, "no change through node {node}: {outcome:?}");
             sleep(Duration::from_millis(20)).await;
         }
     }

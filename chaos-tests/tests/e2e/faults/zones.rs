@@ -17,23 +17,24 @@ const ZONES: &[&str] = &["a", "a", "b", "b", "c"];
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn any_one_zone_may_be_lost() {
     let seed = Random::seed();
-    let plan = ClusterOptions { nodes: 5, zones: ZONES, ..ClusterOptions::default() };
-    let mut cluster = DevCluster::start(&plan).await;
-    let amount = LoadSize { keys: 20, values: size("CHAOS_VALUES", 100) };
-    let mut load = Load::values(&cluster, clients(4), amount, seed);
-    let ledger = load.acknowledged.clone();
-    until("encrypts succeed", Duration::from_mins(5), || ledger.size().1 >= amount.values).await;
+    let options = ClusterOptions { nodes: 5, zones: ZONES, ..ClusterOptions::default() };
+    let mut cluster = DevCluster::start(&options).await;
+    let load_size = LoadSize { keys: 20, values: size("CHAOS_VALUES", 100) };
+    let mut load = Load::values(&cluster, clients(4), load_size, seed);
+    let acknowledged = load.acknowledged.clone();
+    until("encrypts succeed", Duration::from_mins(5), || acknowledged.size().1 >= load_size.values)
+        .await;
 
     let mut outages = Vec::new();
     for zone in ["a", "b", "c"] {
-        survives_a_zone(&cluster).await;
+        await_zone_tolerance(&cluster).await;
         let nodes: Vec<_> = (0..5).filter(|node| ZONES[*node] == zone).collect();
         for node in &nodes {
             cluster.kill(*node);
         }
         let killed = Instant::now();
         let mut caller = load.caller(&cluster, 1000);
-        let probe = ledger.values().swap_remove(0);
+        let probe = acknowledged.values().swap_remove(0);
         for node in cluster.alive() {
             while !matches!(caller.decrypt(node, &probe).await, Outcome::Ok(_)) {
                 assert!(
@@ -56,14 +57,14 @@ async fn any_one_zone_may_be_lost() {
     check_receipts(&cluster, &load.recorder.history()).await;
 }
 
-async fn survives_a_zone(cluster: &DevCluster) {
-    let give_up = Instant::now() + Duration::from_secs(30);
+async fn await_zone_tolerance(cluster: &DevCluster) {
+    let deadline = Instant::now() + Duration::from_secs(30);
     loop {
         let survives = cluster.status().await.survives;
         if (survives.nodes, survives.zones) == (2, 1) {
             return;
         }
-        assert!(Instant::now() < give_up, "five good nodes, but it says {survives:?}");
+        assert!(Instant::now() < deadline, "five good nodes, but it says {survives:?}");
         sleep(Duration::from_millis(50)).await;
     }
 }

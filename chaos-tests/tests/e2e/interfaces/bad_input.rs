@@ -11,11 +11,11 @@ use wire::{ListKeys, PROBLEM_JSON};
 /// An invalid request and its acceptable error codes. There are several where the API reference
 /// allows a choice.
 struct Row {
-    says: &'static str,
+    description: &'static str,
     request: Request,
     codes: &'static [&'static str],
     /// Text that the error's `detail` must contain, so that the caller knows what to fix.
-    names: &'static str,
+    expected_detail: &'static str,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -29,8 +29,8 @@ async fn bad_input_gets_specific_errors_and_changes_nothing() {
         let client = client.clone();
         let body = json!({"plaintext": STANDARD.encode("secret"), "aad": STANDARD.encode(aad)});
         async move {
-            let answer = post(&client, &format!("/v1/keys/{key}/encrypt"), &body).await;
-            STANDARD.decode(answer["ciphertext"].as_str().expect("text")).expect("base64")
+            let response = post(&client, &format!("/v1/keys/{key}/encrypt"), &body).await;
+            STANDARD.decode(response["ciphertext"].as_str().expect("text")).expect("base64")
         }
     };
     let (mine, theirs) = (sealed("mine", "aad").await, sealed("theirs", "aad").await);
@@ -38,28 +38,33 @@ async fn bad_input_gets_specific_errors_and_changes_nothing() {
 
     let mut rows = requests();
     rows.extend(ciphertexts(&mine, &theirs));
-    let mut wrong = Vec::new();
-    for Row { says, request, codes, names } in rows {
+    let mut failures = Vec::new();
+    for Row { description, request, codes, expected_detail } in rows {
         for node in cluster.alive() {
-            let answer = cluster.direct(node).send(request.clone()).await;
-            let said = answer.map_err(|error| error.to_string()).and_then(|it| parse_problem(&it));
-            match said {
-                Ok((code, detail)) if codes.contains(&&*code) && detail.contains(names) => {}
+            let response = cluster.direct(node).send(request.clone()).await;
+            let problem =
+                response.map_err(|error| error.to_string()).and_then(|it| parse_problem(&it));
+            match problem {
+                Ok((code, detail))
+                    if codes.contains(&&*code) && detail.contains(expected_detail) => {}
                 other => {
-                    wrong.push(format!("{says}, node {node}: {other:?}, not {codes:?} {names}"));
+                    failures.push(format!(
+                        "{description}, node {node}: {other:?}, not {codes:?} {expected_detail}"
+                    ));
                 }
             }
         }
     }
     // Send a request with no token, and one with an invalid token.
     let ca = std::fs::read(&cluster.ca).expect("the CA file is readable");
-    let stranger = Client::builder([cluster.nodes[0].address.clone()]).ca_pem(ca);
-    for stranger in [stranger.clone(), stranger.token("sr_nobody")] {
-        let answer = stranger.build().expect("a client").send(Request::get("/v1/keys")).await;
-        let (code, _) = parse_problem(&answer.expect("a response")).expect("a problem");
+    let unauthenticated = Client::builder([cluster.nodes[0].address.clone()]).ca_pem(ca);
+    for unauthenticated in [unauthenticated.clone(), unauthenticated.token("sr_nobody")] {
+        let response =
+            unauthenticated.build().expect("a client").send(Request::get("/v1/keys")).await;
+        let (code, _) = parse_problem(&response.expect("a response")).expect("a problem");
         assert_eq!(code, "unauthenticated");
     }
-    assert!(wrong.is_empty(), "{} wrong answers:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(failures.is_empty(), "{} wrong answers:\n{}", failures.len(), failures.join("\n"));
     let after = client.all_keys(&ListKeys::default()).await.expect("the list");
     assert_eq!(before, after, "nothing has changed");
     full_batch_round_trips(&cluster).await;
@@ -80,24 +85,26 @@ async fn full_batch_round_trips(cluster: &DevCluster) {
         let sealed = client.encrypt_batch("mine", batch).await.expect("a full batch");
         let sealed: Vec<_> =
             sealed.into_iter().map(|it| it.expect("encrypted").ciphertext).collect();
-        let anew = sealed.iter().map(|ciphertext| wire::Reencrypt {
+        let reencrypted = sealed.iter().map(|ciphertext| wire::Reencrypt {
             ciphertext: ciphertext.clone(),
             aad: Vec::new().into(),
             to_key: Some("theirs".into()),
             ..wire::Reencrypt::default()
         });
-        let anew = client.reencrypt_batch("mine", anew.collect()).await.expect("its ciphertexts");
-        assert!(anew.iter().all(Result::is_ok));
+        let reencrypted =
+            client.reencrypt_batch("mine", reencrypted.collect()).await.expect("its ciphertexts");
+        assert!(reencrypted.iter().all(Result::is_ok));
         let sealed = sealed.into_iter();
         let items = sealed.map(|ciphertext| wire::Decrypt {
             ciphertext,
             aad: Vec::new().into(),
             ..wire::Decrypt::default()
         });
-        let opened = client.decrypt_batch("mine", items.collect()).await.expect("its ciphertexts");
-        for opened in opened {
-            let is_same = |opened: &[u8]| opened == plaintext;
-            assert!(opened.expect("decrypted").plaintext.expose(is_same));
+        let decrypted =
+            client.decrypt_batch("mine", items.collect()).await.expect("its ciphertexts");
+        for decrypted in decrypted {
+            let is_same = |decrypted: &[u8]| decrypted == plaintext;
+            assert!(decrypted.expect("decrypted").plaintext.expose(is_same));
         }
     }
 }
@@ -111,7 +118,12 @@ fn requests() -> Vec<Row> {
     let many: Vec<_> = (0..1001).map(|_| json!({"plaintext": ""})).collect();
     let plaintext = STANDARD.encode(vec![0; 65_537]);
     let aad = STANDARD.encode(vec![0; 8_193]);
-    let row = |says, request, codes, names| Row { says, request, codes, names };
+    let row = |description, request, codes, expected_detail| Row {
+        description,
+        request,
+        codes,
+        expected_detail,
+    };
     vec![
         row("broken JSON", raw("/v1/keys", "{"), &["malformed"], ""),
         row("no JSON at all", raw("/v1/keys", ""), &["malformed"], ""),
@@ -310,7 +322,12 @@ fn ciphertexts(mine: &[u8], theirs: &[u8]) -> Vec<Row> {
         let body = json!({"ciphertext": ciphertext, "aad": aad});
         Request::usage("/v1/keys/mine/decrypt").json(&body).expect("JSON can be written")
     };
-    let row = |says, request| Row { says, request, codes: &["cryptographic_failure"], names: "" };
+    let row = |description, request| Row {
+        description,
+        request,
+        codes: &["cryptographic_failure"],
+        expected_detail: "",
+    };
     let mut rows = vec![
         row("another aad", decrypt(mine, "other")),
         row("no aad", decrypt(mine, "")),

@@ -16,7 +16,7 @@ use serde_json::Value;
 use crate::e2e::support::{until, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_command_line_helps_a_person() {
+async fn the_cli_handles_terminals_pipes_and_outages() {
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let survives = |status: &wire::ClusterStatus| status.survives.nodes == 1;
     until_status(&cluster, "one failure is tolerated", Duration::from_mins(1), survives).await;
@@ -24,13 +24,13 @@ async fn the_command_line_helps_a_person() {
     nodes_have_names(&cluster).await;
     a_closed_pipe_is_not_an_error(&cluster);
     tables_fit_into_the_window(&cluster).await;
-    a_person_is_asked_before_a_key_is_destroyed(&cluster).await;
+    key_destruction_asks_for_confirmation(&cluster).await;
     status_finds_the_cluster_behind_addresses_that_hang(&cluster).await;
     quorum_loss_is_reported_in_one_line(&mut cluster).await;
 }
 
-async fn run_cli(cluster: &DevCluster, words: &str) -> Output {
-    cluster.run_cli(&words.split(' ').collect::<Vec<_>>()).await
+async fn run_cli(cluster: &DevCluster, args: &str) -> Output {
+    cluster.run_cli(&args.split(' ').collect::<Vec<_>>()).await
 }
 
 fn stdout(output: &Output) -> String {
@@ -55,17 +55,17 @@ async fn nodes_have_names(cluster: &DevCluster) {
     assert_eq!(names, "");
 }
 
-async fn a_person_is_asked_before_a_key_is_destroyed(cluster: &DevCluster) {
+async fn key_destruction_asks_for_confirmation(cluster: &DevCluster) {
     stdout(&run_cli(cluster, "key create letters").await);
-    let asked = |answer: &str| {
+    let destroy_with_input = |response: &str| {
         let command = cluster.cli_command(&["key", "destroy", "letters"]);
-        run_with_input(command.into_std(), answer)
+        run_with_input(command.into_std(), response)
     };
-    let (status, seen) = asked("no");
-    assert!(!status.success() && seen.contains("will become unreadable"), "{seen}");
+    let (status, output) = destroy_with_input("no");
+    assert!(!status.success() && output.contains("will become unreadable"), "{output}");
     assert!(stdout(&run_cli(cluster, "key show letters").await).contains("enabled"));
-    let (status, seen) = asked("yes");
-    assert!(status.success() && seen.contains("destroys at"), "{seen}");
+    let (status, output) = destroy_with_input("yes");
+    assert!(status.success() && output.contains("destroys at"), "{output}");
     // Without a terminal there is no confirmation prompt, and the output stays compatible with
     // existing scripts.
     stdout(&run_cli(cluster, "key cancel-destruction letters").await);
@@ -75,7 +75,7 @@ async fn a_person_is_asked_before_a_key_is_destroyed(cluster: &DevCluster) {
 /// Checks that commands exit quietly when stdout is closed early, as with `| head`.
 fn a_closed_pipe_is_not_an_error(cluster: &DevCluster) {
     let config = cluster.nodes[0].config.display().to_string();
-    for words in [
+    for args in [
         "--help",
         "completions bash",
         "status",
@@ -86,12 +86,12 @@ fn a_closed_pipe_is_not_an_error(cluster: &DevCluster) {
     ] {
         let (reader, writer) = std::io::pipe().expect("a pipe");
         drop(reader);
-        let mut command = cluster.cli_command(&words.split(' ').collect::<Vec<_>>()).into_std();
+        let mut command = cluster.cli_command(&args.split(' ').collect::<Vec<_>>()).into_std();
         let child = command.stdin(Stdio::null()).stdout(writer).stderr(Stdio::piped()).spawn();
         let output =
             child.and_then(std::process::Child::wait_with_output).expect("the process runs");
-        assert!(output.status.success(), "{words}: {}: {}", output.status, output_text(&output));
-        assert_eq!(output_text(&output), "", "{words}");
+        assert!(output.status.success(), "{args}: {}: {}", output.status, output_text(&output));
+        assert_eq!(output_text(&output), "", "{args}");
     }
 }
 
@@ -99,12 +99,12 @@ async fn tables_fit_into_the_window(cluster: &DevCluster) {
     stdout(
         &run_cli(cluster, "key create a-key-with-a-rather-long-name --rotation-period 90d").await,
     );
-    for words in ["status", "cluster status", "cluster status -o wide", "key list"] {
+    for args in ["status", "cluster status", "cluster status -o wide", "key list"] {
         for columns in [60, 100] {
-            let command = cluster.cli_command(&words.split(' ').collect::<Vec<_>>());
+            let command = cluster.cli_command(&args.split(' ').collect::<Vec<_>>());
             let text = run_with_width(command.into_std(), columns);
             let widest = text.lines().map(|line| line.trim_end().chars().count()).max();
-            assert!(widest <= Some(columns.into()), "{words} in {columns} columns:\n{text}");
+            assert!(widest <= Some(columns.into()), "{args} in {columns} columns:\n{text}");
         }
     }
     let piped = stdout(&run_cli(cluster, "key list").await);
@@ -121,11 +121,11 @@ async fn status_finds_the_cluster_behind_addresses_that_hang(cluster: &DevCluste
     let mut addresses =
         hanging.each_ref().map(|it| it.local_addr().expect("bound").to_string()).to_vec();
     addresses.push(cluster.nodes[1].address.clone());
-    for words in [&["status", "-o", "json"][..], &["key", "list"]] {
-        let mut command = cluster.cli_command(words);
+    for args in [&["status", "-o", "json"][..], &["key", "list"]] {
+        let mut command = cluster.cli_command(args);
         let output = run(command.env("STRONGROOM_ADDR", addresses.join(","))).await;
         let text = stdout(&output);
-        if words[0] == "status" {
+        if args[0] == "status" {
             let status: Value = serde_json::from_str(&text).expect("JSON");
             assert!(status["cluster"]["leader"].is_u64(), "{text}");
         }
@@ -146,10 +146,13 @@ async fn quorum_loss_is_reported_in_one_line(cluster: &mut DevCluster) {
     cluster.await_exit(2).await;
     let list = run_cli(cluster, "key list").await;
     assert_eq!(list.status.code(), Some(2), "{}", output_text(&list));
-    let told = output_text(&list);
-    assert_eq!(told.lines().count(), 1, "{told}");
-    assert!(told.contains("no quorum") && told.contains("n2 (") && told.contains("n3 ("), "{told}");
-    assert!(told.contains(", since 2"), "{told}");
+    let output = output_text(&list);
+    assert_eq!(output.lines().count(), 1, "{output}");
+    assert!(
+        output.contains("no quorum") && output.contains("n2 (") && output.contains("n3 ("),
+        "{output}"
+    );
+    assert!(output.contains(", since 2"), "{output}");
 
     let status = stdout(&run_cli(cluster, "status").await);
     let lines = status.lines().filter(|line| line.starts_with("no quorum"));
@@ -163,7 +166,7 @@ async fn quorum_loss_is_reported_in_one_line(cluster: &mut DevCluster) {
 /// CLI processes hold tokens and private keys, so they must disable core dumps. Linux shows this by
 /// making root the owner of the process's `/proc` files.
 #[tokio::test]
-async fn no_command_can_be_dumped() {
+async fn the_cli_disables_core_dumps() {
     const NOBODY: u32 = 65534;
     let folder = tempfile::tempdir().expect("a folder");
     let program = folder.path().join("strongroom");

@@ -41,23 +41,23 @@ async fn the_pages_are_typed_word_for_word() {
     if !isolated::enter(module_path!(), "the_pages_are_typed_word_for_word", Time::now()) {
         return;
     }
-    let home = tempfile::tempdir().expect("a folder");
-    let log = fs::File::create(home.path().join("dev.log")).expect("a file");
-    let mut dev = shell(home.path(), "exec \"$PROGRAM\" dev");
+    let directory = tempfile::tempdir().expect("a folder");
+    let log = fs::File::create(directory.path().join("dev.log")).expect("a file");
+    let mut dev = shell(directory.path(), "exec \"$PROGRAM\" dev");
     let mut dev =
         dev.env("CARGO_PKG_NAME", "strongroom").stdout(log).spawn().expect("the process runs");
-    let described = home.path().join("strongroom-dev/cluster.json");
-    until("a whole cluster", START_TIMEOUT, || described.exists()).await;
+    let description = directory.path().join("strongroom-dev/cluster.json");
+    until("a whole cluster", START_TIMEOUT, || description.exists()).await;
 
     let commands: String = PAGES.iter().map(|(page, headings)| commands(page, headings)).collect();
     let script = format!("trap 'echo \"failed: $BASH_COMMAND\"' ERR\n{commands}{START_PAGE}");
-    let typed = shell(home.path(), &script).output().await.expect("the process runs");
-    let said = output_text(&typed);
-    println!("{said}");
-    let failed: Vec<_> = said.lines().filter_map(|line| line.strip_prefix("failed: ")).collect();
+    let result = shell(directory.path(), &script).output().await.expect("the process runs");
+    let output = output_text(&result);
+    println!("{output}");
+    let failed: Vec<_> = output.lines().filter_map(|line| line.strip_prefix("failed: ")).collect();
     // This command is meant to fail, because the README's tour has disabled the key by then.
     assert_eq!(failed, ["strongroom decrypt plan.sealed"]);
-    for shown in [
+    for expected in [
         "\nattack at dawn\n",
         "n1 is killed. To start it again: strongroom dev restart n1\n",
         "survives       0 nodes",
@@ -69,7 +69,7 @@ async fn the_pages_are_typed_word_for_word() {
         "\ndevelopment: true\n",
         "\n4111\n",
     ] {
-        assert!(said.contains(shown), "the output lacks {shown:?}");
+        assert!(output.contains(expected), "the output lacks {expected:?}");
     }
 
     let process = Pid::from_raw(i32::try_from(dev.id().expect("the process runs")).expect("an id"));
@@ -81,14 +81,16 @@ async fn the_pages_are_typed_word_for_word() {
     for port in [8443, 8453, 8463] {
         std::net::TcpListener::bind(("127.0.0.1", port)).expect("all nodes are stopped");
     }
-    let late =
-        shell(home.path(), "\"$PROGRAM\" dev restart n1").output().await.expect("the process runs");
+    let late = shell(directory.path(), "\"$PROGRAM\" dev restart n1")
+        .output()
+        .await
+        .expect("the process runs");
     assert_fails(&late, "the cluster is stopped: `strongroom dev` starts");
 }
 
-fn shell(home: &Path, script: &str) -> Command {
+fn shell(directory: &Path, script: &str) -> Command {
     let mut shell = Command::new("bash");
-    shell.args(["-c", script]).current_dir(home).kill_on_drop(true);
+    shell.args(["-c", script]).current_dir(directory).kill_on_drop(true);
     shell.env("PATH", "/usr/bin:/bin").env("PROGRAM", binary());
     shell
 }
@@ -97,25 +99,25 @@ fn shell(home: &Path, script: &str) -> Command {
 fn commands(page: &str, headings: &[&str]) -> String {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let text = fs::read_to_string(root.join(page)).expect("the page is there");
-    let mut typed = String::new();
+    let mut result = String::new();
     for heading in headings {
         let (_, section) =
             text.split_once(&format!("\n{heading}\n")).expect("the heading is there");
         let section = section.split("\n## ").next().expect("there is a first part");
         let blocks = section.split("```sh\n").skip(1).filter_map(|block| block.split("```").next());
-        typed.extend(blocks);
+        result.extend(blocks);
     }
-    assert!(!typed.is_empty(), "{page} shows no command");
-    typed
+    assert!(!result.is_empty(), "{page} shows no command");
+    result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_node_is_killed_and_restarted() {
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let data = cluster.folder().join("data");
-    let type_in = async |words: &[&str]| {
+    let run_dev = async |args: &[&str]| {
         let mut command = Command::new(binary());
-        command.arg("dev").args(words).arg("--data-dir").arg(&data);
+        command.arg("dev").args(args).arg("--data-dir").arg(&data);
         command.output().await.expect("the process runs")
     };
     let process = || {
@@ -125,35 +127,39 @@ async fn one_node_is_killed_and_restarted() {
     };
     let first = process();
 
-    assert_fails(&type_in(&["kill", "n4"]).await, "there is no node \"n4\", but n1, n2, n3");
-    assert_succeeds(&type_in(&["kill", "n2"]).await, "n2 is killed");
-    assert_fails(&type_in(&["kill", "n2"]).await, "n2 is not running");
+    assert_fails(&run_dev(&["kill", "n4"]).await, "there is no node \"n4\", but n1, n2, n3");
+    assert_succeeds(&run_dev(&["kill", "n2"]).await, "n2 is killed");
+    assert_fails(&run_dev(&["kill", "n2"]).await, "n2 is not running");
     let id = cluster.nodes[1].id.to_string();
-    assert_succeeds(&type_in(&["restart", &id]).await, "n2 serves");
+    assert_succeeds(&run_dev(&["restart", &id]).await, "n2 serves");
     cluster.await_serving(1).await;
     let second = process();
     assert_ne!(first, second);
     // Restarting a running node stops it first.
-    assert_succeeds(&type_in(&["restart", "n2"]).await, "n2 serves");
+    assert_succeeds(&run_dev(&["restart", "n2"]).await, "n2 serves");
     assert_ne!(second, process());
 
     // `dev kill` also finds a node that was started manually.
     cluster.kill(0);
     cluster.restart(0).await;
-    assert_succeeds(&type_in(&["kill", "n1"]).await, "n1 is killed");
+    assert_succeeds(&run_dev(&["kill", "n1"]).await, "n1 is killed");
     assert!(!cluster.is_running(0));
 
-    assert_fails(&type_in(&["--nodes", "5", "kill", "n1"]).await, "cannot be used with");
+    assert_fails(&run_dev(&["--nodes", "5", "kill", "n1"]).await, "cannot be used with");
     let elsewhere = Command::new(binary()).args(["dev", "kill", "n1"]).current_dir("/").output();
     assert_fails(&elsewhere.await.expect("the process runs"), "strongroom-dev holds no cluster");
 }
 
-fn assert_succeeds(output: &Output, says: &str) {
-    let said = output_text(output);
-    assert!(output.status.success() && said.contains(says), "{}: {said}", output.status);
+fn assert_succeeds(output: &Output, expected: &str) {
+    let printed = output_text(output);
+    assert!(output.status.success() && printed.contains(expected), "{}: {printed}", output.status);
 }
 
-fn assert_fails(output: &Output, says: &str) {
-    let said = output_text(output);
-    assert!(output.status.code() == Some(1) && said.contains(says), "{}: {said}", output.status);
+fn assert_fails(output: &Output, expected: &str) {
+    let printed = output_text(output);
+    assert!(
+        output.status.code() == Some(1) && printed.contains(expected),
+        "{}: {printed}",
+        output.status
+    );
 }

@@ -18,10 +18,10 @@ struct CliFixture {
 impl CliFixture {
     /// Runs a `strongroom` command and checks its exit code. Returns stdout, plus stderr if the
     /// command fails.
-    async fn run(&self, words: &str, code: i32) -> String {
-        let mut command = self.cluster.cli_command(&words.split(' ').collect::<Vec<_>>());
+    async fn run(&self, args: &str, code: i32) -> String {
+        let mut command = self.cluster.cli_command(&args.split(' ').collect::<Vec<_>>());
         let output = run(command.current_dir(&self.folder)).await;
-        assert_eq!(output.status.code(), Some(code), "{words}: {}", output_text(&output));
+        assert_eq!(output.status.code(), Some(code), "{args}: {}", output_text(&output));
         if code == 0 {
             String::from_utf8(output.stdout).expect("text")
         } else {
@@ -29,8 +29,8 @@ impl CliFixture {
         }
     }
 
-    async fn run_json(&self, words: &str) -> Value {
-        serde_json::from_str(&self.run(&format!("{words} -o json"), 0).await).expect("JSON")
+    async fn run_json(&self, args: &str) -> Value {
+        serde_json::from_str(&self.run(&format!("{args} -o json"), 0).await).expect("JSON")
     }
 
     fn write(&self, name: &str, bytes: impl AsRef<[u8]>) {
@@ -55,7 +55,7 @@ async fn the_cli_imports_uses_and_retires_every_kind_of_key() {
     an_imported_key_computes_the_published_mac(&fixture).await;
     export_and_import_round_trip(&fixture).await;
     both_sides_get_the_same_secret(&fixture).await;
-    a_key_goes_through_its_life(&fixture).await;
+    key_lifecycle_commands_work(&fixture).await;
 }
 
 async fn files_of_any_size_are_signed(fixture: &CliFixture) {
@@ -124,8 +124,8 @@ async fn export_and_import_round_trip(fixture: &CliFixture) {
     let bytes = |name: &str| {
         wire::Bytes64::parse(exported[name].as_str().expect("text")).expect("base64").0
     };
-    let opened = recipient.open(&bytes("info"), &bytes("sealed")).expect("decryption succeeds");
-    opened.expose(|material| assert_eq!(material, fixture.read("own.der")));
+    let decrypted = recipient.open(&bytes("info"), &bytes("sealed")).expect("decryption succeeds");
+    decrypted.expose(|material| assert_eq!(material, fixture.read("own.der")));
 
     fixture.run("key create transport --algorithm aes-256-kwp", 0).await;
     fixture.run("wrap -k transport --export own --out own.wrapped", 0).await;
@@ -146,16 +146,16 @@ async fn both_sides_get_the_same_secret(fixture: &CliFixture) {
     );
 
     fixture.run("key create kem --algorithm ml-kem-768", 0).await;
-    let made = fixture.run_json("encapsulate -k kem").await;
-    fixture.write("capsule", made["ciphertext"].as_str().expect("text"));
+    let created = fixture.run_json("encapsulate -k kem").await;
+    fixture.write("capsule", created["ciphertext"].as_str().expect("text"));
     assert_eq!(
         fixture.run_json("decapsulate -k kem capsule").await["shared_secret"],
-        made["shared_secret"]
+        created["shared_secret"]
     );
 }
 
-async fn a_key_goes_through_its_life(fixture: &CliFixture) {
-    let state = async |words: &str| fixture.run_json(words).await["state"].clone();
+async fn key_lifecycle_commands_work(fixture: &CliFixture) {
+    let state = async |args: &str| fixture.run_json(args).await["state"].clone();
     let create = "key create orders --activate-at 30d --max-uses 1 --destruction-unused-for 1h";
     assert_eq!(state(create).await, "pre_active");
     assert_eq!(state("key activate orders").await, "enabled");
@@ -177,10 +177,10 @@ async fn a_key_goes_through_its_life(fixture: &CliFixture) {
         fixture.run("decrypt sealed --accept-compromised", 0).await.as_bytes(),
         fixture.read("small")
     );
-    let shown = fixture.run("key show orders", 0).await;
+    let output = fixture.run("key show orders", 0).await;
     assert!(
-        ["leaked", "last used", "suspended"].iter().all(|told| shown.contains(told)),
-        "{shown}"
+        ["leaked", "last used", "suspended"].iter().all(|expected| output.contains(expected)),
+        "{output}"
     );
     fixture.run("key destroy orders", 2).await;
     assert_eq!(state("key destroy orders --force").await, "destruction_scheduled");

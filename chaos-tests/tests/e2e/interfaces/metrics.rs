@@ -26,7 +26,7 @@ const INITIALLY_ABSENT: [&str; 6] = [
 type MetricDescription = (String, BTreeSet<String>, String);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_serves_what_the_manual_describes() {
+async fn exported_metrics_match_the_manual() {
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let leader = cluster.leader().await;
     await_metric(&cluster, leader, "strongroom_survives_nodes", Some(1)).await;
@@ -35,9 +35,9 @@ async fn a_node_serves_what_the_manual_describes() {
     let mut seen = BTreeSet::from(INITIALLY_ABSENT.map(str::to_owned));
     for node in 0..cluster.nodes.len() {
         let page = metrics(&cluster, node).await.expect("the request succeeds");
-        for (name, about) in served(&page) {
+        for (name, description) in served(&page) {
             assert_eq!(
-                Some(&about),
+                Some(&description),
                 manual.get(&name),
                 "{name} as served, and in docs/reference/metrics.md"
             );
@@ -77,13 +77,13 @@ async fn the_leader_shows_a_lost_node_and_its_return() {
 }
 
 async fn await_metric(cluster: &DevCluster, node: usize, name: &str, value: Option<u64>) {
-    let give_up = Instant::now() + METRIC_TIMEOUT;
+    let deadline = Instant::now() + METRIC_TIMEOUT;
     loop {
-        let shown = metric(cluster, node, name).await;
-        if shown == value {
+        let actual = metric(cluster, node, name).await;
+        if actual == value {
             return;
         }
-        assert!(Instant::now() < give_up, "{name} is {shown:?} and not {value:?}");
+        assert!(Instant::now() < deadline, "{name} is {actual:?} and not {value:?}");
         sleep(Duration::from_millis(200)).await;
     }
 }
@@ -106,21 +106,22 @@ fn served(page: &str) -> BTreeMap<String, MetricDescription> {
     let mut served = BTreeMap::<String, MetricDescription>::new();
     let mut name = "";
     for line in page.lines() {
-        if let Some((of, text)) = line.strip_prefix("# HELP ").and_then(|line| line.split_once(' '))
+        if let Some((metric_name, text)) =
+            line.strip_prefix("# HELP ").and_then(|line| line.split_once(' '))
         {
-            name = of;
+            name = metric_name;
             served.entry(name.to_owned()).or_default().2.push_str(text);
-        } else if let Some((of, kind)) =
+        } else if let Some((metric_name, kind)) =
             line.strip_prefix("# TYPE ").and_then(|line| line.split_once(' '))
         {
-            assert_eq!(of, name, "each metric has a text");
+            assert_eq!(metric_name, name, "each metric has a text");
             served.entry(name.to_owned()).or_default().0.push_str(kind);
         } else if let Some((labels, _)) =
             line.split_once('{').and_then(|(_, labels)| labels.rsplit_once('}'))
         {
             let labels = labels.split("\",").filter_map(|label| Some(label.split_once('=')?.0));
-            let about = served.entry(name.to_owned()).or_default();
-            about.1.extend(labels.filter(|label| *label != "le").map(str::to_owned));
+            let description = served.entry(name.to_owned()).or_default();
+            description.1.extend(labels.filter(|label| *label != "le").map(str::to_owned));
         }
     }
     served

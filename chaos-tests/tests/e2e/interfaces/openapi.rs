@@ -21,13 +21,13 @@ async fn a_generated_python_client_works() {
     let python = tool("STRONGROOM_PYTHON");
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
-    let tour = ToolWorkspace::new(&cluster, "python").await;
+    let workspace = ToolWorkspace::new(&cluster, "python").await;
     let generate = ["-m", "openapi_python_client", "generate", "--path", "openapi.json"];
     let into = ["--meta", "none", "--output-path", "strongroom_client"];
     // Fail on generator warnings, which mean that part of the document was skipped.
     let strictly = ["--config", "config.yml", "--fail-on-warning"];
-    tour.run(&python, &[&generate[..], &into, &strictly].concat()).await;
-    tour.run(&python, &["tour.py"]).await;
+    workspace.run(&python, &[&generate[..], &into, &strictly].concat()).await;
+    workspace.run(&python, &["tour.py"]).await;
     figure("Python client (openapi-python-client): tours made", 1);
 }
 
@@ -37,23 +37,23 @@ async fn generated_typescript_and_go_clients_work() {
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
 
-    let tour = ToolWorkspace::new(&cluster, "typescript").await;
-    symlink(&modules, tour.path().join("node_modules")).expect("a link");
+    let workspace = ToolWorkspace::new(&cluster, "typescript").await;
+    symlink(&modules, workspace.path().join("node_modules")).expect("a link");
     let program = |name: &str| modules.join(".bin").join(name);
-    tour.run(program("openapi-typescript"), &["openapi.json", "-o", "strongroom.d.ts"]).await;
-    tour.run(program("tsc"), &[]).await;
-    tour.run("node", &["built/tour.js"]).await;
+    workspace.run(program("openapi-typescript"), &["openapi.json", "-o", "strongroom.d.ts"]).await;
+    workspace.run(program("tsc"), &[]).await;
+    workspace.run("node", &["built/tour.js"]).await;
     figure("TypeScript client (openapi-typescript): tours made", 1);
 
-    let tour = ToolWorkspace::new(&cluster, "go").await.with_env("GOTOOLCHAIN", "local");
+    let workspace = ToolWorkspace::new(&cluster, "go").await.with_env("GOTOOLCHAIN", "local");
     let generator = generator.display().to_string();
     let generate = ["-jar", &generator, "generate", "-i", "openapi.json", "-g", "go"];
     // Go enum constants share one namespace, so prefix them with their type's name.
     let options = "packageName=strongroom,withGoMod=false,enumClassPrefix=true";
     let only = "models,apis,supportingFiles,apiTests=false,modelTests=false";
     let into = ["-o", "strongroom", "--additional-properties", options, "--global-property", only];
-    tour.run("java", &[&generate[..], &into].concat()).await;
-    tour.run("go", &["run", "."]).await;
+    workspace.run("java", &[&generate[..], &into].concat()).await;
+    workspace.run("go", &["run", "."]).await;
     figure("Go client (openapi-generator): tours made", 1);
 }
 
@@ -72,7 +72,7 @@ async fn schemathesis_finds_the_document_true() {
 
     // Schemathesis also sends each request with a bad credential and expects 401, so turn off login
     // throttling.
-    cluster.lift_failure_limit(0).await;
+    cluster.disable_login_throttling(0).await;
     cluster.permit_export(&cluster.token).await;
     let signed = run_signed_operations(&mut cluster).await;
     let spare = cluster.nodes.last().expect("the node joined").id;
@@ -80,8 +80,8 @@ async fn schemathesis_finds_the_document_true() {
         .await
         .with_env("TOUR_DOCUMENT", "openapi.json");
     let walk = walk.with_env("TOUR_SPARE_NODE", spare.to_string());
-    let told = walk.run(&python, &["walk.py"]).await;
-    let (_, walked) = told.trim().rsplit_once("= ").expect("the output ends with a count");
+    let output = walk.run(&python, &["walk.py"]).await;
+    let (_, walked) = output.trim().rsplit_once("= ").expect("the output ends with a count");
     let walked: usize = walked.parse().expect("a number");
     figure("operations answered 2xx", walked + signed);
 
@@ -89,21 +89,21 @@ async fn schemathesis_finds_the_document_true() {
     cluster.permit_export(&own).await;
     let tokens = cluster.client().all_tokens().await.expect("the tokens");
     let ids: Vec<_> = tokens.iter().map(|token| &*token.id).collect();
-    let judge = ToolWorkspace::new(&cluster, "schemathesis")
+    let fuzzer = ToolWorkspace::new(&cluster, "schemathesis")
         .await
         .with_env("TOUR_OWN_TOKENS", ids.join(","));
     let bindings: Vec<_> = tokens.iter().flat_map(|it| &it.bindings).map(|it| &*it.id).collect();
-    let judge = judge.with_env("TOUR_OWN_BINDINGS", bindings.join(","));
-    let judge = judge.with_env("TOUR_QUORUM", quorum.join(","));
+    let fuzzer = fuzzer.with_env("TOUR_OWN_BINDINGS", bindings.join(","));
+    let fuzzer = fuzzer.with_env("TOUR_QUORUM", quorum.join(","));
     let (address, ca) = (address(&cluster), cluster.ca.display().to_string());
     let (header, examples) = (format!("Authorization: Bearer {own}"), size("TOURS_EXAMPLES", 5));
     let run = ["--config-file", "judge.toml", "--no-color", "run", "openapi.json"];
-    let ask = ["--url", &address, "--tls-verify", &ca, "-H", &header, "--request-retries", "3"];
+    let target = ["--url", &address, "--tls-verify", &ca, "-H", &header, "--request-retries", "3"];
     let examples = examples.to_string();
     let seed = size("CHAOS_SEED", 1).to_string();
     let options = ["--max-examples", &examples, "--generation-database", "none", "--seed", &seed];
-    let told = judge.run(&schemathesis, &[&run[..], &ask, &options].concat()).await;
-    let generated = told.lines().find_map(|line| {
+    let output = fuzzer.run(&schemathesis, &[&run[..], &target, &options].concat()).await;
+    let generated = output.lines().find_map(|line| {
         let (number, _) = line.trim().split_once(" generated")?;
         number.replace(',', "").parse::<u64>().ok()
     });
@@ -115,13 +115,13 @@ async fn schemathesis_finds_the_document_true() {
 /// number. This adds a fourth node.
 async fn run_signed_operations(cluster: &mut DevCluster) -> usize {
     let key = cluster.operator_key.display().to_string();
-    let newcomer = cluster.start_joining_node("n4").await;
+    let new_node = cluster.start_joining_node("n4").await;
     let token = join_token(cluster, &["--name", "n4"]).await;
-    let (joined, ()) = tokio::join!(newcomer.join(cluster, &token), approve(cluster, "n4"));
+    let (joined, ()) = tokio::join!(new_node.join(cluster, &token), approve(cluster, "n4"));
     assert!(joined.status.success(), "{}", output_text(&joined));
     let members = cluster.status().await.nodes;
     let id = members.iter().find(|node| node.name == "n4").expect("the node joined").id;
-    newcomer.add_to_cluster(cluster, id);
+    new_node.add_to_cluster(cluster, id);
 
     // `--auto-approve` exercises the `grant_joins` operation.
     join_token(cluster, &["--name", "n5", "--auto-approve", "--operator-key", &key]).await;
@@ -171,13 +171,13 @@ async fn token(cluster: &DevCluster, roles: &[TokenRole]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_example_of_the_document_is_refused_for_its_form() {
+async fn every_documented_example_is_well_formed() {
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     cluster.permit_export(&cluster.token).await;
     let (client, examples) = (cluster.direct(0), examples(&document(&cluster).await));
     figure("examples asked", examples.len());
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for (request, id) in examples {
         if id.starts_with("tail_audit") {
             // The audit tail is an endless stream, so only check that it starts.
@@ -187,11 +187,11 @@ async fn no_example_of_the_document_is_refused_for_its_form() {
                 // The login example uses a made-up credential, so 401 is expected there.
                 || (problem.code == Code::Unauthenticated && id != "login");
             if is_wrong {
-                wrong.push(format!("{id}: {problem:?}"));
+                failures.push(format!("{id}: {problem:?}"));
             }
         }
     }
-    assert!(wrong.is_empty(), "examples that do not work:\n  {}", wrong.join("\n  "));
+    assert!(failures.is_empty(), "examples that do not work:\n  {}", failures.join("\n  "));
 }
 
 /// Builds a request from each operation's examples, paired with the operation id. Uses `dry_run`

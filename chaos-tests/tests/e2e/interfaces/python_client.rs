@@ -16,8 +16,8 @@ async fn the_python_client_passes_its_tests() {
     tests.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../clients/python"));
     tests.env("STRONGROOM_DEV", cluster.folder().join("data")).env("STRONGROOM_BIN", binary());
     let output = tests.output().expect("the process runs");
-    let said = output_text(&output);
-    println!("{said}");
+    let printed = output_text(&output);
+    println!("{printed}");
     assert!(output.status.success(), "pytest ended with {}", output.status);
-    assert!(said.contains(" passed") && !said.contains(" skipped"), "a test was left out");
+    assert!(printed.contains(" passed") && !printed.contains(" skipped"), "a test was left out");
 }

@@ -28,8 +28,8 @@ async fn ciphertexts_of_the_api_move_to_new_versions_and_keys() {
             aad: b"row".to_vec().into(),
             ..Encrypt::default()
         };
-        let made = client.encrypt("old", &item).await.expect("encrypted");
-        lines.extend([made.ciphertext.to_string(), " \r\n".to_owned()]);
+        let created = client.encrypt("old", &item).await.expect("encrypted");
+        lines.extend([created.ciphertext.to_string(), " \r\n".to_owned()]);
     }
     client.rotate_key("old").await.expect("rotated");
     let file = cluster.folder().join("ciphertexts");
@@ -47,8 +47,8 @@ async fn ciphertexts_of_the_api_move_to_new_versions_and_keys() {
     for (number, line) in (0_u8..).zip(printed.lines()) {
         let ciphertext = wire::Bytes64::parse(line).expect("base64");
         let item = Decrypt { ciphertext, aad: Vec::new().into(), ..Decrypt::default() };
-        let opened = client.decrypt("new", &item).await.expect("decrypted").plaintext;
-        opened.expose(|plaintext| assert_eq!(plaintext, [number]));
+        let decrypted = client.decrypt("new", &item).await.expect("decrypted").plaintext;
+        decrypted.expose(|plaintext| assert_eq!(plaintext, [number]));
     }
     assert_eq!(printed.lines().count(), 3);
 
@@ -57,17 +57,18 @@ async fn ciphertexts_of_the_api_move_to_new_versions_and_keys() {
     assert_eq!((other.status.code(), other.stdout.len()), (Some(2), 0), "{}", output_text(&other));
     assert!(output_text(&other).contains("line 3, 4, 5"), "{}", output_text(&other));
 
-    let made =
+    let created =
         run_json(&cluster, &["data-key", "--key", "new", "--bits", "128", "--aad", "x"]).await;
-    let bytes =
-        |field: &str| wire::Bytes64::parse(made[field].as_str().expect("text")).expect("base64").0;
+    let bytes = |field: &str| {
+        wire::Bytes64::parse(created[field].as_str().expect("text")).expect("base64").0
+    };
     let item = Decrypt {
         ciphertext: bytes("ciphertext").into(),
         aad: b"x".to_vec().into(),
         ..Decrypt::default()
     };
-    let opened = client.decrypt("new", &item).await.expect("decrypted").plaintext;
-    opened.expose(|plaintext| assert_eq!(plaintext, bytes("plaintext")));
+    let decrypted = client.decrypt("new", &item).await.expect("decrypted").plaintext;
+    decrypted.expose(|plaintext| assert_eq!(plaintext, bytes("plaintext")));
     assert_eq!(bytes("plaintext").len(), 16);
     let wrapped = run_json(&cluster, &["data-key", "--key", "new", "--wrapped-only"]).await;
     assert!(wrapped["ciphertext"].is_string() && wrapped["plaintext"].is_null());
@@ -77,13 +78,13 @@ async fn ciphertexts_of_the_api_move_to_new_versions_and_keys() {
 async fn tokens_are_revoked_by_name_and_by_themselves() {
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
-    let says = async |arguments: &[&str]| output_text(&cluster.run_cli(arguments).await);
+    let cli_output = async |arguments: &[&str]| output_text(&cluster.run_cli(arguments).await);
 
-    let endless = says(&["token", "create", "ci"]).await;
+    let endless = cli_output(&["token", "create", "ci"]).await;
     assert!(endless.contains("--no-expiry") && endless.contains("--no-role"), "{endless}");
-    let meant = says(&["token", "create", "ci", "--no-expiry", "--no-role"]).await;
+    let meant = cli_output(&["token", "create", "ci", "--no-expiry", "--no-role"]).await;
     assert!(!meant.contains("warning"), "{meant}");
-    let listed = says(&["token", "list"]).await;
+    let listed = cli_output(&["token", "list"]).await;
     assert!(listed.contains("the bootstrap token has every role"), "{listed}");
     assert!(listed.contains("these tokens never expire: \"ci\", \"ci\""), "{listed}");
 
@@ -92,30 +93,31 @@ async fn tokens_are_revoked_by_name_and_by_themselves() {
     let id = output_text(&both)
         .lines()
         .find_map(|line| Some(line.trim().split_once(" of ")?.0.to_owned()));
-    says(&["token", "revoke", &id.expect("both are listed")]).await;
-    assert!(says(&["token", "revoke", "ci"]).await.contains("revoked"));
-    let nobody = cluster.run_cli(&["token", "revoke", "ci"]).await;
-    assert_eq!(nobody.status.code(), Some(2), "{}", output_text(&nobody));
+    cli_output(&["token", "revoke", &id.expect("both are listed")]).await;
+    assert!(cli_output(&["token", "revoke", "ci"]).await.contains("revoked"));
+    let unknown = cluster.run_cli(&["token", "revoke", "ci"]).await;
+    assert_eq!(unknown.status.code(), Some(2), "{}", output_text(&unknown));
 
     // Even an unprivileged token can revoke itself, but it cannot revoke another token.
     let client = cluster.client();
     let ttl = Some(Span::from_hours(1));
     for roles in [vec![], vec![TokenRole::User]] {
         let new = CreateToken { name: "leaving".into(), ttl, roles, ..CreateToken::default() };
-        let made = client.create_token(&new).await.expect("created");
+        let created = client.create_token(&new).await.expect("created");
         let other = client.create_token(&new).await.expect("created");
         let mut leave = cluster.cli_command(&["token", "revoke", "--self"]);
-        let bearer = format!("Bearer {}", made.token);
+        let bearer = format!("Bearer {}", created.token);
         let own = client.with_header("Authorization", &bearer).expect("a header");
-        let refused = own.revoke_token(&other.id).await.expect_err("the token is not the caller's");
-        assert_eq!(refused.code(), Some(wire::Code::Forbidden));
-        let left = run(leave.env("STRONGROOM_TOKEN", &made.token)).await;
+        let rejected =
+            own.revoke_token(&other.id).await.expect_err("the token is not the caller's");
+        assert_eq!(rejected.code(), Some(wire::Code::Forbidden));
+        let left = run(leave.env("STRONGROOM_TOKEN", &created.token)).await;
         assert!(left.status.success(), "{}", output_text(&left));
-        let gone = own.revoke_token(&made.id).await.expect_err("it is revoked");
+        let gone = own.revoke_token(&created.id).await.expect_err("it is revoked");
         assert_eq!(gone.code(), Some(wire::Code::Unauthenticated));
     }
 
-    let last = says(&["token", "revoke", "bootstrap"]).await;
+    let last = cli_output(&["token", "revoke", "bootstrap"]).await;
     assert!(last.contains("the last token that can make others"), "{last}");
     assert!(last.contains("revoked"), "a script is not asked: {last}");
 }

@@ -43,7 +43,7 @@ async fn nothing_released_is_gone() {
     current.insert("problems.txt", problems());
     current.insert("words.txt", enum_values());
 
-    let mut missed = Vec::new();
+    let mut breaking = Vec::new();
     let mut lines = 0;
     for (name, current) in &current {
         if std::env::var("CHAOS_SURFACE").is_ok_and(|mode| mode == "extend") {
@@ -52,27 +52,27 @@ async fn nothing_released_is_gone() {
         let released = list(name);
         assert!(!released.is_empty(), "{name} is empty");
         lines += released.values().map(|lines| lines.len() + 1).sum::<usize>();
-        missed.extend(
+        breaking.extend(
             surface::breaking_changes(&released, current)
                 .into_iter()
                 .map(|it| format!("{name}: {it}")),
         );
     }
-    missed
+    breaking
         .extend(exit_codes(&cluster, &binary()).into_iter().map(|it| format!("exit codes: {it}")));
-    missed.extend(configuration(&binary()).into_iter().map(|it| format!("configuration: {it}")));
+    breaking.extend(configuration(&binary()).into_iter().map(|it| format!("configuration: {it}")));
     figure("released lines held", lines);
-    assert!(missed.is_empty(), "breaking changes since a release:\n  {}", missed.join("\n  "));
+    assert!(breaking.is_empty(), "breaking changes since a release:\n  {}", breaking.join("\n  "));
 }
 
 /// Adds new entries from `current` to the list file `name`, keeping its header comment.
 fn extend(name: &str, current: &SurfaceList) {
     let path = folder().join(name);
     let text = fs::read_to_string(&path).unwrap_or_default();
-    let remarks = text.lines().take_while(|line| line.starts_with('#'));
-    let remarks: String = remarks.flat_map(|line| [line, "\n"]).collect();
+    let header = text.lines().take_while(|line| line.starts_with('#'));
+    let header: String = header.flat_map(|line| [line, "\n"]).collect();
     let all = surface::merge(&list(name), current);
-    fs::write(path, remarks + &surface::print(&all)).expect("written");
+    fs::write(path, header + &surface::print(&all)).expect("written");
 }
 
 /// Checks that the recorded lists cover the whole public interface of the newest release's binary.
@@ -80,12 +80,16 @@ fn extend(name: &str, current: &SurfaceList) {
 async fn the_lists_hold_all_that_was_released() {
     let program = Release::NEWEST.program();
     let cluster = DevCluster::start_release(&ReleaseOptions::new(&program)).await;
-    for (name, shown) in extract_surface(&cluster, &program).await {
-        let lacks = surface::breaking_changes(&shown, &list(name)).join("\n  ");
+    for (name, actual) in extract_surface(&cluster, &program).await {
+        let lacks = surface::breaking_changes(&actual, &list(name)).join("\n  ");
         assert!(lacks.is_empty(), "{name} does not hold what was released:\n  {lacks}");
     }
-    let wrong = [exit_codes(&cluster, &program), configuration(&program)].concat();
-    assert!(wrong.is_empty(), "the released program does otherwise:\n  {}", wrong.join("\n  "));
+    let failures = [exit_codes(&cluster, &program), configuration(&program)].concat();
+    assert!(
+        failures.is_empty(),
+        "the released program does otherwise:\n  {}",
+        failures.join("\n  ")
+    );
 }
 
 async fn extract_surface(cluster: &DevCluster, program: &Path) -> Surface {
@@ -113,19 +117,19 @@ async fn metrics(cluster: &DevCluster, program: &Path) -> SurfaceList {
     follower.encrypt("measured", &item).await.expect("forwarding succeeds");
     cluster.client().snapshot().await.expect("a snapshot");
 
-    let mut shown = SurfaceList::new();
+    let mut actual = SurfaceList::new();
     for node in 0..cluster.nodes.len() {
         let text = support::metrics(cluster, node).await.expect("the node responds");
-        surface::metrics(&text, &mut shown);
+        surface::metrics(&text, &mut actual);
     }
     let program = fs::read(program).expect("it is a file");
     let program = String::from_utf8_lossy(&program);
     for (name, lines) in list("metrics.txt") {
-        if !shown.contains_key(&name) && program.contains(&name) {
-            shown.insert(name, lines);
+        if !actual.contains_key(&name) && program.contains(&name) {
+            actual.insert(name, lines);
         }
     }
-    shown
+    actual
 }
 
 /// Lists every API error code with its HTTP status.
@@ -162,30 +166,30 @@ fn exit_codes(cluster: &DevCluster, program: &Path) -> Vec<String> {
     let nobody = nobody.local_addr().expect("the listener is bound").to_string();
     let config = cluster.nodes[0].config.display().to_string();
     let scratch = tempfile::tempdir().expect("a folder");
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for (code, commands) in list("exit-codes.txt") {
         let expected: i32 = code.parse().expect("a heading is an exit code");
         for command in commands {
-            let typed = command.replace("{nobody}", &nobody).replace("{config}", &config);
-            let mut words: Vec<&str> = typed.split_whitespace().collect();
+            let script = command.replace("{nobody}", &nobody).replace("{config}", &config);
+            let mut args: Vec<&str> = script.split_whitespace().collect();
             let mut run = Command::new(program);
             run.env("STRONGROOM_ADDR", &cluster.nodes[0].address);
             run.env("STRONGROOM_CACERT", &cluster.ca).env("STRONGROOM_TOKEN", &cluster.token);
-            while let Some((name, value)) = words[0].split_once('=') {
+            while let Some((name, value)) = args[0].split_once('=') {
                 run.env(name, value);
-                words.remove(0);
+                args.remove(0);
             }
-            let output = run.args(words).current_dir(&scratch).output().expect("the process runs");
+            let output = run.args(args).current_dir(&scratch).output().expect("the process runs");
             if output.status.code() != Some(expected) {
                 let ended = output.status;
-                wrong.push(format!(
+                failures.push(format!(
                     "`{command}` ends with {ended}, not {expected}: {}",
                     output_text(&output)
                 ));
             }
         }
     }
-    wrong
+    failures
 }
 
 /// Tries each setting in `configuration.txt` and reports those that the binary rejects.
@@ -202,8 +206,8 @@ fn configuration(program: &Path) -> Vec<String> {
             health.args(["health", "--config"]).arg(&file).output().expect("the process runs");
         // An error about `admin.sock` means that the configuration parsed and the command went on
         // to contact the server.
-        let said = output_text(&output);
-        if said.contains("admin.sock") { Ok(()) } else { Err(said) }
+        let printed = output_text(&output);
+        if printed.contains("admin.sock") { Ok(()) } else { Err(printed) }
     };
     let text = fs::read_to_string(folder().join("configuration.txt")).expect("the file exists");
     let groups = groups(&text, &scratch.path().display().to_string());
@@ -213,20 +217,20 @@ fn configuration(program: &Path) -> Vec<String> {
         let group = groups.iter().find(|(name, _)| name == section).expect("it is required");
         base.insert(section, render_section(group, None));
     }
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for group in &groups {
         for line in &group.1 {
             let mut sections = base.clone();
             sections.insert(&group.0, render_section(group, Some(line)));
-            if let Err(why) = read(&sections) {
-                wrong.push(format!("{} {line}: {}", group.0, why.trim()));
+            if let Err(error) = read(&sections) {
+                failures.push(format!("{} {line}: {}", group.0, error.trim()));
             }
         }
     }
     let mut unknown = base.clone();
     unknown.insert("[log]", "[log]\nno_such_key = 1\n".into());
     assert!(read(&unknown).is_err(), "an unknown setting must be rejected");
-    wrong
+    failures
 }
 
 /// Parses `configuration.txt` into section headers and their lines, in file order.

@@ -29,9 +29,9 @@ async fn other_implementations_agree_both_ways() {
     check.env("STRONGROOM_ADDR", address(&cluster)).env("STRONGROOM_CACERT", &cluster.ca);
     let output =
         run_within(CROSSCHECK_TIMEOUT, check.env("STRONGROOM_TOKEN", &cluster.token)).await;
-    let said = output_text(&output);
-    assert!(output.status.success(), "{said}");
-    let count = said.lines().find_map(|line| line.strip_prefix("comparisons = "));
+    let printed = output_text(&output);
+    assert!(output.status.success(), "{printed}");
+    let count = printed.lines().find_map(|line| line.strip_prefix("comparisons = "));
     let count: u64 = count.expect("the output has a count").parse().expect("a number");
     figure("comparisons with other implementations", count);
 }

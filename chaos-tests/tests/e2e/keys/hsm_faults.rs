@@ -31,14 +31,14 @@ async fn slots_fail_and_heal() {
         scenario.the_leaders_token_goes_away().await;
         scenario.all_tokens_go_away().await;
         scenario.the_device_is_slow().await;
-        scenario.calls_never_come_back().await;
+        scenario.hsm_calls_hang().await;
         scenario.sessions_are_closed_and_run_out().await;
         scenario.the_pin_is_rotated().await;
     }
-    for (what, mut times) in std::mem::take(&mut scenario.times) {
+    for (description, mut times) in std::mem::take(&mut scenario.times) {
         times.sort_unstable();
-        let (middle, most) = (times[times.len() / 2], times[times.len() - 1]);
-        figure(what, format!("median {middle} ms, most {most} ms, of {}", times.len()));
+        let (median, max) = (times[times.len() / 2], times[times.len() - 1]);
+        figure(description, format!("median {median} ms, most {max} ms, of {}", times.len()));
     }
     figure("keys made and used in the slots meanwhile", scenario.keys);
 }
@@ -55,8 +55,8 @@ struct HsmScenario {
 impl HsmScenario {
     /// Starts a cluster with a fault-injecting PKCS#11 shim in front of each node's HSM.
     async fn begin() -> Self {
-        let plan = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() };
-        let mut cluster = DevCluster::start(&plan).await;
+        let options = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() };
+        let mut cluster = DevCluster::start(&options).await;
         let quirks = cluster.nodes.iter().map(|node| Quirks::install(&node.config)).collect();
         for node in 0..cluster.nodes.len() {
             cluster.kill(node);
@@ -64,7 +64,7 @@ impl HsmScenario {
         }
         let client = cluster.client().with_deadline(Duration::from_secs(8));
         let mut scenario = Self { cluster, client, quirks, keys: 0, closed: 0, times: [].into() };
-        scenario.until_used().await;
+        scenario.await_keys_usable().await;
         scenario
     }
 
@@ -82,9 +82,9 @@ impl HsmScenario {
         let leader = self.cluster.leader().await;
         let start = Instant::now();
         self.remove_token(leader);
-        self.until_another_serves(leader).await;
-        let took = self.record_time("token away on the leader, until another serves", start);
-        assert!(took <= FAILOVER_LIMIT, "{took:?}");
+        self.await_failover(leader).await;
+        let elapsed = self.record_time("token away on the leader, until another serves", start);
+        assert!(elapsed <= FAILOVER_LIMIT, "{elapsed:?}");
         let status = self.cluster.status().await;
         let seen = status.nodes.iter().find(|node| node.id == self.cluster.nodes[leader].id);
         let hsm = seen.and_then(|node| node.hsm.as_ref()).expect("the HSM status is reported");
@@ -92,30 +92,31 @@ impl HsmScenario {
 
         let start = Instant::now();
         self.restore_token(leader);
-        self.until_healthy(leader).await;
-        let took = self.record_time("token put back, until its slot is healthy", start);
-        assert!(took <= RECOVERY_LIMIT, "{took:?}");
+        self.await_healthy(leader).await;
+        let elapsed = self.record_time("token put back, until its slot is healthy", start);
+        assert!(elapsed <= RECOVERY_LIMIT, "{elapsed:?}");
         self.cluster.make_leader(leader).await;
-        self.until_used().await;
+        self.await_keys_usable().await;
     }
 
     async fn all_tokens_go_away(&mut self) {
         self.open_peer_connections().await;
-        let (kept, spare) = (self.make_key().await.expect("created"), self.make_key().await);
+        let (enabled_key, spare) =
+            (self.create_key().await.expect("created"), self.create_key().await);
         let spare = spare.expect("created");
         let start = Instant::now();
         for node in self.cluster.alive() {
             self.remove_token(node);
         }
-        let caretaker = self.until_role(Role::Caretaker).await;
+        let caretaker = self.await_role(Role::Caretaker).await;
         self.record_time("all tokens away, until a caretaker leads", start);
 
-        self.client.key(&kept).await.expect("a caretaker answers reads");
+        self.client.key(&enabled_key).await.expect("a caretaker answers reads");
         self.client.disable_key(&spare).await.expect("a caretaker revokes");
         let disabled = self.client.key(&spare).await.expect("it reads what it wrote");
         assert_eq!(disabled.name, spare);
-        let refused = self.use_key(&kept).await.expect_err("no HSM is available");
-        assert_eq!(refused.code(), Some(Code::HsmUnavailable), "{refused}");
+        let rejected = self.use_key(&enabled_key).await.expect_err("no HSM is available");
+        assert_eq!(rejected.code(), Some(Code::HsmUnavailable), "{rejected}");
         // Poll for the metric, because a periodic task updates it some time after the node's role
         // changes.
         eventually("the gauge shows the caretaker", async || {
@@ -127,13 +128,13 @@ impl HsmScenario {
         for node in self.cluster.alive() {
             self.restore_token(node);
         }
-        self.until_used().await;
+        self.await_keys_usable().await;
         self.record_time("all tokens put back, until keys can be used", start);
-        self.use_key(&kept).await.expect("it was not disabled");
-        let refused = self.use_key(&spare).await.expect_err("it was disabled");
-        assert_eq!(refused.code(), Some(Code::WrongState), "{refused}");
+        self.use_key(&enabled_key).await.expect("it was not disabled");
+        let rejected = self.use_key(&spare).await.expect_err("it was disabled");
+        assert_eq!(rejected.code(), Some(Code::WrongState), "{rejected}");
         for node in self.cluster.alive() {
-            self.until_healthy(node).await;
+            self.await_healthy(node).await;
         }
     }
 
@@ -142,32 +143,32 @@ impl HsmScenario {
         self.quirks[leader].set("slow=200");
         for _ in 0..3 {
             let start = Instant::now();
-            self.make_and_use().await.expect("a slow HSM still works");
+            self.create_and_encrypt().await.expect("a slow HSM still works");
             self.record_time("a key made and used, at 200 ms a call", start);
         }
         assert_eq!(self.cluster.leader().await, leader, "a slow HSM must not cause a failover");
         self.quirks[leader].set("");
     }
 
-    async fn calls_never_come_back(&mut self) {
+    async fn hsm_calls_hang(&mut self) {
         let leader = self.cluster.leader().await;
         self.quirks[leader].set("hang=1");
         let mut failed = 0;
         for _ in 0..20 {
-            failed += usize::from(self.make_and_use().await.is_err());
+            failed += usize::from(self.create_and_encrypt().await.is_err());
         }
         assert!(failed <= 1, "one call hangs, and {failed} callers saw it");
         assert_eq!(self.cluster.leader().await, leader, "one worker is lost, and replaced");
 
         let start = Instant::now();
         self.quirks[leader].set("hang=1000000");
-        self.until_another_serves(leader).await;
+        self.await_failover(leader).await;
         self.record_time("every call of the leader's device hangs, until another serves", start);
         let start = Instant::now();
         self.quirks[leader].set("");
-        self.until_healthy(leader).await;
-        let took = self.record_time("the calls come back, until the slot is healthy", start);
-        assert!(took <= RECOVERY_LIMIT, "{took:?}");
+        self.await_healthy(leader).await;
+        let elapsed = self.record_time("the calls come back, until the slot is healthy", start);
+        assert!(elapsed <= RECOVERY_LIMIT, "{elapsed:?}");
     }
 
     async fn sessions_are_closed_and_run_out(&mut self) {
@@ -176,7 +177,7 @@ impl HsmScenario {
             self.closed += 1;
             self.quirks[leader].set(&format!("close={} {quirks}", self.closed));
             for _ in 0..4 {
-                self.make_and_use().await.expect("other sessions are opened");
+                self.create_and_encrypt().await.expect("other sessions are opened");
             }
         }
         assert_eq!(self.cluster.leader().await, leader);
@@ -196,21 +197,21 @@ impl HsmScenario {
         // Inject an HSM error to end the session opened with the old PIN, forcing a new login.
         let start = Instant::now();
         self.quirks[leader].set("fail=48");
-        self.until_state(leader, HsmState::Unhealthy).await;
+        self.await_hsm_state(leader, HsmState::Unhealthy).await;
         self.quirks[leader].set("");
-        self.until_healthy(leader).await;
+        self.await_healthy(leader).await;
         self.record_time("a fault after the PIN was rotated, until the slot is healthy", start);
         let logins = self.quirks[leader].logins().split_off(before);
-        let refused = logins.iter().filter(|login| **login != "login 0").count();
-        assert!(refused <= 1, "the old PIN is tried once at most: {logins:?}");
-        self.until_used().await;
+        let rejected = logins.iter().filter(|login| **login != "login 0").count();
+        assert!(rejected <= 1, "the old PIN is tried once at most: {logins:?}");
+        self.await_keys_usable().await;
     }
 
-    fn record_time(&mut self, what: &'static str, since: Instant) -> Duration {
-        let took = since.elapsed();
-        println!("{what}: {took:?}");
-        self.times.entry(what).or_default().push(took.as_millis());
-        took
+    fn record_time(&mut self, description: &'static str, since: Instant) -> Duration {
+        let elapsed = since.elapsed();
+        println!("{description}: {elapsed:?}");
+        self.times.entry(description).or_default().push(elapsed.as_millis());
+        elapsed
     }
 
     fn tokens(&self, node: usize) -> PathBuf {
@@ -219,15 +220,15 @@ impl HsmScenario {
 
     fn remove_token(&self, node: usize) {
         let tokens = self.tokens(node);
-        fs::rename(&tokens, away(&tokens)).expect("the file exists");
+        fs::rename(&tokens, moved_path(&tokens)).expect("the file exists");
     }
 
     fn restore_token(&self, node: usize) {
         let tokens = self.tokens(node);
-        fs::rename(away(&tokens), &tokens).expect("the token was moved");
+        fs::rename(moved_path(&tokens), &tokens).expect("the token was moved");
     }
 
-    async fn make_key(&mut self) -> Result<String, Error> {
+    async fn create_key(&mut self) -> Result<String, Error> {
         self.keys += 1;
         let name = format!("key-{}", self.keys);
         self.client.create_key(&CreateKey { name: name.clone(), ..CreateKey::default() }).await?;
@@ -245,56 +246,56 @@ impl HsmScenario {
 
     /// Creates a key and encrypts with it. A new key is not cached, so the HSM must both wrap and
     /// unwrap it.
-    async fn make_and_use(&mut self) -> Result<(), Error> {
-        let name = self.make_key().await?;
+    async fn create_and_encrypt(&mut self) -> Result<(), Error> {
+        let name = self.create_key().await?;
         self.use_key(&name).await
     }
 
-    async fn until_used(&mut self) {
-        let give_up = Instant::now() + WAIT_TIMEOUT;
-        while let Err(error) = self.make_and_use().await {
-            assert!(Instant::now() < give_up, "no key can be used: {error}");
+    async fn await_keys_usable(&mut self) {
+        let deadline = Instant::now() + WAIT_TIMEOUT;
+        while let Err(error) = self.create_and_encrypt().await {
+            assert!(Instant::now() < deadline, "no key can be used: {error}");
             sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn until_another_serves(&mut self, leader: usize) {
-        self.until_used().await;
+    async fn await_failover(&mut self, leader: usize) {
+        self.await_keys_usable().await;
         while self.cluster.leader().await == leader {
-            self.until_used().await;
+            self.await_keys_usable().await;
         }
     }
 
-    async fn until_healthy(&self, node: usize) {
-        self.until_state(node, HsmState::Healthy).await;
+    async fn await_healthy(&self, node: usize) {
+        self.await_hsm_state(node, HsmState::Healthy).await;
     }
 
-    async fn until_state(&self, node: usize, state: HsmState) {
-        let asked = self.cluster.direct(node).with_deadline(Duration::from_secs(1));
-        let give_up = Instant::now() + WAIT_TIMEOUT;
-        while asked.health().await.is_ok_and(|health| health.hsm.state != state) {
+    async fn await_hsm_state(&self, node: usize, state: HsmState) {
+        let client = self.cluster.direct(node).with_deadline(Duration::from_secs(1));
+        let deadline = Instant::now() + WAIT_TIMEOUT;
+        while client.health().await.is_ok_and(|health| health.hsm.state != state) {
             let name = &self.cluster.nodes[node].name;
-            assert!(Instant::now() < give_up, "the slot of {name} is not {state:?}");
+            assert!(Instant::now() < deadline, "the slot of {name} is not {state:?}");
             sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn until_role(&self, role: Role) -> usize {
-        let give_up = Instant::now() + WAIT_TIMEOUT;
+    async fn await_role(&self, role: Role) -> usize {
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             for node in self.cluster.alive() {
-                let asked = self.cluster.direct(node).with_deadline(Duration::from_secs(1));
-                if asked.health().await.is_ok_and(|health| health.role == Some(role)) {
+                let client = self.cluster.direct(node).with_deadline(Duration::from_secs(1));
+                if client.health().await.is_ok_and(|health| health.role == Some(role)) {
                     return node;
                 }
             }
-            assert!(Instant::now() < give_up, "no node has the role {role:?}");
+            assert!(Instant::now() < deadline, "no node has the role {role:?}");
             sleep(POLL_INTERVAL).await;
         }
     }
 }
 
-fn away(tokens: &Path) -> PathBuf {
+fn moved_path(tokens: &Path) -> PathBuf {
     tokens.with_extension("away")
 }
 

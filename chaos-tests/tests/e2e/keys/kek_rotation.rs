@@ -34,18 +34,18 @@ async fn a_rotation_under_load_fails_no_request() {
     if rate > 0 {
         set_rate(&cluster, rate).await;
     }
-    let uses = CryptoLoad::start(&cluster, clients(8));
+    let operations = CryptoLoad::start(&cluster, clients(8));
     // How long to measure baseline throughput. It must be long enough to exclude warm-up effects.
     let quiet_for = Duration::from_secs(size("CHAOS_QUIET_SECONDS", 2) as u64);
     sleep(quiet_for / 2).await;
 
-    let (mut quiet, mut busy) = (uses.during(sleep(quiet_for)).await, Throughput::default());
+    let (mut quiet, mut busy) = (operations.during(sleep(quiet_for)).await, Throughput::default());
     for rotation in 1..=rotations {
-        busy.add(uses.during(rotate(&cluster)).await);
+        busy.add(operations.during(rotate(&cluster)).await);
         println!("rotation {rotation} of {rotations} after {:.0} s of them", busy.seconds);
-        quiet.add(uses.during(sleep(quiet_for)).await);
+        quiet.add(operations.during(sleep(quiet_for)).await);
     }
-    let (done, failed) = uses.stop().await;
+    let (done, failed) = operations.stop().await;
     let status = cluster.status().await;
 
     figure("keys", keys);
@@ -91,26 +91,26 @@ async fn a_rotation_outlives_its_leader_at_every_moment() {
     // Slow down rewrapping, so that even a small rotation can be interrupted midway.
     set_rate(&cluster, size("CHAOS_REWRAP_RATE", 500)).await;
     let mut load = Load::changes(&cluster, clients(2), seed);
-    let began = Instant::now();
+    let started = Instant::now();
 
-    let mut met = BTreeMap::<(RotationPhase, &'static str), usize>::new();
+    let mut phases_hit = BTreeMap::<(RotationPhase, &'static str), usize>::new();
     for round in 0..rounds {
-        let moment = PHASES[round % PHASES.len()];
+        let phase = PHASES[round % PHASES.len()];
         let before = cluster.status().await.kek.epoch;
         let leader = cluster.leader().await;
-        let found = await_phase(&cluster, moment, before, &mut random).await;
+        let observed = await_phase(&cluster, phase, before, &mut random).await;
         cluster.kill(leader);
-        *met.entry((moment, found)).or_default() += 1;
+        *phases_hit.entry((phase, observed)).or_default() += 1;
         // The new leader resumes the rotation unprompted, and the killed node catches up after its
         // restart.
         let during = cluster.leader().await;
         cluster.restart(leader).await;
         let status = await_rotation(&cluster, before).await;
         println!(
-            "round {} of {rounds}: killed while {found}, node {during} went on, epoch {} after {} s",
+            "round {} of {rounds}: killed while {observed}, node {during} went on, epoch {} after {} s",
             round + 1,
             status.kek.epoch,
-            began.elapsed().as_secs()
+            started.elapsed().as_secs()
         );
     }
     load.stop().await;
@@ -120,15 +120,15 @@ async fn a_rotation_outlives_its_leader_at_every_moment() {
     let lost_before = unusable(&cluster, keys).await;
     figure("keys", keys);
     figure("leaders killed in the middle of a rotation", rounds);
-    for ((moment, found), count) in &met {
-        figure(&format!("killed for {moment:?}, found {found}"), count);
+    for ((phase, observed), count) in &phases_hit {
+        figure(&format!("killed for {phase:?}, found {observed}"), count);
     }
     figure("acknowledged and lost", lost + lost_before);
     figure(
         "blobs under another epoch than the active one",
         status.kek.total - status.kek.rewrapped,
     );
-    figure("time", format!("{} s", began.elapsed().as_secs()));
+    figure("time", format!("{} s", started.elapsed().as_secs()));
     check_history("kek-rotation", seed, &load.recorder.history());
     assert_eq!(lost + lost_before, 0, "acknowledged data must survive the rotations");
     let digests: Vec<_> =
@@ -142,26 +142,26 @@ async fn a_rotation_outlives_its_leader_at_every_moment() {
 /// observed state.
 async fn await_phase(
     cluster: &DevCluster,
-    moment: RotationPhase,
+    phase: RotationPhase,
     before: u32,
     random: &mut Random,
 ) -> &'static str {
     let client = cluster.client();
-    let asked = tokio::spawn(async move { client.rotate_kek().await.map(drop) });
-    if moment == RotationPhase::Distributing {
+    let request = tokio::spawn(async move { client.rotate_kek().await.map(drop) });
+    if phase == RotationPhase::Distributing {
         // Generating, distributing and committing a KEK takes only tens of milliseconds, so use a
         // random delay instead of polling.
         sleep(Duration::from_millis(random.within(1..40))).await;
-        return if asked.is_finished() { "distributed" } else { "being made" };
+        return if request.is_finished() { "distributed" } else { "being made" };
     }
-    let give_up = Instant::now() + ROTATION_TIMEOUT;
+    let deadline = Instant::now() + ROTATION_TIMEOUT;
     loop {
         let status = cluster.status().await;
         let last = status.kek.outgoing.iter().rfind(|one| one.epoch >= before);
         let active = status.kek.epoch > before;
         let left = last.map_or(0, |one| one.versions);
         let total = status.kek.total.max(1);
-        match moment {
+        match phase {
             RotationPhase::Distributing => unreachable!("handled above"),
             RotationPhase::Activating if active => return "just active",
             RotationPhase::Rewrapping if active && left > 0 && left * 3 <= total * 2 => {
@@ -172,15 +172,15 @@ async fn await_phase(
                 return "the last blobs are moved";
             }
             RotationPhase::Destroying if active && left == 0 => {
-                let held = last.is_some_and(|one| !one.held_by.is_empty());
-                return if held { "slots destroy it" } else { "destroyed" };
+                let is_in_an_hsm = last.is_some_and(|one| !one.held_by.is_empty());
+                return if is_in_an_hsm { "slots destroy it" } else { "destroyed" };
             }
             RotationPhase::Activating
             | RotationPhase::Rewrapping
             | RotationPhase::Retiring
             | RotationPhase::Destroying => {}
         }
-        assert!(Instant::now() < give_up, "no {moment:?}: {:?}", status.kek);
+        assert!(Instant::now() < deadline, "no {phase:?}: {:?}", status.kek);
         sleep(POLL_INTERVAL).await;
     }
 }
@@ -188,7 +188,7 @@ async fn await_phase(
 /// Waits until a KEK epoch newer than `before` is active, all keys are rewrapped under it, and
 /// every running node's HSM has destroyed the older KEKs.
 pub(crate) async fn await_rotation(cluster: &DevCluster, before: u32) -> ClusterStatus {
-    let give_up = Instant::now() + ROTATION_TIMEOUT;
+    let deadline = Instant::now() + ROTATION_TIMEOUT;
     let mut last = None;
     loop {
         if let Ok(status) = cluster.client().cluster().await {
@@ -209,7 +209,7 @@ pub(crate) async fn await_rotation(cluster: &DevCluster, before: u32) -> Cluster
             }
             last = Some(status.kek);
         }
-        assert!(Instant::now() < give_up, "the rotation does not end: {last:?}");
+        assert!(Instant::now() < deadline, "the rotation does not end: {last:?}");
         sleep(Duration::from_millis(50)).await;
     }
 }
@@ -278,17 +278,17 @@ where
 
 /// Encrypts and decrypts with the key, and checks the plaintext.
 async fn round_trip(client: &client::Client, key: &str) -> Result<(), String> {
-    let said = |error: client::Error| error.to_string();
+    let describe = |error: client::Error| error.to_string();
     let item = Encrypt {
         plaintext: b"plain".to_vec().into(),
         aad: Vec::new().into(),
         ..Encrypt::default()
     };
-    let made = client.encrypt(key, &item).await.map_err(said)?;
+    let encrypted = client.encrypt(key, &item).await.map_err(describe)?;
     let item =
-        Decrypt { ciphertext: made.ciphertext, aad: Vec::new().into(), ..Decrypt::default() };
-    let opened = client.decrypt(key, &item).await.map_err(said)?;
-    let same = opened.plaintext.expose(|bytes| bytes == b"plain");
+        Decrypt { ciphertext: encrypted.ciphertext, aad: Vec::new().into(), ..Decrypt::default() };
+    let decrypted = client.decrypt(key, &item).await.map_err(describe)?;
+    let same = decrypted.plaintext.expose(|bytes| bytes == b"plain");
     if same { Ok(()) } else { Err(format!("{key} decrypted to the wrong plaintext")) }
 }
 
@@ -299,18 +299,18 @@ fn float(count: usize) -> f64 {
 
 #[derive(Clone, Copy, Default)]
 struct Throughput {
-    uses: usize,
+    operations: usize,
     seconds: f64,
 }
 
 impl Throughput {
     fn add(&mut self, other: Self) {
-        self.uses += other.uses;
+        self.operations += other.operations;
         self.seconds += other.seconds;
     }
 
     fn rate(&self) -> f64 {
-        float(self.uses) / self.seconds
+        float(self.operations) / self.seconds
     }
 }
 
@@ -335,7 +335,7 @@ impl CryptoLoad {
                     key = (key + 1) % ACTIVE_KEYS;
                     match round_trip(&client, &name(key)).await {
                         Ok(()) => drop(done.fetch_add(2, Ordering::Relaxed)),
-                        Err(why) => failed.push(why),
+                        Err(error) => failed.push(error),
                     }
                 }
                 failed
@@ -344,11 +344,11 @@ impl CryptoLoad {
         Self { stop, done, callers: running }
     }
 
-    async fn during(&self, what: impl Future<Output = ()>) -> Throughput {
-        let (began, before) = (Instant::now(), self.done.load(Ordering::Relaxed));
-        what.await;
-        let uses = self.done.load(Ordering::Relaxed) - before;
-        Throughput { uses, seconds: began.elapsed().as_secs_f64() }
+    async fn during(&self, work: impl Future<Output = ()>) -> Throughput {
+        let (started, before) = (Instant::now(), self.done.load(Ordering::Relaxed));
+        work.await;
+        let operations = self.done.load(Ordering::Relaxed) - before;
+        Throughput { operations, seconds: started.elapsed().as_secs_f64() }
     }
 
     async fn stop(self) -> (usize, Vec<String>) {

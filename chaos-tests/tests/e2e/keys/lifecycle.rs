@@ -20,16 +20,16 @@ async fn a_key_of_every_algorithm_is_used_rotated_backed_up_restored_and_destroy
     let cluster =
         DevCluster::start(&ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() }).await;
     let other = DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
-    let (here, there) = (cluster.client(), other.client());
-    let draft = post(&here, "/v1/keys", json!({"name": "x", "algorithm": "x-wing"})).await;
+    let (source, target) = (cluster.client(), other.client());
+    let draft = post(&source, "/v1/keys", json!({"name": "x", "algorithm": "x-wing"})).await;
     assert_eq!(draft, Err(Code::InvalidArgument));
     cluster.permit_export(&cluster.token).await;
-    allow_all(&here).await;
-    allow_all(&there).await;
-    let recipient = get(&there, "/v1/backup-recipient").await.unwrap();
+    allow_all(&source).await;
+    allow_all(&target).await;
+    let recipient = get(&target, "/v1/backup-recipient").await.unwrap();
     let mut all = Vec::new();
     for (number, (algorithm, purpose)) in kinds().into_iter().enumerate() {
-        let (name, client) = (format!("{algorithm}.{purpose}"), here.starting_at(number % 3));
+        let (name, client) = (format!("{algorithm}.{purpose}"), source.starting_at(number % 3));
         let new =
             json!({"name": name, "algorithm": algorithm, "purpose": purpose, "export": "sealed"});
         let key = create(&client, new).await;
@@ -41,39 +41,39 @@ async fn a_key_of_every_algorithm_is_used_rotated_backed_up_restored_and_destroy
         all.push((name, [first, protect(&client, &key).await.unwrap()]));
     }
     // A KEK rotation must preserve every kind of key, and earlier key backups must stay restorable.
-    let early = post(&here, &format!("{}/backup", all[0].0), json!({})).await.unwrap();
+    let early = post(&source, &format!("{}/backup", all[0].0), json!({})).await.unwrap();
     let epoch = cluster.status().await.kek.epoch;
-    post(&here, "/v1/cluster/rotate-kek", json!({})).await.unwrap();
+    post(&source, "/v1/cluster/rotate-kek", json!({})).await.unwrap();
     let has_moved =
         |it: &wire::ClusterStatus| it.kek.epoch > epoch && it.kek.rewrapped == it.kek.total;
     until_status(&cluster, "all is re-wrapped", std::time::Duration::from_mins(1), has_moved).await;
     cluster.make_leader((cluster.leader().await + 1) % 3).await;
-    assert_eq!(post(&here, "restore", early.clone()).await.unwrap()["name"], all[0].0);
-    assert_eq!(post(&there, "restore", early).await, Err(Code::CryptographicFailure));
+    assert_eq!(post(&source, "restore", early.clone()).await.unwrap()["name"], all[0].0);
+    assert_eq!(post(&target, "restore", early).await, Err(Code::CryptographicFailure));
     let mut backups = Vec::new();
     for (name, protected) in &all {
         let path = format!("{name}/backup");
-        backups.push(post(&here, &path, json!({})).await.unwrap());
+        backups.push(post(&source, &path, json!({})).await.unwrap());
         let restored =
-            post(&there, "restore", post(&here, &path, recipient.clone()).await.unwrap()).await;
+            post(&target, "restore", post(&source, &path, recipient.clone()).await.unwrap()).await;
         assert_eq!(restored.unwrap()["usage"]["uses"], 2, "{name}");
         for (version, one) in (1..).zip(protected) {
-            for client in [&here, &there] {
+            for client in [&source, &target] {
                 assert_eq!(
-                    one.open(client, name, false).await.unwrap()["version"],
+                    one.verify(client, name, false).await.unwrap()["version"],
                     version,
                     "{name}"
                 );
             }
         }
-        post(&here, &format!("{name}/schedule-destruction"), json!({})).await.unwrap();
+        post(&source, &format!("{name}/schedule-destruction"), json!({})).await.unwrap();
     }
     for ((name, protected), backup) in all.iter().zip(backups) {
-        eventually(name, async || get(&here, name).await.unwrap()["state"] == "destroyed").await;
-        assert_eq!(protected[0].open(&here, name, false).await, Err(Code::WrongState));
-        assert_eq!(post(&here, "restore", backup).await, Err(Code::WrongState), "{name}");
+        eventually(name, async || get(&source, name).await.unwrap()["state"] == "destroyed").await;
+        assert_eq!(protected[0].verify(&source, name, false).await, Err(Code::WrongState));
+        assert_eq!(post(&source, "restore", backup).await, Err(Code::WrongState), "{name}");
     }
-    let remains = &get(&here, &all[0].0).await.unwrap()["remains"];
+    let remains = &get(&source, &all[0].0).await.unwrap()["remains"];
     assert_eq!(remains["kept_by"], json!([1, 2, 3]), "no log was purged yet");
     assert_eq!(cluster.status().await.last_destruction.unwrap().remains.kept_by, [1, 2, 3]);
     figure("algorithms, kinds of keys", format!("{}, {}", Algorithm::ALL.len(), all.len()));
@@ -83,7 +83,7 @@ async fn a_key_of_every_algorithm_is_used_rotated_backed_up_restored_and_destroy
 async fn every_operation_follows_the_key_state_table() {
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
-    let (client, mut answers) = (cluster.client(), 0);
+    let (client, mut responses) = (cluster.client(), 0);
     allow_all(&client).await;
     for (algorithm, purpose) in kinds() {
         let name = format!("{algorithm}.{purpose}");
@@ -127,11 +127,11 @@ async fn every_operation_follows_the_key_state_table() {
                 "{case}"
             );
             for accepts in [false, true].into_iter().filter(|_| protected.has_inverse()) {
-                let answer = protected.open(&client, &name, accepts).await;
-                let is_marked = answer.as_ref().is_ok_and(|it| it["compromised"] == true);
+                let response = protected.verify(&client, &name, accepts).await;
+                let is_marked = response.as_ref().is_ok_and(|it| it["compromised"] == true);
                 assert_eq!(is_marked, accepts && state == State::Compromised, "{case}");
-                assert_eq!(answer.map(drop), expected(Operation::Process, accepts), "{case}");
-                answers += 1;
+                assert_eq!(response.map(drop), expected(Operation::Process, accepts), "{case}");
+                responses += 1;
             }
             let public = if algorithm.has_public_key() {
                 expected(Operation::ShowPublicKey, false)
@@ -143,13 +143,13 @@ async fn every_operation_follows_the_key_state_table() {
                 public,
                 "{case}"
             );
-            answers += 2;
+            responses += 2;
         }
         let unfit = if purpose == wire::Purpose::Mac { "sign" } else { "mac" };
         let unfit = post(&client, &format!("{name}/{unfit}"), json!({"message": HELLO})).await;
         assert_eq!(unfit, Err(Code::UnsupportedForKey), "{name}");
     }
-    figure("answers that are the table's", answers);
+    figure("answers that are the table's", responses);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -172,14 +172,14 @@ async fn import_and_export_follow_the_key_settings() {
         get(&client, "e").await.unwrap()["state"] == "pending_import"
     })
     .await;
-    assert_eq!(protected.open(&client, "e", false).await, Err(Code::WrongState));
+    assert_eq!(protected.verify(&client, "e", false).await, Err(Code::WrongState));
     assert_eq!(import(&client, "e", &[2; 32], json!({})).await, Err(Code::CryptographicFailure));
     assert_eq!(import(&client, "e", &[1; 32], json!({})).await.unwrap()["state"], "enabled");
     assert_eq!(
         import(&client, "e", &[2; 32], json!({"new_version": true})).await.unwrap()["primary_version"],
         2
     );
-    protected.open(&client, "e", false).await.unwrap();
+    protected.verify(&client, "e", false).await.unwrap();
     assert_eq!(post(&client, "e/rotate", json!({})).await, Err(Code::UnsupportedForKey));
     assert_eq!(
         bytes(&post(&client, "e/export", json!({"version": 1})).await.unwrap()["key_material"]),

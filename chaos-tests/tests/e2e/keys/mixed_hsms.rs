@@ -18,7 +18,7 @@ use crate::e2e::operations::join::admit;
 use crate::e2e::support::{figure, size, test_path, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn embedded_and_softhsm_slots_open_what_the_other_wrapped() {
+async fn embedded_and_softhsm_slots_unwrap_each_others_keys() {
     each_slot_leads(None).await;
 }
 
@@ -28,14 +28,14 @@ async fn every_kind_of_slot_leads_and_opens_what_the_others_wrapped() {
 }
 
 async fn each_slot_leads(kryoptic_module: Option<PathBuf>) {
-    let plan = ClusterOptions { nodes: 1, hsm: Hsm::Embedded, ..ClusterOptions::default() };
-    let mut cluster = DevCluster::start(&plan).await;
-    let mut homes = vec![NodeFiles::create(&folder(&cluster, "soft"), "soft", Hsm::SoftHsm)];
-    homes.extend(kryoptic_module.map(|module| kryoptic(&folder(&cluster, "kryoptic"), &module)));
-    for home in homes {
-        let newcomer = home.serve().await;
-        let id = admit(&cluster, &newcomer).await;
-        newcomer.add_to_cluster(&mut cluster, id);
+    let options = ClusterOptions { nodes: 1, hsm: Hsm::Embedded, ..ClusterOptions::default() };
+    let mut cluster = DevCluster::start(&options).await;
+    let mut nodes = vec![NodeFiles::create(&folder(&cluster, "soft"), "soft", Hsm::SoftHsm)];
+    nodes.extend(kryoptic_module.map(|module| kryoptic(&folder(&cluster, "kryoptic"), &module)));
+    for node_files in nodes {
+        let new_node = node_files.serve().await;
+        let id = admit(&cluster, &new_node).await;
+        new_node.add_to_cluster(&mut cluster, id);
         await_kek_everywhere(&cluster, 1).await;
     }
     for node in cluster.status().await.nodes {
@@ -44,18 +44,18 @@ async fn each_slot_leads(kryoptic_module: Option<PathBuf>) {
 
     // Each node in turn becomes leader, decrypts with the keys that earlier leaders created, adds
     // its own keys and rotates the KEK.
-    let (keys, mut opened) = (size("CHAOS_KEYS", 10), 0);
+    let (keys, mut decrypted) = (size("CHAOS_KEYS", 10), 0);
     let mut values: Vec<(String, Vec<u8>)> = Vec::new();
-    for turn in 0..2 {
+    for round in 0..2 {
         for leader in 0..cluster.nodes.len() {
             cluster.make_leader(leader).await;
             let client = cluster.direct(leader).with_deadline(Duration::from_secs(10));
             for (key, ciphertext) in &values {
                 assert_decrypts(&client, key, ciphertext).await;
-                opened += 1;
+                decrypted += 1;
             }
             for number in 0..keys {
-                let key = format!("{}-{turn}-{number}", cluster.nodes[leader].name);
+                let key = format!("{}-{round}-{number}", cluster.nodes[leader].name);
                 values.push((key.clone(), create_and_encrypt(&client, &key).await));
             }
             let before = cluster.status().await.kek.epoch;
@@ -67,7 +67,7 @@ async fn each_slot_leads(kryoptic_module: Option<PathBuf>) {
     let epochs = cluster.status().await.kek.epoch;
     figure("kinds of slots in the cluster", cluster.nodes.len());
     figure("epochs of the KEK made, by each slot in turn", epochs);
-    figure("values opened by a leader whose slot did not wrap their keys", opened);
+    figure("values opened by a leader whose slot did not wrap their keys", decrypted);
 }
 
 async fn create_and_encrypt(client: &Client, key: &str) -> Vec<u8> {
@@ -87,9 +87,9 @@ async fn assert_decrypts(client: &Client, key: &str, ciphertext: &[u8]) {
         aad: Vec::new().into(),
         ..Decrypt::default()
     };
-    let opened = client.decrypt(key, &item).await;
-    let opened = opened.unwrap_or_else(|error| panic!("{key}: {error}"));
-    opened.plaintext.expose(|plaintext| assert_eq!(plaintext, key.as_bytes()));
+    let decrypted = client.decrypt(key, &item).await;
+    let decrypted = decrypted.unwrap_or_else(|error| panic!("{key}: {error}"));
+    decrypted.plaintext.expose(|plaintext| assert_eq!(plaintext, key.as_bytes()));
 }
 
 /// Waits until every node's HSM has a KEK of at least `epoch`, and all keys are wrapped under it.
@@ -114,14 +114,14 @@ fn kryoptic(folder: &Path, module: &Path) -> NodeFiles {
         let text =
             format!("[[slots]]\nslot = 1\ndbtype = \"sqlite\"\ndbargs = \"{}\"\n", file.display());
         fs::write(&configuration, text).expect("written");
-        let made = Command::new(std::env::current_exe().expect("a test has a path"))
+        let output = Command::new(std::env::current_exe().expect("a test has a path"))
             .args(["--exact", &test_path(module_path!(), "make_a_kryoptic_token"), "--ignored"])
             .env("KRYOPTIC_CONF", &configuration)
             .env("TOKEN_MODULE", module)
             .env("TOKEN_PIN", pin)
             .output()
             .expect("this binary can be started");
-        assert!(made.status.success(), "{}", output_text(&made));
+        assert!(output.status.success(), "{}", output_text(&output));
         let slot = format!(
             "kind = 'pkcs11'\nmodule = '{}'\ntoken_label = 'kryoptic'\n\
              [hsm.environment]\nKRYOPTIC_CONF = '{}'\n",

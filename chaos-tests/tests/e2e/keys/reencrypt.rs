@@ -12,10 +12,10 @@ use wire::{Bytes64, Decrypt, Encrypt};
 const ROWS: u32 = 1_200;
 
 /// Runs a `strongroom` command in `folder`, checks its exit code and parses its JSON output.
-async fn run_cli(cluster: &DevCluster, folder: &Path, words: &str, code: i32) -> Value {
-    let words: Vec<_> = words.split(' ').chain(["-o", "json"]).collect();
-    let output = run(cluster.cli_command(&words).current_dir(folder)).await;
-    assert_eq!(output.status.code(), Some(code), "{words:?}: {}", output_text(&output));
+async fn run_cli(cluster: &DevCluster, folder: &Path, args: &str, code: i32) -> Value {
+    let args: Vec<_> = args.split(' ').chain(["-o", "json"]).collect();
+    let output = run(cluster.cli_command(&args).current_dir(folder)).await;
+    assert_eq!(output.status.code(), Some(code), "{args:?}: {}", output_text(&output));
     serde_json::from_slice(&output.stdout).unwrap_or_default()
 }
 
@@ -25,27 +25,27 @@ async fn reencrypt_leaves_nothing_under_a_compromised_version() {
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
-    let typed = async |words: &str, code| run_cli(&cluster, folder, words, code).await;
+    let cli = async |args: &str, code| run_cli(&cluster, folder, args, code).await;
     let plain: Vec<u8> = (0..=250).cycle().take(200_000).collect();
     fs::write(folder.join("plain"), &plain).expect("written");
     fs::create_dir(folder.join("store")).expect("created");
-    typed("key create orders", 0).await;
-    typed("encrypt -k orders plain --out store/sealed", 0).await;
+    cli("key create orders", 0).await;
+    cli("encrypt -k orders plain --out store/sealed", 0).await;
     let rows = folder.join("store/rows.jsonl");
     fs::write(&rows, encrypted_rows(&cluster).await).expect("written");
-    typed("key rotate orders", 0).await;
-    typed("key compromise orders --version 1 --reason leaked", 0).await;
+    cli("key rotate orders", 0).await;
+    cli("key compromise orders --version 1 --reason leaked", 0).await;
 
-    let campaign = "reencrypt store --pointer /card --aad-pointer /id";
+    let command = "reencrypt store --pointer /card --aad-pointer /id";
     let all = json!([{"key": "orders", "version": 1, "ciphertexts": ROWS + 1}]);
-    assert_eq!(typed(&format!("{campaign} --dry-run"), 0).await["left"], all);
-    assert_eq!(typed(campaign, 2).await["left"], all, "--accept-compromised must be required");
-    let done = typed(&format!("{campaign} --accept-compromised"), 0).await;
+    assert_eq!(cli(&format!("{command} --dry-run"), 0).await["left"], all);
+    assert_eq!(cli(command, 2).await["left"], all, "--accept-compromised must be required");
+    let done = cli(&format!("{command} --accept-compromised"), 0).await;
     assert_eq!((&done["reencrypted"], &done["left"]), (&json!(ROWS + 1), &json!([])));
-    let again = typed(campaign, 0).await;
+    let again = cli(command, 0).await;
     assert_eq!((&again["current"], &again["rewritten_files"]), (&json!(ROWS + 1), &json!(0)));
 
-    typed("decrypt store/sealed --out back", 0).await;
+    cli("decrypt store/sealed --out back", 0).await;
     assert!(fs::read(folder.join("back")).expect("the file exists") == plain);
     let rows = fs::read_to_string(rows).expect("the file exists");
     let last = rows.split("\r\n").nth(ROWS as usize - 1).expect("the line ends are kept");
@@ -55,9 +55,9 @@ async fn reencrypt_leaves_nothing_under_a_compromised_version() {
         aad: ROWS.to_string().into_bytes().into(),
         ..Decrypt::default()
     };
-    let opened = cluster.client().decrypt("orders", &item).await.expect("decryption succeeds");
-    assert_eq!((opened.version, rows.starts_with('\u{feff}')), (2, true));
-    opened.plaintext.expose(|card| assert_eq!(card, ROWS.to_be_bytes()));
+    let decrypted = cluster.client().decrypt("orders", &item).await.expect("decryption succeeds");
+    assert_eq!((decrypted.version, rows.starts_with('\u{feff}')), (2, true));
+    decrypted.plaintext.expose(|card| assert_eq!(card, ROWS.to_be_bytes()));
 }
 
 /// Returns JSON Lines rows with a byte order mark and CRLF line endings, as written on Windows.
@@ -72,9 +72,9 @@ async fn encrypted_rows(cluster: &DevCluster) -> String {
     let mut rows = String::from("\u{feff}");
     for ids in (1..=ROWS).collect::<Vec<_>>().chunks(wire::BATCH_MAX) {
         let batch = ids.iter().map(item).collect();
-        let made = cluster.client().encrypt_batch("orders", batch).await.expect("a response");
-        for (id, made) in ids.iter().zip(made) {
-            let row = json!({"id": id, "card": made.expect("encrypted").ciphertext});
+        let encrypted = cluster.client().encrypt_batch("orders", batch).await.expect("a response");
+        for (id, encrypted) in ids.iter().zip(encrypted) {
+            let row = json!({"id": id, "card": encrypted.expect("encrypted").ciphertext});
             rows.extend([row.to_string(), "\r\n".to_owned()]);
         }
     }

@@ -42,14 +42,14 @@ async fn usage_counts_and_rotations_stay_exact_through_leader_kills() {
     tokio::join!(callers, killer);
     let key = patch(&client, "k", json!({"rotation": null})).await.unwrap();
     await_copies(&cluster).await;
-    let (mut released, mut renounced, mut made) = (0, 0, Vec::new());
+    let (mut released, mut unknown, mut created) = (0, 0, Vec::new());
     each_entry(&client, |entry| match (&*entry.action, &*entry.outcome) {
         ("encrypt", "released") => {
             released += 1;
-            renounced += usize::from(entry.effective == "unknown");
+            unknown += usize::from(entry.effective == "unknown");
         }
         ("create_key" | "rotate_key", "done") if entry.keys[0].name.as_deref() == Some("k") => {
-            made.push(entry.at.0);
+            created.push(entry.at.0);
         }
         _ => {}
     })
@@ -59,18 +59,21 @@ async fn usage_counts_and_rotations_stay_exact_through_leader_kills() {
         (&json!(released), &json!(2 * released))
     );
     let versions = get(&client, "k/versions?page_size=1000").await.unwrap();
-    let of_versions = versions["versions"]
+    let version_counts = versions["versions"]
         .as_array()
         .unwrap()
         .iter()
         .map(|it| it["usage"]["uses"].as_u64().unwrap());
-    assert_eq!(of_versions.sum::<u64>(), released);
-    assert_eq!(key["primary_version"], made.len());
-    assert!(made.windows(2).all(|two| two[0] + PERIOD_MS <= two[1]), "twice in a period: {made:?}");
-    figure("leaders killed, rotations", format!("{kills}, {}", made.len() - 1));
+    assert_eq!(version_counts.sum::<u64>(), released);
+    assert_eq!(key["primary_version"], created.len());
+    assert!(
+        created.windows(2).all(|two| two[0] + PERIOD_MS <= two[1]),
+        "twice in a period: {created:?}"
+    );
+    figure("leaders killed, rotations", format!("{kills}, {}", created.len() - 1));
     figure(
         "uses counted, as many as released leaves; of those renounced",
-        format!("{released}; {renounced}"),
+        format!("{released}; {unknown}"),
     );
 }
 
@@ -105,14 +108,14 @@ async fn a_usage_limit_is_exact() {
         "a batch over the limit must fail entirely"
     );
     assert_eq!(post(&client, "k/encrypt?dry_run=true", batch(3)).await, Err(Code::LimitReached));
-    let nobody = json!({"bits": 256, "recipient": wire::Bytes64(vec![0; 32])});
-    assert_eq!(post(&client, "k/data-key", nobody).await, Err(Code::InvalidArgument));
+    let invalid_recipient = json!({"bits": 256, "recipient": wire::Bytes64(vec![0; 32])});
+    assert_eq!(post(&client, "k/data-key", invalid_recipient).await, Err(Code::InvalidArgument));
     let chosen = json!({"plaintext": HELLO, "version": 1});
     assert_eq!(post(&client, "k/encrypt", chosen).await, Err(Code::UnsupportedForKey));
     let left = &get(&client, "k").await.unwrap()["limits_left"];
     assert_eq!(*left, json!({"uses": 2}), "rejected requests must not count");
-    let made = post(&client, "k/encrypt", batch(2)).await.unwrap();
-    post(&client, "k/decrypt", json!({"ciphertext": made["results"][1]["ciphertext"]}))
+    let created = post(&client, "k/encrypt", batch(2)).await.unwrap();
+    post(&client, "k/decrypt", json!({"ciphertext": created["results"][1]["ciphertext"]}))
         .await
         .unwrap();
     let destroy = async |force| {
@@ -177,19 +180,22 @@ async fn lists_are_filtered_and_ordered_among_many_keys() {
     let filled = stream::iter(0..count)
         .map(|number| client.call::<Value>(fill(number)))
         .buffer_unordered(128);
-    filled.for_each(async |made| drop(made.unwrap())).await;
+    filled.for_each(async |created| drop(created.unwrap())).await;
     for (name, period) in [("z3", "2d"), ("z1", "3d"), ("z2", "1d")] {
         let new = json!({"name": name, "algorithm": "aes-192-gcm", "labels": {"team": "z"}, "rotation": {"period": period}});
         let created_at: wire::Time =
             serde_json::from_value(create(&client, new).await["created_at"].clone()).unwrap();
         eventually("the next millisecond", async || now_ms() > created_at.0).await;
     }
-    let began = Instant::now();
+    let started = Instant::now();
     eventually("the index", async || {
         client.call::<Value>(client::Request::get("/v1/keys?order_by=created")).await.is_ok()
     })
     .await;
-    figure(&format!("the first ordered list of {count} keys"), format!("{:.2?}", began.elapsed()));
+    figure(
+        &format!("the first ordered list of {count} keys"),
+        format!("{:.2?}", started.elapsed()),
+    );
     // The key list index must reflect changes made after it was built.
     post(&client, "z2/encrypt", json!({"plaintext": HELLO})).await.unwrap();
     let owner = post(&client, "z3/suspend", json!({})).await.unwrap()["owner"].clone();
@@ -212,9 +218,9 @@ async fn lists_are_filtered_and_ordered_among_many_keys() {
         ("--label team=z", 3),
         ("--state suspended", 1),
     ] {
-        let began = Instant::now();
+        let started = Instant::now();
         let printed = run_cli(&cluster, &format!("key list --limit 200 {options}"), 0);
-        slowest = slowest.max(began.elapsed());
+        slowest = slowest.max(started.elapsed());
         assert_eq!(printed.lines().count(), 1 + listed, "{options}");
     }
     let over_two_pages = run_cli(&cluster, "key list --limit 1001 -o name", 0);

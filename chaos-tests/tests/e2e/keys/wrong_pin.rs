@@ -33,7 +33,7 @@ async fn a_wrong_pin_on_all_nodes_is_presented_once_by_each() {
         fs::write(pin_file, WRONG_PIN).expect("written");
         quirks.push(Quirks::install(&cluster.nodes[node].config));
         cluster.kill(node);
-        cluster.start_again(node).await;
+        cluster.respawn(node).await;
     }
     for node in nodes.clone() {
         await_phase(&cluster.nodes[node].config, AWAITING_PIN).await;
@@ -50,7 +50,7 @@ async fn a_wrong_pin_on_all_nodes_is_presented_once_by_each() {
             } else {
                 cluster.terminate(node);
             }
-            cluster.start_again(node).await;
+            cluster.respawn(node).await;
         }
         if waits {
             for node in nodes.clone() {
@@ -62,8 +62,8 @@ async fn a_wrong_pin_on_all_nodes_is_presented_once_by_each() {
     }
     for (node, quirks) in quirks.iter().enumerate() {
         let config = &cluster.nodes[node].config;
-        let told = await_phase(config, AWAITING_PIN).await;
-        assert!(told.contains("the PIN is wrong") && told.contains("retry-pin"), "{told}");
+        let output = await_phase(config, AWAITING_PIN).await;
+        assert!(output.contains("the PIN is wrong") && output.contains("retry-pin"), "{output}");
         assert_eq!(quirks.logins(), ["login 160"], "n{node}, after {restarts} restarts");
         let seen = cluster.direct(node).health().await.expect("the node responds");
         assert_eq!((seen.phase, seen.hsm.state), (Phase::Recovering, HsmState::Unhealthy));
@@ -94,21 +94,21 @@ async fn a_wrong_pin_on_all_nodes_is_presented_once_by_each() {
 async fn a_new_node_waits_for_the_right_pin_of_each_kind_of_token() {
     for hsm in [Hsm::Embedded, Hsm::SoftHsm] {
         let folder = tempfile::tempdir().expect("a folder");
-        let home = NodeFiles::create(folder.path(), "n1", hsm);
+        let node_files = NodeFiles::create(folder.path(), "n1", hsm);
         let pin_file = folder.path().join("pin");
         let right = fs::read_to_string(&pin_file).expect("a PIN");
         // Start the node once, because that sets the PIN of an embedded HSM token.
-        drop(home.clone().serve().await);
+        drop(node_files.clone().serve().await);
         fs::write(&pin_file, WRONG_PIN).expect("written");
-        let newcomer = home.start();
-        await_phase(&newcomer.files.config, AWAITING_PIN).await;
-        let refused = run(&mut newcomer.join_command(["127.0.0.1:1"], "sj.x")).await;
-        assert!(output_text(&refused).contains("the PIN is wrong"), "{}", output_text(&refused));
+        let new_node = node_files.start();
+        await_phase(&new_node.files.config, AWAITING_PIN).await;
+        let rejected = run(&mut new_node.join_command(["127.0.0.1:1"], "sj.x")).await;
+        assert!(output_text(&rejected).contains("the PIN is wrong"), "{}", output_text(&rejected));
         // The node must tolerate an empty PIN file, which an editor can leave briefly while saving.
         fs::write(&pin_file, "").expect("written");
-        await_note(&newcomer.files.config, "it is empty").await;
+        await_note(&new_node.files.config, "it is empty").await;
         fs::write(&pin_file, right).expect("written");
-        await_phase(&newcomer.files.config, "uninitialised").await;
+        await_phase(&new_node.files.config, "uninitialised").await;
     }
 }
 
@@ -125,21 +125,21 @@ async fn hsm(command: &str, config: &Path) -> String {
 
 /// Waits until `strongroom health` reports `phase`, and returns its full output.
 async fn await_phase(config: &Path, phase: &str) -> String {
-    await_health(config, |told| told.lines().next() == Some(phase)).await
+    await_health(config, |output| output.lines().next() == Some(phase)).await
 }
 
 async fn await_note(config: &Path, note: &str) -> String {
-    await_health(config, |told| told.contains(note)).await
+    await_health(config, |output| output.contains(note)).await
 }
 
-async fn await_health(config: &Path, is_it: impl Fn(&str) -> bool) -> String {
-    let give_up = Instant::now() + WAIT_TIMEOUT;
+async fn await_health(config: &Path, condition: impl Fn(&str) -> bool) -> String {
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
-        let told = output_text(&health(config).await);
-        if is_it(&told) {
-            return told;
+        let output = output_text(&health(config).await);
+        if condition(&output) {
+            return output;
         }
-        assert!(Instant::now() < give_up, "{}: {told}", config.display());
+        assert!(Instant::now() < deadline, "{}: {output}", config.display());
         sleep(Duration::from_millis(50)).await;
     }
 }

@@ -30,8 +30,8 @@ fn strongroom(cluster: &DevCluster, node: usize, arguments: &[&str]) -> Output {
 }
 
 fn stdout_text(output: &Output) -> String {
-    let erred = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{erred}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
     String::from_utf8(output.stdout.clone()).expect("the output is UTF-8")
 }
 
@@ -43,41 +43,41 @@ fn text(path: &Path) -> &str {
 /// acknowledged ones.
 struct Load {
     stop: Arc<AtomicBool>,
-    made: Arc<AtomicUsize>,
+    created: Arc<AtomicUsize>,
     callers: JoinSet<()>,
 }
 
 impl Load {
     fn start(client: &Client, callers: u32, enough: usize) -> Self {
-        let (stop, made) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
-        let begun = Arc::new(AtomicUsize::new(0));
+        let (stop, created) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+        let next_key = Arc::new(AtomicUsize::new(0));
         let mut running = JoinSet::new();
         for caller in 0..callers as usize {
             // Pin each client to one node, so that it sends no idempotency keys: a principal may
             // use only 10,000 a day.
-            let (client, stop, made) = (
+            let (client, stop, created) = (
                 client.pinned(caller % client.addresses().len()),
                 Arc::clone(&stop),
-                Arc::clone(&made),
+                Arc::clone(&created),
             );
-            let begun = Arc::clone(&begun);
+            let next_key = Arc::clone(&next_key);
             running.spawn(async move {
                 while !stop.load(Ordering::Relaxed) {
-                    let number = begun.fetch_add(1, Ordering::Relaxed);
+                    let number = next_key.fetch_add(1, Ordering::Relaxed);
                     if number >= enough {
                         return;
                     }
                     let key = CreateKey { name: format!("key-{number}"), ..CreateKey::default() };
                     client.create_key(&key).await.expect("no faults are injected");
-                    made.fetch_add(1, Ordering::Relaxed);
+                    created.fetch_add(1, Ordering::Relaxed);
                 }
             });
         }
-        Self { stop, made, callers: running }
+        Self { stop, created, callers: running }
     }
 
-    fn made(&self) -> usize {
-        self.made.load(Ordering::Relaxed)
+    fn created(&self) -> usize {
+        self.created.load(Ordering::Relaxed)
     }
 
     async fn end(mut self) -> usize {
@@ -85,7 +85,7 @@ impl Load {
         while let Some(ended) = self.callers.join_next().await {
             ended.expect("the client task does not panic");
         }
-        self.made()
+        self.created()
     }
 }
 
@@ -94,8 +94,9 @@ async fn a_backup_under_load_verifies_and_a_damaged_one_does_not() {
     let (keys, flips) = (size("CHAOS_KEYS", 300), size("CHAOS_FLIPS", 16));
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let scratch = tempfile::tempdir().expect("a folder");
-    let place = |name: &str| scratch.path().join(name);
-    let (identity, other, file) = (place("identity"), place("other"), place("cluster.age"));
+    let scratch_path = |name: &str| scratch.path().join(name);
+    let (identity, other, file) =
+        (scratch_path("identity"), scratch_path("other"), scratch_path("cluster.age"));
     let recipient =
         stdout_text(&strongroom(&cluster, 0, &["backup", "keygen", "--out", text(&identity)]));
     stdout_text(&strongroom(&cluster, 0, &["backup", "keygen", "--out", text(&other)]));
@@ -104,18 +105,18 @@ async fn a_backup_under_load_verifies_and_a_damaged_one_does_not() {
     let leader = cluster.leader().await;
     let follower = (leader + 1) % cluster.nodes.len();
     let load = Load::start(&cluster.client(), clients(8), usize::MAX);
-    until("keys", Duration::from_mins(10), || load.made() >= keys).await;
-    let before = load.made();
-    let began = std::time::Instant::now();
+    until("keys", Duration::from_mins(10), || load.created() >= keys).await;
+    let before = load.created();
+    let started = std::time::Instant::now();
     let take = ["backup", "--recipient", recipient.trim(), "--out", text(&file)];
     stdout_text(&strongroom(&cluster, follower, &take));
-    let took = began.elapsed();
-    let made = load.end().await;
-    assert!(made > before, "the backup held up the callers");
+    let elapsed = started.elapsed();
+    let created = load.end().await;
+    assert!(created > before, "the backup held up the callers");
     let bytes = fs::read(&file).expect("the backup");
     figure("keys acknowledged before the backup", before);
-    figure("keys acknowledged while it was taken", made - before);
-    figure("seconds to take it", format!("{:.2}", took.as_secs_f64()));
+    figure("keys acknowledged while it was taken", created - before);
+    figure("seconds to take it", format!("{:.2}", elapsed.as_secs_f64()));
     figure("bytes of the backup", bytes.len());
 
     let verify = |file: &Path, identity: &Path| {
@@ -123,55 +124,62 @@ async fn a_backup_under_load_verifies_and_a_damaged_one_does_not() {
         let arguments = [arguments.as_slice(), &[text(identity)]].concat();
         strongroom(&cluster, follower, &arguments)
     };
-    let began = std::time::Instant::now();
-    let shown: Value = serde_json::from_str(&stdout_text(&verify(&file, &identity))).expect("JSON");
-    figure("seconds to verify it", format!("{:.2}", began.elapsed().as_secs_f64()));
-    let held = usize::try_from(shown["keys"].as_u64().expect("a number")).expect("it fits");
-    assert!((before..=made).contains(&held), "{before} <= {held} <= {made}");
-    figure("keys in the backup", held);
+    let started = std::time::Instant::now();
+    let report: Value =
+        serde_json::from_str(&stdout_text(&verify(&file, &identity))).expect("JSON");
+    figure("seconds to verify it", format!("{:.2}", started.elapsed().as_secs_f64()));
+    let backed_up = usize::try_from(report["keys"].as_u64().expect("a number")).expect("it fits");
+    assert!((before..=created).contains(&backed_up), "{before} <= {backed_up} <= {created}");
+    figure("keys in the backup", backed_up);
     let status = cluster.status().await;
-    assert_eq!(shown["cluster_id"], status.cluster_id);
-    assert_eq!(shown["lineage_id"], status.lineage_id);
+    assert_eq!(report["cluster_id"], status.cluster_id);
+    assert_eq!(report["lineage_id"], status.lineage_id);
 
     // Verification must fail, with nothing on stdout, for a wrong key or a modified backup.
-    let refused = |what: &str, output: &Output| {
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(1), "{what}: {said}");
-        assert!(output.stdout.is_empty(), "{what}: {said}");
-        said
+    let assert_rejected = |description: &str, output: &Output| {
+        let printed = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert_eq!(output.status.code(), Some(1), "{description}: {printed}");
+        assert!(output.stdout.is_empty(), "{description}: {printed}");
+        printed
     };
-    let said = refused("another key", &verify(&file, &other));
-    assert!(said.contains("other recipients"), "{said}");
-    let damaged = place("damaged.age");
+    let printed = assert_rejected("another key", &verify(&file, &other));
+    assert!(printed.contains("other recipients"), "{printed}");
+    let damaged = scratch_path("damaged.age");
     for flip in 0..flips {
         // Put half of the bit flips in the file header.
         let at = if flip % 2 == 0 { flip * 160 / flips } else { bytes.len() * flip / flips };
         let mut bad = bytes.clone();
         bad[at] ^= 1 << (flip % 8);
         fs::write(&damaged, bad).expect("a copy");
-        refused(&format!("byte {at}"), &verify(&damaged, &identity));
+        assert_rejected(&format!("byte {at}"), &verify(&damaged, &identity));
     }
-    for (what, bad) in [
+    for (description, bad) in [
         ("cut off", bytes[..bytes.len() - 1].to_vec()),
         ("half of it", bytes[..bytes.len() / 2].to_vec()),
         ("longer", [bytes.as_slice(), b"x"].concat()),
         ("nothing", Vec::new()),
     ] {
         fs::write(&damaged, bad).expect("a copy");
-        refused(what, &verify(&damaged, &identity));
+        assert_rejected(description, &verify(&damaged, &identity));
     }
     figure("damaged backups refused", flips + 4);
 
     // An invalid recipient key is rejected before any file is written.
-    let none = place("none.age");
+    let none = scratch_path("none.age");
     let wrong = ["backup", "-r", "age1nonsense", "--out", text(&none)];
     assert_eq!(strongroom(&cluster, 0, &wrong).status.code(), Some(1));
     assert!(!none.exists());
 
     decrypts_with_age(&file, &identity);
-    exports_signed_tombstones(&cluster, &place("tombstones")).await;
-    scheduled_backups_work(&mut cluster, follower, recipient.trim(), &identity, place("folder"))
-        .await;
+    exports_signed_tombstones(&cluster, &scratch_path("tombstones")).await;
+    scheduled_backups_work(
+        &mut cluster,
+        follower,
+        recipient.trim(),
+        &identity,
+        scratch_path("folder"),
+    )
+    .await;
 }
 
 /// Checks that the standard `age` tool can decrypt the backup.
@@ -200,16 +208,16 @@ async fn exports_signed_tombstones(cluster: &DevCluster, out: &Path) {
     let operators = [OperatorKey::from_pem(&pem).expect("a key").public()];
     let signed = SignedStatement::parse(&fs::read_to_string(out).expect("a file")).expect("signed");
     let statement = signed.verify(TOMBSTONES, &operators, 1).expect("by the operator");
-    let told: wire::Tombstones = serde_json::from_slice(statement).expect("a list");
+    let list: wire::Tombstones = serde_json::from_slice(statement).expect("a list");
     let key = |number: usize| {
         let client = client.clone();
         async move { client.key(&format!("key-{number}")).await.expect("the key").id }
     };
     let (first, second, third) = (key(0).await, key(1).await, key(2).await);
     let state = |id: &str, version: Option<u32>| {
-        let mut found =
-            told.tombstones.iter().filter(|it| it.key_id == id && it.version == version);
-        found.next().map(|tombstone| tombstone.state)
+        let mut matching =
+            list.tombstones.iter().filter(|it| it.key_id == id && it.version == version);
+        matching.next().map(|tombstone| tombstone.state)
     };
     assert_eq!(state(&first, None), Some(TombstoneState::Disabled));
     assert_eq!(state(&second, None), Some(TombstoneState::DestructionScheduled));
@@ -217,7 +225,7 @@ async fn exports_signed_tombstones(cluster: &DevCluster, out: &Path) {
         (state(&third, None), state(&third, Some(1))),
         (None, Some(TombstoneState::Disabled))
     );
-    assert_eq!(told.tombstones.len(), 3, "{told:?}");
+    assert_eq!(list.tombstones.len(), 3, "{list:?}");
 }
 
 async fn scheduled_backups_work(
@@ -248,7 +256,7 @@ async fn scheduled_backups_work(
     fs::create_dir(&folder).expect("a folder");
     until_status(cluster, "no warning", limit, |status| warned(status, 0)).await;
 
-    let made = || {
+    let created = || {
         let names =
             fs::read_dir(&folder).expect("the folder").map(|entry| entry.expect("one").path());
         let mut names: Vec<_> =
@@ -256,17 +264,17 @@ async fn scheduled_backups_work(
         names.sort();
         names
     };
-    until("a first backup", Duration::from_secs(20), || !made().is_empty()).await;
-    let first = made()[0].clone();
+    until("a first backup", Duration::from_secs(20), || !created().is_empty()).await;
+    let first = created()[0].clone();
     until("older ones are removed", Duration::from_secs(30), || !first.exists()).await;
-    let kept = made();
-    assert!(kept.len() <= 2, "{kept:?}");
-    let newest = kept.last().expect("at least one exists");
+    let retained = created();
+    assert!(retained.len() <= 2, "{retained:?}");
+    let newest = retained.last().expect("at least one exists");
     let arguments = ["backup", "verify", text(newest), "--identity", text(identity)];
     stdout_text(&strongroom(cluster, node, &arguments));
 
     let backups = cluster.status().await.backups.expect("they are configured");
     assert_eq!(backups.node, Some(cluster.nodes[node].id));
     assert!(backups.last_verified_at.is_some() && backups.failure.is_none(), "{backups:?}");
-    figure("scheduled backups seen", kept.len() + 1);
+    figure("scheduled backups seen", retained.len() + 1);
 }

@@ -23,82 +23,85 @@ const BOOTSTRAP_TIMEOUT: Duration = Duration::from_mins(1);
 const WAIT_TIMEOUT: Duration = Duration::from_secs(40);
 
 struct BootstrapFixture {
-    homes: Vec<NodeFiles>,
+    nodes: Vec<NodeFiles>,
     running: Vec<Option<JoiningNode>>,
     folder: tempfile::TempDir,
 }
 
 impl BootstrapFixture {
     /// Configures three nodes, appending `more` to each `[bootstrap]` section.
-    fn make(more: &str) -> Self {
+    fn new(more: &str) -> Self {
         Self::with_nodes(3, more)
     }
 
     fn with_nodes(nodes: usize, more: &str) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let names = (1..=nodes).map(|node| format!("n{node}"));
-        let homes: Vec<_> = names
+        let node_files: Vec<_> = names
             .map(|name| NodeFiles::create(&folder.path().join(&name), &name, Hsm::Embedded))
             .collect();
         let secret = folder.path().join("secret");
         if !secret.exists() {
             fs::write(&secret, "of thirty-two characters, at the least\n").expect("written");
         }
-        for home in &homes {
-            let mut text = fs::read_to_string(&home.config).expect("the file exists");
+        for files in &node_files {
+            let mut text = fs::read_to_string(&files.config).expect("the file exists");
             let _ = write!(
                 text,
                 "[bootstrap]\n{}secret_file = '{}'\n{more}",
-                member_settings(&homes),
+                member_settings(&node_files),
                 secret.display()
             );
-            fs::write(&home.config, text.replace("FOLDER", &folder.path().display().to_string()))
+            fs::write(&files.config, text.replace("FOLDER", &folder.path().display().to_string()))
                 .expect("written");
         }
-        let running = (0..homes.len()).map(|_| None).collect();
-        Self { homes, running, folder }
+        let running = (0..node_files.len()).map(|_| None).collect();
+        Self { nodes: node_files, running, folder }
     }
 
     fn start(&mut self, node: usize) {
-        self.running[node] = Some(self.homes[node].clone().start());
+        self.running[node] = Some(self.nodes[node].clone().start());
     }
 
     /// Kills the node and deletes its data and HSM token, keeping only the configuration and PIN.
     fn wipe(&mut self, node: usize) {
         self.running[node] = None;
-        let home = &self.homes[node];
-        fs::remove_dir_all(&home.data_dir).expect("the path exists");
-        fs::remove_file(home.folder.join("token")).expect("the path exists");
+        let files = &self.nodes[node];
+        fs::remove_dir_all(&files.data_dir).expect("the path exists");
+        fs::remove_file(files.folder.join("token")).expect("the path exists");
     }
 
     async fn strongroom(&self, node: usize, arguments: &[&str]) -> Output {
-        let config = &self.homes[node].config;
+        let config = &self.nodes[node].config;
         run(Command::new(binary()).args(arguments).env("STRONGROOM_CONFIG", config)).await
     }
 
     fn client(&self, token: &str, ca: &str) -> Client {
-        Client::builder(self.homes.iter().map(|home| format!("https://{}", home.listens[0])))
-            .ca_pem(ca)
-            .token(token.trim())
-            .build()
-            .expect("the addresses are valid")
+        Client::builder(
+            self.nodes.iter().map(|files| format!("https://{}", files.listen_addresses[0])),
+        )
+        .ca_pem(ca)
+        .token(token.trim())
+        .build()
+        .expect("the addresses are valid")
     }
 
     /// Returns the node's certificate chain, which ends with the cluster CA.
     fn ca(&self, node: usize) -> String {
-        fs::read_to_string(self.homes[node].data_dir.join("tls.crt")).unwrap_or_default()
+        fs::read_to_string(self.nodes[node].data_dir.join("tls.crt")).unwrap_or_default()
     }
 }
 
 /// Returns the `expect` and `peers` settings of `[bootstrap]` for these nodes.
-fn member_settings(homes: &[NodeFiles]) -> String {
-    let names: Vec<_> = homes.iter().map(|home| &home.name).collect();
-    let peers: Vec<_> = homes.iter().map(|home| home.listens[1].to_string()).collect();
+fn member_settings(node_files: &[NodeFiles]) -> String {
+    let names: Vec<_> = node_files.iter().map(|files| &files.name).collect();
+    let peers: Vec<_> =
+        node_files.iter().map(|files| files.listen_addresses[1].to_string()).collect();
     format!("expect = {names:?}\npeers = {peers:?}\n")
 }
 
 async fn await_three_voters(client: &Client, limit: Duration) -> ClusterStatus {
-    let give_up = Instant::now() + limit;
+    let deadline = Instant::now() + limit;
     loop {
         let seen = client.cluster().await;
         if let Ok(status) = &seen {
@@ -108,43 +111,43 @@ async fn await_three_voters(client: &Client, limit: Duration) -> ClusterStatus {
                 return seen.expect("checked above");
             }
         }
-        assert!(Instant::now() < give_up, "no cluster of three voters within {limit:?}: {seen:?}");
+        assert!(Instant::now() < deadline, "no cluster of three voters within {limit:?}: {seen:?}");
         sleep(Duration::from_millis(50)).await;
     }
 }
 
 async fn first_token(path: &Path) -> String {
-    let give_up = Instant::now() + BOOTSTRAP_TIMEOUT;
+    let deadline = Instant::now() + BOOTSTRAP_TIMEOUT;
     loop {
         match fs::read_to_string(path) {
             Ok(token) if !token.is_empty() => return token,
-            _ => assert!(Instant::now() < give_up, "no first token in {}", path.display()),
+            _ => assert!(Instant::now() < deadline, "no first token in {}", path.display()),
         }
         sleep(Duration::from_millis(50)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_configurations_become_a_cluster_and_take_a_lost_node_back() {
-    let mut fixture = BootstrapFixture::make("");
-    let begun = Instant::now();
+async fn three_nodes_bootstrap_and_readmit_a_wiped_node() {
+    let mut fixture = BootstrapFixture::new("");
+    let started = Instant::now();
     for node in 0..3 {
         fixture.start(node);
     }
     // `init` can run on any node, and waits for the bootstrap to finish.
-    let handed = fixture.strongroom(2, &["init", "--operator-key", "-"]).await;
-    assert!(handed.status.success(), "{}", output_text(&handed));
-    let answer: serde_json::Value = serde_json::from_slice(&handed.stdout).expect("JSON");
-    let text = |field: &str| answer[field].as_str().expect("the field exists").to_owned();
+    let init = fixture.strongroom(2, &["init", "--operator-key", "-"]).await;
+    assert!(init.status.success(), "{}", output_text(&init));
+    let response: serde_json::Value = serde_json::from_slice(&init.stdout).expect("JSON");
+    let text = |field: &str| response[field].as_str().expect("the field exists").to_owned();
     let client = fixture.client(&text("token"), &text("ca"));
     for node in 0..3 {
         let health = client.pinned(node).health().await.expect("its certificate is the cluster's");
         assert_eq!(health.phase, Phase::Serving, "`init` returns only when every node serves");
     }
     let status = await_three_voters(&client, BOOTSTRAP_TIMEOUT).await;
-    figure("three voters after", format!("{} ms", begun.elapsed().as_millis()));
-    let founded = status.installation.expect("the cluster was auto-bootstrapped");
-    assert!(!founded.operator_key_made, "the operator's key must replace the generated one");
+    figure("three voters after", format!("{} ms", started.elapsed().as_millis()));
+    let bootstrap = status.installation.expect("the cluster was auto-bootstrapped");
+    assert!(!bootstrap.operator_key_made, "the operator's key must replace the generated one");
     assert_eq!(
         client.settings().await.expect("the node responds").minting,
         Some(wire::Minting::Within)
@@ -160,20 +163,20 @@ async fn three_configurations_become_a_cluster_and_take_a_lost_node_back() {
     let before = status.nodes.iter().find(|node| node.name == "n2").expect("a member").id;
     fixture.wipe(1);
     fixture.start(1);
-    let begun = Instant::now();
-    let give_up = begun + WAIT_TIMEOUT;
+    let started = Instant::now();
+    let deadline = started + WAIT_TIMEOUT;
     loop {
         let now = await_three_voters(&client, WAIT_TIMEOUT).await;
         let id = now.nodes.iter().find(|node| node.name == "n2").expect("a member").id;
         if id != before {
             break;
         }
-        assert!(Instant::now() < give_up, "n2 is still node {before}");
+        assert!(Instant::now() < deadline, "n2 is still node {before}");
         sleep(Duration::from_millis(50)).await;
     }
     figure(
         "a node without its volume votes again after",
-        format!("{} ms", begun.elapsed().as_millis()),
+        format!("{} ms", started.elapsed().as_millis()),
     );
 }
 
@@ -181,7 +184,7 @@ async fn three_configurations_become_a_cluster_and_take_a_lost_node_back() {
 async fn a_removed_node_stays_out_until_the_grant_is_renewed() {
     let more = "operators_file = 'FOLDER/signed/operators'\ngrant_file = 'FOLDER/signed/grant'\n\
                 token_file = 'FOLDER/first-token'\n";
-    let mut fixture = BootstrapFixture::make(more);
+    let mut fixture = BootstrapFixture::new(more);
     let folder = fixture.folder.path().to_owned();
     let key = folder.join("operator.pem");
     let (key, signed) = (key.display().to_string(), folder.join("signed"));
@@ -195,9 +198,9 @@ async fn a_removed_node_stays_out_until_the_grant_is_renewed() {
         fixture.start(node);
     }
     let token = first_token(&folder.join("first-token")).await;
-    let give_up = Instant::now() + BOOTSTRAP_TIMEOUT;
+    let deadline = Instant::now() + BOOTSTRAP_TIMEOUT;
     while fixture.ca(0).is_empty() {
-        assert!(Instant::now() < give_up, "no certificate was issued");
+        assert!(Instant::now() < deadline, "no certificate was issued");
         sleep(Duration::from_millis(50)).await;
     }
     let client = fixture.client(&token, &fixture.ca(0));
@@ -206,7 +209,7 @@ async fn a_removed_node_stays_out_until_the_grant_is_renewed() {
 
     let mut remove = Command::new(binary());
     remove.args(["cluster", "remove", "n3", "--force", "--yes"]);
-    remove.env("STRONGROOM_ADDR", format!("https://{}", fixture.homes[0].listens[0]));
+    remove.env("STRONGROOM_ADDR", format!("https://{}", fixture.nodes[0].listen_addresses[0]));
     remove.env("STRONGROOM_CACERT", fixture.ca(0)).env("STRONGROOM_TOKEN", token.trim());
     let removed = run(&mut remove).await;
     assert!(removed.status.success(), "{}", output_text(&removed));
@@ -215,13 +218,13 @@ async fn a_removed_node_stays_out_until_the_grant_is_renewed() {
     assert_eq!(status.installation.expect("the cluster was auto-bootstrapped").grant, None);
     fixture.wipe(2);
     fixture.start(2);
-    let log = fixture.homes[2].folder.join("server.log");
-    let give_up = Instant::now() + WAIT_TIMEOUT;
+    let log = fixture.nodes[2].folder.join("server.log");
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while !fs::read_to_string(&log)
         .unwrap_or_default()
         .contains("no longer admits nodes automatically")
     {
-        assert!(Instant::now() < give_up, "n3 does not say why it stays out");
+        assert!(Instant::now() < deadline, "n3 does not say why it stays out");
         sleep(Duration::from_millis(50)).await;
     }
     assert_eq!(client.cluster().await.expect("two are left").nodes.len(), 2);
@@ -234,9 +237,9 @@ async fn a_removed_node_stays_out_until_the_grant_is_renewed() {
         fixture.running[node] = None;
         fixture.start(node);
     }
-    let give_up = Instant::now() + WAIT_TIMEOUT;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while client.cluster().await.is_err() {
-        assert!(Instant::now() < give_up, "two of two are back, and do not serve");
+        assert!(Instant::now() < deadline, "two of two are back, and do not serve");
         sleep(Duration::from_millis(50)).await;
     }
     let renewed = fixture.strongroom(0, &["init", "--renew-grant", "--operator-key", &key]).await;

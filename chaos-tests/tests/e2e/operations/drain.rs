@@ -29,29 +29,29 @@ async fn a_rolling_restart_fails_no_request() {
     let load = Load::start(&cluster, &balancer, clients(16)).await;
     let (mut drained, mut ended) = (Duration::ZERO, Duration::ZERO);
     let nodes = cluster.nodes.len();
-    for node in (0..rounds * nodes).map(|turn| turn % nodes) {
-        let began = Instant::now();
+    for node in (0..rounds * nodes).map(|step| step % nodes) {
+        let started = Instant::now();
         let output = run(&mut drain(&cluster, node)).await;
         assert!(output.status.success(), "{}", output_text(&output));
-        drained = drained.max(began.elapsed());
-        let began = Instant::now();
+        drained = drained.max(started.elapsed());
+        let started = Instant::now();
         cluster.terminate(node);
         cluster.await_exit(node).await;
-        ended = ended.max(began.elapsed());
+        ended = ended.max(started.elapsed());
         cluster.restart(node).await;
         // Like a Kubernetes rollout, continue only once the restarted node passes
         // `/v1/sys/settled`.
         await_settled(&cluster, node).await;
         until("callers are sent to it", WAIT_TIMEOUT, || balancer.sends_to(node)).await;
     }
-    let LoadReport { asked, repeated, failed } = load.stop().await;
+    let LoadReport { requests, retries, failed } = load.stop().await;
     figure("nodes restarted", rounds * nodes);
-    figure("requests", asked);
-    figure("requests repeated", repeated);
+    figure("requests", requests);
+    figure("requests repeated", retries);
     figure("requests failed", failed.len());
     figure("longest wait until a node may end", format!("{} ms", drained.as_millis()));
     figure("longest end of a node", format!("{} ms", ended.as_millis()));
-    assert!(asked > 100, "too little load: {asked} requests");
+    assert!(requests > 100, "too little load: {requests} requests");
     assert!(failed.is_empty(), "{} requests failed twice, the first: {}", failed.len(), failed[0]);
     assert!(ended < Duration::from_secs(10), "it is killed after ten seconds: {ended:?}");
 }
@@ -66,23 +66,31 @@ async fn drains_proceed_one_at_a_time_and_preserve_quorum() {
     cluster.await_exit(down).await;
 
     // Draining a node whose server is already down succeeds without waiting.
-    let began = Instant::now();
+    let started = Instant::now();
     let output = run(&mut drain(&cluster, down)).await;
-    assert!(output.status.success() && began.elapsed() < WAIT_TIMEOUT, "{}", output_text(&output));
+    assert!(
+        output.status.success() && started.elapsed() < WAIT_TIMEOUT,
+        "{}",
+        output_text(&output)
+    );
 
     // With one node down, both others are needed for quorum, so a drain must wait while the node
     // keeps serving.
-    let mut waiting = DrainCommand::begin(&cluster, draining).await;
-    assert!(waiting.said.contains(&name), "{}", waiting.said);
-    assert!(waiting.said.contains("delete the pod of"), "{}", waiting.said);
+    let mut waiting = DrainCommand::start_blocked(&cluster, draining).await;
+    assert!(waiting.first_line.contains(&name), "{}", waiting.first_line);
+    assert!(waiting.first_line.contains("delete the pod of"), "{}", waiting.first_line);
     until_status(&cluster, "the cluster says whom it waits for", WAIT_TIMEOUT, |status| {
         let node = status.nodes.iter().find(|node| node.id == cluster.nodes[draining].id);
         let leaving = node.and_then(|node| node.leaving.as_ref());
         leaving.is_some_and(|leaving| leaving.waits_for == [cluster.nodes[down].id])
     })
     .await;
-    let shown = cluster.run_cli(&["status"]).await;
-    assert!(output_text(&shown).contains("is about to stop and waits"), "{}", output_text(&shown));
+    let printed = cluster.run_cli(&["status"]).await;
+    assert!(
+        output_text(&printed).contains("is about to stop and waits"),
+        "{}",
+        output_text(&printed)
+    );
     assert_eq!(
         get_status(&cluster, draining, "/v1/sys/ready").await,
         StatusCode::SERVICE_UNAVAILABLE
@@ -90,7 +98,7 @@ async fn drains_proceed_one_at_a_time_and_preserve_quorum() {
     assert_eq!(get_status(&cluster, leader, "/v1/sys/ready").await, StatusCode::OK);
     cluster.direct(draining).cluster().await.expect("a draining node still serves");
     cluster.restart(down).await;
-    assert!(waiting.ends().await, "the drain must finish once the other node is back");
+    assert!(waiting.succeeds().await, "the drain must finish once the other node is back");
 
     cluster.terminate(draining);
     cluster.await_exit(draining).await;
@@ -102,17 +110,17 @@ async fn drains_proceed_one_at_a_time_and_preserve_quorum() {
     let (mut one, mut other) =
         (DrainCommand::start(&cluster, first), DrainCommand::start(&cluster, second));
     let first_went = tokio::select! {
-        ended = one.ends() => { assert!(ended); true }
-        ended = other.ends() => { assert!(ended); false }
+        ended = one.succeeds() => { assert!(ended); true }
+        ended = other.succeeds() => { assert!(ended); false }
     };
     let (gone, mut left) = if first_went { (first, other) } else { (second, one) };
     assert!(
-        timeout(Duration::from_secs(3), left.ends()).await.is_err(),
+        timeout(Duration::from_secs(3), left.succeeds()).await.is_err(),
         "two drains finished at once"
     );
     cluster.terminate(gone);
     cluster.restart(gone).await;
-    assert!(left.ends().await);
+    assert!(left.succeeds().await);
 
     // Draining all nodes at once is a full shutdown, so none has to wait.
     let (mut a, mut b, mut c) = (
@@ -120,10 +128,10 @@ async fn drains_proceed_one_at_a_time_and_preserve_quorum() {
         DrainCommand::start(&cluster, 1),
         DrainCommand::start(&cluster, 2),
     );
-    let all = async { tokio::join!(a.ends(), b.ends(), c.ends()) };
-    let began = Instant::now();
+    let all = async { tokio::join!(a.succeeds(), b.succeeds(), c.succeeds()) };
+    let started = Instant::now();
     assert_eq!(timeout(WAIT_TIMEOUT, all).await, Ok((true, true, true)));
-    figure("seconds until all may end", format!("{:.1}", began.elapsed().as_secs_f64()));
+    figure("seconds until all may end", format!("{:.1}", started.elapsed().as_secs_f64()));
 }
 
 fn drain(cluster: &DevCluster, node: usize) -> Command {
@@ -138,9 +146,9 @@ async fn get_status(cluster: &DevCluster, node: usize, path: &str) -> StatusCode
 }
 
 async fn await_settled(cluster: &DevCluster, node: usize) {
-    let give_up = Instant::now() + WAIT_TIMEOUT;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while get_status(cluster, node, "/v1/sys/settled").await != StatusCode::OK {
-        assert!(Instant::now() < give_up, "{} does not settle", cluster.nodes[node].name);
+        assert!(Instant::now() < deadline, "{} does not settle", cluster.nodes[node].name);
         sleep(Duration::from_millis(50)).await;
     }
 }
@@ -149,7 +157,7 @@ async fn await_settled(cluster: &DevCluster, node: usize) {
 struct DrainCommand {
     child: Child,
     lines: Lines<BufReader<ChildStderr>>,
-    said: String,
+    first_line: String,
 }
 
 impl DrainCommand {
@@ -158,22 +166,22 @@ impl DrainCommand {
         command.stdin(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
         let mut child = command.spawn().expect("the process starts");
         let lines = BufReader::new(child.stderr.take().expect("the stream is piped")).lines();
-        Self { child, lines, said: String::new() }
+        Self { child, lines, first_line: String::new() }
     }
 
     /// Starts a drain and waits until it reports which node it is waiting for.
-    async fn begin(cluster: &DevCluster, node: usize) -> Self {
+    async fn start_blocked(cluster: &DevCluster, node: usize) -> Self {
         let mut waiting = Self::start(cluster, node);
         let line = timeout(WAIT_TIMEOUT, waiting.lines.next_line())
             .await
             .expect("the command prints a line");
-        waiting.said = line.expect("the output is UTF-8").unwrap_or_default();
-        assert!(waiting.said.starts_with("waiting:"), "{}", waiting.said);
+        waiting.first_line = line.expect("the output is UTF-8").unwrap_or_default();
+        assert!(waiting.first_line.starts_with("waiting:"), "{}", waiting.first_line);
         waiting
     }
 
     /// Waits for the drain command and returns whether it succeeded in time.
-    async fn ends(&mut self) -> bool {
+    async fn succeeds(&mut self) -> bool {
         timeout(3 * WAIT_TIMEOUT, self.child.wait())
             .await
             .is_ok_and(|ended| ended.expect("the process ran").success())
@@ -184,7 +192,7 @@ impl DrainCommand {
 /// failed checks in a row.
 struct Balancer {
     up: Arc<[AtomicBool]>,
-    _asking: JoinSet<()>,
+    _pollers: JoinSet<()>,
 }
 
 impl Balancer {
@@ -192,22 +200,22 @@ impl Balancer {
 
     fn start(cluster: &DevCluster) -> Self {
         let up: Arc<[AtomicBool]> = cluster.nodes.iter().map(|_| AtomicBool::new(true)).collect();
-        let mut asking = JoinSet::new();
+        let mut pollers = JoinSet::new();
         for node in 0..cluster.nodes.len() {
             let client = cluster.client_with(Self::PERIOD).pinned(node).with_deadline(Self::PERIOD);
             let up = Arc::clone(&up);
-            asking.spawn(async move {
-                let mut refusals = 0;
+            pollers.spawn(async move {
+                let mut failures = 0;
                 loop {
-                    let answer = client.send(Request::get("/v1/sys/ready")).await;
-                    let ready = answer.is_ok_and(|answer| answer.status == StatusCode::OK);
-                    refusals = if ready { 0 } else { refusals + 1 };
-                    up[node].store(refusals < 2, Ordering::Relaxed);
+                    let response = client.send(Request::get("/v1/sys/ready")).await;
+                    let ready = response.is_ok_and(|response| response.status == StatusCode::OK);
+                    failures = if ready { 0 } else { failures + 1 };
+                    up[node].store(failures < 2, Ordering::Relaxed);
                     sleep(Self::PERIOD).await;
                 }
             });
         }
-        Self { up, _asking: asking }
+        Self { up, _pollers: pollers }
     }
 
     fn sends_to(&self, node: usize) -> bool {
@@ -219,14 +227,14 @@ impl Balancer {
 /// considers ready.
 struct Load {
     stop: Arc<AtomicBool>,
-    asked: Arc<AtomicUsize>,
-    repeated: Arc<AtomicUsize>,
+    requests: Arc<AtomicUsize>,
+    retries: Arc<AtomicUsize>,
     callers: JoinSet<Vec<String>>,
 }
 
 struct LoadReport {
-    asked: usize,
-    repeated: usize,
+    requests: usize,
+    retries: usize,
     failed: Vec<String>,
 }
 
@@ -243,13 +251,16 @@ impl Load {
             aad: Bytes64::default(),
             ..Encrypt::default()
         };
-        let made = client.encrypt("load", &item).await.expect("encryption succeeds");
-        let opens =
-            Decrypt { ciphertext: made.ciphertext, aad: Bytes64::default(), ..Decrypt::default() };
+        let created = client.encrypt("load", &item).await.expect("encryption succeeds");
+        let decrypt = Decrypt {
+            ciphertext: created.ciphertext,
+            aad: Bytes64::default(),
+            ..Decrypt::default()
+        };
         let mut load = Self {
             stop: Arc::default(),
-            asked: Arc::default(),
-            repeated: Arc::default(),
+            requests: Arc::default(),
+            retries: Arc::default(),
             callers: JoinSet::new(),
         };
         for number in 0..callers {
@@ -257,10 +268,10 @@ impl Load {
                 nodes: (0..cluster.nodes.len()).map(|node| cluster.direct(node)).collect(),
                 up: Arc::clone(&balancer.up),
                 random: Random::new(u64::from(number)),
-                asked: Arc::clone(&load.asked),
-                repeated: Arc::clone(&load.repeated),
+                requests: Arc::clone(&load.requests),
+                retries: Arc::clone(&load.retries),
             };
-            load.callers.spawn(caller.work(number, opens.clone(), Arc::clone(&load.stop)));
+            load.callers.spawn(caller.work(number, decrypt.clone(), Arc::clone(&load.stop)));
         }
         load
     }
@@ -268,9 +279,9 @@ impl Load {
     async fn stop(self) -> LoadReport {
         self.stop.store(true, Ordering::Relaxed);
         let failed = self.callers.join_all().await.concat();
-        let [asked, repeated] =
-            [&self.asked, &self.repeated].map(|count| count.load(Ordering::Relaxed));
-        LoadReport { asked, repeated, failed }
+        let [requests, retries] =
+            [&self.requests, &self.retries].map(|count| count.load(Ordering::Relaxed));
+        LoadReport { requests, retries, failed }
     }
 }
 
@@ -278,37 +289,38 @@ struct Caller {
     nodes: Vec<Client>,
     up: Arc<[AtomicBool]>,
     random: Random,
-    asked: Arc<AtomicUsize>,
-    repeated: Arc<AtomicUsize>,
+    requests: Arc<AtomicUsize>,
+    retries: Arc<AtomicUsize>,
 }
 
 impl Caller {
     /// Decrypts in a loop, occasionally creating a key. Returns the errors of requests that failed
     /// twice.
-    async fn work(mut self, number: u32, opens: Decrypt, stop: Arc<AtomicBool>) -> Vec<String> {
+    async fn work(mut self, number: u32, decrypt: Decrypt, stop: Arc<AtomicBool>) -> Vec<String> {
         let mut failed = Vec::new();
-        for made in 0.. {
+        for created in 0.. {
             if stop.load(Ordering::Relaxed) {
                 break;
             }
             let request = if self.random.percent(10) {
-                let body = CreateKey { name: format!("k{number}-{made}"), ..CreateKey::default() };
+                let body =
+                    CreateKey { name: format!("k{number}-{created}"), ..CreateKey::default() };
                 let request = Request::change(Method::POST, "/v1/keys").expect("randomness");
                 request.json(&body)
             } else {
-                Request::usage("/v1/keys/load/decrypt").json(&opens)
+                Request::usage("/v1/keys/load/decrypt").json(&decrypt)
             };
-            if let Err(why) = self.send_with_retry(&request.expect("the body serializes")).await {
-                failed.push(why);
+            if let Err(error) = self.send_with_retry(&request.expect("the body serializes")).await {
+                failed.push(error);
             }
         }
         failed
     }
 
     async fn send_with_retry(&mut self, request: &Request) -> Result<(), String> {
-        self.asked.fetch_add(1, Ordering::Relaxed);
+        self.requests.fetch_add(1, Ordering::Relaxed);
         let Err(first) = self.attempt(request).await else { return Ok(()) };
-        self.repeated.fetch_add(1, Ordering::Relaxed);
+        self.retries.fetch_add(1, Ordering::Relaxed);
         self.attempt(request).await.map_err(|second| format!("{first}; then {second}"))
     }
 
@@ -318,8 +330,8 @@ impl Caller {
         assert!(!up.is_empty(), "no node is ready");
         let node = up[self.random.index(up.len())];
         match self.nodes[node].send(request.clone()).await {
-            Ok(answer) if answer.status.is_success() => Ok(()),
-            Ok(answer) => Err(format!("{node}: {} {:?}", answer.status, answer.problem())),
+            Ok(response) if response.status.is_success() => Ok(()),
+            Ok(response) => Err(format!("{node}: {} {:?}", response.status, response.problem())),
             Err(error) => Err(format!("{node}: {error}")),
         }
     }

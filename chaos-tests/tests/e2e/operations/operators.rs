@@ -24,10 +24,10 @@ fn approve<'a>(more: &[&'a str]) -> Vec<&'a str> {
     [&["cluster", "approve", "n2", "--yes"][..], more].concat()
 }
 
-async fn assert_fails(cluster: &DevCluster, arguments: &[&str], why: &str) {
+async fn assert_fails(cluster: &DevCluster, arguments: &[&str], expected: &str) {
     let output = cluster.run_cli(arguments).await;
     assert!(
-        !output.status.success() && output_text(&output).contains(why),
+        !output.status.success() && output_text(&output).contains(expected),
         "{}",
         output_text(&output)
     );
@@ -63,10 +63,10 @@ async fn operators_hand_over_and_two_of_three_admit() {
         cli_stdout(&cluster, &[&sign[..], &["--operator-key", key]].concat()).await;
     }
     cli_stdout(&cluster, &rotate).await;
-    let shown = cli_stdout(&cluster, &["cluster", "operators", "show"]).await;
-    assert!(shown.contains("2 of 3"), "{shown}");
+    let output = cli_stdout(&cluster, &["cluster", "operators", "show"]).await;
+    assert!(output.contains("2 of 3"), "{output}");
 
-    let newcomer = cluster.start_joining_node("n2").await;
+    let new_node = cluster.start_joining_node("n2").await;
     let token = join_token(&cluster, &["--name", "n2"]).await;
     let approving = async {
         while cluster.client().joins().await.expect("the joins").is_empty() {
@@ -80,7 +80,7 @@ async fn operators_hand_over_and_two_of_three_admit() {
         cli_stdout(&cluster, &approve(&["--operator-key", &keys[2], "--signature", &signature]))
             .await;
     };
-    let (joined, ()) = tokio::join!(newcomer.join(&cluster, &token), approving);
+    let (joined, ()) = tokio::join!(new_node.join(&cluster, &token), approving);
     assert!(joined.status.success(), "{}", output_text(&joined));
     figure("operators who signed", 2);
 }
@@ -107,13 +107,13 @@ async fn ca_rotation_does_not_affect_clients_with_the_bundle() {
     assert!(new.starts_with("-----BEGIN CERTIFICATE-----"), "{bundle}");
 
     // Use a new connection for each call, because the TLS handshake is what is being tested.
-    let (give_up, mut calls) = (Instant::now() + Duration::from_mins(1), 0);
+    let (deadline, mut calls) = (Instant::now() + Duration::from_mins(1), 0);
     while trusting(&new).with_deadline(Duration::from_secs(1)).cluster().await.is_err() {
         for _ in 0..5 {
             trusting(&bundle).cluster().await.expect("a client with both CAs is unaffected");
             calls += 1;
         }
-        assert!(Instant::now() < give_up, "the new CA issues nothing");
+        assert!(Instant::now() < deadline, "the new CA issues nothing");
     }
     for _ in 0..5 {
         trusting(&bundle).cluster().await.expect("a client with both CAs is unaffected");

@@ -20,11 +20,14 @@ use crate::e2e::support::{clients, figure, size, until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_survivor_makes_a_new_cluster() {
-    let amount = LoadSize { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 60) };
+    let load_size = LoadSize { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 60) };
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
-    let mut load = Load::values(&cluster, clients(4), amount, Random::seed());
-    let ledger = load.acknowledged.clone();
-    until("encrypts succeed", Duration::from_mins(10), || ledger.size().1 >= amount.values).await;
+    let mut load = Load::values(&cluster, clients(4), load_size, Random::seed());
+    let acknowledged = load.acknowledged.clone();
+    until("encrypts succeed", Duration::from_mins(10), || {
+        acknowledged.size().1 >= load_size.values
+    })
+    .await;
     load.stop().await;
     cluster.await_caught_up().await;
     let before = cluster.status().await;
@@ -37,8 +40,8 @@ async fn a_survivor_makes_a_new_cluster() {
     assert_recover_fails(&cluster, survivor, &[], "with this node that is a quorum").await;
     cluster.kill(other);
     cluster.await_exit(other).await;
-    let here = format!("{} responded", cluster.nodes[last].name);
-    assert_recover_fails(&cluster, survivor, &[], &here).await;
+    let message = format!("{} responded", cluster.nodes[last].name);
+    assert_recover_fails(&cluster, survivor, &[], &message).await;
     cluster.kill(last);
     cluster.await_exit(last).await;
     let both = [&*cluster.nodes[other].name, &cluster.nodes[last].name].map(str::to_owned);
@@ -56,35 +59,35 @@ async fn a_survivor_makes_a_new_cluster() {
     let foreign = cluster.folder().join("stranger.pem");
     let key = OperatorKey::generate().expect("randomness");
     std::fs::write(&foreign, key.to_pem().as_bytes()).expect("written");
-    let refused = recover(&cluster, survivor, &both, &foreign).await;
-    assert!(output_text(&refused).contains("0 operators signed"), "{}", output_text(&refused));
+    let rejected = recover(&cluster, survivor, &both, &foreign).await;
+    assert!(output_text(&rejected).contains("0 operators signed"), "{}", output_text(&rejected));
 
-    let began = Instant::now();
+    let started = Instant::now();
     let recovered = recover(&cluster, survivor, &both, &cluster.operator_key).await;
     assert!(recovered.status.success(), "{}", output_text(&recovered));
-    let told: serde_json::Value = serde_json::from_slice(&recovered.stdout).expect("JSON");
-    assert_ne!(told["cluster_id"], before.cluster_id.as_str());
-    assert_eq!(told["lineage_id"], before.lineage_id.as_str());
-    cluster.nodes[survivor].id = told["node_id"].as_u64().expect("a number");
+    let report: serde_json::Value = serde_json::from_slice(&recovered.stdout).expect("JSON");
+    assert_ne!(report["cluster_id"], before.cluster_id.as_str());
+    assert_eq!(report["lineage_id"], before.lineage_id.as_str());
+    cluster.nodes[survivor].id = report["node_id"].as_u64().expect("a number");
     cluster.restart(survivor).await;
-    figure("seconds until the survivor serves", began.elapsed().as_secs());
-    let values = ledger.values();
+    figure("seconds until the survivor serves", started.elapsed().as_secs());
+    let values = acknowledged.values();
     assert_all_decrypt(&load, &cluster, survivor, &values).await;
 
     // Add two new nodes to replace the lost ones.
     for name in ["n4", "n5"] {
-        let newcomer = cluster.start_joining_node(name).await;
-        let id = admit(&cluster, &newcomer).await;
-        newcomer.add_to_cluster(&mut cluster, id);
+        let new_node = cluster.start_joining_node(name).await;
+        let id = admit(&cluster, &new_node).await;
+        new_node.add_to_cluster(&mut cluster, id);
     }
-    let mine = [survivor, 3, 4];
-    let whole = await_healthy(&cluster, survivor, &mine).await;
-    figure("keys rotated", whole.succession.as_ref().map_or(0, |before| before.rotated));
+    let members = [survivor, 3, 4];
+    let healthy = await_healthy(&cluster, survivor, &members).await;
+    figure("keys rotated", healthy.succession.as_ref().map_or(0, |before| before.rotated));
 
     // If the lost nodes return, they form the old cluster again and must stay separate from the new
     // one.
     for node in [other, last] {
-        cluster.start_again(node).await;
+        cluster.respawn(node).await;
     }
     for node in [other, last] {
         cluster.await_serving(node).await;
@@ -95,13 +98,13 @@ async fn a_survivor_makes_a_new_cluster() {
     let quiet_until = Instant::now() + Duration::from_secs(6);
     while Instant::now() < quiet_until {
         let status = cluster.direct(survivor).cluster().await.expect("the node responds");
-        assert_eq!(status.cluster_id, whole.cluster_id);
-        assert_eq!(ids(&status), ids(&whole), "an old node rejoined");
-        let led = status.leader.is_none_or(|leader| ids(&whole).contains(&leader));
+        assert_eq!(status.cluster_id, healthy.cluster_id);
+        assert_eq!(ids(&status), ids(&healthy), "an old node rejoined");
+        let led = status.leader.is_none_or(|leader| ids(&healthy).contains(&leader));
         assert!(led, "an old node leads: {status:?}");
         sleep(Duration::from_millis(100)).await;
     }
-    for node in mine {
+    for node in members {
         assert_all_decrypt(&load, &cluster, node, &values).await;
     }
     figure("values that decrypt on every node", values.len());
@@ -121,15 +124,15 @@ async fn recover(cluster: &DevCluster, node: usize, gone: &[String], key: &Path)
     run(&mut command).await
 }
 
-/// Asserts that `recover` fails with the message `why` and leaves `node.json` unchanged.
-async fn assert_recover_fails(cluster: &DevCluster, node: usize, gone: &[String], why: &str) {
+/// Asserts that `recover` fails with the message `expected` and leaves `node.json` unchanged.
+async fn assert_recover_fails(cluster: &DevCluster, node: usize, gone: &[String], expected: &str) {
     let file = cluster.nodes[node].data_dir.join("node.json");
     let before = std::fs::read(&file).expect("node.json exists");
-    let refused = recover(cluster, node, gone, &cluster.operator_key).await;
+    let rejected = recover(cluster, node, gone, &cluster.operator_key).await;
     assert!(
-        !refused.status.success() && output_text(&refused).contains(why),
+        !rejected.status.success() && output_text(&rejected).contains(expected),
         "{}",
-        output_text(&refused)
+        output_text(&rejected)
     );
     assert_eq!(std::fs::read(&file).expect("node.json exists"), before);
 }
@@ -137,17 +140,17 @@ async fn assert_recover_fails(cluster: &DevCluster, node: usize, gone: &[String]
 async fn assert_all_decrypt(load: &Load, cluster: &DevCluster, node: usize, values: &[Value]) {
     let caller: Caller = load.caller(cluster, 1000);
     for value in values {
-        let opened = caller.decrypt(node, value).await;
-        assert!(matches!(opened, Outcome::Ok(_)), "{}: {opened:?}", cluster.nodes[node].name);
+        let decrypted = caller.decrypt(node, value).await;
+        assert!(matches!(decrypted, Outcome::Ok(_)), "{}: {decrypted:?}", cluster.nodes[node].name);
     }
 }
 
 /// Waits until every node is a voter with the current KEK, and every key has been rewrapped and
 /// rotated.
-async fn await_healthy(cluster: &DevCluster, ask: usize, nodes: &[usize]) -> ClusterStatus {
-    let give_up = Instant::now() + Duration::from_mins(2);
+async fn await_healthy(cluster: &DevCluster, node: usize, nodes: &[usize]) -> ClusterStatus {
+    let deadline = Instant::now() + Duration::from_mins(2);
     loop {
-        let status = cluster.direct(ask).cluster().await.expect("the node responds");
+        let status = cluster.direct(node).cluster().await.expect("the node responds");
         let rotated = status.succession.as_ref().is_some_and(|before| before.rotated_at.is_some());
         let copies = usize::try_from(status.kek.copies).is_ok_and(|copies| copies == nodes.len());
         if rotated
@@ -155,10 +158,10 @@ async fn await_healthy(cluster: &DevCluster, ask: usize, nodes: &[usize]) -> Clu
             && status.kek.rewrapped == status.kek.total
             && status.survives.nodes == 1
         {
-            crate::e2e::audit::log::assert_log_continues(&cluster.direct(ask), "recovered").await;
+            crate::e2e::audit::log::assert_log_continues(&cluster.direct(node), "recovered").await;
             return status;
         }
-        assert!(Instant::now() < give_up, "the cluster is not healthy: {status:?}");
+        assert!(Instant::now() < deadline, "the cluster is not healthy: {status:?}");
         sleep(Duration::from_millis(50)).await;
     }
 }

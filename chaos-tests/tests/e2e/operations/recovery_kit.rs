@@ -10,7 +10,7 @@ use chaos_tests::joining_node::output_text;
 use crate::e2e::support::figure;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_kit_is_made_drilled_and_dropped() {
+async fn a_recovery_kit_is_created_verified_and_removed() {
     let cluster = DevCluster::start(&ClusterOptions {
         nodes: 1,
         hsm: Hsm::SoftHsm,
@@ -20,8 +20,8 @@ async fn a_kit_is_made_drilled_and_dropped() {
     let out = cluster.folder().join("kit");
     let (out_dir, operator) = (text(&out), text(&cluster.operator_key));
     let make = ["recovery-kit", "create", "--shares", "3", "--threshold", "2", "--out", &out_dir];
-    let made = cluster.run_cli(&[&make[..], &["--operator-key", &operator]].concat()).await;
-    assert!(made.status.success(), "{}", output_text(&made));
+    let created = cluster.run_cli(&[&make[..], &["--operator-key", &operator]].concat()).await;
+    assert!(created.status.success(), "{}", output_text(&created));
 
     let mut files: Vec<_> = fs::read_dir(&out).expect("the read succeeds").flatten().collect();
     files.sort_by_key(fs::DirEntry::file_name);

@@ -65,42 +65,42 @@ enum Replay {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stopped_cluster_opens() {
-    opens("a_stopped_cluster_opens", EMBEDDED_0_1).await;
+    reopen_stopped("a_stopped_cluster_opens", EMBEDDED_0_1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stopped_cluster_on_softhsm_opens() {
-    opens("a_stopped_cluster_on_softhsm_opens", SOFTHSM_0_1).await;
+    reopen_stopped("a_stopped_cluster_on_softhsm_opens", SOFTHSM_0_1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stopped_cluster_of_0_2_opens() {
-    opens("a_stopped_cluster_of_0_2_opens", EMBEDDED_0_2).await;
+    reopen_stopped("a_stopped_cluster_of_0_2_opens", EMBEDDED_0_2).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_cluster_opens() {
-    opens_killed("a_killed_cluster_opens", EMBEDDED_0_1, Replay::Current).await;
+    reopen_killed("a_killed_cluster_opens", EMBEDDED_0_1, Replay::Current).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_cluster_on_softhsm_opens() {
-    opens_killed("a_killed_cluster_on_softhsm_opens", SOFTHSM_0_1, Replay::Current).await;
+    reopen_killed("a_killed_cluster_on_softhsm_opens", SOFTHSM_0_1, Replay::Current).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_cluster_of_0_2_opens() {
-    opens_killed("a_killed_cluster_of_0_2_opens", EMBEDDED_0_2, Replay::Current).await;
+    reopen_killed("a_killed_cluster_of_0_2_opens", EMBEDDED_0_2, Replay::Current).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_cluster_opens_with_an_old_node() {
-    opens_killed("a_killed_cluster_opens_with_an_old_node", EMBEDDED_0_1, Replay::Released).await;
+    reopen_killed("a_killed_cluster_opens_with_an_old_node", EMBEDDED_0_1, Replay::Released).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_cluster_on_softhsm_opens_with_an_old_node() {
-    opens_killed(
+    reopen_killed(
         "a_killed_cluster_on_softhsm_opens_with_an_old_node",
         SOFTHSM_0_1,
         Replay::Released,
@@ -110,18 +110,18 @@ async fn a_killed_cluster_on_softhsm_opens_with_an_old_node() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_cluster_of_0_2_opens_with_an_old_node() {
-    opens_killed("a_killed_cluster_of_0_2_opens_with_an_old_node", EMBEDDED_0_2, Replay::Released)
+    reopen_killed("a_killed_cluster_of_0_2_opens_with_an_old_node", EMBEDDED_0_2, Replay::Released)
         .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_opens_after_a_year() {
-    opens_after_a_year("a_cluster_opens_after_a_year", EMBEDDED_0_1).await;
+    reopen_after_a_year("a_cluster_opens_after_a_year", EMBEDDED_0_1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_of_0_2_opens_after_a_year() {
-    opens_after_a_year("a_cluster_of_0_2_opens_after_a_year", EMBEDDED_0_2).await;
+    reopen_after_a_year("a_cluster_of_0_2_opens_after_a_year", EMBEDDED_0_2).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -134,55 +134,66 @@ async fn a_backup_of_0_2_restores() {
     backup_restores("a_backup_of_0_2_restores", EMBEDDED_0_2).await;
 }
 
-async fn opens(test: &str, fixture: Fixture) {
-    let kept = &fixture.expectations();
-    if !isolated::enter(module_path!(), test, kept.at) {
+async fn reopen_stopped(test: &str, fixture: Fixture) {
+    let expectations = &fixture.expectations();
+    if !isolated::enter(module_path!(), test, expectations.at) {
         return;
     }
     let cluster = DevCluster::reopen(&binary(), &fixture.archive("-clean"), &[]).await;
-    assert_expectations(&cluster, kept).await;
-    assert_probes(&cluster, kept, 0).await;
+    assert_expectations(&cluster, expectations).await;
+    assert_probes(&cluster, expectations, 0).await;
     await_same_state(&cluster).await;
-    kit_opens(&cluster).await;
-    a_node_joins(&cluster, "n4", &kept.join_token, true).await;
-    if let Some(granted) = &kept.granted {
+    assert_kit_and_file_decrypt(&cluster).await;
+    a_node_joins(&cluster, "n4", &expectations.join_token, true).await;
+    if let Some(granted) = &expectations.granted {
         a_node_joins(&cluster, "n5", granted, false).await;
     }
-    works_in_the_newest_format(&cluster, fixture.release, kept).await;
+    works_in_the_newest_format(&cluster, fixture.release, expectations).await;
 }
 
-async fn opens_killed(test: &str, fixture: Fixture, replay: Replay) {
-    let kept = &fixture.expectations();
-    if !isolated::enter(module_path!(), test, kept.at) {
+async fn reopen_killed(test: &str, fixture: Fixture, replay: Replay) {
+    let expectations = &fixture.expectations();
+    if !isolated::enter(module_path!(), test, expectations.at) {
         return;
     }
     let mut cluster = DevCluster::reopen(&binary(), &fixture.archive("-killed"), &[2]).await;
     if replay == Replay::Released {
         cluster.set_program(&fixture.release.program());
-        cluster.bring_back(2).await;
+        cluster.start_excluded_node(2).await;
         cluster.await_caught_up().await;
         await_same_state(&cluster).await;
         cluster.terminate(2);
         cluster.set_program(&binary());
         cluster.restart(2).await;
     } else {
-        cluster.bring_back(2).await;
+        cluster.start_excluded_node(2).await;
     }
     cluster.await_caught_up().await;
-    assert_expectations(&cluster, kept).await;
-    assert_probes(&cluster, kept, 2).await;
-    assert!(!kept.late.is_empty(), "the fixture has no late ciphertexts");
-    assert_eq!(count_verified(&cluster, kept, &kept.late).await, kept.late.len());
-    works_in_the_newest_format(&cluster, fixture.release, kept).await;
+    assert_expectations(&cluster, expectations).await;
+    assert_probes(&cluster, expectations, 2).await;
+    assert!(!expectations.late.is_empty(), "the fixture has no late ciphertexts");
+    assert_eq!(
+        count_verified(&cluster, expectations, &expectations.late).await,
+        expectations.late.len()
+    );
+    works_in_the_newest_format(&cluster, fixture.release, expectations).await;
     await_same_state(&cluster).await;
 }
 
-async fn works_in_the_newest_format(cluster: &DevCluster, release: Release, kept: &Expectations) {
+async fn works_in_the_newest_format(
+    cluster: &DevCluster,
+    release: Release,
+    expectations: &Expectations,
+) {
     await_newest_format(cluster).await;
     match release {
         Release::V0_1 => {
-            old_tokens_keep_their_permissions(cluster, &kept.tokens.operator, &kept.tokens.user)
-                .await;
+            old_tokens_keep_their_permissions(
+                cluster,
+                &expectations.tokens.operator,
+                &expectations.tokens.user,
+            )
+            .await;
         }
         Release::V0_2 => audit_log_continues(cluster),
     }
@@ -202,28 +213,28 @@ fn audit_log_continues(cluster: &DevCluster) {
 /// re-elected, and the current binary must commit them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_only_the_leader_had_is_committed() {
-    let kept = UNCOMMITTED_0_1.expectations();
-    if !isolated::enter(module_path!(), "what_only_the_leader_had_is_committed", kept.at) {
+    let expectations = UNCOMMITTED_0_1.expectations();
+    if !isolated::enter(module_path!(), "what_only_the_leader_had_is_committed", expectations.at) {
         return;
     }
-    let away = (kept.leader + 1) % 3;
-    let mut cluster = DevCluster::reopen(&binary(), &UNCOMMITTED_0_1.archive(""), &[away]).await;
-    assert!(!kept.uncommitted.is_empty(), "nothing was left uncommitted");
-    for key in &kept.uncommitted {
-        let found = cluster.client().key(key).await;
-        assert!(found.is_ok(), "{key} was in the longest log: {found:?}");
+    let offline = (expectations.leader + 1) % 3;
+    let mut cluster = DevCluster::reopen(&binary(), &UNCOMMITTED_0_1.archive(""), &[offline]).await;
+    assert!(!expectations.uncommitted.is_empty(), "nothing was left uncommitted");
+    for key in &expectations.uncommitted {
+        let result = cluster.client().key(key).await;
+        assert!(result.is_ok(), "{key} was in the longest log: {result:?}");
     }
-    cluster.bring_back(away).await;
+    cluster.start_excluded_node(offline).await;
     cluster.await_caught_up().await;
-    assert_expectations(&cluster, &kept).await;
+    assert_expectations(&cluster, &expectations).await;
     await_same_state(&cluster).await;
 }
 
 /// Opens an archived cluster with the clock a year ahead. Keys due for destruction are destroyed,
 /// and nothing else is lost.
-async fn opens_after_a_year(test: &str, fixture: Fixture) {
-    let kept = fixture.expectations();
-    let later = Time(kept.at.0 + 370 * 24 * 3_600_000);
+async fn reopen_after_a_year(test: &str, fixture: Fixture) {
+    let expectations = fixture.expectations();
+    let later = Time(expectations.at.0 + 370 * 24 * 3_600_000);
     if !isolated::enter(module_path!(), test, later) {
         return;
     }
@@ -232,25 +243,28 @@ async fn opens_after_a_year(test: &str, fixture: Fixture) {
         let destroyed = key["destroy_at"].as_str().map(str::parse::<Time>);
         destroyed.is_some_and(|at| at.expect("a time") <= later)
     };
-    let due: Vec<_> = kept.keys.iter().filter(is_due).collect();
+    let due: Vec<_> = expectations.keys.iter().filter(is_due).collect();
     assert!(!due.is_empty(), "nothing is due");
     for key in due {
         let name = key["name"].as_str().expect("the key has a name");
-        let give_up = Instant::now() + Duration::from_mins(1);
+        let deadline = Instant::now() + Duration::from_mins(1);
         while cluster.client().key(name).await.expect("the key exists").state != KeyState::Destroyed
         {
-            assert!(Instant::now() < give_up, "{name} is not destroyed");
+            assert!(Instant::now() < deadline, "{name} is not destroyed");
             sleep(Duration::from_millis(50)).await;
         }
     }
-    assert_eq!(count_verified(&cluster, &kept, &kept.values).await, kept.values.len());
+    assert_eq!(
+        count_verified(&cluster, &expectations, &expectations.values).await,
+        expectations.values.len()
+    );
     await_same_state(&cluster).await;
 }
 
 /// Restores a backup made by an earlier release, using its tombstone list and recovery kit shares.
 async fn backup_restores(test: &str, fixture: Fixture) {
-    let kept = fixture.expectations();
-    if !isolated::enter(module_path!(), test, kept.at) {
+    let expectations = fixture.expectations();
+    if !isolated::enter(module_path!(), test, expectations.at) {
         return;
     }
     let scratch = tempfile::tempdir().expect("a folder");
@@ -260,13 +274,17 @@ async fn backup_restores(test: &str, fixture: Fixture) {
     let identity = beside.join("second.key");
     let mut verify = Command::new(binary());
     verify.args(["-o", "json", "backup", "verify"]).arg(&backup).arg("--identity").arg(&identity);
-    let shown: Value = serde_json::from_str(&succeeded(run(&mut verify).await)).expect("JSON");
-    assert_eq!(shown["cluster_id"], kept.cluster["cluster_id"], "{shown}");
-    assert_eq!(shown["keys"], kept.keys.len() - kept.created_after_backup.len(), "{shown}");
+    let report: Value = serde_json::from_str(&succeeded(run(&mut verify).await)).expect("JSON");
+    assert_eq!(report["cluster_id"], expectations.cluster["cluster_id"], "{report}");
+    assert_eq!(
+        report["keys"],
+        expectations.keys.len() - expectations.created_after_backup.len(),
+        "{report}"
+    );
 
-    let home = NodeFiles::create(&scratch.path().join("r1"), "r1", Hsm::Embedded);
+    let node_files = NodeFiles::create(&scratch.path().join("r1"), "r1", Hsm::Embedded);
     let mut restore = Command::new(binary());
-    restore.arg("restore").arg("--config").arg(&home.config).arg("--from").arg(&backup);
+    restore.arg("restore").arg("--config").arg(&node_files.config).arg("--from").arg(&backup);
     restore.arg("--identity").arg(identity);
     restore.arg("--tombstones").arg(beside.join("tombstones"));
     restore.arg("--operator-key").arg(data.join("operator.pem"));
@@ -274,27 +292,31 @@ async fn backup_restores(test: &str, fixture: Fixture) {
     for share in &shares(&beside.join("kit"))[1..] {
         restore.arg("--kit-share").arg(share);
     }
-    let told: Value = serde_json::from_str(&succeeded(run(&mut restore).await)).expect("JSON");
-    let word = |name: &str| told[name].as_str().expect("a string").to_owned();
-    let address = home.listens[0].to_string();
-    let server = home.start();
-    let builder = Client::builder([address]).ca_pem(word("ca")).token(word("token"));
+    let restored: Value = serde_json::from_str(&succeeded(run(&mut restore).await)).expect("JSON");
+    let field = |name: &str| restored[name].as_str().expect("a string").to_owned();
+    let address = node_files.listen_addresses[0].to_string();
+    let server = node_files.start();
+    let builder = Client::builder([address]).ca_pem(field("ca")).token(field("token"));
     let client = builder.build().expect("a client");
-    let give_up = Instant::now() + Duration::from_mins(1);
+    let deadline = Instant::now() + Duration::from_mins(1);
     while let Err(error) = client.cluster().await {
-        assert!(Instant::now() < give_up, "{error}");
+        assert!(Instant::now() < deadline, "{error}");
         sleep(Duration::from_millis(50)).await;
     }
-    let mut values = kept.values.clone();
-    values.retain(|[key, ..]| !kept.created_after_backup.contains(key));
-    assert_eq!(decrypt_all(std::slice::from_ref(&client), &kept, &values).await, values.len());
-    if let Some(backup) = &kept.key_backup {
+    let mut values = expectations.values.clone();
+    values.retain(|[key, ..]| !expectations.created_after_backup.contains(key));
+    assert_eq!(
+        decrypt_all(std::slice::from_ref(&client), &expectations, &values).await,
+        values.len()
+    );
+    if let Some(backup) = &expectations.key_backup {
         // This key is newer than the cluster backup, so it can only be restored from its single-key
         // backup.
         let root = TestCaller { client, principal: String::new() };
         root.call("GET /v1/keys/ed25519").await.assert_code("not_found");
         root.send("POST /v1/keys/restore", json!({"backup": backup})).await.ok();
-        let probe = kept.probes.iter().find(|probe| probe.path == "/v1/keys/ed25519/verify");
+        let probe =
+            expectations.probes.iter().find(|probe| probe.path == "/v1/keys/ed25519/verify");
         probe.expect("the release signed with the key").assert_holds(&root).await;
     }
     drop(server);
@@ -303,7 +325,7 @@ async fn backup_restores(test: &str, fixture: Fixture) {
 /// Waits until all nodes are at the same log index, asserting that equal indexes have equal state
 /// digests.
 pub(crate) async fn await_same_state(cluster: &DevCluster) {
-    let give_up = Instant::now() + Duration::from_secs(30);
+    let deadline = Instant::now() + Duration::from_secs(30);
     loop {
         let status = cluster.status().await;
         let digests: Vec<_> =
@@ -316,7 +338,7 @@ pub(crate) async fn await_same_state(cluster: &DevCluster) {
         {
             return;
         }
-        assert!(Instant::now() < give_up, "never at one index: {digests:?}");
+        assert!(Instant::now() < deadline, "never at one index: {digests:?}");
         sleep(Duration::from_millis(20)).await;
     }
 }
@@ -340,15 +362,16 @@ pub(crate) async fn old_tokens_keep_their_permissions(
     let root = TestCaller::root(cluster);
     let (operator, user) = (root.with_token(operator), root.with_token(user));
     assert_eq!(root.call("GET /v1/cluster/settings").await.ok()["minting"], "open");
-    let held = async |who: &TestCaller| {
+    let bindings = async |who: &TestCaller| {
         let caller: Caller =
             serde_json::from_value(who.call("GET /v1/auth/self").await.ok()).unwrap();
         let line = |it: &Binding| format!("{} {} {}", it.role, it.scope, it.inherited);
         caller.bindings.iter().map(line).collect::<BTreeSet<_>>()
     };
     let inherited = ["admin cluster true", "operator cluster false"].map(String::from).into();
-    eventually("the operator inherits `admin`", async || held(&operator).await == inherited).await;
-    assert_eq!(held(&user).await, ["user namespace:default false".to_owned()].into());
+    eventually("the operator inherits `admin`", async || bindings(&operator).await == inherited)
+        .await;
+    assert_eq!(bindings(&user).await, ["user namespace:default false".to_owned()].into());
 
     root.key("default", json!({"name": "upgraded"})).await;
     let minted = operator.send("POST /v1/tokens", json!({"name": "t", "roles": ["user"]})).await;
@@ -369,7 +392,7 @@ pub(crate) async fn old_tokens_keep_their_permissions(
     operator.call("GET /v1/cluster").await.ok();
 }
 
-async fn kit_opens(cluster: &DevCluster) {
+async fn assert_kit_and_file_decrypt(cluster: &DevCluster) {
     let shares = shares(&cluster.data().join("beside/kit"));
     let [_, second, third] = &shares[..] else { panic!("three shares: {shares:?}") };
     let drill = ["recovery-kit", "drill", "--share", text(second), "--share", text(third)];
@@ -388,11 +411,11 @@ async fn kit_opens(cluster: &DevCluster) {
 
 /// Joins a node with a stored join token and, if it needs approval, with a stored operator key.
 async fn a_node_joins(cluster: &DevCluster, name: &str, token: &str, approved: bool) {
-    let newcomer = cluster.start_joining_node(name).await;
+    let new_node = cluster.start_joining_node(name).await;
     let approve = async {
-        let give_up = Instant::now() + Duration::from_mins(1);
+        let deadline = Instant::now() + Duration::from_mins(1);
         while approved && cluster.client().joins().await.expect("the node responds").is_empty() {
-            assert!(Instant::now() < give_up, "no join request arrived");
+            assert!(Instant::now() < deadline, "no join request arrived");
             sleep(Duration::from_millis(50)).await;
         }
         if approved {
@@ -401,7 +424,7 @@ async fn a_node_joins(cluster: &DevCluster, name: &str, token: &str, approved: b
             succeeded(cluster.run_cli(&approve).await);
         }
     };
-    let (joined, ()) = tokio::join!(newcomer.join(cluster, token), approve);
+    let (joined, ()) = tokio::join!(new_node.join(cluster, token), approve);
     succeeded(joined);
 }
 

@@ -20,46 +20,49 @@ use crate::e2e::support::{check_history, clients, count_lost, figure, size, unti
 async fn a_destroyed_hsm_is_replaced_by_one_command() {
     let seed = Random::seed();
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
-    let amount = LoadSize { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 100) };
-    let mut load = Load::values(&cluster, clients(4), amount, seed);
-    let ledger = load.acknowledged.clone();
+    let load_size = LoadSize { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 100) };
+    let mut load = Load::values(&cluster, clients(4), load_size, seed);
+    let acknowledged = load.acknowledged.clone();
     until("keys and values are made", Duration::from_mins(10), || {
-        ledger.size() >= (amount.keys, amount.values / 2)
+        acknowledged.size() >= (load_size.keys, load_size.values / 2)
     })
     .await;
     let token = admitting_token(&cluster, 1).await;
 
     let node = cluster.leader().await;
     let old = cluster.nodes[node].id;
-    let begun = Instant::now();
+    let started = Instant::now();
     destroy_hsm(&mut cluster, node).await;
-    let seen = begun.elapsed();
+    let seen = started.elapsed();
     let joined = replace(&cluster, node, &token, &["--replace"]).await;
     assert!(joined.status.success(), "{}", output_text(&joined));
     let new: NodeId = String::from_utf8_lossy(&joined.stdout).trim().parse().expect("a node id");
     assert_ne!(new, old, "ids are not used again");
     cluster.nodes[node].id = new;
-    let serves = begun.elapsed();
+    let serves = started.elapsed();
     await_healthy(&cluster).await;
-    let whole = begun.elapsed();
+    let healthy_after = started.elapsed();
 
     let status = cluster.status().await;
     let ids: Vec<_> = status.nodes.iter().map(|node| node.id).collect();
     assert!(ids.contains(&new) && !ids.contains(&old), "{ids:?}");
     let data_dir = &cluster.nodes[node].data_dir;
-    for kept in [format!("node.json.before-node-{old}"), format!("replica.before-node-{old}")] {
-        assert!(data_dir.join(&kept).exists(), "{kept} is put aside, not deleted");
+    for old_file in [format!("node.json.before-node-{old}"), format!("replica.before-node-{old}")] {
+        assert!(data_dir.join(&old_file).exists(), "{old_file} is put aside, not deleted");
     }
-    until("encrypts succeed", Duration::from_mins(10), || ledger.size().1 >= amount.values).await;
+    until("encrypts succeed", Duration::from_mins(10), || {
+        acknowledged.size().1 >= load_size.values
+    })
+    .await;
     cluster.make_leader(node).await;
     load.stop().await;
     let lost = count_lost(&cluster, &load, 0).await;
-    figure("keys", ledger.size().0);
-    figure("values", ledger.size().1);
+    figure("keys", acknowledged.size().0);
+    figure("values", acknowledged.size().1);
     figure("lost", lost);
     figure("ms until the loss was seen and the new HSM was in place", seen.as_millis());
     figure("ms until the node served again, from the loss", serves.as_millis());
-    figure("ms until it votes and all is under a KEK of its slot", whole.as_millis());
+    figure("ms until it votes and all is under a KEK of its slot", healthy_after.as_millis());
     check_history("hsm-replaced", seed, &load.recorder.history());
     assert_eq!(lost, 0);
 
@@ -80,15 +83,15 @@ async fn a_lost_volume_joins_anew_without_an_operator() {
         cluster.kill(node);
         cluster.await_exit(node).await;
         empty(&cluster.nodes[node].data_dir);
-        cluster.start_again(node).await;
+        cluster.respawn(node).await;
         await_phase(&cluster, node, "uninitialised").await;
-        let begun = Instant::now();
+        let started = Instant::now();
         let joined = replace(&cluster, node, &token, &[]).await;
         assert!(joined.status.success(), "{}", output_text(&joined));
         let new: NodeId = String::from_utf8_lossy(&joined.stdout).trim().parse().expect("an id");
         cluster.nodes[node].id = new;
         await_healthy(&cluster).await;
-        figure("ms until a node without its volume was whole", begun.elapsed().as_millis());
+        figure("ms until a node without its volume was whole", started.elapsed().as_millis());
         let ids: Vec<_> = cluster.status().await.nodes.iter().map(|node| node.id).collect();
         assert!(ids.len() == 3 && !ids.contains(&old), "{ids:?}");
     }
@@ -96,10 +99,10 @@ async fn a_lost_volume_joins_anew_without_an_operator() {
     cluster.kill(1);
     cluster.await_exit(1).await;
     empty(&cluster.nodes[1].data_dir);
-    cluster.start_again(1).await;
+    cluster.respawn(1).await;
     await_phase(&cluster, 1, "uninitialised").await;
-    let refused = replace(&cluster, 1, &token, &[]).await;
-    assert!(output_text(&refused).contains("used up"), "{}", output_text(&refused));
+    let rejected = replace(&cluster, 1, &token, &[]).await;
+    assert!(output_text(&rejected).contains("used up"), "{}", output_text(&rejected));
 }
 
 /// Creates a pre-approved join token for any of the cluster's node names, as a `StatefulSet` would
@@ -112,16 +115,16 @@ async fn admitting_token(cluster: &DevCluster, uses: usize) -> String {
     join_token(cluster, &[&bounds[..], &signed[..]].concat()).await
 }
 
-/// Runs `strongroom join` on an existing node, with the extra arguments in `how`.
+/// Runs `strongroom join` on an existing node, with the extra arguments in `extra_args`.
 async fn replace(
     cluster: &DevCluster,
     node: usize,
     token: &str,
-    how: &[&str],
+    extra_args: &[&str],
 ) -> std::process::Output {
     let peers = cluster.nodes.iter().enumerate().filter(|(other, _)| *other != node);
     let peers = peers.map(|(_, peer)| &*peer.peer_address);
-    run(join_command(&cluster.nodes[node].config, peers, token).args(how)).await
+    run(join_command(&cluster.nodes[node].config, peers, token).args(extra_args)).await
 }
 
 /// Wipes a node's HSM. SoftHSM is wiped while the server runs. The embedded token is held in
@@ -132,8 +135,8 @@ async fn destroy_hsm(cluster: &mut DevCluster, node: usize) {
             hsm.destroy_and_renew();
             let id = cluster.nodes[node].id;
             until_status(cluster, "the loss is seen", Duration::from_mins(1), |status| {
-                let of_it = status.nodes.iter().find(|seen| seen.id == id);
-                let state = of_it.and_then(|seen| seen.hsm.as_ref()).map(|hsm| hsm.state);
+                let member = status.nodes.iter().find(|seen| seen.id == id);
+                let state = member.and_then(|seen| seen.hsm.as_ref()).map(|hsm| hsm.state);
                 state == Some(HsmState::Unhealthy)
             })
             .await;
@@ -143,21 +146,21 @@ async fn destroy_hsm(cluster: &mut DevCluster, node: usize) {
             cluster.await_exit(node).await;
             let folder = cluster.nodes[node].config.parent().expect("a folder").to_owned();
             fs::remove_file(folder.join("token")).expect("the token is there");
-            cluster.start_again(node).await;
+            cluster.respawn(node).await;
             await_phase(cluster, node, "awaiting_replacement").await;
         }
     }
 }
 
 async fn await_phase(cluster: &DevCluster, node: usize, phase: &str) {
-    let give_up = Instant::now() + Duration::from_mins(1);
+    let deadline = Instant::now() + Duration::from_mins(1);
     loop {
         let output = health(&cluster.nodes[node].config).await;
-        let found = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-        if found == phase {
+        let actual = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+        if actual == phase {
             return;
         }
-        assert!(Instant::now() < give_up, "it is {found}, not {phase}: {}", output_text(&output));
+        assert!(Instant::now() < deadline, "it is {actual}, not {phase}: {}", output_text(&output));
         sleep(Duration::from_millis(50)).await;
     }
 }

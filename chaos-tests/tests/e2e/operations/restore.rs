@@ -26,25 +26,25 @@ use crate::e2e::support::{clients, figure, size, until};
 /// Background clients that repeatedly create a key and encrypt one value with it.
 struct KeyLoad {
     stop: Arc<AtomicBool>,
-    made: Arc<AtomicUsize>,
+    created: Arc<AtomicUsize>,
     callers: JoinSet<BTreeMap<String, Vec<u8>>>,
 }
 
 impl KeyLoad {
     fn start(client: &Client, prefix: &'static str, callers: u32, enough: usize) -> Self {
-        let (stop, made) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
-        let begun = Arc::new(AtomicUsize::new(0));
+        let (stop, created) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+        let next_key = Arc::new(AtomicUsize::new(0));
         let mut running = JoinSet::new();
         for caller in 0..callers as usize {
             // Pin each client to one node, so that it sends no idempotency keys: a principal may
             // use only 10,000 a day.
             let (client, stop) =
                 (client.pinned(caller % client.addresses().len()), Arc::clone(&stop));
-            let (begun, made) = (Arc::clone(&begun), Arc::clone(&made));
+            let (next_key, created) = (Arc::clone(&next_key), Arc::clone(&created));
             running.spawn(async move {
                 let mut values = BTreeMap::new();
                 while !stop.load(Ordering::Relaxed) {
-                    let number = begun.fetch_add(1, Ordering::Relaxed);
+                    let number = next_key.fetch_add(1, Ordering::Relaxed);
                     if number >= enough {
                         break;
                     }
@@ -56,18 +56,19 @@ impl KeyLoad {
                         aad: Bytes64::default(),
                         ..Encrypt::default()
                     };
-                    let made_of = client.encrypt(&name, &item).await.expect("encryption succeeds");
-                    values.insert(name, made_of.ciphertext.0);
-                    made.fetch_add(1, Ordering::Relaxed);
+                    let encrypted =
+                        client.encrypt(&name, &item).await.expect("encryption succeeds");
+                    values.insert(name, encrypted.ciphertext.0);
+                    created.fetch_add(1, Ordering::Relaxed);
                 }
                 values
             });
         }
-        Self { stop, made, callers: running }
+        Self { stop, created, callers: running }
     }
 
-    fn made(&self) -> usize {
-        self.made.load(Ordering::Relaxed)
+    fn created(&self) -> usize {
+        self.created.load(Ordering::Relaxed)
     }
 
     async fn end(mut self, early: bool) -> BTreeMap<String, Vec<u8>> {
@@ -100,9 +101,10 @@ const LONG_TIMEOUT: Duration = Duration::from_mins(10);
 async fn everything_is_lost_but_a_backup_and_the_kit() {
     let (keys, flips) = (size("CHAOS_KEYS", 300), size("CHAOS_FLIPS", 200));
     let scratch = tempfile::tempdir().expect("a folder");
-    let place = |name: &str| scratch.path().join(name);
-    let (identity, backup) = (place("identity"), place("cluster.age"));
-    let (tombstones, operator, kit) = (place("tombstones"), place("operator.pem"), place("kit"));
+    let scratch_path = |name: &str| scratch.path().join(name);
+    let (identity, backup) = (scratch_path("identity"), scratch_path("cluster.age"));
+    let (tombstones, operator, kit) =
+        (scratch_path("tombstones"), scratch_path("operator.pem"), scratch_path("kit"));
 
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let client = cluster.client_with(Duration::from_secs(20));
@@ -123,12 +125,12 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
     .await;
     let recipient = ok(&["backup", "keygen", "--out", text(&identity)]).await;
 
-    let began = Instant::now();
+    let started = Instant::now();
     let work = KeyLoad::start(&client, "key", clients(16), keys);
-    until("keys are made", Duration::from_mins(20), || work.made() >= keys).await;
+    until("keys are made", Duration::from_mins(20), || work.created() >= keys).await;
     let mut values = work.end(false).await;
     figure("keys made, each with a value", values.len());
-    figure("seconds to make them", began.elapsed().as_secs());
+    figure("seconds to make them", started.elapsed().as_secs());
 
     // Before the backup, disable one key and destroy another.
     let at_once = ScheduleDestruction {
@@ -145,10 +147,10 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
     await_destroyed(&client, "key-1").await;
 
     let others = KeyLoad::start(&client, "load", clients(8), usize::MAX);
-    let began = Instant::now();
+    let started = Instant::now();
     let arguments = ["backup", "--recipient", &recipient, "--out", text(&backup)];
     succeeded(&run_within(LONG_TIMEOUT, &mut cluster.cli_command(&arguments)).await);
-    figure("seconds to back up", format!("{:.1}", began.elapsed().as_secs_f64()));
+    figure("seconds to back up", format!("{:.1}", started.elapsed().as_secs_f64()));
     drop(others.end(true).await);
 
     // After the backup, disable and destroy two more keys. Only the exported tombstone list records
@@ -163,11 +165,11 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
 
     let bytes = fs::read(&backup).expect("the backup");
     figure("bytes of the backup", bytes.len());
-    let opened = undetected_flips(&bytes, &identity, flips);
-    assert!(opened.is_empty(), "opened with a byte flipped at {opened:?}");
+    let decrypted = undetected_flips(&bytes, &identity, flips);
+    assert!(decrypted.is_empty(), "opened with a byte flipped at {decrypted:?}");
     figure("flipped bytes that were refused, of as many", flips.max(EXHAUSTIVE_PREFIX_BYTES));
 
-    let home = NodeFiles::create(&place("r1"), "r1", Hsm::from_environment());
+    let node_files = NodeFiles::create(&scratch_path("r1"), "r1", Hsm::from_environment());
     let shares: Vec<PathBuf> = shares(&kit);
     // `recovery-kit drill` checks in advance whether the shares can restore this backup.
     let drill = async |shares: &[PathBuf]| -> Output {
@@ -179,13 +181,13 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
         }
         run_within(LONG_TIMEOUT, &mut command).await
     };
-    let refused = drill(&shares[..1]).await;
-    assert!(!refused.status.success(), "{}", output_text(&refused));
+    let rejected = drill(&shares[..1]).await;
+    assert!(!rejected.status.success(), "{}", output_text(&rejected));
     succeeded(&drill(&shares[1..]).await);
 
-    let restore = async |home: &NodeFiles, backup: &Path, kit_shares: &[PathBuf]| -> Output {
+    let restore = async |node_files: &NodeFiles, backup: &Path, kit_shares: &[PathBuf]| -> Output {
         let mut command = Command::new(binary());
-        command.arg("restore").arg("--config").arg(&home.config).arg("--from").arg(backup);
+        command.arg("restore").arg("--config").arg(&node_files.config).arg("--from").arg(backup);
         command.arg("--identity").arg(&identity).arg("--tombstones").arg(&tombstones);
         command.arg("--operator-key").arg(&operator).args(["--reason", "all is lost"]);
         for share in kit_shares {
@@ -194,52 +196,59 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
         run_within(LONG_TIMEOUT, &mut command).await
     };
     // `restore` rejects a corrupted backup without writing anything.
-    let damaged = place("damaged.age");
+    let damaged = scratch_path("damaged.age");
     for number in 0..8 {
         let mut copy = bytes.clone();
         copy[number * (bytes.len() - 1) / 7] ^= 0x10;
         fs::write(&damaged, copy).expect("written");
-        let refused = restore(&home, &damaged, &shares[..2]).await;
-        assert!(!refused.status.success(), "{}", output_text(&refused));
-        assert!(!home.data_dir.exists(), "something was written");
+        let rejected = restore(&node_files, &damaged, &shares[..2]).await;
+        assert!(!rejected.status.success(), "{}", output_text(&rejected));
+        assert!(!node_files.data_dir.exists(), "something was written");
     }
-    for (given, why) in [(0, "has a share of it"), (1, "are needed")] {
-        let refused = restore(&home, &backup, &shares[..given]).await;
+    for (given, expected) in [(0, "has a share of it"), (1, "are needed")] {
+        let rejected = restore(&node_files, &backup, &shares[..given]).await;
         assert!(
-            !refused.status.success() && output_text(&refused).contains(why),
+            !rejected.status.success() && output_text(&rejected).contains(expected),
             "{}",
-            output_text(&refused)
+            output_text(&rejected)
         );
-        assert!(!home.data_dir.join("node.json").exists());
+        assert!(!node_files.data_dir.join("node.json").exists());
     }
 
     // Without recovery kit shares, restoring onto an unrelated HSM fails. Repeat it to check that
     // the command always exits cleanly.
-    let foreign = NodeFiles::create(&place("foreign"), "foreign", Hsm::SoftHsm);
+    let foreign = NodeFiles::create(&scratch_path("foreign"), "foreign", Hsm::SoftHsm);
     for _ in 0..size("CHAOS_REFUSALS", 5) {
-        let refused = restore(&foreign, &backup, &[]).await;
-        assert_eq!(refused.status.code(), Some(1), "{}: {}", refused.status, output_text(&refused));
+        let rejected = restore(&foreign, &backup, &[]).await;
+        assert_eq!(
+            rejected.status.code(),
+            Some(1),
+            "{}: {}",
+            rejected.status,
+            output_text(&rejected)
+        );
     }
 
-    let began = Instant::now();
-    let restored = restore(&home, &backup, &shares[1..]).await;
+    let started = Instant::now();
+    let restored = restore(&node_files, &backup, &shares[1..]).await;
     assert!(restored.status.success(), "{}", output_text(&restored));
-    figure("seconds to restore", format!("{:.1}", began.elapsed().as_secs_f64()));
-    let told: serde_json::Value = serde_json::from_slice(&restored.stdout).expect("JSON");
-    assert_eq!(told["from_cluster_id"], old.as_str());
-    let word = |name: &str| told[name].as_str().expect("a string").to_owned();
-    let _server = home.clone().start();
-    let reach = |token: String| {
-        let builder = Client::builder([home.listens[0].to_string()]).ca_pem(word("ca"));
+    figure("seconds to restore", format!("{:.1}", started.elapsed().as_secs_f64()));
+    let report: serde_json::Value = serde_json::from_slice(&restored.stdout).expect("JSON");
+    assert_eq!(report["from_cluster_id"], old.as_str());
+    let field = |name: &str| report[name].as_str().expect("a string").to_owned();
+    let _server = node_files.clone().start();
+    let connect = |token: String| {
+        let builder =
+            Client::builder([node_files.listen_addresses[0].to_string()]).ca_pem(field("ca"));
         builder.token(token).attempt_timeout(Duration::from_secs(20)).build().expect("a client")
     };
-    let client = reach(word("token"));
-    let give_up = Instant::now() + Duration::from_mins(2);
+    let client = connect(field("token"));
+    let deadline = Instant::now() + Duration::from_mins(2);
     while let Err(error) = client.cluster().await {
-        assert!(Instant::now() < give_up, "{error}");
+        assert!(Instant::now() < deadline, "{error}");
         sleep(Duration::from_millis(50)).await;
     }
-    assert!(reach(old_token).cluster().await.is_err(), "a token of the old cluster still works");
+    assert!(connect(old_token).cluster().await.is_err(), "a token of the old cluster still works");
 
     for (name, state) in [
         ("key-0", KeyState::Disabled),
@@ -250,20 +259,20 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
         assert_eq!(client.key(name).await.expect("the key exists").state, state, "{name}");
         values.remove(name);
     }
-    let began = Instant::now();
-    let opened = decrypt_all(&client, &values).await;
-    assert_eq!(opened, values.len());
-    figure("values that decrypt", opened);
-    figure("seconds to decrypt them", began.elapsed().as_secs());
+    let started = Instant::now();
+    let decrypted = decrypt_all(&client, &values).await;
+    assert_eq!(decrypted, values.len());
+    figure("values that decrypt", decrypted);
+    figure("seconds to decrypt them", started.elapsed().as_secs());
 
     // Join two more nodes, then wait until all keys are rotated and rewrapped under the new
     // cluster's KEK.
-    let began = Instant::now();
+    let started = Instant::now();
     let mut members = Vec::new();
     for name in ["r2", "r3"] {
-        members.push(join(&client, &home, &place(name), name, &operator).await);
+        members.push(join(&client, &node_files, &scratch_path(name), name, &operator).await);
     }
-    let give_up = Instant::now() + Duration::from_mins(10);
+    let deadline = Instant::now() + Duration::from_mins(10);
     loop {
         let status = client.cluster().await.expect("the node responds");
         let rotated = status.succession.as_ref().is_some_and(|before| before.rotated_at.is_some());
@@ -271,10 +280,10 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
         if rotated && whole && status.survives.nodes == 1 {
             break;
         }
-        assert!(Instant::now() < give_up, "{status:?}");
+        assert!(Instant::now() < deadline, "{status:?}");
         sleep(Duration::from_millis(100)).await;
     }
-    figure("seconds until three nodes vote and every key is rotated", began.elapsed().as_secs());
+    figure("seconds until three nodes vote and every key is rotated", started.elapsed().as_secs());
     crate::e2e::audit::log::assert_log_continues(&client, "restored").await;
     assert_eq!(decrypt_all(&client, &values).await, values.len());
     for name in values.keys().take(100).chain([&"key-0".to_owned()]) {
@@ -300,9 +309,9 @@ fn undetected_flips(bytes: &[u8], identity: &Path, flips: usize) -> Vec<usize> {
                     let (mut copy, mut passed) = (bytes.to_vec(), Vec::new());
                     while let Some(at) = all.get(next.fetch_add(1, Ordering::Relaxed)) {
                         copy[*at] ^= 1;
-                        let opened = DecryptingReader::start(&identities, &copy[..]);
-                        let whole = opened.is_ok_and(|mut opened| {
-                            std::io::copy(&mut opened, &mut std::io::sink()).is_ok()
+                        let decrypted = DecryptingReader::start(&identities, &copy[..]);
+                        let whole = decrypted.is_ok_and(|mut decrypted| {
+                            std::io::copy(&mut decrypted, &mut std::io::sink()).is_ok()
                         });
                         passed.extend(whole.then_some(*at));
                         copy[*at] ^= 1;
@@ -324,9 +333,9 @@ fn shares(kit: &Path) -> Vec<PathBuf> {
 }
 
 async fn await_destroyed(client: &Client, name: &str) {
-    let give_up = Instant::now() + Duration::from_mins(1);
+    let deadline = Instant::now() + Duration::from_mins(1);
     while client.key(name).await.expect("the key exists").state != KeyState::Destroyed {
-        assert!(Instant::now() < give_up, "{name} is not destroyed");
+        assert!(Instant::now() < deadline, "{name} is not destroyed");
         sleep(Duration::from_millis(50)).await;
     }
 }
@@ -339,25 +348,25 @@ async fn decrypt_all(client: &Client, values: &BTreeMap<String, Vec<u8>>) -> usi
     for _ in 0..16 {
         let (client, all, next) = (client.clone(), Arc::clone(&all), Arc::clone(&next));
         callers.spawn(async move {
-            let mut opened = 0;
+            let mut decrypted = 0;
             while let Some((name, value)) = all.get(next.fetch_add(1, Ordering::Relaxed)) {
                 let item = Decrypt {
                     ciphertext: value.clone().into(),
                     aad: Bytes64::default(),
                     ..Decrypt::default()
                 };
-                let found = client.decrypt(name, &item).await;
-                let found = found.unwrap_or_else(|error| panic!("{name}: {error}"));
-                opened += usize::from(found.plaintext.expose(|bytes| bytes == plaintext(name)));
+                let actual = client.decrypt(name, &item).await;
+                let actual = actual.unwrap_or_else(|error| panic!("{name}: {error}"));
+                decrypted += usize::from(actual.plaintext.expose(|bytes| bytes == plaintext(name)));
             }
-            opened
+            decrypted
         });
     }
-    let mut opened = 0;
+    let mut decrypted = 0;
     while let Some(one) = callers.join_next().await {
-        opened += one.expect("the client task does not panic");
+        decrypted += one.expect("the client task does not panic");
     }
-    opened
+    decrypted
 }
 
 /// Joins a new node in the normal way, with a join token and an operator's signature.
@@ -368,8 +377,8 @@ async fn join(
     name: &str,
     operator: &Path,
 ) -> JoiningNode {
-    let newcomer = NodeFiles::create(folder, name, Hsm::from_environment()).serve().await;
-    let wanted = wire::CreateJoinToken {
+    let new_node = NodeFiles::create(folder, name, Hsm::from_environment()).serve().await;
+    let request = wire::CreateJoinToken {
         name: Some(name.into()),
         name_pattern: None,
         zone: None,
@@ -378,8 +387,8 @@ async fn join(
         ttl: wire::Span::from_millis(15 * 60 * 1000),
         auto_approve: None,
     };
-    let token = client.create_join_token(&wanted).await.expect("a join token").token;
-    let mut command = newcomer.join_command([&*first.listens[1].to_string()], &token);
+    let token = client.create_join_token(&request).await.expect("a join token").token;
+    let mut command = new_node.join_command([&*first.listen_addresses[1].to_string()], &token);
     let approve = async {
         let key = fs::read_to_string(operator).expect("the key");
         let key = crypto::sign::OperatorKey::from_pem(&key).expect("an operator's key");
@@ -399,5 +408,5 @@ async fn join(
     };
     let (joined, ()) = tokio::join!(run_within(LONG_TIMEOUT, &mut command), approve);
     succeeded(&joined);
-    newcomer
+    new_node
 }

@@ -15,18 +15,18 @@ async fn a_planned_transfer_fails_no_request() {
     let seed = Random::seed();
     let transfers = size("CHAOS_TRANSFERS", 3);
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
-    let amount = LoadSize { keys: 20, values: 1_000 };
-    let mut load = Load::values(&cluster, clients(8), amount, seed);
-    let ledger = load.acknowledged.clone();
-    until("encrypts succeed", Duration::from_mins(1), || ledger.size().1 > 20).await;
+    let load_size = LoadSize { keys: 20, values: 1_000 };
+    let mut load = Load::values(&cluster, clients(8), load_size, seed);
+    let acknowledged = load.acknowledged.clone();
+    until("encrypts succeed", Duration::from_mins(1), || acknowledged.size().1 > 20).await;
 
     for transfer in 0..transfers {
         let before = cluster.leader().await;
         let to = cluster.nodes[(before + 1 + transfer % 2) % cluster.nodes.len()].id;
         cluster.client().transfer_leader(Some(to)).await.expect("the leader hands over");
-        let give_up = Instant::now() + Duration::from_secs(10);
+        let deadline = Instant::now() + Duration::from_secs(10);
         while cluster.nodes[cluster.leader().await].id != to {
-            assert!(Instant::now() < give_up, "{to} does not lead");
+            assert!(Instant::now() < deadline, "{to} does not lead");
             sleep(Duration::from_millis(10)).await;
         }
     }

@@ -45,15 +45,15 @@ async fn upgrade_and_back(release: Release) {
     let load = Load::values(&cluster, 0, LoadSize { keys: 0, values: 0 }, seed);
     let work = RetryingLoad::start(&cluster, &load, clients(16));
 
-    let (new, began) = (binary(), Instant::now());
-    let mut exchanged = 0;
+    let (new, started) = (binary(), Instant::now());
+    let mut restarts = 0;
     for _ in 0..rounds {
         for (node, program) in [(0, &new), (1, &new), (1, &released), (0, &released)] {
             restart_with(&mut cluster, node, program, &work).await;
-            exchanged += 1;
+            restarts += 1;
             match release {
                 Release::V0_1 => format_4_is_rejected(&cluster).await,
-                Release::V0_2 => format_4_works_through_every_node(&cluster, exchanged).await,
+                Release::V0_2 => format_4_works_through_every_node(&cluster, restarts).await,
             }
             format_5_is_rejected(&cluster).await;
             await_same_state(&cluster).await;
@@ -63,13 +63,13 @@ async fn upgrade_and_back(release: Release) {
     }
     for node in 0..cluster.nodes.len() {
         restart_with(&mut cluster, node, &new, &work).await;
-        exchanged += 1;
+        restarts += 1;
     }
     await_newest_format(&cluster).await;
     let taken = Some(Code::AlreadyExists);
     assert_eq!(create_capitalized_key(&cluster).await, [None, taken, taken], "the first makes it");
-    let took = began.elapsed();
-    let done = work.stop().await;
+    let elapsed = started.elapsed();
+    let report = work.stop().await;
     match release {
         Release::V0_1 => old_tokens_keep_their_permissions(&cluster, &tokens[0], &tokens[1]).await,
         Release::V0_2 => {
@@ -87,21 +87,25 @@ async fn upgrade_and_back(release: Release) {
     cluster.await_caught_up().await;
     await_same_state(&cluster).await;
 
-    let lost = done.count_lost(&cluster, &load).await;
-    figure("nodes exchanged under load, forward and back", exchanged);
-    figure("time", format!("{} s", took.as_secs()));
-    figure("requests", done.requests);
-    figure("requests that were repeated", done.repeated);
-    figure("requests that failed when they were repeated once", done.failed.len());
-    figure("keys acknowledged", done.keys.len());
-    figure("values acknowledged", done.values.len());
+    let lost = report.count_lost(&cluster, &load).await;
+    figure("nodes exchanged under load, forward and back", restarts);
+    figure("time", format!("{} s", elapsed.as_secs()));
+    figure("requests", report.requests);
+    figure("requests that were repeated", report.retries);
+    figure("requests that failed when they were repeated once", report.failed.len());
+    figure("keys acknowledged", report.keys.len());
+    figure("values acknowledged", report.values.len());
     figure("acknowledged and lost", lost);
     let newest = cluster.status().await.format;
     figure("format of the state, before and after", format!("{format}, {newest}"));
     check_history("upgrade", seed, &load.recorder.history());
     assert_eq!(lost, 0, "acknowledged data must survive an upgrade");
-    assert!(done.failed.is_empty(), "failed twice: {:?}", &done.failed[..done.failed.len().min(5)]);
-    assert!(done.requests > 0 && !done.keys.is_empty() && !done.values.is_empty());
+    assert!(
+        report.failed.is_empty(),
+        "failed twice: {:?}",
+        &report.failed[..report.failed.len().min(5)]
+    );
+    assert!(report.requests > 0 && !report.keys.is_empty() && !report.values.is_empty());
 }
 
 /// Gracefully restarts a node with another binary, then waits until the cluster can again tolerate
@@ -114,10 +118,10 @@ async fn restart_with(
 ) {
     cluster.terminate(node);
     cluster.await_exit(node).await;
-    work.away.store(node, Ordering::Relaxed);
+    work.restarting.store(node, Ordering::Relaxed);
     cluster.set_program(program);
     cluster.restart(node).await;
-    work.away.store(usize::MAX, Ordering::Relaxed);
+    work.restarting.store(usize::MAX, Ordering::Relaxed);
     let limit = Duration::from_mins(1);
     until_status(cluster, "one failure is tolerated", limit, |status| status.survives.nodes == 1)
         .await;
@@ -125,13 +129,13 @@ async fn restart_with(
 
 async fn format_4_is_rejected(cluster: &DevCluster) {
     for code in create_capitalized_key(cluster).await {
-        let refused = matches!(code, Some(Code::InvalidArgument | Code::WrongState));
-        assert!(refused, "the old nodes do not know such names: {code:?}");
+        let rejected = matches!(code, Some(Code::InvalidArgument | Code::WrongState));
+        assert!(rejected, "the old nodes do not know such names: {code:?}");
     }
     for node in 0..cluster.nodes.len() {
         let tenant = json!({"name": "early"});
-        let made = TestCaller::root(cluster).at(node).send("POST /v1/namespaces", tenant).await;
-        assert_ne!(made.code(), "ok", "the old nodes do not know namespaces");
+        let created = TestCaller::root(cluster).at(node).send("POST /v1/namespaces", tenant).await;
+        assert_ne!(created.code(), "ok", "the old nodes do not know namespaces");
     }
 }
 
@@ -185,12 +189,12 @@ async fn format_4_works_through_every_node(cluster: &DevCluster, step: usize) {
 /// format 4. Returns each error code, or `None` on success.
 async fn create_capitalized_key(cluster: &DevCluster) -> Vec<Option<Code>> {
     let key = CreateKey { name: "Payments".into(), ..CreateKey::default() };
-    let mut said = Vec::new();
+    let mut codes = Vec::new();
     for node in 0..cluster.nodes.len() {
-        let refused = cluster.direct(node).create_key(&key).await.err();
-        said.push(refused.map(|error| error.code().unwrap_or_else(|| panic!("{error}"))));
+        let rejected = cluster.direct(node).create_key(&key).await.err();
+        codes.push(rejected.map(|error| error.code().unwrap_or_else(|| panic!("{error}"))));
     }
-    said
+    codes
 }
 
 /// Background clients that retry a failed request once, on another node.
@@ -198,13 +202,13 @@ struct RetryingLoad {
     callers: JoinSet<LoadReport>,
     stop: Arc<AtomicBool>,
     /// The node that is restarting. Retries avoid it, as a load balancer would.
-    away: Arc<AtomicUsize>,
+    restarting: Arc<AtomicUsize>,
 }
 
 #[derive(Debug, Default)]
 struct LoadReport {
     requests: usize,
-    repeated: usize,
+    retries: usize,
     /// Requests that failed twice, with both outcomes.
     failed: Vec<(String, [Outcome; 2])>,
     keys: Vec<String>,
@@ -220,31 +224,33 @@ enum LoadRequest {
 
 impl RetryingLoad {
     fn start(cluster: &DevCluster, load: &Load, clients: u32) -> Self {
-        let (stop, away) =
+        let (stop, restarting) =
             (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(usize::MAX)));
         let mut callers = JoinSet::new();
         for number in 0..clients {
             let caller = load.caller(cluster, number);
-            let (stop, away, nodes) = (Arc::clone(&stop), Arc::clone(&away), cluster.nodes.len());
+            let (stop, restarting, nodes) =
+                (Arc::clone(&stop), Arc::clone(&restarting), cluster.nodes.len());
             callers.spawn(async move {
-                let mut one = LoadClient { caller, away, nodes, done: LoadReport::default() };
+                let mut client =
+                    LoadClient { caller, restarting, nodes, report: LoadReport::default() };
                 while !stop.load(Ordering::Relaxed) {
-                    let request = one.next(number);
-                    one.send_with_retry(request).await;
+                    let request = client.next(number);
+                    client.send_with_retry(request).await;
                 }
-                one.done
+                client.report
             });
         }
-        Self { callers, stop, away }
+        Self { callers, stop, restarting }
     }
 
     async fn stop(self) -> LoadReport {
         self.stop.store(true, Ordering::Relaxed);
         let mut all = LoadReport::default();
-        for LoadReport { requests, repeated, failed, keys, values } in self.callers.join_all().await
+        for LoadReport { requests, retries, failed, keys, values } in self.callers.join_all().await
         {
             all.requests += requests;
-            all.repeated += repeated;
+            all.retries += retries;
             all.failed.extend(failed);
             all.keys.extend(keys);
             all.values.extend(values);
@@ -255,22 +261,22 @@ impl RetryingLoad {
 
 struct LoadClient {
     caller: Caller,
-    away: Arc<AtomicUsize>,
+    restarting: Arc<AtomicUsize>,
     nodes: usize,
-    done: LoadReport,
+    report: LoadReport,
 }
 
 impl LoadClient {
     /// Picks the next request: 10% create a key, 10% rotate one, and the rest describe, encrypt or
     /// decrypt.
     fn next(&mut self, number: u32) -> LoadRequest {
-        let (random, LoadReport { keys, values, .. }) = (&mut self.caller.random, &self.done);
-        let share = random.within(0..100);
-        if keys.is_empty() || share < 10 {
-            return LoadRequest::Create(format!("u{number}-{}", self.done.requests));
+        let (random, LoadReport { keys, values, .. }) = (&mut self.caller.random, &self.report);
+        let roll = random.within(0..100);
+        if keys.is_empty() || roll < 10 {
+            return LoadRequest::Create(format!("u{number}-{}", self.report.requests));
         }
         let key = keys[random.index(keys.len())].clone();
-        match share {
+        match roll {
             10..20 => LoadRequest::Act(key, Action::Rotate),
             20..30 => LoadRequest::Act(key, Action::Describe),
             30..50 => LoadRequest::Encrypt(key),
@@ -280,23 +286,23 @@ impl LoadClient {
     }
 
     async fn send_with_retry(&mut self, request: LoadRequest) {
-        self.done.requests += 1;
+        self.report.requests += 1;
         let node = self.caller.any_node();
         let first = self.attempt(node, &request).await;
         if let Outcome::Ok(_) = first {
             return;
         }
-        self.done.repeated += 1;
-        let away = self.away.load(Ordering::Relaxed);
+        self.report.retries += 1;
+        let restarting = self.restarting.load(Ordering::Relaxed);
         let mut others = (1..self.nodes).map(|next| (node + next) % self.nodes);
-        let other = others.find(|other| *other != away).expect("another node is running");
+        let other = others.find(|other| *other != restarting).expect("another node is running");
         let second = self.attempt(other, &request).await;
         // `already_exists` on a retry means that the first attempt succeeded but its response was
         // lost.
-        let made = matches!(&second, Outcome::Refused(code) if code == "already_exists");
+        let created = matches!(&second, Outcome::Refused(code) if code == "already_exists");
         match request {
-            LoadRequest::Create(key) if made && first == Outcome::Unknown => {
-                self.done.keys.push(key)
+            LoadRequest::Create(key) if created && first == Outcome::Unknown => {
+                self.report.keys.push(key)
             }
             _ if matches!(second, Outcome::Ok(_)) => {}
             LoadRequest::Create(key) => self.failed(format!("create {key}"), first, second),
@@ -310,8 +316,8 @@ impl LoadClient {
         }
     }
 
-    fn failed(&mut self, what: String, first: Outcome, second: Outcome) {
-        self.done.failed.push((what, [first, second]));
+    fn failed(&mut self, description: String, first: Outcome, second: Outcome) {
+        self.report.failed.push((description, [first, second]));
     }
 
     async fn attempt(&mut self, node: usize, request: &LoadRequest) -> Outcome {
@@ -319,14 +325,14 @@ impl LoadClient {
             LoadRequest::Create(key) => {
                 let outcome = self.caller.create(node, key).await;
                 if let Outcome::Ok(_) = outcome {
-                    self.done.keys.push(key.clone());
+                    self.report.keys.push(key.clone());
                 }
                 outcome
             }
             LoadRequest::Act(key, action) => self.caller.act(node, key, *action).await,
             LoadRequest::Encrypt(key) => {
                 let (outcome, value) = self.caller.encrypt(node, key, 64).await;
-                self.done.values.extend(value);
+                self.report.values.extend(value);
                 outcome
             }
             LoadRequest::Decrypt(value) => self.caller.decrypt(node, value).await,

@@ -47,13 +47,16 @@ async fn assert_writable(cluster: &DevCluster, name: &str) {
 
 async fn stored_values_are_not_credentials(cluster: &DevCluster, faulty: &FaultyMember) {
     let show = |credential| forwarded("show_key", &credential, &json!({"name": "treasure"}));
-    let shown = faulty
+    let output = faulty
         .send_for_text(0, Channel::Forward, show(json!({"Bearer": cluster.token.as_bytes()})))
         .await;
-    assert!(shown.contains("treasure"), "with the text of a token it is served: {shown}");
-    let ticket = join_token(cluster, &["--name", "n9"]).await;
+    assert!(output.contains("treasure"), "with the text of a token it is served: {output}");
+    let join_secret = join_token(cluster, &["--name", "n9"]).await;
     let unknown = faulty.send_for_text(0, Channel::Join, faulty.join_request("sj.unknown")).await;
-    assert_ne!(faulty.send_for_text(0, Channel::Join, faulty.join_request(&ticket)).await, unknown);
+    assert_ne!(
+        faulty.send_for_text(0, Channel::Join, faulty.join_request(&join_secret)).await,
+        unknown
+    );
 
     // Take candidate credentials from the Raft log, because everything in the state passes through
     // it, including fields added in future.
@@ -61,7 +64,7 @@ async fn stored_values_are_not_credentials(cluster: &DevCluster, faulty: &Faulty
         Request::new(Method::POST, "/v1/keys/treasure/rotate", Repeat::WithKey("once".into()));
     cluster.client().send(once).await.expect("it is rotated");
     let log = log_tail(cluster);
-    let digests = [&cluster.token, &ticket].map(|text| Sha256::digest(text).to_vec());
+    let digests = [&cluster.token, &join_secret].map(|text| Sha256::digest(text).to_vec());
     let has = |value: &[u8]| log.windows(value.len()).any(|window| window == value);
     assert!(has(&digests[1]) && has(b"once"), "the log excerpt must contain the known values");
     let stored = digests.iter().map(Vec::as_slice).chain([&b"once"[..]]).chain(log.windows(32));
@@ -71,16 +74,17 @@ async fn stored_values_are_not_credentials(cluster: &DevCluster, faulty: &Faulty
         for credential in
             [json!({"Bearer": value}), json!({"Bearer": hex.as_bytes()}), json!({"Digest": value})]
         {
-            let heard = faulty.send_for_text(0, Channel::Forward, show(credential)).await;
+            let response = faulty.send_for_text(0, Channel::Forward, show(credential)).await;
             assert!(
-                heard.contains("Unauthenticated") || heard.contains("NotServed"),
-                "{hex}: {heard}"
+                response.contains("Unauthenticated") || response.contains("NotServed"),
+                "{hex}: {response}"
             );
         }
-        let older = faulty.send_for_text(0, Channel::Forward, [&[1], value].concat()).await;
-        assert!(older.contains("end with format 4"), "{hex}: {older}");
-        let secret = ticket.split('.').nth(2).expect("a join token has one");
-        for token in [hex.clone(), ticket.replace(secret, &hex)] {
+        let legacy_response =
+            faulty.send_for_text(0, Channel::Forward, [&[1], value].concat()).await;
+        assert!(legacy_response.contains("end with format 4"), "{hex}: {legacy_response}");
+        let secret = join_secret.split('.').nth(2).expect("a join token has one");
+        for token in [hex.clone(), join_secret.replace(secret, &hex)] {
             assert_eq!(
                 faulty.send_for_text(0, Channel::Join, faulty.join_request(&token)).await,
                 unknown,
@@ -111,8 +115,8 @@ fn log_tail(cluster: &DevCluster) -> Vec<u8> {
 async fn votes_depose_no_leader(cluster: &DevCluster, faulty: &FaultyMember) {
     let term = cluster.status().await.term;
     for node in [0, 1] {
-        let heard = faulty.send_for_text(node, Channel::Raft, faulty.vote(u64::MAX)).await;
-        assert!(heard.contains("more than 2^32 above"), "{heard}");
+        let response = faulty.send_for_text(node, Channel::Raft, faulty.vote(u64::MAX)).await;
+        assert!(response.contains("more than 2^32 above"), "{response}");
         let log = cluster.nodes[node].config.with_file_name("server.log");
         let is_named = || fs::read_to_string(&log).unwrap().contains(&format!("term {}", u64::MAX));
         until("the term is named in the log", WAIT_TIMEOUT, is_named).await;
@@ -134,7 +138,7 @@ async fn a_false_rollback_claim_stops_no_node(cluster: &mut DevCluster, faulty: 
     cluster.kill(FAULTY);
     cluster.await_exit(FAULTY).await;
     faulty.send(1, Channel::Raft, faulty.claim_past_vote(2000)).await.expect("the node responds");
-    let (named, give_up) = (
+    let (named, deadline) = (
         format!("node {} reports that this node has lost", faulty.id),
         Instant::now() + WAIT_TIMEOUT,
     );
@@ -143,7 +147,7 @@ async fn a_false_rollback_claim_stops_no_node(cluster: &mut DevCluster, faulty: 
         if status.contains(&named) {
             break;
         }
-        assert!(Instant::now() < give_up, "{status}");
+        assert!(Instant::now() < deadline, "{status}");
     }
     let config = cluster.nodes[1].config.to_string_lossy().into_owned();
     let ended = output_text(&cluster.run_cli(&["end-doubt", "--config", &config]).await);
@@ -159,18 +163,18 @@ async fn a_removed_member_stays_out(cluster: &mut DevCluster, faulty: &FaultyMem
     // The node was down when it was removed, so it must learn this from its former peers.
     cluster.nodes[FAULTY].arguments = vec!["--sysexits"];
     let started = Instant::now();
-    cluster.start_again(FAULTY).await;
+    cluster.respawn(FAULTY).await;
     let term = cluster.status().await.term;
     let mut sent = 0;
     while cluster.is_running(FAULTY) {
         for (copies, node) in [(1500, 0), (1, 0), (1, 1)] {
-            let heard = faulty
+            let response = faulty
                 .send_for_text(node, Channel::Join, introduction(cluster, FAULTY, copies))
                 .await;
             // Connection errors are also acceptable, because a non-member's connection is closed
             // after ten seconds.
             let expected = [if copies == 1 { "was removed" } else { "at most 128" }, "connection"];
-            assert!(expected.iter().any(|text| heard.contains(text)), "{copies}: {heard}");
+            assert!(expected.iter().any(|text| response.contains(text)), "{copies}: {response}");
             assert!(
                 faulty.send(node, Channel::Raft, faulty.vote(1)).await.is_err(),
                 "the removed member was accepted"

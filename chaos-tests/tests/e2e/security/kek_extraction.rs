@@ -19,8 +19,8 @@ use crate::e2e::support::{figure, test_path};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_kek_is_locked_into_every_token() {
-    let plan = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() };
-    let cluster = DevCluster::start(&plan).await;
+    let options = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() };
+    let cluster = DevCluster::start(&options).await;
     for node in &cluster.nodes {
         let hsm = node.hsm.as_ref().expect("the node uses SoftHSM");
         run_with_token(hsm, &test_path(module_path!(), "look_into_a_token"), &[]);
@@ -31,7 +31,7 @@ async fn the_kek_is_locked_into_every_token() {
 /// Runs the ignored test `test` in a child process with access to this HSM token, and returns its
 /// stdout.
 pub(crate) fn run_with_token(hsm: &SoftHsm, test: &str, files: &[(&str, &Path)]) -> String {
-    let asked = Command::new(std::env::current_exe().expect("a test has a path"))
+    let output = Command::new(std::env::current_exe().expect("a test has a path"))
         .args(["--exact", test, "--ignored", "--nocapture"])
         .env("SOFTHSM2_CONF", &hsm.softhsm2_conf)
         .env("TOKEN_MODULE", &hsm.module)
@@ -40,12 +40,12 @@ pub(crate) fn run_with_token(hsm: &SoftHsm, test: &str, files: &[(&str, &Path)])
         .envs(files.iter().copied())
         .output()
         .expect("this binary can be started");
-    let said = String::from_utf8_lossy(&asked.stdout).into_owned();
-    let erred = String::from_utf8_lossy(&asked.stderr);
+    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+    let stderr = String::from_utf8_lossy(&output.stderr);
     let label = &hsm.token_label;
-    assert!(asked.status.success(), "{label}:\n{said}\n{erred}");
-    assert!(said.contains("1 passed"), "{label}: the child test did not run: {said}");
-    said
+    assert!(output.status.success(), "{label}:\n{stdout}\n{stderr}");
+    assert!(stdout.contains("1 passed"), "{label}: the child test did not run: {stdout}");
+    stdout
 }
 
 /// Logs in to the PKCS#11 token named by the `TOKEN_*` environment variables. The returned library
@@ -100,7 +100,7 @@ fn is_blank(session: &Session, object: ObjectHandle) -> bool {
     let defaults =
         [Attribute::Id(Vec::new()), Attribute::Label(Vec::new()), Attribute::Encrypt(true)];
     let kinds = defaults.each_ref().map(Attribute::attribute_type);
-    session.get_attributes(object, &kinds).is_ok_and(|found| found == defaults)
+    session.get_attributes(object, &kinds).is_ok_and(|actual| actual == defaults)
         && session.encrypt(&Mechanism::AesEcb, object, &[0; 16]).is_err()
 }
 
@@ -112,7 +112,7 @@ fn assert_locked_down(session: &Session, kek: ObjectHandle) {
         &[Attribute::Wrap(false), Attribute::Unwrap(false), Attribute::Derive(false)],
     );
     let value = session.get_attributes(kek, &[AttributeType::Value]);
-    assert!(value.map_or(true, |shown| shown.is_empty()), "the value can be read");
+    assert!(value.map_or(true, |attributes| attributes.is_empty()), "the value can be read");
     for loosened in [Attribute::Sensitive(false), Attribute::Extractable(true)] {
         let outcome = session.update_attributes(kek, std::slice::from_ref(&loosened));
         assert!(outcome.is_err(), "{loosened:?} was accepted");
@@ -142,7 +142,7 @@ fn assert_locked_down(session: &Session, kek: ObjectHandle) {
 fn assert_attributes(session: &Session, object: ObjectHandle, expected: &[Attribute]) {
     for attribute in expected {
         let kind = attribute.attribute_type();
-        let found = session.get_attributes(object, &[kind]).expect("the attribute can be read");
-        assert_eq!(found, std::slice::from_ref(attribute));
+        let actual = session.get_attributes(object, &[kind]).expect("the attribute can be read");
+        assert_eq!(actual, std::slice::from_ref(attribute));
     }
 }

@@ -20,28 +20,28 @@ const ERASE_TIMEOUT: Duration = Duration::from_secs(5);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keys_are_erased_from_memory() {
     let count = size("CHAOS_KEYS", 12);
-    let plan = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() };
-    let mut cluster = DevCluster::bootstrap(&plan).await;
+    let options = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() };
+    let mut cluster = DevCluster::bootstrap(&options).await;
     let client = cluster.client();
     let algorithms = [Algorithm::Aes256Gcm, Algorithm::ChaCha20Poly1305];
-    let mut made = Vec::new();
+    let mut created = Vec::new();
     for number in 0..count {
         let algorithm = Some(algorithms[number % 2]);
         let create = CreateKey { name: format!("key-{number}"), algorithm, ..CreateKey::default() };
-        made.push(client.create_key(&create).await.expect("created"));
+        created.push(client.create_key(&create).await.expect("created"));
     }
     let leader = cluster.leader().await;
-    use_all(&cluster, leader, &made).await;
+    use_all(&cluster, leader, &created).await;
     let keys: Vec<Vec<u8>> = {
-        let learned = extract_keys(&cluster, &cluster.status().await.lineage_id, &made);
-        made.iter().map(|key| key_of(&learned, &key.name)).collect()
+        let extracted = extract_keys(&cluster, &cluster.status().await.lineage_id, &created);
+        created.iter().map(|key| key_of(&extracted, &key.name)).collect()
     };
 
     // Positive control: the search must find every key in the leader's locked memory.
     let hits = find_keys(&cluster, leader, &keys);
-    for (number, key) in made.iter().enumerate() {
-        let of_key: Vec<_> = hits.iter().filter(|hit| hit.pattern == number).collect();
-        assert!(of_key.iter().any(|hit| hit.guarded), "{} is not in locked memory", key.name);
+    for (number, key) in created.iter().enumerate() {
+        let key_hits: Vec<_> = hits.iter().filter(|hit| hit.pattern == number).collect();
+        assert!(key_hits.iter().any(|hit| hit.guarded), "{} is not in locked memory", key.name);
     }
     let stray = hits.iter().filter(|hit| !hit.guarded).count();
     figure("keys found in the leader's memory, all of them in the vault", keys.len());
@@ -51,7 +51,7 @@ async fn keys_are_erased_from_memory() {
         assert!(find_keys(&cluster, other, &keys).is_empty(), "a follower has keys in its memory");
     }
 
-    let (disabled, version, destroyed) = (&made[0], &made[1], &made[2]);
+    let (disabled, version, destroyed) = (&created[0], &created[1], &created[2]);
     client.disable_key(&disabled.name).await.expect("disabled");
     client.disable_version(&version.name, 1).await.expect("disabled");
     let soon = ScheduleDestruction::default();
@@ -61,35 +61,36 @@ async fn keys_are_erased_from_memory() {
 
     // Cancel `disable` requests after increasing delays. A committed disable must erase the key
     // even if its client has gone.
-    let patient = cluster.direct(leader);
-    for key in &made[3..] {
-        let mut patience = Duration::ZERO;
-        while patient.key(&key.name).await.expect("the key exists").state == KeyState::Enabled {
-            patience += Duration::from_micros(100);
-            let began = Instant::now();
+    let leader_client = cluster.direct(leader);
+    for key in &created[3..] {
+        let mut cancel_after = Duration::ZERO;
+        while leader_client.key(&key.name).await.expect("the key exists").state == KeyState::Enabled
+        {
+            cancel_after += Duration::from_micros(100);
+            let started = Instant::now();
             // Busy-wait, because Tokio's timers have only millisecond resolution.
             let hung_up = async {
-                while began.elapsed() < patience {
+                while started.elapsed() < cancel_after {
                     tokio::task::yield_now().await;
                 }
             };
             tokio::select! {
-                _ = patient.disable_key(&key.name) => {}
+                _ = leader_client.disable_key(&key.name) => {}
                 () = hung_up => {}
             }
         }
     }
     await_erased(&cluster, leader, &keys, "after their callers hung up").await;
-    for key in &made[3..] {
+    for key in &created[3..] {
         client.enable_key(&key.name).await.expect("enabled");
     }
-    use_all(&cluster, leader, &made[3..]).await;
+    use_all(&cluster, leader, &created[3..]).await;
 
     let next = (leader + 1) % 3;
     cluster.make_leader(next).await;
     await_erased(&cluster, leader, &keys, "after its step-down").await;
 
-    let left = &made[3..];
+    let left = &created[3..];
     use_all(&cluster, next, left).await;
     assert_eq!(find_keys(&cluster, next, &keys).len(), left.len());
     let folder = tempfile::tempdir().expect("a folder");
@@ -98,14 +99,17 @@ async fn keys_are_erased_from_memory() {
     cluster.terminate(next);
     tokio::task::block_in_place(|| end.wait());
     let planted = cluster.nodes[next].config.to_string_lossy().into_owned().into_bytes();
-    let mut wanted = keys.clone();
-    wanted.push(planted);
-    let hits = search(process_id, &wanted).expect("the read succeeds");
+    let mut patterns = keys.clone();
+    patterns.push(planted);
+    let hits = search(process_id, &patterns).expect("the read succeeds");
     end.release();
-    let (canaries, found): (Vec<_>, Vec<_>) = hits.iter().partition(|hit| hit.pattern == count);
+    let (canaries, matches): (Vec<_>, Vec<_>) = hits.iter().partition(|hit| hit.pattern == count);
     assert!(!canaries.is_empty(), "the search missed the canary");
-    assert!(found.is_empty(), "keys are left at the end of the process: {found:?}");
-    figure("keys found after disable, after step-down and at the end of the process", found.len());
+    assert!(matches.is_empty(), "keys are left at the end of the process: {matches:?}");
+    figure(
+        "keys found after disable, after step-down and at the end of the process",
+        matches.len(),
+    );
     cluster.restart(next).await;
 }
 
@@ -115,10 +119,10 @@ async fn use_all(cluster: &DevCluster, node: usize, keys: &[wire::Key]) {
     }
 }
 
-fn key_of(learned: &[(String, Vec<u8>)], name: &str) -> Vec<u8> {
-    let what = format!("{name} version 1");
-    let found = learned.iter().find(|(known, _)| *known == what);
-    found.expect("every key was learned").1.clone()
+fn key_of(extracted: &[(String, Vec<u8>)], name: &str) -> Vec<u8> {
+    let description = format!("{name} version 1");
+    let matches = extracted.iter().find(|(known, _)| *known == description);
+    matches.expect("every key was learned").1.clone()
 }
 
 fn find_keys(cluster: &DevCluster, node: usize, keys: &[Vec<u8>]) -> Vec<Hit> {
@@ -126,13 +130,13 @@ fn find_keys(cluster: &DevCluster, node: usize, keys: &[Vec<u8>]) -> Vec<Hit> {
 }
 
 async fn await_erased(cluster: &DevCluster, node: usize, keys: &[Vec<u8>], when: &str) {
-    let give_up = Instant::now() + ERASE_TIMEOUT;
+    let deadline = Instant::now() + ERASE_TIMEOUT;
     loop {
-        let found = find_keys(cluster, node, keys);
-        if found.is_empty() {
+        let matches = find_keys(cluster, node, keys);
+        if matches.is_empty() {
             return;
         }
-        assert!(Instant::now() < give_up, "keys are left {when}: {found:?}");
+        assert!(Instant::now() < deadline, "keys are left {when}: {matches:?}");
         sleep(Duration::from_millis(50)).await;
     }
 }

@@ -30,28 +30,31 @@ async fn no_mutation_harms_a_node() {
     cluster.client().create_key(&create("a")).await.unwrap();
     let each = Duration::from_secs(size("CHAOS_MUTATE_S", 10) as u64) / 5;
     let tls = connector(&cluster.ca, b"http/1.1");
-    for lane in [
+    for channel in [
         None,
         Some(Channel::Forward),
         Some(Channel::Join),
         Some(Channel::Snapshot),
         Some(Channel::Raft),
     ] {
-        let (samples, mut random) = (samples(&cluster, &faulty, lane), Random::new(seed));
-        let (end, mut sent, mut taken) = (Instant::now() + each, 0, 0);
+        let (samples, mut random) = (samples(&cluster, &faulty, channel), Random::new(seed));
+        let (end, mut sent, mut accepted) = (Instant::now() + each, 0, 0);
         while Instant::now() < end || sent < 100 {
             let bytes = mutated(&samples[sent % samples.len()], &mut random);
             let node = random.index(2);
-            taken += usize::from(match lane {
+            accepted += usize::from(match channel {
                 None => over_http(&tls, &cluster.nodes[node].address, &bytes).await,
-                Some(lane) if must_skip(lane, &bytes) => continue,
-                Some(lane) => over_channel(&faulty, node, lane, bytes).await,
+                Some(channel) if must_skip(channel, &bytes) => continue,
+                Some(channel) => over_channel(&faulty, node, channel, bytes).await,
             });
             sent += 1;
         }
-        let name = lane.map_or_else(|| "HTTP".into(), |lane| format!("lane {lane:?}"));
-        figure(&format!("mutations, {name}"), format!("{sent}, of which {taken} were well-formed"));
-        assert!(taken > 0, "{name}: no sample was accepted as well-formed");
+        let name = channel.map_or_else(|| "HTTP".into(), |channel| format!("lane {channel:?}"));
+        figure(
+            &format!("mutations, {name}"),
+            format!("{sent}, of which {accepted} were well-formed"),
+        );
+        assert!(accepted > 0, "{name}: no sample was accepted as well-formed");
     }
     cluster
         .client()
@@ -70,12 +73,12 @@ async fn no_mutation_harms_a_node() {
 }
 
 /// Returns valid messages to mutate for a peer channel, or for HTTP if the channel is `None`.
-fn samples(cluster: &DevCluster, faulty: &FaultyMember, lane: Option<Channel>) -> Vec<Vec<u8>> {
+fn samples(cluster: &DevCluster, faulty: &FaultyMember, channel: Option<Channel>) -> Vec<Vec<u8>> {
     let (token, at) = (&cluster.token, Some((1_u64, 3_u64)));
     // Append messages name a different node as leader. Raft trusts a member that claims to be the
     // leader itself, and that attack is outside the threat model.
     let (own, leader) = ((1_u64, Some(faulty.id), false), (1_u64, Some(1_u64 << 40), true));
-    match lane {
+    match channel {
         None => [
             ("POST /v1/keys/a/encrypt", r#"{"batch":[{"plaintext":"aGk=","aad":""}]}"#),
             ("POST /v1/keys?dry_run=true", r#"{"name":"b","labels":{"x":"y"},"rotation":{"period":"9d"}}"#),
@@ -120,9 +123,9 @@ fn samples(cluster: &DevCluster, faulty: &FaultyMember, lane: Option<Channel>) -
 
 /// Whether a mutated message must not be sent: a claim of lost state can need operator action and
 /// is tested separately, and an address change would make the node dial that address.
-fn must_skip(lane: Channel, bytes: &[u8]) -> bool {
+fn must_skip(channel: Channel, bytes: &[u8]) -> bool {
     let variant = |from: usize| Some(postcard::take_from_bytes::<u32>(bytes.get(from..)?).ok()?.0);
-    match lane {
+    match channel {
         Channel::Raft => variant(1) == Some(6),
         Channel::Forward => {
             matches!((bytes.first(), variant(2)), (Some(2), Some(5)) | (Some(3), Some(4)))
@@ -148,27 +151,32 @@ fn mutated(sample: &[u8], random: &mut Random) -> Vec<u8> {
     bytes
 }
 
-async fn over_channel(faulty: &FaultyMember, node: usize, lane: Channel, bytes: Vec<u8>) -> bool {
-    let shown = hex::encode(&bytes);
-    let answer = if lane == Channel::Snapshot {
-        let ((id, address), pace) =
+async fn over_channel(
+    faulty: &FaultyMember,
+    node: usize,
+    channel: Channel,
+    bytes: Vec<u8>,
+) -> bool {
+    let encoded = hex::encode(&bytes);
+    let response = if channel == Channel::Snapshot {
+        let ((id, address), timeouts) =
             (&faulty.nodes[node], UploadTimeouts { chunk: WAIT_TIMEOUT, response: WAIT_TIMEOUT });
         let body =
             futures_util::stream::iter([Ok(Bytes::from([b"SRSNAP01", &bytes[..]].concat()))]);
-        faulty.peers.send(*id, address, bytes.into(), body, pace).await
+        faulty.peers.send(*id, address, bytes.into(), body, timeouts).await
     } else {
-        faulty.send(node, lane, bytes).await
+        faulty.send(node, channel, bytes).await
     };
-    match answer {
+    match response {
         Ok(_) => true,
         // An error about the snapshot file's contents means that the message header was accepted.
-        Err(CallError::Rejected(why)) => {
-            lane == Channel::Snapshot
+        Err(CallError::Rejected(reason)) => {
+            channel == Channel::Snapshot
                 && ["block", "fill whole buffer", "checksum"]
                     .iter()
-                    .any(|word| why.to_string().contains(word))
+                    .any(|word| reason.to_string().contains(word))
         }
-        Err(error) => panic!("{lane:?} {shown}: {error}"),
+        Err(error) => panic!("{channel:?} {encoded}: {error}"),
     }
 }
 

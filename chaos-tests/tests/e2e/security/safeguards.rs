@@ -19,16 +19,16 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sensitive_settings_need_operator_approval() {
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
-    a_short_wait_needs_signatures(&cluster).await;
-    a_revoked_token_is_refused_by_every_node(&cluster).await;
-    a_name_is_proved_or_allowed(&mut cluster).await;
+    a_shorter_destruction_delay_needs_signatures(&cluster).await;
+    a_revoked_token_is_rejected_by_every_node(&cluster).await;
+    extra_certificate_names_must_be_allowed(&mut cluster).await;
 }
 
-async fn a_short_wait_needs_signatures(cluster: &DevCluster) {
+async fn a_shorter_destruction_delay_needs_signatures(cluster: &DevCluster) {
     let key = cluster.operator_key.to_string_lossy();
     let file = cluster.folder().join("change.json").to_string_lossy().into_owned();
     let wait = "--min-destruction-after";
-    for (options, code, says) in [
+    for (options, code, expected) in [
         (&[wait, "2h"][..], 0, "true"),
         (&["--development", "false"], 0, "2h"),
         (&[wait, "0s"], 2, "need the signatures of 1 of the operators"),
@@ -40,21 +40,24 @@ async fn a_short_wait_needs_signatures(cluster: &DevCluster) {
         (&[wait, "5m", "--operator-key", &key], 0, "5m"),
     ] {
         let output = cluster.run_cli(&[&["cluster", "settings"], options].concat()).await;
-        let said = output_text(&output);
-        assert!(output.status.code() == Some(code) && said.contains(says), "{options:?}: {said}");
+        let printed = output_text(&output);
+        assert!(
+            output.status.code() == Some(code) && printed.contains(expected),
+            "{options:?}: {printed}"
+        );
     }
 }
 
 /// Checks that every node rejects a revoked token, even on connections that have already used it.
-async fn a_revoked_token_is_refused_by_every_node(cluster: &DevCluster) {
+async fn a_revoked_token_is_rejected_by_every_node(cluster: &DevCluster) {
     let new = CreateToken {
         name: "brief".into(),
         roles: vec![TokenRole::Auditor],
         ..CreateToken::default()
     };
-    let made = cluster.client().create_token(&new).await.unwrap();
+    let created = cluster.client().create_token(&new).await.unwrap();
     let client = Client::builder(cluster.nodes.iter().map(|node| node.address.clone()));
-    let client = client.ca_file(&cluster.ca).unwrap().token(made.token);
+    let client = client.ca_file(&cluster.ca).unwrap().token(created.token);
     let client = client.build().unwrap();
     for node in 0..3 {
         client.pinned(node).settings().await.expect("the request succeeds");
@@ -70,7 +73,7 @@ async fn a_revoked_token_is_refused_by_every_node(cluster: &DevCluster) {
 
 /// A node gets a certificate for its own address, but an extra name, such as a load balancer's,
 /// must first be allowed in the cluster settings.
-async fn a_name_is_proved_or_allowed(cluster: &mut DevCluster) {
+async fn extra_certificate_names_must_be_allowed(cluster: &mut DevCluster) {
     cluster.make_leader(0).await;
     cluster.terminate(2);
     cluster.await_exit(2).await;
@@ -92,9 +95,9 @@ async fn a_name_is_proved_or_allowed(cluster: &mut DevCluster) {
     assert!(!is_certified().await);
     let allowed = cluster.run_cli(&["cluster", "settings", "--allow-name", "kms.TEST"]).await;
     assert!(allowed.status.success(), "{}", output_text(&allowed));
-    let give_up = Instant::now() + WAIT_TIMEOUT;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while !is_certified().await {
-        assert!(Instant::now() < give_up, "the certificate still lacks the name");
+        assert!(Instant::now() < deadline, "the certificate still lacks the name");
         sleep(Duration::from_millis(50)).await;
     }
     assert_eq!(cluster.status().await.nodes[2].warnings, [""; 0]);

@@ -54,86 +54,86 @@ async fn no_secret_is_written_down() {
         ("token".to_owned(), cluster.token.clone().into_bytes()),
         ("PIN".to_owned(), pin.trim_ascii().to_vec()),
     ];
-    let mut places = files(cluster.folder());
-    places.retain(|place| !MEANT_TO_HOLD_SECRETS.iter().any(|file| place.is_file(file)));
-    let found = search(&places, &secrets);
+    let mut targets = files(cluster.folder());
+    targets.retain(|location| !MEANT_TO_HOLD_SECRETS.iter().any(|file| location.is_file(file)));
+    let matches = search(&targets, &secrets);
     // Positive control: the search must find the token in the `env` file.
-    let env = files(cluster.folder()).into_iter().filter(|place| place.is_file("env"));
+    let env = files(cluster.folder()).into_iter().filter(|location| location.is_file("env"));
     assert!(
         !search(&env.collect::<Vec<_>>(), &secrets).is_empty(),
         "the search missed a known secret"
     );
-    figure("files searched", places.len());
-    figure("bytes searched", bytes(&places));
-    figure("secrets found", found.len());
-    assert!(places.len() > 3 && found.is_empty(), "{} files: {found:?}", places.len());
+    figure("files searched", targets.len());
+    figure("bytes searched", bytes(&targets));
+    figure("secrets found", matches.len());
+    assert!(targets.len() > 3 && matches.is_empty(), "{} files: {matches:?}", targets.len());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_key_is_written_down_or_sent() {
-    let plan = ClusterOptions {
+    let options = ClusterOptions {
         hsm: Hsm::SoftHsm,
         network: PeerNetwork::Recorded,
         ..ClusterOptions::default()
     };
-    let mut cluster = DevCluster::bootstrap(&plan).await;
+    let mut cluster = DevCluster::bootstrap(&options).await;
     let (api, client, addresses) = recorded_api(&cluster).await;
     let plaintext = b"what a caller says".to_vec();
-    let mut made = Vec::new();
+    let mut created = Vec::new();
     for algorithm in [Algorithm::Aes256Gcm, Algorithm::Aes128Gcm, Algorithm::ChaCha20Poly1305] {
         for number in 0..3 {
             let name = format!("{algorithm}-{number}");
             let create = CreateKey { name, algorithm: Some(algorithm), ..CreateKey::default() };
-            made.push(client.create_key(&create).await.expect("created"));
+            created.push(client.create_key(&create).await.expect("created"));
         }
     }
     // Exercise the paths that handle keys: use on each node as leader, follower catch-up and
     // snapshots.
     for node in 0..3 {
         cluster.make_leader(node).await;
-        for key in &made {
+        for key in &created {
             use_key(&client.pinned(node), &key.name, &plaintext).await;
         }
-        client.rotate_key(&made[node].name).await.expect("rotated");
+        client.rotate_key(&created[node].name).await.expect("rotated");
     }
     cluster.kill(0);
-    client.rotate_key(&made[8].name).await.expect("rotated");
+    client.rotate_key(&created[8].name).await.expect("rotated");
     cluster.restart(0).await;
     client.snapshot().await.expect("a snapshot");
     cluster.await_caught_up().await;
 
     let lineage = cluster.status().await.lineage_id;
-    let keys = extract_keys(&cluster, &lineage, &made);
-    assert_eq!(keys.len(), made.len() + 4, "every version of every key was learned");
-    let places = || {
-        let wires = [cluster.proxy.as_ref().expect("the proxy is enabled"), &api];
-        let taped = wires.into_iter().flat_map(PeerProxy::recordings);
-        let mut places = files(cluster.folder());
-        places.extend(taped.map(|bytes| SearchTarget::new("a connection", bytes)));
-        places
+    let keys = extract_keys(&cluster, &lineage, &created);
+    assert_eq!(keys.len(), created.len() + 4, "every version of every key was learned");
+    let targets = || {
+        let proxies = [cluster.proxy.as_ref().expect("the proxy is enabled"), &api];
+        let recordings = proxies.into_iter().flat_map(PeerProxy::recordings);
+        let mut targets = files(cluster.folder());
+        targets.extend(recordings.map(|bytes| SearchTarget::new("a connection", bytes)));
+        targets
     };
-    let looked = places();
-    let found = search(&looked, &keys);
+    let searched = targets();
+    let matches = search(&searched, &keys);
     figure("keys learned from their blobs", keys.len());
-    figure("files and connections searched", looked.len());
-    figure("bytes searched", bytes(&looked));
-    figure("keys found", found.len());
-    assert!(found.is_empty(), "{found:?}");
+    figure("files and connections searched", searched.len());
+    figure("bytes searched", bytes(&searched));
+    figure("keys found", matches.len());
+    assert!(matches.is_empty(), "{matches:?}");
 
     // Positive control: plant a key in each encoding and on both proxies, and check that the search
     // finds it.
     let (_, key) = &keys[0];
-    for (spelling, text) in encodings(key).iter().enumerate() {
-        fs::write(cluster.folder().join(format!("planted-{spelling}")), text).expect("written");
+    for (encoding, text) in encodings(key).iter().enumerate() {
+        fs::write(cluster.folder().join(format!("planted-{encoding}")), text).expect("written");
     }
     for address in [&cluster.nodes[1].peer_address, &addresses[1]] {
         let mut stream = tokio::net::TcpStream::connect(address).await.expect("the proxy listens");
         stream.write_all(key).await.expect("sent");
     }
     let planted = encodings(key).len() + 2;
-    let give_up = Instant::now() + Duration::from_secs(10);
-    while search(&places(), &keys).len() < planted {
-        assert!(Instant::now() < give_up, "the search missed a planted key");
+    let deadline = Instant::now() + Duration::from_secs(10);
+    while search(&targets(), &keys).len() < planted {
+        assert!(Instant::now() < deadline, "the search missed a planted key");
         sleep(Duration::from_millis(50)).await;
     }
 }
@@ -200,7 +200,7 @@ pub(crate) fn extract_keys(
             }
         }
     }
-    let mut guesses = Vec::new();
+    let mut candidates = Vec::new();
     for key in keys {
         let (algorithm, length) = if key.algorithm == Algorithm::Aes256Gcm {
             (1, 32)
@@ -211,16 +211,17 @@ pub(crate) fn extract_keys(
         };
         for version in 1..=3 {
             let (lineage, id) = (id(lineage), id(&key.id));
-            let place =
+            let location =
                 WrapContext { lineage, key: id, version, purpose: 1, algorithm, length, flags: 0 };
             for blob in &blobs {
-                let Ok(wrapped::ParsedBlob { suite, kek, sealed }) = wrapped::parse(blob, &place)
+                let Ok(wrapped::ParsedBlob { suite, kek, sealed }) =
+                    wrapped::parse(blob, &location)
                 else {
                     continue;
                 };
-                let what = format!("{} version {version}", key.name);
-                let (aad, sealed) = (wrapped::aad(suite, kek, &place), sealed.to_bytes());
-                guesses.push(UnwrapCandidate { what, aad, sealed });
+                let description = format!("{} version {version}", key.name);
+                let (aad, sealed) = (wrapped::aad(suite, kek, &location), sealed.to_bytes());
+                candidates.push(UnwrapCandidate { what: description, aad, sealed });
             }
         }
     }
@@ -233,33 +234,36 @@ pub(crate) fn extract_keys(
     fs::write(&hsm.softhsm2_conf, format!("directories.tokendir = {}\n", tokens.display()))
         .expect("written");
     let file = folder.path().join("guesses");
-    fs::write(&file, serde_json::to_vec(&guesses).expect("JSON")).expect("written");
-    let said =
+    fs::write(&file, serde_json::to_vec(&candidates).expect("JSON")).expect("written");
+    let output =
         run_with_token(&hsm, &test_path(module_path!(), "open_the_blobs"), &[("GUESSES", &file)]);
-    said.lines()
+    output
+        .lines()
         .filter_map(|line| line.split_once("KEY ")?.1.split_once(" = "))
-        .map(|(what, key)| (what.to_owned(), hex::decode(key).expect("hexadecimal digits")))
+        .map(|(description, key)| {
+            (description.to_owned(), hex::decode(key).expect("hexadecimal digits"))
+        })
         .collect()
 }
 
 #[test]
 #[ignore = "started by the test above as a child process"]
 fn open_the_blobs() {
-    let guesses = fs::read(std::env::var("GUESSES").expect("it is set")).expect("a file");
-    let guesses: Vec<UnwrapCandidate> = serde_json::from_slice(&guesses).expect("JSON");
+    let candidates = fs::read(std::env::var("GUESSES").expect("it is set")).expect("a file");
+    let candidates: Vec<UnwrapCandidate> = serde_json::from_slice(&candidates).expect("JSON");
     let (_library, session) = log_in();
     let secret = [Attribute::Class(ObjectClass::SECRET_KEY), Attribute::KeyType(KeyType::AES)];
     let keks = session.find_objects(&secret).expect("a search");
-    let mut opened = BTreeSet::new();
-    for UnwrapCandidate { what, aad, sealed } in guesses {
+    let mut decrypted = BTreeSet::new();
+    for UnwrapCandidate { what: description, aad, sealed } in candidates {
         let (iv, ciphertext) = sealed.split_at(12);
         for kek in &keks {
             let mut iv = iv.to_vec();
             let parameters = GcmParams::new(&mut iv, &aad, 128.into()).expect("parameters");
             if let Ok(key) = session.decrypt(&Mechanism::AesGcm(parameters), *kek, ciphertext)
-                && opened.insert(what.clone())
+                && decrypted.insert(description.clone())
             {
-                println!("KEY {what} = {}", hex::encode(key));
+                println!("KEY {description} = {}", hex::encode(key));
             }
         }
     }
@@ -267,45 +271,48 @@ fn open_the_blobs() {
 
 /// The contents of a file or recorded connection, to be searched for secrets.
 struct SearchTarget {
-    what: String,
+    description: String,
     bytes: Vec<u8>,
 }
 
 impl SearchTarget {
-    fn new(what: impl Into<String>, mut bytes: Vec<u8>) -> Self {
+    fn new(description: impl Into<String>, mut bytes: Vec<u8>) -> Self {
         // Skip the trailing zeros of preallocated log files.
         trim_zeros(&mut bytes);
-        Self { what: what.into(), bytes }
+        Self { description: description.into(), bytes }
     }
 
     fn is_file(&self, name: &str) -> bool {
-        Path::new(&self.what).file_name().is_some_and(|file| file == name)
+        Path::new(&self.description).file_name().is_some_and(|file| file == name)
     }
 }
 
-fn bytes(places: &[SearchTarget]) -> usize {
-    places.iter().map(|place| place.bytes.len()).sum()
+fn bytes(targets: &[SearchTarget]) -> usize {
+    targets.iter().map(|location| location.bytes.len()).sum()
 }
 
 /// Returns a description of each secret found and where it was found.
-fn search(places: &[SearchTarget], secrets: &[(String, Vec<u8>)]) -> Vec<String> {
-    let mut found = Vec::new();
-    for (what, secret) in secrets {
-        assert!(secret.len() >= 12, "{what} is too short to be looked for");
-        let spellings = encodings(secret);
-        for place in places {
-            if spellings.iter().any(|spelling| memmem::find(&place.bytes, spelling).is_some()) {
-                found.push(format!("{what} in {}", place.what));
+fn search(targets: &[SearchTarget], secrets: &[(String, Vec<u8>)]) -> Vec<String> {
+    let mut matches = Vec::new();
+    for (description, secret) in secrets {
+        assert!(secret.len() >= 12, "{description} is too short to be looked for");
+        let encoded_forms = encodings(secret);
+        for location in targets {
+            if encoded_forms
+                .iter()
+                .any(|encoding| memmem::find(&location.bytes, encoding).is_some())
+            {
+                matches.push(format!("{description} in {}", location.description));
             }
         }
     }
-    found
+    matches
 }
 
 /// Returns the encodings of a secret to search for: raw, hex, and base64 at each of the three byte
 /// alignments.
 fn encodings(secret: &[u8]) -> Vec<Vec<u8>> {
-    let mut spellings = vec![
+    let mut encoded_forms = vec![
         secret.to_vec(),
         hex::encode(secret).into_bytes(),
         hex::encode_upper(secret).into_bytes(),
@@ -316,27 +323,27 @@ fn encodings(secret: &[u8]) -> Vec<Vec<u8>> {
             // Encode only whole 3-byte groups, whose base64 does not depend on the surrounding
             // bytes.
             let inner = &secret[shift..secret.len() - (secret.len() - shift) % 3];
-            spellings.push(engine.encode(inner).into_bytes());
+            encoded_forms.push(engine.encode(inner).into_bytes());
         }
     }
-    spellings
+    encoded_forms
 }
 
 fn files(folder: &Path) -> Vec<SearchTarget> {
-    let mut found = Vec::new();
+    let mut matches = Vec::new();
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let path = entry.path();
         match entry.file_type() {
-            Ok(kind) if kind.is_dir() => found.extend(files(&path)),
+            Ok(kind) if kind.is_dir() => matches.extend(files(&path)),
             Ok(kind) if kind.is_file() => {
                 // A running node may have deleted the file since it was listed.
                 let bytes = fs::read(&path).unwrap_or_default();
-                found.push(SearchTarget::new(path.display().to_string(), bytes));
+                matches.push(SearchTarget::new(path.display().to_string(), bytes));
             }
             Ok(_) | Err(_) => {}
         }
     }
-    found
+    matches
 }
 
 fn copy(from: &Path, to: &Path) {

@@ -53,9 +53,9 @@ async fn idle_connections_stop_nothing() {
         cluster.restart(leader).await;
     }
     load.stop().await;
-    let newcomer = cluster.start_joining_node("n4").await;
-    let id = admit(&cluster, &newcomer).await;
-    newcomer.add_to_cluster(&mut cluster, id);
+    let new_node = cluster.start_joining_node("n4").await;
+    let id = admit(&cluster, &new_node).await;
+    new_node.add_to_cluster(&mut cluster, id);
     await_healthy(&cluster).await;
     let page = metrics(&cluster, 0).await.expect("the metrics are served");
     assert!(page.contains("strongroom_warnings{setting=\"nofile\"} 1"), "{page}");
@@ -93,7 +93,7 @@ async fn a_node_handles_file_descriptor_limits() {
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     cluster.nodes[0].open_files = Some((100, 100));
     cluster.terminate(0);
-    cluster.start_again(0).await;
+    cluster.respawn(0).await;
     assert!(cluster.await_self_exit(0, WAIT_TIMEOUT).await.contains("100 files, fewer than 256"));
 
     cluster.nodes[0].open_files = Some((100, 4096));
@@ -139,25 +139,29 @@ async fn unauthenticated_streams_use_bounded_memory() {
             .await
             .unwrap();
         let (quiet, before) = measure(&honest, node.process_id, sleep(time)).await;
-        let manner = FloodMode::Streams { padding, body_never_comes };
-        let mut flood = Flood::start(&cluster.ca, &[(connections, &node.address, manner)]);
+        let mode = FloodMode::Streams { padding, body_never_comes };
+        let mut flood = Flood::start(&cluster.ca, &[(connections, &node.address, mode)]);
         let flooding = async {
             flood.await_connected().await;
             sleep(time).await;
         };
-        let (loaded, most) = measure(&honest, node.process_id, flooding).await;
+        let (loaded, peak_memory) = measure(&honest, node.process_id, flooding).await;
         cluster.direct(leader).health().await.expect("a probe without a credential is answered");
         cluster.direct(leader).key("treasure").await.expect("a new connection is served");
         flood.end();
-        let (grown, times) = (most.saturating_sub(before) >> 10, loaded.div_duration_f64(quiet));
-        let of = format!("{connections} connections with 250 streams, {name}");
-        figure(&format!("{of}: memory added"), format!("{grown} MiB"));
-        figure(&format!("{of}: honest p99"), format!("{loaded:.2?}, {times:.1} times {quiet:.2?}"));
+        let (grown, times) =
+            (peak_memory.saturating_sub(before) >> 10, loaded.div_duration_f64(quiet));
+        let label = format!("{connections} connections with 250 streams, {name}");
+        figure(&format!("{label}: memory added"), format!("{grown} MiB"));
+        figure(
+            &format!("{label}: honest p99"),
+            format!("{loaded:.2?}, {times:.1} times {quiet:.2?}"),
+        );
         assert!(grown < 256, "{name}");
         // Check latency only on request, because it is meaningful only for a release build on an
         // idle machine.
-        if let Ok(bar) = std::env::var("CHAOS_P99_TIMES") {
-            assert!(times <= bar.parse().unwrap(), "{name}");
+        if let Ok(max_ratio) = std::env::var("CHAOS_P99_TIMES") {
+            assert!(times <= max_ratio.parse().unwrap(), "{name}");
         }
     }
 }
@@ -165,10 +169,10 @@ async fn unauthenticated_streams_use_bounded_memory() {
 /// Encrypts in a loop until `end` completes. Returns the p99 latency and the server's peak resident
 /// memory in KiB.
 async fn measure(client: &Client, process: u32, end: impl Future<Output = ()>) -> (Duration, u64) {
-    let (mut took, mut most) = (Vec::new(), 0);
+    let (mut latencies, mut peak_memory) = (Vec::new(), 0);
     let calling = async {
         loop {
-            let began = Instant::now();
+            let started = Instant::now();
             client
                 .encrypt(
                     "treasure",
@@ -180,11 +184,11 @@ async fn measure(client: &Client, process: u32, end: impl Future<Output = ()>) -
                 )
                 .await
                 .expect("an honest caller is served");
-            took.push(began.elapsed());
+            latencies.push(started.elapsed());
             let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap();
             let resident =
                 status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
-            most = most.max(resident.unwrap().trim().parse().unwrap());
+            peak_memory = peak_memory.max(resident.unwrap().trim().parse().unwrap());
             sleep(Duration::from_millis(2)).await;
         }
     };
@@ -192,6 +196,6 @@ async fn measure(client: &Client, process: u32, end: impl Future<Output = ()>) -
         () = end => {}
         () = calling => {}
     }
-    took.sort_unstable();
-    (took[took.len() * 99 / 100], most)
+    latencies.sort_unstable();
+    (latencies[latencies.len() * 99 / 100], peak_memory)
 }

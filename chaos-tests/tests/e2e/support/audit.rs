@@ -25,8 +25,8 @@ pub(crate) async fn change(
 ) -> (Value, u64) {
     let request = Request::change(method, path).unwrap();
     let request = if body.is_null() { request } else { request.json(&body).unwrap() };
-    let answered = client.call::<Value>(request).await.unwrap();
-    (answered.value, answered.head.leaf.expect("a change has a receipt"))
+    let response = client.call::<Value>(request).await.unwrap();
+    (response.value, response.head.leaf.expect("a change has a receipt"))
 }
 
 pub(crate) fn encrypt() -> Request {
@@ -66,9 +66,9 @@ pub(crate) fn run_cli(cluster: &DevCluster, line: &str, code: i32) -> String {
 pub(crate) fn first_warning(cluster: &DevCluster, line: &str) -> String {
     let mut command = command(cluster, line);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-    let (said, (sender, receiver)) =
+    let (stderr, (sender, receiver)) =
         (BufReader::new(child.stderr.take().unwrap()), mpsc::channel());
-    tokio::task::spawn_blocking(move || sender.send(said.lines().next()));
+    tokio::task::spawn_blocking(move || sender.send(stderr.lines().next()));
     let warning = receiver.recv_timeout(Duration::from_mins(1));
     child.kill().unwrap();
     child.wait().unwrap();
@@ -92,8 +92,8 @@ pub(crate) fn small_segments() -> ClusterOptions {
 }
 
 /// Starts a cluster, creates key `k` and encrypts with it `count` times.
-pub(crate) async fn start_with_encrypts(plan: &ClusterOptions, count: usize) -> DevCluster {
-    let cluster = DevCluster::start(plan).await;
+pub(crate) async fn start_with_encrypts(options: &ClusterOptions, count: usize) -> DevCluster {
+    let cluster = DevCluster::start(options).await;
     run_cli(&cluster, "key create k", 0);
     encrypt_times(&cluster, count).await;
     cluster
@@ -104,18 +104,22 @@ pub(crate) async fn encrypt_times(cluster: &DevCluster, count: usize) -> u64 {
     let client = cluster.client().starting_at(cluster.leader().await);
     let used =
         stream::iter(0..count).map(|_| client.call::<Value>(encrypt())).buffer_unordered(200);
-    used.fold(0, async |last, answered| answered.unwrap().head.leaf.expect("a receipt").max(last))
+    used.fold(0, async |last, response| response.unwrap().head.leaf.expect("a receipt").max(last))
         .await
 }
 
-pub(crate) async fn eventually(what: &str, holds: impl AsyncFn() -> bool) {
-    eventually_within(Duration::from_mins(1), what, holds).await;
+pub(crate) async fn eventually(description: &str, condition: impl AsyncFn() -> bool) {
+    eventually_within(Duration::from_mins(1), description, condition).await;
 }
 
-pub(crate) async fn eventually_within(limit: Duration, what: &str, holds: impl AsyncFn() -> bool) {
-    let give_up = Instant::now() + limit;
-    while !holds().await {
-        assert!(Instant::now() < give_up, "{what}: not within {limit:?}");
+pub(crate) async fn eventually_within(
+    limit: Duration,
+    description: &str,
+    condition: impl AsyncFn() -> bool,
+) {
+    let deadline = Instant::now() + limit;
+    while !condition().await {
+        assert!(Instant::now() < deadline, "{description}: not within {limit:?}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }

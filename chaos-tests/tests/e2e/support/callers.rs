@@ -89,9 +89,9 @@ impl TestCaller {
     }
 
     /// Returns a caller that uses the token from a token creation or login response.
-    pub(crate) fn with_token_from(&self, made: &Value) -> Self {
-        let token = text(&made["token"]);
-        match made["principal"].as_str() {
+    pub(crate) fn with_token_from(&self, created: &Value) -> Self {
+        let token = text(&created["token"]);
+        match created["principal"].as_str() {
             Some(principal) => self.with_bearer(token, principal),
             None => self.with_token(token),
         }
@@ -110,7 +110,7 @@ impl TestCaller {
     pub(crate) fn send(&self, call: &str, body: Value) -> BoxFuture<'static, TestResponse> {
         let (client, call) = (self.client.clone(), call.to_owned());
         Box::pin(async move {
-            let give_up = Instant::now() + REQUEST_TIMEOUT;
+            let deadline = Instant::now() + REQUEST_TIMEOUT;
             loop {
                 let sent = client.send(request(&call, &body)).await;
                 let had_no_effect = match &sent {
@@ -120,7 +120,7 @@ impl TestCaller {
                         matches!(error, client::Error::Unreachable { maybe_done: false, .. })
                     }
                 };
-                if !had_no_effect || Instant::now() > give_up {
+                if !had_no_effect || Instant::now() > deadline {
                     let response = sent.unwrap_or_else(|error| panic!("{call}: {error}"));
                     return TestResponse::new(call, response);
                 }
@@ -216,8 +216,8 @@ impl TestCaller {
     }
 
     /// Fetches the audit record of the request that produced this response.
-    pub(crate) async fn audit_record(&self, answer: &TestResponse) -> AuditEntry {
-        self.client.audit_entry(answer.leaf()).await.unwrap()
+    pub(crate) async fn audit_record(&self, response: &TestResponse) -> AuditEntry {
+        self.client.audit_entry(response.leaf()).await.unwrap()
     }
 }
 
@@ -299,8 +299,8 @@ impl TestResponse {
     }
 
     #[track_caller]
-    pub(crate) fn assert_code(&self, word: &str) -> &Self {
-        assert_eq!(self.code(), word, "{}: {}", self.call, self.body);
+    pub(crate) fn assert_code(&self, expected: &str) -> &Self {
+        assert_eq!(self.code(), expected, "{}: {}", self.call, self.body);
         self
     }
 

@@ -70,17 +70,25 @@ impl FaultyMember {
     pub(crate) async fn send(
         &self,
         to: usize,
-        lane: Channel,
+        channel: Channel,
         bytes: Vec<u8>,
     ) -> Result<Bytes, CallError> {
         let (id, address) = &self.nodes[to];
-        self.peers.call(*id, address, lane, bytes.into(), call_deadline()).await
+        self.peers.call(*id, address, channel, bytes.into(), call_deadline()).await
     }
 
     /// Sends a peer message and returns the response or error as text.
-    pub(crate) async fn send_for_text(&self, to: usize, lane: Channel, bytes: Vec<u8>) -> String {
-        let said = self.send(to, lane, bytes).await;
-        said.map_or_else(|why| why.to_string(), |answer| String::from_utf8_lossy(&answer).into())
+    pub(crate) async fn send_for_text(
+        &self,
+        to: usize,
+        channel: Channel,
+        bytes: Vec<u8>,
+    ) -> String {
+        let result = self.send(to, channel, bytes).await;
+        result.map_or_else(
+            |error| error.to_string(),
+            |response| String::from_utf8_lossy(&response).into(),
+        )
     }
 
     /// Encodes a Raft vote request that claims a leadership transfer and a longer log than any
@@ -108,12 +116,12 @@ pub(crate) fn message(variant: u8, fields: &impl Serialize) -> Vec<u8> {
 }
 
 /// Encodes a client request in the form in which a node forwards it to the leader.
-pub(crate) fn forwarded(action: &str, credential: &Value, ask: &Value) -> Vec<u8> {
+pub(crate) fn forwarded(action: &str, credential: &Value, request: &Value) -> Vec<u8> {
     let head = json!({
         "action": action, "credential": credential, "id": "faulty", "operation": vec![7; 16],
         "namespace": "default", "remaining_ms": 5000,
     });
-    [vec![4], rmp_serde::to_vec(&head).unwrap(), rmp_serde::to_vec(ask).unwrap()].concat()
+    [vec![4], rmp_serde::to_vec(&head).unwrap(), rmp_serde::to_vec(request).unwrap()].concat()
 }
 
 /// Encodes a peer introduction message that repeats the node's signed membership record `copies`

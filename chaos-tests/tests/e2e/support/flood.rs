@@ -80,12 +80,12 @@ async fn flood() {
             let (tls, mut missing) = (tls.clone(), Some(Arc::clone(&missing)));
             tokio::spawn(async move {
                 loop {
-                    let came = || {
+                    let on_connect = || {
                         if let Some(missing) = missing.take() {
                             missing.fetch_sub(1, Ordering::Relaxed);
                         }
                     };
-                    let _ = run_connection(&tls, address, mode, came).await;
+                    let _ = run_connection(&tls, address, mode, on_connect).await;
                     sleep(Duration::from_millis(200)).await;
                 }
             });
@@ -116,16 +116,16 @@ async fn run_connection(
     tls: &TlsConnector,
     address: SocketAddr,
     mode: FloodMode,
-    came: impl FnOnce(),
+    on_connect: impl FnOnce(),
 ) -> io::Result<()> {
     const HEADERS: u8 = 1;
     let mut stream = connect(address).await?;
     let FloodMode::Streams { padding, body_never_comes } = mode else {
-        came();
+        on_connect();
         return stream.read(&mut [0]).await.map(drop);
     };
     let (mut read, mut write) = split(tls.connect(address.ip().into(), stream).await?);
-    came();
+    on_connect();
     // Open the HTTP/2 connection (RFC 9113): empty SETTINGS, a SETTINGS acknowledgement, and a
     // flow-control window large enough for all responses.
     let window = frame(8, 0, 0, &(1_u32 << 30).to_be_bytes());
@@ -133,7 +133,7 @@ async fn run_connection(
     write.write_all(&[preface, frame(4, 0, 0, &[]), frame(4, 1, 0, &[]), window].concat()).await?;
     let (head, flags) = (head(padding, body_never_comes), if body_never_comes { 4 } else { 5 });
     for round in 0..u32::from(u16::MAX) {
-        let ask = async {
+        let send = async {
             let ids: Vec<_> =
                 (0..STREAMS).map(|stream| 2 * (round * STREAMS + stream) + 1).collect();
             for ids in ids.chunks(16_384 / head.len()) {
@@ -143,17 +143,17 @@ async fn run_connection(
             }
             write.flush().await
         };
-        let hear = async {
-            let (mut answers, mut header) = (0, [0; 9]);
-            while answers < STREAMS {
+        let receive = async {
+            let (mut responses, mut header) = (0, [0; 9]);
+            while responses < STREAMS {
                 read.read_exact(&mut header).await?;
                 read.read_exact(&mut vec![0; u16::from_be_bytes([header[1], header[2]]).into()])
                     .await?;
-                answers += u32::from(header[3] == HEADERS);
+                responses += u32::from(header[3] == HEADERS);
             }
             Ok(())
         };
-        tokio::try_join!(ask, hear)?;
+        tokio::try_join!(send, receive)?;
     }
     Ok(())
 }

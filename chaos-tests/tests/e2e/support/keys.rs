@@ -10,8 +10,8 @@ pub(crate) type ApiResult = Result<Value, Code>;
 pub(crate) const HELLO: &str = "aGVsbG8gd29ybGQsIGFnYWlu";
 
 async fn send(client: &Client, request: Request) -> ApiResult {
-    let answered = client.call::<Value>(request).await;
-    answered.map(|it| it.value).map_err(|error| error.code().unwrap_or_else(|| panic!("{error}")))
+    let response = client.call::<Value>(request).await;
+    response.map(|it| it.value).map_err(|error| error.code().unwrap_or_else(|| panic!("{error}")))
 }
 
 /// Resolves `path` relative to `/v1/keys`, unless it starts with `/v1`.
@@ -43,11 +43,11 @@ pub(crate) fn bytes(value: &Value) -> Vec<u8> {
 /// only their default purpose.
 pub(crate) fn kinds() -> Vec<(Algorithm, Purpose)> {
     let is_slow = |algorithm| matches!(algorithm, Algorithm::Rsa3072 | Algorithm::Rsa4096);
-    let of = |algorithm: &Algorithm| {
+    let with_purposes = |algorithm: &Algorithm| {
         let purposes = algorithm.purposes().iter().take(if is_slow(*algorithm) { 1 } else { 9 });
         purposes.map(|purpose| (*algorithm, *purpose)).collect::<Vec<_>>()
     };
-    Algorithm::ALL.iter().flat_map(of).collect()
+    Algorithm::ALL.iter().flat_map(with_purposes).collect()
 }
 
 /// The output of a key operation, such as a ciphertext or signature, with the request that checks
@@ -63,49 +63,55 @@ pub(crate) struct KeyOutput {
 /// version.
 pub(crate) async fn protect(client: &Client, key: &Value) -> Result<KeyOutput, Code> {
     let name = key["name"].as_str().expect("a name");
-    let ask = async |call: &str, body: &Value| {
+    let send_operation = async |call: &str, body: &Value| {
         post(client, &format!("{name}/{call}"), body.clone()).await
     };
     let message = json!({"message": HELLO});
     let (call, body, expected) = match key["purpose"].as_str().expect("a purpose").parse().unwrap()
     {
         Purpose::EncryptDecrypt | Purpose::SignAndEncrypt => {
-            let made = ask("encrypt", &json!({"plaintext": HELLO})).await?;
-            ("decrypt", json!({"ciphertext": made["ciphertext"]}), ("plaintext", json!(HELLO)))
+            let response = send_operation("encrypt", &json!({"plaintext": HELLO})).await?;
+            ("decrypt", json!({"ciphertext": response["ciphertext"]}), ("plaintext", json!(HELLO)))
         }
         Purpose::SignVerify => {
-            let made = ask("sign", &message).await?;
+            let response = send_operation("sign", &message).await?;
             (
                 "verify",
-                json!({"message": HELLO, "signature": made["signature"]}),
+                json!({"message": HELLO, "signature": response["signature"]}),
                 ("valid", json!(true)),
             )
         }
         Purpose::Mac => {
-            let made = ask("mac", &message).await?;
-            ("verify-mac", json!({"message": HELLO, "mac": made["mac"]}), ("valid", json!(true)))
+            let response = send_operation("mac", &message).await?;
+            (
+                "verify-mac",
+                json!({"message": HELLO, "mac": response["mac"]}),
+                ("valid", json!(true)),
+            )
         }
         Purpose::Wrap => {
-            let made = ask("wrap", &json!({"key_material": HELLO})).await?;
-            ("unwrap", json!({"wrapped": made["wrapped"]}), ("key_material", json!(HELLO)))
+            let response = send_operation("wrap", &json!({"key_material": HELLO})).await?;
+            ("unwrap", json!({"wrapped": response["wrapped"]}), ("key_material", json!(HELLO)))
         }
         Purpose::Encapsulate => {
-            let made = ask("encapsulate", &json!({})).await?;
-            let body = json!({"ciphertext": made["ciphertext"], "version": made["version"]});
-            ("decapsulate", body, ("shared_secret", made["shared_secret"].clone()))
+            let response = send_operation("encapsulate", &json!({})).await?;
+            let body =
+                json!({"ciphertext": response["ciphertext"], "version": response["version"]});
+            ("decapsulate", body, ("shared_secret", response["shared_secret"].clone()))
         }
         Purpose::KeyAgreement => {
             let peer =
                 crypto::key::Key::generate(key["algorithm"].as_str().unwrap().parse().unwrap());
             let public_key = peer.unwrap().public().unwrap().pem();
-            let made = ask("agree", &json!({"public_key": public_key})).await?;
-            let body = json!({"public_key": public_key, "version": made["version"]});
-            ("agree", body, ("shared_secret", made["shared_secret"].clone()))
+            let response = send_operation("agree", &json!({"public_key": public_key})).await?;
+            let body = json!({"public_key": public_key, "version": response["version"]});
+            ("agree", body, ("shared_secret", response["shared_secret"].clone()))
         }
         Purpose::Derive => {
-            let made = ask("derive", &json!({"context": HELLO, "bits": 256})).await?;
-            let body = json!({"context": HELLO, "bits": 256, "version": made["version"]});
-            ("derive", body, ("derived", made["derived"].clone()))
+            let response =
+                send_operation("derive", &json!({"context": HELLO, "bits": 256})).await?;
+            let body = json!({"context": HELLO, "bits": 256, "version": response["version"]});
+            ("derive", body, ("derived", response["derived"].clone()))
         }
     };
     assert!(!expected.1.is_null(), "{name}: the response lacks the expected field");
@@ -119,14 +125,19 @@ impl KeyOutput {
         !matches!(self.call, "agree" | "derive")
     }
 
-    pub(crate) async fn open(&self, client: &Client, name: &str, accepts: bool) -> ApiResult {
+    pub(crate) async fn verify(
+        &self,
+        client: &Client,
+        name: &str,
+        accept_compromised: bool,
+    ) -> ApiResult {
         let mut body = self.body.clone();
-        if accepts {
+        if accept_compromised {
             body["accept_compromised"] = json!(true);
         }
-        let answer = post(client, &format!("{name}/{}", self.call), body).await?;
-        assert_eq!(answer[self.expected.0], self.expected.1, "{name}/{}", self.call);
-        Ok(answer)
+        let response = post(client, &format!("{name}/{}", self.call), body).await?;
+        assert_eq!(response[self.expected.0], self.expected.1, "{name}/{}", self.call);
+        Ok(response)
     }
 }
 

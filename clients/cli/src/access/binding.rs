@@ -58,9 +58,11 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
     let (Command::Create { scope, .. }
     | Command::List { scope, .. }
     | Command::Delete { scope, .. }) = &command;
-    let place = scope.place();
-    let done = call(command, global).await;
-    done.map_err(|failure| tip::for_scope(failure, &place, "--namespace and --cluster", global))
+    let target_scope = scope.place();
+    let result = call(command, global).await;
+    result.map_err(|failure| {
+        tip::for_scope(failure, &target_scope, "--namespace and --cluster", global)
+    })
 }
 
 async fn call(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
@@ -68,8 +70,8 @@ async fn call(command: Command, global: &GlobalOptions) -> Result<(), CliError> 
     match command {
         Command::Create { subject, role, scope } => {
             let body = CreateBinding { subject, role };
-            let made = client.create_binding(&scope.place(), &body).await?;
-            global.show(&made, |made| table(std::slice::from_ref(made)))
+            let created = client.create_binding(&scope.place(), &body).await?;
+            global.show(&created, |created| table(std::slice::from_ref(created)))
         }
         Command::List { subject, role, scope } => {
             let bindings = client.bindings(&scope.place(), subject.as_deref(), role).await?;

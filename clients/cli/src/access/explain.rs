@@ -92,7 +92,7 @@ struct ContextOptions {
 }
 
 impl ContextOptions {
-    fn given(self) -> Option<CallContext> {
+    fn into_context(self) -> Option<CallContext> {
         let context = CallContext {
             method: self.method,
             mfa: self.mfa,
@@ -115,7 +115,8 @@ impl Explain {
     pub(crate) async fn run(self, global: &GlobalOptions) -> Result<(), CliError> {
         let Self { principal, groups, check, call: CallOptions { action, key, context } } = self;
         let groups = (!groups.is_empty()).then_some(groups);
-        let body = wire::Explain { principal, groups, action, key, context: context.given() };
+        let body =
+            wire::Explain { principal, groups, action, key, context: context.into_context() };
         let explained = global.client()?.explain(&body).await?;
         global.show(&explained, explanation)?;
         print_action_note(&body.action);
@@ -129,7 +130,7 @@ impl Explain {
 impl WhoCan {
     pub(crate) async fn run(self, global: &GlobalOptions) -> Result<(), CliError> {
         let Self { seen, call: CallOptions { action, key, context } } = self;
-        let body = wire::WhoCan { action, key, context: context.given(), seen };
+        let body = wire::WhoCan { action, key, context: context.into_context(), seen };
         let permitted = global.client()?.who_can(&body).await?;
         global.show(&permitted, subjects)?;
         print_action_note(&body.action);
@@ -166,9 +167,9 @@ fn explanation(explained: &Explanation) -> Page {
         let effect = if it.erred { format!("{} (erred)", it.effect) } else { it.effect.clone() };
         [it.id.clone(), effect, it.scope.clone(), or_dash(it.role.as_ref())]
     };
-    let nothing = if note.is_some() { "" } else { "no role and no policy permits it" };
+    let empty_message = if note.is_some() { "" } else { "no role and no policy permits it" };
     let page = facts(fields.chain(note.clone().map(|note| ("note", note))))
-        .and(rows(["BY", "EFFECT", "SCOPE", "ROLE"], by.iter().map(row)).when_empty(nothing));
+        .and(rows(["BY", "EFFECT", "SCOPE", "ROLE"], by.iter().map(row)).when_empty(empty_message));
     by.iter().fold(page, |page, it| page.and(quoted(&it.id, &it.scope, it.text.as_deref())))
 }
 
@@ -203,9 +204,10 @@ mod tests {
     use crate::testing::parse_args;
 
     #[test]
-    fn the_context_has_only_what_was_typed() {
-        assert_eq!(parse_args::<WhoCan>("decrypt --key a").call.context.given(), None);
-        let context = parse_args::<WhoCan>("decrypt --mfa false --source ::1").call.context.given();
+    fn context_omits_unset_options() {
+        assert_eq!(parse_args::<WhoCan>("decrypt --key a").call.context.into_context(), None);
+        let context =
+            parse_args::<WhoCan>("decrypt --mfa false --source ::1").call.context.into_context();
         assert_eq!(json!(context), json!({"mfa": false, "source": "::1"}));
     }
 }

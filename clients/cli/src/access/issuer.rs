@@ -73,7 +73,7 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
         Command::Refresh { name } => {
             let issuer = client.refresh_issuer(&name).await?;
             global.show(&issuer, page)?;
-            fetch_error(&issuer).map_or(Ok(()), |trouble| Err(CliError::Rejected(trouble)))
+            fetch_error(&issuer).map_or(Ok(()), |message| Err(CliError::Rejected(message)))
         }
         Command::Delete { name, yes } => {
             let question =
@@ -102,8 +102,8 @@ fn print_warnings(issuer: &Issuer) {
 fn fetch_error(issuer: &Issuer) -> Option<String> {
     let state = issuer.keys_state.as_ref()?;
     let since = state.fetched_at.map(|at| format!(" since {at}")).unwrap_or_default();
-    let (name, why) = (&issuer.name, state.error.as_ref()?);
-    Some(format!("the keys of the issuer {name} cannot be fetched{since}: {why}"))
+    let (name, reason) = (&issuer.name, state.error.as_ref()?);
+    Some(format!("the keys of the issuer {name} cannot be fetched{since}: {reason}"))
 }
 
 fn page(issuer: &Issuer) -> Page {

@@ -97,8 +97,10 @@ impl Login {
             expires_at: session.expires_at,
         })?;
         global.show(&session, page)?;
-        if let Some(given) = global.given_credential() {
-            notice(format!("warning: commands use {given}, and not this session, while it is set"));
+        if let Some(credential) = global.given_credential() {
+            notice(format!(
+                "warning: commands use {credential}, and not this session, while it is set"
+            ));
         }
         Ok(())
     }
@@ -125,22 +127,22 @@ impl Login {
             login.method = LoginMethod::Certificate;
         } else if self.kubernetes {
             login.method = LoginMethod::Kubernetes;
-            let default = || kubernetes::token_file(kubernetes::SECRETS.as_ref());
+            let default = || kubernetes::token_file(kubernetes::SECRETS_DIR.as_ref());
             let file = jwt_file.take().map_or_else(default, Ok)?;
-            login.jwt = Some(jwt_in(jwt_file.insert(file))?);
+            login.jwt = Some(read_jwt(jwt_file.insert(file))?);
         } else if let Some(file) = &self.jwt_file {
-            login.jwt = Some(jwt_in(file)?);
+            login.jwt = Some(read_jwt(file)?);
         } else {
             let (issuer, token) = self.id_token(client).await?;
             (login.issuer, login.jwt) = (Some(issuer), Some(token));
         }
-        let answer = client.login(&login).await;
-        Ok(answer.map_err(|error| rejection::explain(error, &login, jwt_file.as_deref()))?.value)
+        let response = client.login(&login).await;
+        Ok(response.map_err(|error| rejection::explain(error, &login, jwt_file.as_deref()))?.value)
     }
 
     /// Logs in at the identity provider. Returns the issuer's name and the ID token.
     async fn id_token(&self, client: &Client) -> Result<(String, String), CliError> {
-        let issuer = choose(client.login_issuers().await?, self.issuer.as_deref())?;
+        let issuer = choose_issuer(client.login_issuers().await?, self.issuer.as_deref())?;
         let name = issuer.name.clone();
         let mut provider = OidcProvider::discover(issuer, self.issuer_cacert.as_deref()).await?;
         if let Some(secret) = self.client_secret.clone().filter(|secret| !secret.is_empty()) {
@@ -149,7 +151,7 @@ impl Login {
         let token = if self.device {
             device::id_token(&provider, tokio::time::sleep).await?
         } else {
-            browser::id_token(&provider, self.port.unwrap_or(0), browser::invite).await?
+            browser::id_token(&provider, self.port.unwrap_or(0), browser::open_browser).await?
         };
         Ok((name, token))
     }
@@ -171,7 +173,7 @@ fn secret(file: &Path) -> Result<String, CliError> {
     Ok(secret)
 }
 
-fn jwt_in(file: &Path) -> Result<String, CliError> {
+fn read_jwt(file: &Path) -> Result<String, CliError> {
     let text = user_file::text_value(file, "id_token")?;
     match jwt::claims(&text) {
         Some(_) => Ok(text),
@@ -179,7 +181,10 @@ fn jwt_in(file: &Path) -> Result<String, CliError> {
     }
 }
 
-fn choose(mut issuers: Vec<LoginIssuer>, requested: Option<&str>) -> Result<LoginIssuer, CliError> {
+fn choose_issuer(
+    mut issuers: Vec<LoginIssuer>,
+    requested: Option<&str>,
+) -> Result<LoginIssuer, CliError> {
     let names = list(issuers.iter().map(|issuer| &issuer.name));
     if issuers.is_empty() {
         return Err(CliError::Rejected(
@@ -238,10 +243,10 @@ pub(crate) async fn logout(global: &GlobalOptions) -> Result<(), CliError> {
 pub(crate) async fn whoami(global: &GlobalOptions) -> Result<(), CliError> {
     let caller = global.client()?.whoami().await?;
     if global.client_cert.is_some()
-        && let (Some(_), Some(given)) = (global.token()?, global.given_credential())
+        && let (Some(_), Some(credential)) = (global.token()?, global.given_credential())
     {
         notice(format!(
-            "warning: commands use {given}, and not the client certificate, while it is set"
+            "warning: commands use {credential}, and not the client certificate, while it is set"
         ));
     }
     if global.format == Format::Name {

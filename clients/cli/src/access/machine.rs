@@ -74,8 +74,8 @@ pub enum Secret {
 }
 
 pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
-    let done = call(command, global).await;
-    done.map_err(|failure| tip::for_scope(failure, &Place::Namespace, "--namespace", global))
+    let result = call(command, global).await;
+    result.map_err(|failure| tip::for_scope(failure, &Place::Namespace, "--namespace", global))
 }
 
 async fn call(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
@@ -107,29 +107,29 @@ impl Secret {
                 let source = source.iter().map(ToString::to_string).collect();
                 let recipient = recipient.as_deref().map(user_file::public_key).transpose()?;
                 let body = CreateMachineSecret { ttl, uses, source, recipient };
-                let made = client.create_machine_secret(&machine, &body).await?;
-                let secret_field = match (&made.value.secret, &made.value.sealed) {
+                let created = client.create_machine_secret(&machine, &body).await?;
+                let secret_field = match (&created.value.secret, &created.value.sealed) {
                     (Some(secret), _) => ("secret", secret.clone()),
                     (None, Some(sealed)) => ("sealed", sealed.to_string()),
                     (None, None) => return Err(CliError::local("the response has no secret")),
                 };
-                if made.value.sealed.is_some() {
+                if created.value.sealed.is_some() {
                     notice(format!(
                         "to unseal the secret, you need the request id {}",
-                        or_dash(made.head.request_id)
+                        or_dash(created.head.request_id)
                     ));
                 }
                 // As for tokens, `-o name` prints the secret itself, which is shown only once.
-                global.show(&made.value, |made| {
+                global.show(&created.value, |created| {
                     if global.format == Format::Name {
                         secret_field.1.into()
                     } else {
-                        facts([("id", made.id.clone()), secret_field])
+                        facts([("id", created.id.clone()), secret_field])
                     }
                 })
             }
             Self::Revoke { machine, id } => {
-                let id = crate::access::token::secret::id_of(id);
+                let id = crate::access::token::secret::extract_id(id);
                 client.revoke_machine_secret(&machine, &id).await?;
                 notice(format!("revoked {id}"));
                 Ok(())

@@ -86,14 +86,14 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
             let body = CreateNamespace { name, labels, quotas };
             match client.create_namespace(&body).await {
                 Err(error) if error.code() == Some(Code::AlreadyExists) => {
-                    let shown = client.namespace(&body.name).await;
-                    let is_deleted = shown.is_err_and(|it| it.code() == Some(Code::NotFound));
+                    let existing = client.namespace(&body.name).await;
+                    let is_deleted = existing.is_err_and(|it| it.code() == Some(Code::NotFound));
                     let tip = "it was deleted, and the names of deleted namespaces stay taken";
                     return Err(
                         CliError::from(error).with_tip(|_| is_deleted.then(|| tip.to_owned()))
                     );
                 }
-                made => made?,
+                created => created?,
             }
         }
         Command::List => {
@@ -152,7 +152,7 @@ fn quota(text: &str) -> Result<(String, Option<u32>), String> {
         return Err(format!("the quotas are {}", QUOTAS.join(", ")));
     }
     let number = (value != "none").then(|| value.parse::<u32>()).transpose();
-    Ok((name, number.map_err(|why| format!("{why}; use `none` to remove the quota"))?))
+    Ok((name, number.map_err(|reason| format!("{reason}; use `none` to remove the quota"))?))
 }
 
 /// Converts `--quota` arguments to an API type, whose field names are the quota names.
@@ -204,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_quota_can_be_set_and_taken_away() {
+    fn each_quota_can_be_set_and_cleared() {
         for name in QUOTAS {
             for (value, sent) in [("7", json!(7)), ("none", Value::Null)] {
                 let given = quota(&format!("{}={value}", name.replace('_', "-"))).unwrap();

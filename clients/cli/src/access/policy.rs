@@ -81,15 +81,15 @@ impl PolicyScope {
 }
 
 pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
-    let (place, flags) = match &command {
+    let (scope, flags) = match &command {
         Command::Put { owner, .. }
         | Command::Show { owner, .. }
         | Command::List { owner }
         | Command::Delete { owner, .. } => (owner.place(), "--namespace, --cluster and --key"),
-        Command::Test(trial) => (trial.scope.place(), "--namespace and --cluster"),
+        Command::Test(options) => (options.scope.place(), "--namespace and --cluster"),
         Command::Schema { .. } => return call(command, global).await,
     };
-    call(command, global).await.map_err(|failure| tip::for_scope(failure, &place, flags, global))
+    call(command, global).await.map_err(|failure| tip::for_scope(failure, &scope, flags, global))
 }
 
 async fn call(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
@@ -97,12 +97,12 @@ async fn call(command: Command, global: &GlobalOptions) -> Result<(), CliError> 
     match command {
         Command::Put { id, file, description, if_match, owner } => {
             let draft = PolicySource::read(&file)?;
-            let careful = match if_match {
+            let conditional_client = match if_match {
                 Some(revision) => client.with_header("If-Match", &format!("\"{revision}\""))?,
                 None => client.clone(),
             };
             let body = PutPolicy { text: draft.text.clone(), description };
-            let put = careful.put_policy(&owner.place(), &id, &body).await;
+            let put = conditional_client.put_policy(&owner.place(), &id, &body).await;
             let policy = put.map_err(|error| draft.locate(error))?;
             global.show(&policy, summary)?;
             draft.warn(&policy.warnings);
@@ -155,17 +155,17 @@ async fn call(command: Command, global: &GlobalOptions) -> Result<(), CliError> 
         Command::Schema { roles } => global.show(&client.policy_schema().await?, |it| {
             for_display(if roles { &it.roles } else { &it.schema })
         }),
-        Command::Test(trial) => trial.run(&client, global).await,
+        Command::Test(options) => options.run(&client, global).await,
     }
 }
 
-async fn warn_if_locked_out(client: &Client, place: &Place, id: &str, body: &PutPolicy) {
+async fn warn_if_locked_out(client: &Client, scope: &Place, id: &str, body: &PutPolicy) {
     if !body.text.contains("forbid")
-        || client.may_change_policy(place, id, body).await.unwrap_or(true)
+        || client.may_change_policy(scope, id, body).await.unwrap_or(true)
     {
         return;
     }
-    let wider = match place {
+    let wider = match scope {
         Place::Cluster => "an admin of the cluster whom it does not forbid",
         Place::Namespace => "an admin of the cluster",
         Place::Key(_) => "an admin of the namespace or of the cluster",

@@ -107,12 +107,14 @@ fn read(file: &Path) -> Result<(String, Option<Time>, bool), CliError> {
             (crypto::sha256(text.trim().as_bytes()), end_s, false)
         }
         None => {
-            let unfit = |why| source::read_error(file, format_args!("it has no JWT, and {why}"));
-            let all = files::pem::certificates(&bytes).map_err(unfit)?;
+            let format_error =
+                |reason| source::read_error(file, format_args!("it has no JWT, and {reason}"));
+            let all = files::pem::certificates(&bytes).map_err(format_error)?;
             let first = all.split_inclusive("-----END CERTIFICATE-----").next().unwrap_or_default();
-            let leaf = Chain::parse_pem(first).map_err(|why| source::read_error(file, why))?;
+            let leaf =
+                Chain::parse_pem(first).map_err(|reason| source::read_error(file, reason))?;
             let (_, parsed) = X509Certificate::from_der(&leaf.der)
-                .map_err(|why| source::read_error(file, why))?;
+                .map_err(|reason| source::read_error(file, reason))?;
             if is_root(&parsed) {
                 return Err(CliError::local(
                     "this is a root CA, which clients do not send, so nothing is refused: remove \
@@ -152,26 +154,26 @@ fn digest(text: &str) -> Result<String, &'static str> {
 mod tests {
     use super::*;
 
-    fn of(text: &str) -> Result<(String, Option<Time>, bool), CliError> {
+    fn read_from_text(text: &str) -> Result<(String, Option<Time>, bool), CliError> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
         read(file.path())
     }
 
     #[test]
-    fn the_digest_is_of_what_a_caller_shows() {
+    fn digest_covers_the_credential_as_presented() {
         let sha256 = |bytes: &[u8]| hex::encode(crypto::sha256(bytes));
         let token = jwt::unsigned(&serde_json::json!({"exp": 7}));
-        let found = of(&format!("\u{feff}{token}\r\n")).unwrap();
-        assert_eq!(found, (sha256(token.as_bytes()), Some(Time(7000)), false));
+        let result = read_from_text(&format!("\u{feff}{token}\r\n")).unwrap();
+        assert_eq!(result, (sha256(token.as_bytes()), Some(Time(7000)), false));
 
-        let made = |name: &str| rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
-        let (leaf, ca) = (made("leaf"), made("ca"));
+        let generate = |name: &str| rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
+        let (leaf, ca) = (generate("leaf"), generate("ca"));
         let bundle = leaf.signing_key.serialize_pem() + &leaf.cert.pem() + &ca.cert.pem();
-        assert_eq!(of(&bundle).unwrap().0, sha256(leaf.cert.der()));
+        assert_eq!(read_from_text(&bundle).unwrap().0, sha256(leaf.cert.der()));
 
-        let refused = of("sr.1.hidden").unwrap_err().to_string();
-        assert!(refused.contains("no JWT") && !refused.contains("hidden"), "{refused}");
+        let error = read_from_text("sr.1.hidden").unwrap_err().to_string();
+        assert!(error.contains("no JWT") && !error.contains("hidden"), "{error}");
         assert_eq!(digest(&["AB"; 32].join(":")), Ok("ab".repeat(32)));
         assert!(digest("ab").is_err());
     }

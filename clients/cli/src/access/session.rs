@@ -29,19 +29,21 @@ pub(crate) struct SavedSession {
 }
 
 impl SavedSession {
-    fn serves(&self, addresses: &[String]) -> bool {
+    fn covers(&self, addresses: &[String]) -> bool {
         addresses.iter().all(|address| self.addresses.contains(address))
     }
 
     /// Explains why the cluster probably rejected this session.
     pub(crate) fn rejection_message(&self, now: Time) -> String {
         let Self { principal, expires_at, .. } = self;
-        let why = if *expires_at <= now {
+        let reason = if *expires_at <= now {
             format!("expired at {expires_at}")
         } else {
             "was ended, or is not valid here".to_owned()
         };
-        format!("unauthenticated: the session of {principal} {why}: run `strongroom login` again")
+        format!(
+            "unauthenticated: the session of {principal} {reason}: run `strongroom login` again"
+        )
     }
 }
 
@@ -77,24 +79,25 @@ impl SessionStore {
     /// Finds the session for `addresses`. A corrupt or non-private file only causes a warning,
     /// because many commands need no session.
     pub(crate) fn find(&self, addresses: &[String]) -> Option<SavedSession> {
-        let all = self.read().inspect_err(|why| notice(format!("warning: {why}"))).ok()?;
-        all.into_iter().find(|kept| kept.serves(addresses))
+        let all = self.read().inspect_err(|reason| notice(format!("warning: {reason}"))).ok()?;
+        all.into_iter().find(|saved| saved.covers(addresses))
     }
 
     /// Creates the session directory. `login` does this first, so that it does not use up a secret
     /// on a session that it cannot save.
     pub(crate) fn prepare(&self) -> Result<(), CliError> {
         let folder = &self.folder;
-        let made = || {
+        let create_directory = || {
             DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
             let metadata = fs::symlink_metadata(folder)?;
-            if !metadata.is_dir() || !is_own(&metadata) {
+            if !metadata.is_dir() || !is_owned_by_user(&metadata) {
                 return Err(io::Error::other("it is a link, or belongs to another user"));
             }
             fs::set_permissions(folder, Permissions::from_mode(0o700))
         };
-        made()
-            .map_err(|why| CliError::in_file(folder, format_args!("cannot save a session: {why}")))
+        create_directory().map_err(|reason| {
+            CliError::in_file(folder, format_args!("cannot save a session: {reason}"))
+        })
     }
 
     /// Saves a session, replacing any that share an address with it.
@@ -107,7 +110,7 @@ impl SessionStore {
 
     pub(crate) fn remove(&self, addresses: &[String]) -> Result<(), CliError> {
         let mut all = self.read()?;
-        all.retain(|kept| !kept.serves(addresses));
+        all.retain(|saved| !saved.covers(addresses));
         self.write(&all)
     }
 
@@ -116,7 +119,9 @@ impl SessionStore {
         // Treat an inaccessible file as absent: under `sudo -u`, the environment may point to
         // another user's directory.
         let Ok(metadata) = fs::symlink_metadata(&file) else { return Ok(Vec::new()) };
-        if !metadata.is_file() || !is_own(&metadata) || metadata.mode() & GROUP_AND_OTHER_BITS != 0
+        if !metadata.is_file()
+            || !is_owned_by_user(&metadata)
+            || metadata.mode() & GROUP_AND_OTHER_BITS != 0
         {
             return Err(ignored(&file, "it is not a regular file that only you can access"));
         }
@@ -140,14 +145,14 @@ impl SessionStore {
     }
 }
 
-fn is_own(metadata: &fs::Metadata) -> bool {
+fn is_owned_by_user(metadata: &fs::Metadata) -> bool {
     metadata.uid() == rustix::process::geteuid().as_raw()
 }
 
-fn ignored(file: &Path, why: &str) -> CliError {
+fn ignored(file: &Path, reason: &str) -> CliError {
     CliError::in_file(
         file,
-        format_args!("{why}, so it is not used; `strongroom login` replaces it"),
+        format_args!("{reason}, so it is not used; `strongroom login` replaces it"),
     )
 }
 
@@ -159,7 +164,7 @@ mod tests {
         names.split(' ').map(str::to_owned).collect()
     }
 
-    fn kept(names: &str, token: &str) -> SavedSession {
+    fn saved_session(names: &str, token: &str) -> SavedSession {
         let (addresses, token) = (addresses(names), token.to_owned());
         SavedSession {
             addresses,
@@ -179,41 +184,41 @@ mod tests {
     fn a_session_goes_only_to_the_addresses_of_its_login() {
         let base = tempfile::tempdir().unwrap();
         let sessions = prepared(base.path());
-        let found = |names| sessions.find(&addresses(names)).map(|kept| kept.token.clone());
-        sessions.save(kept("a b", "one")).unwrap();
-        sessions.save(kept("c", "two")).unwrap();
+        let token_for = |names| sessions.find(&addresses(names)).map(|saved| saved.token.clone());
+        sessions.save(saved_session("a b", "one")).unwrap();
+        sessions.save(saved_session("c", "two")).unwrap();
         assert_eq!(
-            [found("b a"), found("b"), found("c")].map(Option::unwrap),
+            [token_for("b a"), token_for("b"), token_for("c")].map(Option::unwrap),
             ["one", "one", "two"]
         );
-        assert_eq!([found("a c"), found("a d"), found("d")], [None, None, None]);
+        assert_eq!([token_for("a c"), token_for("a d"), token_for("d")], [None, None, None]);
 
-        sessions.save(kept("b", "three")).unwrap();
-        assert_eq!((found("a"), found("b").unwrap().as_str()), (None, "three"));
+        sessions.save(saved_session("b", "three")).unwrap();
+        assert_eq!((token_for("a"), token_for("b").unwrap().as_str()), (None, "three"));
         sessions.remove(&addresses("b")).unwrap();
-        assert_eq!((found("b"), found("c").unwrap().as_str()), (None, "two"));
+        assert_eq!((token_for("b"), token_for("c").unwrap().as_str()), (None, "two"));
         sessions.remove(&addresses("c")).unwrap();
         assert!(!sessions.file().exists());
     }
 
     #[test]
-    fn a_file_that_others_may_read_is_not_used_and_not_kept() {
+    fn non_private_session_file_is_ignored_and_replaced() {
         let base = tempfile::tempdir().unwrap();
         DirBuilder::new().mode(0o755).create(base.path().join("strongroom")).unwrap();
         let sessions = prepared(base.path());
         let mode = |path: &Path| fs::metadata(path).unwrap().mode() & 0o777;
-        sessions.save(kept("a", "one")).unwrap();
+        sessions.save(saved_session("a", "one")).unwrap();
         assert_eq!((mode(&sessions.folder), mode(&sessions.file())), (0o700, 0o600));
 
         fs::set_permissions(sessions.file(), Permissions::from_mode(0o644)).unwrap();
         assert!(sessions.find(&addresses("a")).is_none());
-        sessions.save(kept("a", "two")).unwrap();
+        sessions.save(saved_session("a", "two")).unwrap();
         assert_eq!(mode(&sessions.file()), 0o600);
 
         let elsewhere = base.path().join("elsewhere");
         fs::remove_file(sessions.file()).unwrap();
         std::os::unix::fs::symlink(&elsewhere, sessions.file()).unwrap();
-        sessions.save(kept("a", "three")).unwrap();
+        sessions.save(saved_session("a", "three")).unwrap();
         assert!(!elsewhere.exists());
 
         fs::write(sessions.file(), r#"["sr.1.secret"]"#).unwrap();
@@ -237,7 +242,7 @@ mod tests {
 
     #[test]
     fn rejection_message_reports_expiry() {
-        assert!(kept("a", "t").rejection_message(Time(1000)).contains("expired at 1970"));
-        assert!(kept("a", "t").rejection_message(Time(999)).contains("was ended"));
+        assert!(saved_session("a", "t").rejection_message(Time(1000)).contains("expired at 1970"));
+        assert!(saved_session("a", "t").rejection_message(Time(999)).contains("was ended"));
     }
 }

@@ -1,7 +1,7 @@
 //! The `token` commands, which manage bearer tokens.
 
-mod remarks;
 mod revoke;
+mod risks;
 pub(crate) mod secret;
 mod selector;
 
@@ -10,8 +10,8 @@ use client::{Client, Place};
 use model_types::Network;
 use wire::{CreateToken, Patch, RenewToken, Span, Time, Token, TokenParent, TokenRole, Tokens};
 
-pub(crate) use self::remarks::about;
 use self::revoke::Revoke;
+pub(crate) use self::risks::risk_warnings;
 use self::selector::TokenSelector;
 use crate::display::output::{facts, list, notice, or_dash, rows};
 use crate::display::page::Table;
@@ -69,8 +69,8 @@ pub struct Create {
 }
 
 pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
-    let done = call(command, global).await;
-    done.map_err(|failure| tip::for_scope(failure, &Place::Namespace, "--namespace", global))
+    let result = call(command, global).await;
+    result.map_err(|failure| tip::for_scope(failure, &Place::Namespace, "--namespace", global))
 }
 
 async fn call(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
@@ -80,19 +80,20 @@ async fn call(command: Command, global: &GlobalOptions) -> Result<(), CliError> 
         Command::List { sessions } => {
             let tokens =
                 if sessions { client.sessions().await? } else { client.all_tokens().await? };
-            let remarks = about(&tokens, Time::now());
+            let warnings = risk_warnings(&tokens, Time::now());
             global.show(&Tokens { tokens, next_page_token: None }, |all| {
                 table(&all.tokens, sessions)
             })?;
-            warn(remarks);
+            warn(warnings);
             Ok(())
         }
-        Command::Renew { which, ttl } => {
-            let tokens = if which.is_by_name() { client.all_tokens().await? } else { Vec::new() };
-            let id = which.id(&tokens, &client, global)?;
+        Command::Renew { which: selector, ttl } => {
+            let tokens =
+                if selector.is_by_name() { client.all_tokens().await? } else { Vec::new() };
+            let id = selector.id(&tokens, &client, global)?;
             let renewed = match client.renew_token(&id, &RenewToken { ttl }).await {
                 Ok(renewed) => renewed,
-                Err(error) => return Err(selector::locate(error, &id, &client).await),
+                Err(error) => return Err(selector::with_namespace_tip(error, &id, &client).await),
             };
             global.show(&renewed, |token| table(std::slice::from_ref(token), false))
         }
@@ -101,9 +102,9 @@ async fn call(command: Command, global: &GlobalOptions) -> Result<(), CliError> 
 }
 
 /// Renders the token list. Scripts depend on the first five columns.
-fn table(tokens: &[Token], of_sessions: bool) -> Table {
+fn table(tokens: &[Token], is_session_list: bool) -> Table {
     let row = |token: &Token| {
-        let roles: Vec<_> = remarks::roles(token).iter().map(ToString::to_string).collect();
+        let roles: Vec<_> = risks::roles(token).iter().map(ToString::to_string).collect();
         [
             token.id.clone(),
             token.name.clone(),
@@ -129,25 +130,26 @@ fn table(tokens: &[Token], of_sessions: bool) -> Table {
         "USED",
         "SOURCE",
     ];
-    rows(header, tokens.iter().map(row)).wide(&header[if of_sessions { 6 } else { 5 }..])
+    rows(header, tokens.iter().map(row)).wide(&header[if is_session_list { 6 } else { 5 }..])
 }
 
 impl Create {
     async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let Self { name, ttl, no_expiry, roles, no_role, source, child } = self;
-        let mut remarks = Vec::new();
+        let mut warnings = Vec::new();
         if ttl.is_none() && !no_expiry && !child {
-            remarks.push("this token never expires: use --ttl, or confirm with --no-expiry");
+            warnings.push("this token never expires: use --ttl, or confirm with --no-expiry");
         }
         if roles.is_empty() && !no_role {
-            remarks.push(
+            warnings.push(
                 "this token may do nothing until a policy permits it: use --role, or confirm \
                  with --no-role",
             );
         }
-        let is_of_cluster =
+        let is_cluster_role =
             |role: &TokenRole| !matches!(role, TokenRole::Officer | TokenRole::User);
-        let reaches_cluster = client.namespace_name().is_none() && roles.iter().any(is_of_cluster);
+        let reaches_cluster =
+            client.namespace_name().is_none() && roles.iter().any(is_cluster_role);
         let body = CreateToken {
             name,
             ttl: ttl.and_then(|ttl| ttl.over(None)),
@@ -155,19 +157,20 @@ impl Create {
             source: source.iter().map(ToString::to_string).collect(),
             parent: child.then_some(TokenParent::Caller),
         };
-        let made = client.create_token(&body).await.map_err(|error| {
-            let place = "at the cluster, where `auditor`, `operator` and `admin` are bound without --namespace";
-            CliError::from(error).with_tip(|error| tip::forbidden(error, Some(place)).filter(|_| reaches_cluster))
+        let created = client.create_token(&body).await.map_err(|error| {
+            let scope = "at the cluster, where `auditor`, `operator` and `admin` are bound without --namespace";
+            CliError::from(error).with_tip(|error| tip::forbidden(error, Some(scope)).filter(|_| reaches_cluster))
         })?;
-        global
-            .show(&made, |made| facts([("id", made.id.clone()), ("token", made.token.clone())]))?;
-        warn(remarks);
+        global.show(&created, |created| {
+            facts([("id", created.id.clone()), ("token", created.token.clone())])
+        })?;
+        warn(warnings);
         Ok(())
     }
 }
 
-fn warn<T: std::fmt::Display>(remarks: impl IntoIterator<Item = T>) {
-    for remark in remarks {
-        notice(format!("warning: {remark}"));
+fn warn<T: std::fmt::Display>(warnings: impl IntoIterator<Item = T>) {
+    for warning in warnings {
+        notice(format!("warning: {warning}"));
     }
 }

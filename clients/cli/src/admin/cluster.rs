@@ -102,18 +102,19 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
         }
         Command::Status => global.show(&client()?.cluster().await?, describe),
         Command::JoinToken(token) => {
-            let made = token.run(&client()?).await?;
-            global
-                .show(&made, |made| facts([("id", made.id.clone()), ("token", made.token.clone())]))
+            let created = token.run(&client()?).await?;
+            global.show(&created, |created| {
+                facts([("id", created.id.clone()), ("token", created.token.clone())])
+            })
         }
         Command::JoinTokens => {
             let all = wire::JoinTokens { join_tokens: client()?.join_tokens().await? };
             global.show(&all, |all| enrolment::tokens_table(&all.join_tokens))
         }
         Command::RevokeJoinToken { token } => {
-            let token = crate::access::token::secret::id_of(token);
+            let token = crate::access::token::secret::extract_id(token);
             client()?.revoke_join_token(&token).await?;
-            done(&format!("revoked the join token {token}"))
+            report_success(&format!("revoked the join token {token}"))
         }
         Command::Joins => {
             let all = wire::Joins { joins: client()?.joins().await? };
@@ -135,26 +136,26 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
                 None => None,
             };
             client.transfer_leader(to).await?;
-            done("transferred the leadership")
+            report_success("transferred the leadership")
         }
         Command::Cordon { node } => {
             let client = client()?;
             client.cordon(node.id(&client).await?).await?;
-            done(&format!("cordoned {node}"))
+            report_success(&format!("cordoned {node}"))
         }
         Command::Uncordon { node } => {
             let client = client()?;
             client.uncordon(node.id(&client).await?).await?;
-            done(&format!("uncordoned {node}"))
+            report_success(&format!("uncordoned {node}"))
         }
         Command::RotateKek { wait: true, timeout } => {
             let client = client()?;
-            let made = client.rotate_kek().await?;
-            done(&kek::wait(&client, made.epoch, timeout.into()).await?)
+            let created = client.rotate_kek().await?;
+            report_success(&kek::wait(&client, created.epoch, timeout.into()).await?)
         }
         Command::RotateKek { wait: false, .. } => {
-            let made = client()?.rotate_kek().await?;
-            global.show(&made, |kek| {
+            let created = client()?.rotate_kek().await?;
+            global.show(&created, |kek| {
                 let (epoch, state) = (kek.epoch, kek.state);
                 format!("epoch {epoch} of the KEK is {state}; `cluster status` shows the progress")
             })
@@ -162,11 +163,11 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
         Command::Ca => global.show(&client()?.ca().await?, |ca| ca.bundle.trim_end().to_owned()),
         Command::RotateCa(RotateCa { finish: true, .. }) => {
             client()?.drop_former_ca().await?;
-            done("the former CA is no longer trusted")
+            report_success("the former CA is no longer trusted")
         }
         Command::RotateCa(RotateCa { after, .. }) => {
             client()?.rotate_ca(Some(after)).await?;
-            done(&format!(
+            report_success(&format!(
                 "the new CA issues certificates in {after}: give clients the output of `cluster \
                  ca` before then"
             ))
@@ -175,7 +176,7 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
             Some(snapshot) => {
                 global.show(&snapshot, |snapshot| format!("snapshot at index {}", snapshot.index))
             }
-            None => done("the leader is writing a snapshot"),
+            None => report_success("the leader is writing a snapshot"),
         },
         Command::Settings(settings) => settings.run(&client()?, global).await,
     }
@@ -186,7 +187,7 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
     clippy::unnecessary_wraps,
     reason = "it is the last expression of match arms that can fail"
 )]
-fn done(what: &str) -> Result<(), CliError> {
-    notice(what);
+fn report_success(message: &str) -> Result<(), CliError> {
+    notice(message);
     Ok(())
 }

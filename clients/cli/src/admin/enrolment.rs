@@ -90,14 +90,14 @@ pub struct Approve {
 impl JoinToken {
     pub(crate) async fn run(self, client: &Client) -> Result<wire::JoinToken, CliError> {
         let signers = self.auto_approve.then(|| operator_keys(&self.operator_keys)).transpose()?;
-        let mut made = client.create_join_token(&self.body()).await?;
+        let mut created = client.create_join_token(&self.body()).await?;
         if let Some(signers) = signers {
-            let key = self.grant(client, &made, &signers).await.inspect_err(|_| {
-                notice(format!("nodes that join with the token {} need an approval", made.id));
+            let key = self.grant(client, &created, &signers).await.inspect_err(|_| {
+                notice(format!("nodes that join with the token {} need an approval", created.id));
             })?;
-            made.token = format!("{}.{}", made.token, key.as_str());
+            created.token = format!("{}.{}", created.token, key.as_str());
         }
-        Ok(made)
+        Ok(created)
     }
 
     fn body(&self) -> CreateJoinToken {
@@ -117,11 +117,11 @@ impl JoinToken {
     async fn grant(
         &self,
         client: &Client,
-        made: &wire::JoinToken,
+        created: &wire::JoinToken,
         operators: &[OperatorKey],
     ) -> Result<Zeroizing<String>, CliError> {
         let malformed = || CliError::local("the server's join token is malformed");
-        let parts: Vec<&str> = made.token.split('.').collect();
+        let parts: Vec<&str> = created.token.split('.').collect();
         let [_, id, _, lineage, _] = parts.as_slice() else { return Err(malformed()) };
         let token = TokenId::parse(id).ok_or_else(malformed)?;
         let lineage = Lineage::parse(lineage).ok_or_else(malformed)?;
@@ -141,7 +141,7 @@ impl JoinToken {
         .to_bytes();
         let signatures = signatures(operators, GRANT, &statement);
         let body = GrantJoins { statement: Bytes64(statement), signatures: Bytes64(signatures) };
-        client.grant_joins(&made.id, &body).await?;
+        client.grant_joins(&created.id, &body).await?;
         Ok(Zeroizing::new(hex::encode(seed.as_slice())))
     }
 }
@@ -168,7 +168,7 @@ impl Approve {
     pub(crate) async fn run(self, client: &Client) -> Result<(), CliError> {
         let keys = operator_keys(&self.operator_keys)?;
         let joins = client.joins().await?;
-        let join = pick(&joins, self.join.as_deref())?;
+        let join = select_join(&joins, self.join.as_deref())?;
         let statement: MemberStatement =
             trust::decode(&join.statement.0).map_err(CliError::local)?;
         let fingerprint = statement.fingerprint();
@@ -179,7 +179,7 @@ impl Approve {
                 join.name, join.fingerprint, statement.name,
             )));
         }
-        let mut shown = vec![
+        let mut fields = vec![
             ("join", join.id.clone()),
             ("node", format!("{} {}", statement.node, statement.name)),
             ("zone", or_dash(join.zone.as_deref().map(printable::line))),
@@ -196,9 +196,9 @@ impl Approve {
         // node cannot imitate it.
         let will_prompt = self.fingerprint.is_none() && !self.yes && std::io::stdin().is_terminal();
         if !will_prompt {
-            shown.push(("fingerprint", fingerprint.clone()));
+            fields.push(("fingerprint", fingerprint.clone()));
         }
-        notice(facts(shown));
+        notice(facts(fields));
         match self.fingerprint.as_deref().map(str::trim) {
             Some(expected) if expected == fingerprint => {}
             Some(expected) => {
@@ -239,7 +239,7 @@ fn read_signature(file: &Path) -> Result<Vec<u8>, CliError> {
     hex::decode(text.trim()).map_err(|error| CliError::in_file(file, error))
 }
 
-fn pick<'a>(joins: &'a [Join], requested: Option<&str>) -> Result<&'a Join, CliError> {
+fn select_join<'a>(joins: &'a [Join], requested: Option<&str>) -> Result<&'a Join, CliError> {
     let fits = |join: &&Join| {
         requested.is_none_or(|requested| requested == join.id || requested == join.name)
     };
@@ -282,7 +282,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn keys_of_operators_are_read_for_a_grant_only() {
+    async fn operator_keys_are_read_only_with_auto_approve() {
         let limit = Duration::from_millis(50);
         let offline_client =
             Client::builder(["https://127.0.0.1:1"]).deadline(limit).build().unwrap();

@@ -86,21 +86,24 @@ impl Grant {
             operators: self.out.join("operators"),
             grant: self.out.join("grant"),
         };
-        let keys =
-            self.operator_keys.iter().map(|file| operator(file)).collect::<Result<Vec<_>, _>>()?;
+        let keys = self
+            .operator_keys
+            .iter()
+            .map(|file| load_or_create_key(file))
+            .collect::<Result<Vec<_>, _>>()?;
         let (operators, mut grant) = if files.grant.exists() {
             (files.operators()?, files.grant()?)
         } else {
-            self.begin(&files, &keys)?
+            self.create_unsigned(&files, &keys)?
         };
         let granted = trust::decode::<GrantStatement>(&grant.statement);
         let granted = granted.map_err(|error| CliError::in_file(&files.grant, error))?;
         if let Some(option) = self.conflicting_option(&grant, &granted) {
-            let why = format!(
+            let reason = format!(
                 "the grant was created with another {option}: nothing is signed; start again in \
                  an empty folder"
             );
-            return Err(CliError::in_file(&files.grant, why));
+            return Err(CliError::in_file(&files.grant, reason));
         }
         let lineage = granted.lineage;
         let names = trust::encode(&NamesStatement { lineage, names: grant.names.clone() });
@@ -168,7 +171,7 @@ impl Grant {
 
     /// Creates a new, unsigned grant: generates the future cluster's lineage id, and writes the
     /// shared secret and the operators' public keys.
-    fn begin(
+    fn create_unsigned(
         &self,
         files: &GrantPaths,
         keys: &[OperatorKey],
@@ -232,7 +235,7 @@ impl GrantPaths {
     }
 }
 
-fn operator(file: &Path) -> Result<OperatorKey, CliError> {
+fn load_or_create_key(file: &Path) -> Result<OperatorKey, CliError> {
     if crate::global::pem(file).is_none() && !file.exists() {
         let key = OperatorKey::generate().map_err(CliError::local)?;
         kit::write(file, key.to_pem().as_bytes())?;
@@ -268,7 +271,7 @@ mod tests {
     fn two_operators_sign_one_after_another() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path();
-        let bob = operator(&dir.join("bob")).unwrap().public().0;
+        let bob = load_or_create_key(&dir.join("bob")).unwrap().public().0;
         grant(dir, &["alice"], vec![bob], 2).run().unwrap();
         let read = || {
             let text = fs::read_to_string(dir.join("files/grant")).unwrap();
@@ -304,8 +307,8 @@ mod tests {
     #[test]
     fn an_impossible_threshold_is_refused_before_anything_is_written() {
         let dir = tempfile::tempdir().unwrap();
-        let refused = grant(dir.path(), &["alice"], Vec::new(), 2).run().unwrap_err().to_string();
-        assert_eq!(refused, "--threshold 2 must be between 1 and the number of operators (1)");
+        let error = grant(dir.path(), &["alice"], Vec::new(), 2).run().unwrap_err().to_string();
+        assert_eq!(error, "--threshold 2 must be between 1 and the number of operators (1)");
         assert!(!dir.path().join("files").exists());
     }
 }

@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 ///
 /// Fails if a damaged key cannot be unwrapped and so remains under an older KEK.
 pub(crate) async fn wait(client: &Client, epoch: u32, limit: Duration) -> Result<String, CliError> {
-    let until = Instant::now() + limit;
+    let deadline = Instant::now() + limit;
     let bar = bar();
     loop {
         let failure = match client.cluster().await {
@@ -38,11 +38,11 @@ pub(crate) async fn wait(client: &Client, epoch: u32, limit: Duration) -> Result
             Err(Error::Problem(problem)) if problem.status >= 500 => Some(Error::Problem(problem)),
             Err(error) => return Err(error.into()),
         };
-        if Instant::now() >= until {
+        if Instant::now() >= deadline {
             bar.finish_and_clear();
-            let why = failure.map_or_else(String::new, |error| format!(": {error}"));
+            let reason = failure.map_or_else(String::new, |error| format!(": {error}"));
             return Err(CliError::local(format_args!(
-                "epoch {epoch} has not replaced the earlier epochs after {limit:?}{why}; the rotation \
+                "epoch {epoch} has not replaced the earlier epochs after {limit:?}{reason}; the rotation \
                  continues, see `cluster status`"
             )));
         }
@@ -57,13 +57,13 @@ fn bar() -> ProgressBar {
 }
 
 fn epochs_before(cluster: &ClusterStatus, epoch: u32) -> impl Iterator<Item = &OutgoingEpoch> {
-    cluster.kek.outgoing.iter().filter(move |one| one.epoch < epoch)
+    cluster.kek.outgoing.iter().filter(move |entry| entry.epoch < epoch)
 }
 
 fn phase(cluster: &ClusterStatus, epoch: u32) -> String {
     if cluster.kek.epoch < epoch {
         "distributing the epoch".to_owned()
-    } else if epochs_before(cluster, epoch).any(|one| one.versions > one.damaged) {
+    } else if epochs_before(cluster, epoch).any(|entry| entry.versions > entry.damaged) {
         "re-wrapping".to_owned()
     } else {
         "re-wrapped, destroying the old epoch".to_owned()
@@ -75,32 +75,35 @@ fn rotation_outcome(cluster: &ClusterStatus, epoch: u32) -> Option<Result<String
     if cluster.kek.epoch < epoch {
         return None;
     }
-    let answers = |node: &NodeId| {
+    let is_reachable = |node: &NodeId| {
         cluster.nodes.iter().any(|known| known.id == *node && known.phase.is_some())
     };
-    let (mut damaged, mut waits) = (0, Vec::new());
-    for one in epochs_before(cluster, epoch) {
-        let moving = one.versions > one.damaged;
-        let held = one.versions == 0 && one.held_by.iter().any(answers);
-        if moving || held || (one.versions == 0 && one.state != KekState::Retired) {
+    let (mut damaged, mut pending_nodes) = (0, Vec::new());
+    for entry in epochs_before(cluster, epoch) {
+        let is_rewrapping = entry.versions > entry.damaged;
+        let awaits_destruction = entry.versions == 0 && entry.held_by.iter().any(is_reachable);
+        if is_rewrapping
+            || awaits_destruction
+            || (entry.versions == 0 && entry.state != KekState::Retired)
+        {
             return None;
         }
-        damaged += one.damaged;
-        waits.extend(&one.held_by);
+        damaged += entry.damaged;
+        pending_nodes.extend(&entry.held_by);
     }
     if damaged > 0 {
         let versions = count(damaged, "version");
-        let why = format!("{versions} cannot be opened and stay under an earlier epoch");
-        return Some(Err(why));
+        let reason = format!("{versions} cannot be opened and stay under an earlier epoch");
+        return Some(Err(reason));
     }
-    waits.sort_unstable();
-    waits.dedup();
-    let done = format!("epoch {epoch} has replaced the earlier epochs");
-    Some(Ok(match waits.as_slice() {
-        [] => done,
+    pending_nodes.sort_unstable();
+    pending_nodes.dedup();
+    let summary = format!("epoch {epoch} has replaced the earlier epochs");
+    Some(Ok(match pending_nodes.as_slice() {
+        [] => summary,
         nodes => {
             format!(
-                "{done}, except in the HSM slots of {}, which do not answer",
+                "{summary}, except in the HSM slots of {}, which do not answer",
                 list(nodes, cluster)
             )
         }
@@ -119,15 +122,15 @@ pub(crate) fn earlier_epochs(cluster: &ClusterStatus) -> page::Page {
     };
     let table = rows(
         ["EPOCH", "STATE", "BLOBS", "DAMAGED", "IN SLOTS OF", "IN LOGS OF", "IN BACKUP"],
-        epochs.iter().map(|one| {
+        epochs.iter().map(|entry| {
             [
-                one.epoch.to_string(),
-                one.state.to_string(),
-                one.versions.to_string(),
-                one.damaged.to_string(),
-                nodes(&one.held_by),
-                nodes(&one.kept_by),
-                yes_or_no(one.in_backup),
+                entry.epoch.to_string(),
+                entry.state.to_string(),
+                entry.versions.to_string(),
+                entry.damaged.to_string(),
+                nodes(&entry.held_by),
+                nodes(&entry.kept_by),
+                yes_or_no(entry.in_backup),
             ]
         }),
     );
@@ -135,9 +138,9 @@ pub(crate) fn earlier_epochs(cluster: &ClusterStatus) -> page::Page {
 }
 
 /// Summarizes the key versions that a lost HSM exposes.
-pub(crate) fn exposure(one: &Exposure) -> String {
-    let Exposure { node, name, at, versions, keys, rotated, .. } = one;
-    let rotation = match one.rotated_at {
+pub(crate) fn exposure(entry: &Exposure) -> String {
+    let Exposure { node, name, at, versions, keys, rotated, .. } = entry;
+    let rotation = match entry.rotated_at {
         Some(at) => format!("automatic rotation finished at {at}"),
         None => format!("{rotated} of {} checked for rotation", count(*keys, "key")),
     };
@@ -156,14 +159,16 @@ pub(crate) async fn exposed(
     let mut page = Page { page_size: Some(wire::PAGE_SIZE_MAX), ..Page::default() };
     let mut all: Vec<ExposedVersion> = Vec::new();
     loop {
-        let found = client.exposed(node, &page).await?;
-        all.extend(found.versions);
-        page.page_token = found.next_page_token;
+        let response = client.exposed(node, &page).await?;
+        all.extend(response.versions);
+        page.page_token = response.next_page_token;
         if page.page_token.is_none() {
             // A key version that is rewrapped between two page requests can appear twice.
-            let name = |one: &ExposedVersion| (one.namespace.clone(), one.key.clone(), one.version);
+            let name = |entry: &ExposedVersion| {
+                (entry.namespace.clone(), entry.key.clone(), entry.version)
+            };
             all.sort_by_key(name);
-            all.dedup_by_key(|one| name(one));
+            all.dedup_by_key(|entry| name(entry));
             return Ok(all);
         }
     }
@@ -172,13 +177,13 @@ pub(crate) async fn exposed(
 pub(crate) fn exposed_table(versions: &[ExposedVersion]) -> Table {
     rows(
         ["NAMESPACE", "KEY", "VERSION", "STATE", "PRIMARY"],
-        versions.iter().map(|one| {
+        versions.iter().map(|entry| {
             [
-                one.namespace.clone(),
-                one.key.clone(),
-                one.version.to_string(),
-                one.state.to_string(),
-                yes_or_no(one.primary),
+                entry.namespace.clone(),
+                entry.key.clone(),
+                entry.version.to_string(),
+                entry.state.to_string(),
+                yes_or_no(entry.primary),
             ]
         }),
     )

@@ -65,8 +65,8 @@ impl NodeArgument {
         };
         let members = cluster.nodes.iter().map(|node| (node.id, &node.name));
         let lost = cluster.exposures.iter().map(|lost| (lost.node, &lost.name));
-        let found = members.clone().chain(lost).find(|(_, known)| *known == name);
-        found.map(|(id, _)| id).ok_or_else(|| {
+        let result = members.clone().chain(lost).find(|(_, known)| *known == name);
+        result.map(|(id, _)| id).ok_or_else(|| {
             let known: Vec<_> = members.map(|(id, name)| format!("{name} (id {id})")).collect();
             CliError::local(format_args!("there is no node {name}, only {}", known.join(", ")))
         })
@@ -116,8 +116,8 @@ mod tests {
         assert_eq!(find("kms-3").unwrap(), 2);
         assert_eq!(find("2").unwrap(), 2, "digits are an id, whatever the nodes are called");
         assert_eq!(find("99").unwrap(), 99, "an unknown id is left to the server to reject");
-        let refused = find("kms-9").unwrap_err().to_string();
-        assert!(refused.contains("no node kms-9") && refused.contains("kms-3 (id 2)"), "{refused}");
+        let error = find("kms-9").unwrap_err().to_string();
+        assert!(error.contains("no node kms-9") && error.contains("kms-3 (id 2)"), "{error}");
     }
 
     #[test]

@@ -128,15 +128,16 @@ fn public(file: &Path) -> Result<(), CliError> {
 
 impl Prepare {
     async fn run(self, client: &Client) -> Result<(), CliError> {
-        let now = client.operators().await?;
+        let current = client.operators().await?;
         let malformed = || CliError::local("the server's lineage is not 32 hexadecimal digits");
-        let lineage = Lineage::parse(&now.lineage_id).ok_or_else(malformed)?;
+        let lineage = Lineage::parse(&current.lineage_id).ok_or_else(malformed)?;
         let key = |bytes: &[u8]| -> Result<[u8; 32], CliError> {
             bytes
                 .try_into()
                 .map_err(|_| CliError::local("an operator's public key must be 32 bytes"))
         };
-        let before = now.operators.iter().map(|known| key(&known.0)).collect::<Result<_, _>>()?;
+        let before =
+            current.operators.iter().map(|known| key(&known.0)).collect::<Result<_, _>>()?;
         let after = self
             .operators
             .iter()
@@ -144,18 +145,18 @@ impl Prepare {
             .collect::<Result<_, _>>()?;
         let statement = OperatorsStatement {
             lineage,
-            number: now.number + 1,
+            number: current.number + 1,
             before: Operators {
                 keys: before,
-                threshold: u16::try_from(now.threshold).map_err(CliError::local)?,
+                threshold: u16::try_from(current.threshold).map_err(CliError::local)?,
             },
             after: Operators { keys: after, threshold: self.threshold },
-            vouched: endorsed_digests(&now.members, &now.recovery_kits),
+            vouched: endorsed_digests(&current.members, &current.recovery_kits),
         };
         let change = OperatorChangeFile {
             statement: Bytes64(statement.to_bytes()),
-            members: now.members,
-            recovery_kits: now.recovery_kits,
+            members: current.members,
+            recovery_kits: current.recovery_kits,
             signatures: Vec::new(),
         };
         notice(change.check()?);
@@ -181,9 +182,9 @@ impl Sign {
 
 /// Computes the digests of the member and recovery kit statements that the new operators endorse.
 fn endorsed_digests(members: &[Bytes64], kits: &[Bytes64]) -> Vec<[u8; 32]> {
-    let vouch = OperatorsStatement::endorsement_digest;
-    let members = members.iter().map(|bytes| vouch(MemberStatement::ENDORSEMENT_LABEL, &bytes.0));
-    let kits = kits.iter().map(|bytes| vouch(KitStatement::ENDORSEMENT_LABEL, &bytes.0));
+    let digest = OperatorsStatement::endorsement_digest;
+    let members = members.iter().map(|bytes| digest(MemberStatement::ENDORSEMENT_LABEL, &bytes.0));
+    let kits = kits.iter().map(|bytes| digest(KitStatement::ENDORSEMENT_LABEL, &bytes.0));
     members.chain(kits).collect()
 }
 

@@ -112,11 +112,11 @@ fn nodes(nodes: &[NodeStatus]) -> Table {
 
 fn succession(before: &Succession) -> String {
     let Succession { cause, from_cluster_id, from_index, at, keys, rotated, .. } = before;
-    let how_far = match before.rotated_at {
+    let progress = match before.rotated_at {
         Some(at) => format!("automatic rotation finished at {at}"),
         None => format!("{rotated} of {} rotated", count(*keys, "key")),
     };
-    format!("{cause} from {from_cluster_id} up to index {from_index} at {at}, {how_far}")
+    format!("{cause} from {from_cluster_id} up to index {from_index} at {at}, {progress}")
 }
 
 /// Describes how the cluster was bootstrapped, and any steps left for an operator after an
@@ -194,14 +194,14 @@ fn age(kek: &Kek, cluster: &ClusterStatus) -> String {
 /// next one.
 fn format(cluster: &ClusterStatus) -> String {
     let Some(switch) = &cluster.format_switch else { return cluster.format.to_string() };
-    let most = |node| {
-        let found = cluster.nodes.iter().find(|known| known.id == node);
-        or_dash(found.and_then(|known| known.format_max))
+    let max_format = |node| {
+        let status = cluster.nodes.iter().find(|known| known.id == node);
+        or_dash(status.and_then(|known| known.format_max))
     };
     let wait = |wait: &FormatWait| {
         let node = node::list(&[wait.node], cluster);
         if wait.reason == FormatWaitReason::ReadsOlder {
-            format!("{node}, which reads formats up to {}", most(wait.node))
+            format!("{node}, which reads formats up to {}", max_format(wait.node))
         } else {
             format!("{node}, which does not answer")
         }

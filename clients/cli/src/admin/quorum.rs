@@ -34,8 +34,8 @@ struct UnreachableVoter {
 impl QuorumReport {
     pub(crate) fn from_status(status: &ClusterStatus) -> Self {
         let voters = || status.nodes.iter().filter(|node| node.role != Some(Role::Learner));
-        let silent = voters().filter(|node| node.phase.is_none());
-        let lost: Vec<_> = silent
+        let unresponsive = voters().filter(|node| node.phase.is_none());
+        let lost: Vec<_> = unresponsive
             .map(|node| UnreachableVoter {
                 id: node.id,
                 name: node.name.clone(),
@@ -48,7 +48,7 @@ impl QuorumReport {
 
     /// Returns advice on how to restore the cluster's leader or quorum.
     pub(crate) fn next_step(&self) -> &'static str {
-        if self.answering >= self.needed() {
+        if self.answering >= self.quorum_size() {
             "an election takes seconds. If this lasts, check that the nodes can reach each other's peer \
              port, and run `strongroom health` on each"
         } else {
@@ -57,7 +57,7 @@ impl QuorumReport {
         }
     }
 
-    fn needed(&self) -> usize {
+    fn quorum_size(&self) -> usize {
         self.nodes / 2 + 1
     }
 }
@@ -66,7 +66,7 @@ impl QuorumReport {
 impl fmt::Display for QuorumReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { lost, answering, nodes } = self;
-        if *answering >= self.needed() {
+        if *answering >= self.quorum_size() {
             return write!(
                 f,
                 "no leader: {answering} of {nodes} nodes answer, but have not elected one yet"
@@ -77,7 +77,7 @@ impl fmt::Display for QuorumReport {
             None => format!("{} (id {})", lost.name, lost.id),
         };
         let names = lost.iter().map(name).collect::<Vec<_>>().join(", ");
-        let needed = self.needed();
+        let needed = self.quorum_size();
         write!(
             f,
             "no quorum: no answer from {names}; {answering} of {nodes} nodes answer, {needed} are needed"
@@ -106,7 +106,7 @@ mod tests {
     use crate::testing::cluster;
 
     #[test]
-    fn one_line_says_what_is_lost_and_since_when() {
+    fn summary_lists_unreachable_voters() {
         let mut status = cluster();
         assert!(
             QuorumReport::from_status(&status)

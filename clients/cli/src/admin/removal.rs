@@ -64,11 +64,11 @@ impl Evict {
 
 impl Remove {
     pub(crate) async fn run(self, client: &Client) -> Result<(), CliError> {
-        let RemovalTarget { id, name, admits } = find(client, &self.node).await?;
+        let RemovalTarget { id, name, auto_approves } = find(client, &self.node).await?;
         confirm(&format!("Remove {name} permanently?"), self.yes)?;
         client.remove_node(id, self.force).await?;
         warn_about_seen_tokens(client, id).await;
-        if admits {
+        if auto_approves {
             notice(
                 "every new member now needs an approval, so that the removed node cannot return by \
                  itself; `strongroom init --renew-grant` on a member admits expected members again",
@@ -84,7 +84,7 @@ struct RemovalTarget {
     /// A description of the node for prompts and messages.
     name: String,
     /// Whether the cluster currently admits expected nodes without approval.
-    admits: bool,
+    auto_approves: bool,
 }
 
 async fn find(client: &Client, node: &NodeArgument) -> Result<RemovalTarget, CliError> {
@@ -92,8 +92,9 @@ async fn find(client: &Client, node: &NodeArgument) -> Result<RemovalTarget, Cli
     let id = node.resolve_in(&status)?;
     let known = status.nodes.iter().find(|member| member.id == id);
     let name = known.map_or_else(|| format!("node {id}"), describe_node);
-    let admits = status.installation.is_some_and(|installation| installation.grant.is_some());
-    Ok(RemovalTarget { id, name, admits })
+    let auto_approves =
+        status.installation.is_some_and(|installation| installation.grant.is_some());
+    Ok(RemovalTarget { id, name, auto_approves })
 }
 
 /// Lists the tokens that the removed node may have seen. Errors are ignored, because the removal

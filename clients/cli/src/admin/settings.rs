@@ -115,9 +115,7 @@ impl SetSettings {
 
     async fn update(&self, client: &Client, patch: SettingsPatch) -> Result<Settings, CliError> {
         match client.update_settings(&patch).await {
-            Err(refusal)
-                if self.may_need_signatures() && self.signers.can_retry_signed(&refusal) =>
-            {
+            Err(error) if self.may_need_signatures() && self.signers.can_retry_signed(&error) => {
                 let keys = operator_keys(&self.signers.operator_keys)?;
                 let signed =
                     consent::sign(client, patch, &keys, self.signers.change.as_deref()).await?;

@@ -124,12 +124,12 @@ impl Export {
             text.insert(0, '\u{feff}');
         }
         let mut is_ascii = true;
-        let mut ahead = UnknownOutcomeScanner::default();
+        let mut scanner = UnknownOutcomeScanner::default();
         while next < header.end {
             let mut entries = page(client, next, header.end).await?;
             for entry in &mut entries {
                 if entry.effective == AuditEntry::UNKNOWN
-                    && !ahead.is_marked_unknown(client, entry.leaf, header.end).await?
+                    && !scanner.is_marked_unknown(client, entry.leaf, header.end).await?
                 {
                     entry.effective.clone_from(&entry.outcome);
                 }
@@ -227,12 +227,14 @@ async fn tiles(
         return Err(CliError::in_file(directory, "it is not empty"));
     }
     // Make a new directory owner-only, like exported files. An existing directory keeps its mode.
-    let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(directory);
-    made.map_err(|error| CliError::in_file(directory, error))?;
+    let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(directory);
+    created.map_err(|error| CliError::in_file(directory, error))?;
     let write = |name: &str, bytes: &[u8]| {
         let path = directory.join(name);
-        let made = path.parent().map_or(Ok(()), fs::create_dir_all);
-        made.and_then(|()| fs::write(&path, bytes)).map_err(|error| CliError::in_file(&path, error))
+        let created = path.parent().map_or(Ok(()), fs::create_dir_all);
+        created
+            .and_then(|()| fs::write(&path, bytes))
+            .map_err(|error| CliError::in_file(&path, error))
     };
     for level in Tile::levels(header.end).map(Some).chain([None]) {
         for tile in Tile::covering(level, header.from..header.end) {

@@ -13,15 +13,15 @@ pub(super) async fn read_from_any_node<T>(
     client: &Client,
     read: impl AsyncFn(&Client) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    let (mut answer, mut nodes) = (read(client).await, 0..client.addresses().len());
-    while let Err(Error::Problem(problem)) = &mut answer
+    let (mut response, mut nodes) = (read(client).await, 0..client.addresses().len());
+    while let Err(Error::Problem(problem)) = &mut response
         && problem.code == Code::Internal
     {
         let Some(node) = nodes.next() else {
             problem.detail.get_or_insert_with(|| MISSING_LEAVES_HINT.into());
             break;
         };
-        answer = read(&client.starting_at(node)).await;
+        response = read(&client.starting_at(node)).await;
     }
-    answer
+    response
 }

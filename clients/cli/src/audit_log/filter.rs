@@ -52,8 +52,8 @@ fn choose(given: &str, mut candidates: Vec<String>) -> Result<String, CliError> 
         let all = candidates.join(", ");
         return Err(CliError::local(format_args!("{given:?} is ambiguous: give one of {all}")));
     }
-    let found = candidates.pop().inspect(|it| notice(format!("{given} is the principal {it}")));
-    Ok(found.unwrap_or_else(|| given.to_owned()))
+    let result = candidates.pop().inspect(|it| notice(format!("{given} is the principal {it}")));
+    Ok(result.unwrap_or_else(|| given.to_owned()))
 }
 
 async fn tokens_named(client: &Client, name: &str) -> Vec<String> {

@@ -41,13 +41,14 @@ impl Prune {
             ..PruneAudit::default()
         };
         let pruned = match client.prune_audit(&prune).await {
-            Err(refusal) if signers.can_retry_signed(&refusal) => {
+            Err(error) if signers.can_retry_signed(&error) => {
                 let (allows, keys) = (
                     vec![SafeguardOverride::Prune { before, archived }],
                     operator_keys(&signers.operator_keys)?,
                 );
                 let signed =
-                    consent::allow(client, allows, &keys, signers.change.as_deref()).await?;
+                    consent::sign_overrides(client, allows, &keys, signers.change.as_deref())
+                        .await?;
                 (prune.statement, prune.signatures) = Some(signed).unzip();
                 client.prune_audit(&prune).await.inspect_err(|it| signers.advise(it))
             }

@@ -71,26 +71,26 @@ impl TreeReplay {
             Some(_) | None => {}
         }
         let log_key = Verifier::parse(header.log_key.trim());
-        let (root_then, members, minimum, unknown, renounced, tiled) = Default::default();
+        let (earlier_root, members, minimum, unknown, marked_unknown, tiled) = Default::default();
         Ok(Self {
             tree,
             end,
             earlier,
-            earlier_root: root_then,
+            earlier_root,
             log_key,
             members,
             minimum,
             unknown,
-            marked_unknown: renounced,
+            marked_unknown,
             tiled,
         })
     }
 
-    pub(super) fn leaf_error(&self, why: impl std::fmt::Display) -> CliError {
-        CliError::local(format_args!("leaf {} {why}", self.tree.size()))
+    pub(super) fn leaf_error(&self, reason: impl std::fmt::Display) -> CliError {
+        CliError::local(format_args!("leaf {} {reason}", self.tree.size()))
     }
 
-    pub(super) fn line(&mut self, line: &str) -> Result<(), CliError> {
+    pub(super) fn push_json_line(&mut self, line: &str) -> Result<(), CliError> {
         self.expect_more()?;
         let parse_error =
             |error: serde_json::Error| self.leaf_error(format_args!("does not parse: {error}"));
@@ -189,7 +189,8 @@ impl TreeReplay {
     }
 
     fn parse(&self, bytes: &[u8]) -> Result<Leaf, CliError> {
-        Leaf::parse(bytes).map_err(|why| self.leaf_error(format_args!("cannot be read: {why}")))
+        Leaf::parse(bytes)
+            .map_err(|reason| self.leaf_error(format_args!("cannot be read: {reason}")))
     }
 
     fn compare_earlier(&self) -> Result<(), CliError> {
@@ -230,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_cluster_says_where_its_log_begins() {
+    fn only_cluster_records_move_the_log_start() {
         for (who, action, detail, minimum) in [
             (AuditActor::Cluster, "pruned", "before", Some(7)),
             (AuditActor::Cluster, "succeeded", "minimum", Some(7)),

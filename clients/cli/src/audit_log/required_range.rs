@@ -23,9 +23,9 @@ pub(super) struct RequiredRange {
 }
 
 impl RequiredRange {
-    /// Fails if `exported` lacks a required leaf. `kept` is the unpruned range: from the last prune
+    /// Fails if `exported` lacks a required leaf. `retained` is the unpruned range: from the last prune
     /// point recorded in the export to the size of the checkpoint.
-    pub(super) fn check(&self, exported: Range<u64>, kept: Range<u64>) -> Result<(), CliError> {
+    pub(super) fn check(&self, exported: Range<u64>, retained: Range<u64>) -> Result<(), CliError> {
         if !self.whole && self.from.or(self.to).is_none() {
             return Ok(());
         }
@@ -35,7 +35,8 @@ impl RequiredRange {
             )));
         }
         let Range { start, end } = exported;
-        let (first, last) = (self.from.unwrap_or(kept.start), self.to.unwrap_or(kept.end - 1));
+        let (first, last) =
+            (self.from.unwrap_or(retained.start), self.to.unwrap_or(retained.end - 1));
         let Some(missing) = [first, last.min(end)].into_iter().find(|it| !exported.contains(it))
         else {
             return Ok(());
@@ -43,7 +44,7 @@ impl RequiredRange {
         Err(CliError::local(format_args!(
             "leaf {missing} is missing: the export has only the leaves {start} to {newest} of {size}",
             newest = end - 1,
-            size = kept.end,
+            size = retained.end,
         )))
     }
 }
@@ -54,7 +55,7 @@ mod tests {
 
     #[test]
     fn export_must_contain_the_required_range() {
-        for (exported, kept, from, to, missing) in [
+        for (exported, retained, from, to, missing) in [
             (0..100, 0..100, None, None, None),
             (0..90, 0..100, None, None, Some(90)),
             (10..100, 0..100, None, None, Some(0)),
@@ -69,9 +70,9 @@ mod tests {
             (0..100, 0..100, None, Some(u64::MAX), Some(100)),
             (0..100, 0..100, Some(200), None, Some(200)),
         ] {
-            let case = format!("{exported:?} of {kept:?}, from {from:?} to {to:?}");
-            let refusal = RequiredRange { whole: true, from, to }.check(exported, kept).err();
-            let named = refusal.map(|why| why.to_string().split(' ').nth(1).unwrap().parse());
+            let case = format!("{exported:?} of {retained:?}, from {from:?} to {to:?}");
+            let error = RequiredRange { whole: true, from, to }.check(exported, retained).err();
+            let named = error.map(|reason| reason.to_string().split(' ').nth(1).unwrap().parse());
             assert_eq!(named, missing.map(Ok::<u64, _>), "{case}");
         }
         let reversed =

@@ -210,7 +210,7 @@ fn secret(file: &Path) -> Result<SecretText, CliError> {
 
 fn certificates(file: &Path) -> Result<String, CliError> {
     files::pem::certificates(&files::read(file).map_err(CliError::unreadable)?)
-        .map_err(|why| CliError::in_file(file, why))
+        .map_err(|reason| CliError::in_file(file, reason))
 }
 
 fn destination(Sink { options, .. }: &Sink) -> String {

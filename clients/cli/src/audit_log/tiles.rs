@@ -22,17 +22,18 @@ pub(super) fn check(
     }
     for tile in Tile::covering(None, header.from..header.end) {
         let read = |tile: Tile| {
-            fs::read(directory.join(format!("tile/{tile}")))
-                .map_err(|why| replay.leaf_error(format_args!("is missing: tile/{tile}: {why}")))
+            fs::read(directory.join(format!("tile/{tile}"))).map_err(|reason| {
+                replay.leaf_error(format_args!("is missing: tile/{tile}: {reason}"))
+            })
         };
-        let of_hashes = Tile { level: Some(0), ..tile };
-        let (entries, hashes) = (read(tile)?, read(of_hashes)?);
+        let hash_tile = Tile { level: Some(0), ..tile };
+        let (entries, hashes) = (read(tile)?, read(hash_tile)?);
         let (mut leaves, mut hashes) = (bundle::leaves(&entries), hashes.chunks(32));
         for _ in 0..tile.width {
             let leaf = leaves.next().filter(|leaf| hashes.next() == Some(&leaf_hash(leaf)));
             replay.push(leaf.ok_or_else(|| {
                 replay.leaf_error(format_args!(
-                    "is altered or removed, or its hash in tile/{of_hashes} is"
+                    "is altered or removed, or its hash in tile/{hash_tile} is"
                 ))
             })?)?;
         }
@@ -40,7 +41,7 @@ pub(super) fn check(
             return Err(replay.leaf_error(format_args!("was added to tile/{tile}")));
         }
         if hashes.next().is_some() {
-            return Err(replay.leaf_error(format_args!("was added to tile/{of_hashes}")));
+            return Err(replay.leaf_error(format_args!("was added to tile/{hash_tile}")));
         }
         for (subtree, hash) in std::mem::take(&mut replay.tiled) {
             check_upper_tile(directory, header.end, subtree, &hash)?;

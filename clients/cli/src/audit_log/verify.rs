@@ -145,10 +145,14 @@ fn witness(vkey: &str) -> Result<Verifier, &'static str> {
         .ok_or("expected `name+id+key` of a cosigner, of type 0x01, 0x04 or 0x06")
 }
 
-fn read<T>(file: &Path, parse: impl FnOnce(&str) -> Option<T>, what: &str) -> Result<T, CliError> {
+fn read<T>(
+    file: &Path,
+    parse: impl FnOnce(&str) -> Option<T>,
+    description: &str,
+) -> Result<T, CliError> {
     let text = files::read_text(file).map_err(CliError::unreadable)?.replace("\r\n", "\n");
     parse(&format!("{}\n", text.trim()))
-        .ok_or_else(|| CliError::in_file(file, format_args!("it has no {what}")))
+        .ok_or_else(|| CliError::in_file(file, format_args!("it has no {description}")))
 }
 
 fn lines(
@@ -161,9 +165,10 @@ fn lines(
             "it is a part of an export of tiles: give the directory",
         ));
     }
-    let unread = |error| CliError::in_file(path, error);
-    let file = File::open(path).map_err(unread)?;
-    let mut file = BufReader::new(progress(file.metadata().map_err(unread)?.len()).wrap_read(file));
+    let read_error = |error| CliError::in_file(path, error);
+    let file = File::open(path).map_err(read_error)?;
+    let mut file =
+        BufReader::new(progress(file.metadata().map_err(read_error)?.len()).wrap_read(file));
     let mut next = || {
         let mut line = Vec::new();
         (&mut file)
@@ -171,7 +176,7 @@ fn lines(
             .read_until(b'\n', &mut line)
             // Decode lossily, so that invalid UTF-8 is reported as damage to a specific leaf.
             .map(|bytes| (bytes > 0).then(|| String::from_utf8_lossy(&line).into_owned()))
-            .map_err(unread)
+            .map_err(read_error)
     };
     let header = serde_json::from_str(next()?.unwrap_or_default().trim_start_matches('\u{feff}'));
     let header: ExportHeader = header.map_err(|_| {
@@ -180,7 +185,7 @@ fn lines(
     let mut replay = TreeReplay::begin(&header, earlier)?;
     while let Some(line) = next()? {
         if !line.trim().is_empty() {
-            replay.line(&line)?;
+            replay.push_json_line(&line)?;
         }
     }
     match replay

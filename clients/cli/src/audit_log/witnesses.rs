@@ -35,8 +35,8 @@ pub enum Command {
 impl Command {
     pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let listed = client.witnesses().await?;
-        let without = |goes: &dyn Fn(&Witness) -> bool| -> Vec<WitnessConfig> {
-            let others = listed.witnesses.iter().filter(|it| !goes(it)).cloned();
+        let without = |should_remove: &dyn Fn(&Witness) -> bool| -> Vec<WitnessConfig> {
+            let others = listed.witnesses.iter().filter(|it| !should_remove(it)).cloned();
             others
                 .map(|Witness { name, url, vkey, .. }| WitnessConfig {
                     name: Some(name),

@@ -57,7 +57,7 @@ impl BinaryOutput {
         self,
         global: &GlobalOptions,
         bytes: &[u8],
-        answer: &impl Serialize,
+        response: &impl Serialize,
         page: impl Into<Page>,
     ) -> Result<(), CliError> {
         match self.0 {
@@ -70,7 +70,7 @@ impl BinaryOutput {
                         "warning: the output file gets a table; for the bytes alone, use `--out FILE` or `--out -`",
                     );
                 }
-                global.show(answer, |_| page)
+                global.show(response, |_| page)
             }
         }
     }
@@ -80,14 +80,14 @@ impl BinaryOutput {
         self,
         global: &GlobalOptions,
         (name, secret): (&str, Option<&SecretBase64>),
-        answer: &impl Serialize,
+        response: &impl Serialize,
         rest: Vec<(&str, String)>,
     ) -> Result<(), CliError> {
         let secret =
             secret.ok_or_else(|| CliError::local(format_args!("the response has no {name}")))?;
-        let shown = self.0.is_none().then(|| (name, secret.to_base64().to_string()));
-        let page = facts(shown.into_iter().chain(rest));
-        secret.expose(|bytes| self.deliver(global, bytes, answer, page))
+        let secret_field = self.0.is_none().then(|| (name, secret.to_base64().to_string()));
+        let page = facts(secret_field.into_iter().chain(rest));
+        secret.expose(|bytes| self.deliver(global, bytes, response, page))
     }
 }
 

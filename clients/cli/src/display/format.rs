@@ -79,36 +79,36 @@ mod tests {
     use super::*;
     use crate::GlobalOptions;
 
-    fn parse(words: &str) -> Result<Format, String> {
+    fn parse(args: &str) -> Result<Format, String> {
         let program = GlobalOptions::augment_args(crate::own_commands());
-        let words = ["strongroom"].into_iter().chain(words.split(' '));
-        let matches = program.try_get_matches_from(words).map_err(|error| error.to_string())?;
+        let args = ["strongroom"].into_iter().chain(args.split(' '));
+        let matches = program.try_get_matches_from(args).map_err(|error| error.to_string())?;
         Ok(*matches.get_one("format").expect("`--output` has a default value"))
     }
 
     #[test]
     fn parses_every_format() {
-        for (word, format) in [
+        for (name, format) in [
             ("table", Format::Table),
             ("wide", Format::Wide),
             ("json", Format::Json),
             ("yaml", Format::Yaml),
             ("name", Format::Name),
         ] {
-            assert_eq!(parse(&format!("key list -o {word}")), Ok(format));
+            assert_eq!(parse(&format!("key list -o {name}")), Ok(format));
         }
     }
 
     #[test]
     fn file_name_as_format_gets_a_tip() {
-        for (words, tip) in [
+        for (args, tip) in [
             ("encrypt -k a plain -o sealed", "use '--out sealed'"),
             ("encrypt -k a plain -o ./a.json", "use '--out ./a.json'"),
             ("key list -o keys.txt", "use '> keys.txt'"),
         ] {
-            let refused = parse(words).unwrap_err();
-            assert!(refused.contains(tip), "{refused}");
-            assert!(refused.contains("table, wide, json, yaml, name"), "{refused}");
+            let error = parse(args).unwrap_err();
+            assert!(error.contains(tip), "{error}");
+            assert!(error.contains("table, wide, json, yaml, name"), "{error}");
         }
         let mistyped = parse("key list -o jso").unwrap_err();
         assert!(mistyped.contains("'json'") && !mistyped.contains("file"), "{mistyped}");

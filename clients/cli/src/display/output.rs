@@ -15,18 +15,18 @@ impl GlobalOptions {
     /// Prints a response as JSON, as YAML, or as the text that `page` renders, depending on `-o`.
     pub fn show<T: Serialize, P: Into<Page>>(
         &self,
-        answer: &T,
+        response: &T,
         page: impl FnOnce(&T) -> P,
     ) -> Result<(), CliError> {
-        let page = || -> Page { page(answer).into() };
+        let page = || -> Page { page(response).into() };
         let json = || -> Result<String, CliError> {
-            let document = serde_json::to_string_pretty(answer).map_err(CliError::local)?;
+            let document = serde_json::to_string_pretty(response).map_err(CliError::local)?;
             Ok(printable::json(&document).into_owned())
         };
         print(&match self.format {
             Format::Json => json()?,
             Format::Yaml => {
-                let document = serde_saphyr::to_string(answer).map_err(CliError::local)?;
+                let document = serde_saphyr::to_string(response).map_err(CliError::local)?;
                 match printable::lines(&document) {
                     Cow::Borrowed(_) => document,
                     // The YAML contains characters that are unsafe on a terminal. Print JSON, which
@@ -53,9 +53,9 @@ pub fn print(text: &str) -> Result<(), CliError> {
 }
 
 /// Writes bytes to stdout. A reader that closes the pipe early (`| head`) is not an error.
-pub(crate) fn write(answer: &[u8]) -> Result<(), CliError> {
+pub(crate) fn write(response: &[u8]) -> Result<(), CliError> {
     let mut stdout = io::stdout().lock();
-    match stdout.write_all(answer).and_then(|()| stdout.flush()) {
+    match stdout.write_all(response).and_then(|()| stdout.flush()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(CliError::local(error)),
         _ => Ok(()),
     }
@@ -111,7 +111,7 @@ pub(crate) fn confirm_by(question: &str, expected: &str) -> Result<(), CliError>
         return Err(CliError::local("stdin is not a terminal: confirm with --yes"));
     }
     let _ = write!(io::stderr(), "{}: ", printable::lines(question));
-    let mut answer = String::new();
-    io::stdin().lock().read_line(&mut answer).map_err(CliError::local)?;
-    if answer.trim() == expected { Ok(()) } else { Err(CliError::local("not confirmed")) }
+    let mut response = String::new();
+    io::stdin().lock().read_line(&mut response).map_err(CliError::local)?;
+    if response.trim() == expected { Ok(()) } else { Err(CliError::local("not confirmed")) }
 }

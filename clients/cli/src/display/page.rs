@@ -33,16 +33,16 @@ enum Content {
 /// Creates a page of name-value pairs, one per line.
 pub fn facts<'a>(facts: impl IntoIterator<Item = (&'a str, String)>) -> Page {
     let facts = facts.into_iter().map(|(name, value)| (name.to_owned(), value));
-    Page::of(Content::Facts(facts.collect()))
+    Page::from_content(Content::Facts(facts.collect()))
 }
 
 /// The fields that identify an object, for `-o name`.
-const IDENTITIES: [&str; 3] = ["name", "id", "kit"];
+const IDENTIFIER_FIELDS: [&str; 3] = ["name", "id", "kit"];
 /// The field that `-o name` prefers over a name: a new token's secret, which is shown only once.
-const SECRET: &str = "token";
+const SECRET_FIELD: &str = "token";
 
 impl Page {
-    fn of(content: Content) -> Self {
+    fn from_content(content: Content) -> Self {
         Self(vec![PageSection { content, detail: false }])
     }
 
@@ -67,8 +67,8 @@ impl Page {
         self.0.iter().find_map(|part| match &part.content {
             Content::Table(table) => Some(table.names()),
             Content::Facts(facts) => {
-                let is_named = |name: &str| IDENTITIES.contains(&name);
-                let secret = facts.iter().find(|(name, _)| name == SECRET);
+                let is_named = |name: &str| IDENTIFIER_FIELDS.contains(&name);
+                let secret = facts.iter().find(|(name, _)| name == SECRET_FIELD);
                 let named = secret.or_else(|| facts.iter().find(|(name, _)| is_named(name)));
                 named.map(|(_, value)| printable::line(value).into_owned())
             }
@@ -77,20 +77,20 @@ impl Page {
     }
 
     pub(crate) fn render(&self, layout: OutputLayout) -> String {
-        let shown = self.0.iter().filter(|part| layout.wide || !part.detail);
+        let visible = self.0.iter().filter(|part| layout.wide || !part.detail);
         let text = |part: &PageSection| match &part.content {
             Content::Text(text) => printable::lines(text).into_owned(),
             Content::Facts(facts) => table::facts(facts, layout),
             Content::Table(table) => table.render(layout),
         };
-        let texts: Vec<String> = shown.map(text).filter(|text| !text.is_empty()).collect();
+        let texts: Vec<String> = visible.map(text).filter(|text| !text.is_empty()).collect();
         texts.join("\n\n")
     }
 }
 
 impl From<String> for Page {
     fn from(text: String) -> Self {
-        Self::of(Content::Text(text))
+        Self::from_content(Content::Text(text))
     }
 }
 
@@ -102,7 +102,7 @@ impl From<&str> for Page {
 
 impl From<Table> for Page {
     fn from(table: Table) -> Self {
-        Self::of(Content::Table(table))
+        Self::from_content(Content::Table(table))
     }
 }
 
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_what_other_commands_take() {
+    fn name_format_prints_identifiers() {
         let key = facts([("name", "a".to_owned()), ("id", "1".to_owned())]);
         assert_eq!(key.names().unwrap(), "a");
         let token = facts([("id", "1".to_owned()), ("token", "sr.1.x".to_owned())]);

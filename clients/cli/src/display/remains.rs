@@ -8,18 +8,18 @@ pub(crate) fn describe(Remains { kept_by, unknown, in_backup }: &Remains) -> Str
         let ids: Vec<_> = nodes.iter().map(ToString::to_string).collect();
         format!("{} {}", if ids.len() == 1 { "node" } else { "nodes" }, ids.join(", "))
     };
-    let mut places = Vec::new();
+    let mut parts = Vec::new();
     if !kept_by.is_empty() {
-        places.push(format!("still in the log and snapshots of {}", nodes(kept_by)));
+        parts.push(format!("still in the log and snapshots of {}", nodes(kept_by)));
     }
     if !unknown.is_empty() {
-        places.push(format!("no answer from {}", nodes(unknown)));
+        parts.push(format!("no answer from {}", nodes(unknown)));
     }
-    if places.is_empty() {
-        places.push("gone from all logs and snapshots".to_owned());
+    if parts.is_empty() {
+        parts.push("gone from all logs and snapshots".to_owned());
     }
-    places.push(if *in_backup { "in the last backup" } else { "in any older backup" }.to_owned());
-    places.join("; ")
+    parts.push(if *in_backup { "in the last backup" } else { "in any older backup" }.to_owned());
+    parts.join("; ")
 }
 
 #[cfg(test)]
@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_gone_only_when_every_node_says_so() {
+    fn material_is_gone_only_if_every_node_confirms() {
         for (kept_by, unknown, in_backup, expected) in [
             (
                 vec![1, 2],

@@ -61,8 +61,9 @@ impl OutputTarget {
     /// Opens the output. `mode` applies to a new file. Overwriting a file or block device requires
     /// `force`.
     pub(crate) fn open(name: &Path, mode: u32, force: bool) -> Result<Self, CliError> {
-        let taken = if force { OverwritePolicy::Always } else { OverwritePolicy::RequiresForce };
-        Self::open_with(name, mode, taken)
+        let overwrite =
+            if force { OverwritePolicy::Always } else { OverwritePolicy::RequiresForce };
+        Self::open_with(name, mode, overwrite)
             .map_err(|error| CliError::local(write_error(name, &error)))
     }
 
@@ -72,27 +73,27 @@ impl OutputTarget {
             .map_err(|error| CliError::local(write_error(name, &error)))
     }
 
-    fn open_with(name: &Path, mode: u32, taken: OverwritePolicy) -> io::Result<Self> {
-        let place = if name.as_os_str() == STDIO_PATH {
+    fn open_with(name: &Path, mode: u32, overwrite: OverwritePolicy) -> io::Result<Self> {
+        let kind = if name.as_os_str() == STDIO_PATH {
             PathKind::Descriptor(descriptor::STDOUT)
         } else {
             path_kind::find(name)?
         };
-        let (file, end) = match place {
+        let (file, end) = match kind {
             PathKind::Descriptor(number) => (descriptor::duplicate(number)?, FinishStep::Stream),
             PathKind::Stream(path) => {
                 (OpenOptions::new().write(true).open(path)?, FinishStep::Stream)
             }
-            PathKind::Block(_) if !taken.is_replaced() => {
-                return Err(taken.exists_error("it is a block device", "overwrites"));
+            PathKind::Block(_) if !overwrite.allows_overwrite() => {
+                return Err(overwrite.exists_error("it is a block device", "overwrites"));
             }
             PathKind::Block(path) => {
                 (OpenOptions::new().write(true).open(path)?, FinishStep::Block)
             }
-            PathKind::File(_) if !taken.is_replaced() => {
-                return Err(taken.exists_error("the file exists", "replaces"));
+            PathKind::File(_) if !overwrite.allows_overwrite() => {
+                return Err(overwrite.exists_error("the file exists", "replaces"));
             }
-            PathKind::File(path) => match TemporaryOutput::begin(&path, mode, taken) {
+            PathKind::File(path) => match TemporaryOutput::begin(&path, mode, overwrite) {
                 Ok((file, pending)) => (file, FinishStep::Rename(pending)),
                 Err(error) if is_unwritable_directory(&error) => {
                     let file = OpenOptions::new().write(true).open(path)?;
@@ -102,7 +103,8 @@ impl OutputTarget {
                 Err(error) => return Err(error),
             },
             PathKind::Missing(path) => {
-                let (file, pending) = TemporaryOutput::begin(&path, mode, taken.for_new_path())?;
+                let (file, pending) =
+                    TemporaryOutput::begin(&path, mode, overwrite.for_new_path())?;
                 (file, FinishStep::Rename(pending))
             }
         };
@@ -115,7 +117,7 @@ impl OutputTarget {
 
     /// Returns whether this output overwrites the input file or device `source` before it has been
     /// read.
-    pub(crate) fn destroys(&self, source: &fs::Metadata) -> bool {
+    pub(crate) fn overwrites_input(&self, source: &fs::Metadata) -> bool {
         let Ok(own) = self.writer.get_ref().metadata() else { return false };
         match self.end {
             FinishStep::InPlace { .. } => (own.dev(), own.ino()) == (source.dev(), source.ino()),
@@ -185,7 +187,7 @@ impl Write for OutputTarget {
 }
 
 impl TemporaryOutput {
-    fn begin(name: &Path, mode: u32, taken: OverwritePolicy) -> io::Result<(File, Self)> {
+    fn begin(name: &Path, mode: u32, overwrite: OverwritePolicy) -> io::Result<(File, Self)> {
         let mut random = [0; 8];
         crypto::random(&mut random).map_err(io::Error::other)?;
         // Do not derive the temporary name from the final one, which may already have the maximum
@@ -193,12 +195,12 @@ impl TemporaryOutput {
         let hidden = format!(".strongroom-{}.tmp", hex::encode(random));
         let temporary = name.with_file_name(hidden);
         let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;
-        Ok((file, Self { temporary, name: name.to_path_buf(), overwrite: taken, is_kept: false }))
+        Ok((file, Self { temporary, name: name.to_path_buf(), overwrite, is_kept: false }))
     }
 
     fn finish(&mut self) -> io::Result<()> {
-        if self.overwrite.is_replaced() {
-            naming::replace(&self.temporary, &self.name).map_err(|unplaced| match unplaced {
+        if self.overwrite.allows_overwrite() {
+            naming::replace(&self.temporary, &self.name).map_err(|failure| match failure {
                 ReplaceError::Unchanged(error) => error,
                 ReplaceError::PartiallyWritten(error) => {
                     self.is_kept = true;
@@ -240,22 +242,22 @@ fn write_error(name: &Path, error: &io::Error) -> String {
 }
 
 impl OverwritePolicy {
-    fn is_replaced(self) -> bool {
+    fn allows_overwrite(self) -> bool {
         matches!(self, Self::Always)
     }
 
     /// Returns the policy for a path that does not exist yet. `--force` does not cover a file that
     /// another program creates in the meantime.
     fn for_new_path(self) -> Self {
-        if self.is_replaced() { Self::RequiresForce } else { self }
+        if self.allows_overwrite() { Self::RequiresForce } else { self }
     }
 
-    fn exists_error(self, why: &str, would: &str) -> io::Error {
+    fn exists_error(self, reason: &str, action: &str) -> io::Error {
         let advice = match self {
             Self::Never => String::new(),
-            Self::RequiresForce | Self::Always => format!("; --force {would} it"),
+            Self::RequiresForce | Self::Always => format!("; --force {action} it"),
         };
-        io::Error::new(io::ErrorKind::AlreadyExists, format!("{why}{advice}"))
+        io::Error::new(io::ErrorKind::AlreadyExists, format!("{reason}{advice}"))
     }
 }
 

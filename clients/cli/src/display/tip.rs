@@ -15,7 +15,7 @@ pub(crate) const CERTIFICATE: &str = "a certificate is refused if it has expired
 const CHECK: &str = "an admin or auditor can see the reason with `strongroom issuer check`";
 
 /// API paths and fields that appear in server errors, each with the equivalent advice for the CLI.
-const PATHS: [(&str, &str); 5] = [
+const TIPS_BY_ERROR_TEXT: [(&str, &str); 5] = [
     ("`audiences` needs", "add --audience, or --client-id"),
     ("`options.secret` must", "a webhook needs --secret-file"),
     ("/v1/cluster/bindings", "add --cluster"),
@@ -29,7 +29,7 @@ pub(crate) fn general(failure: CliError, global: &GlobalOptions) -> CliError {
         if error.code() == Some(Code::Unauthenticated) {
             return credential(global);
         }
-        let path = PATHS.iter().find(|(path, _)| detail(error).contains(path));
+        let path = TIPS_BY_ERROR_TEXT.iter().find(|(path, _)| detail(error).contains(path));
         let path = path.filter(|_| error.code() == Some(Code::InvalidArgument));
         path.map(|(_, tip)| (*tip).to_owned()).or_else(|| {
             forbidden(
@@ -44,41 +44,41 @@ pub(crate) fn general(failure: CliError, global: &GlobalOptions) -> CliError {
 /// another scope.
 pub(crate) fn for_scope(
     failure: CliError,
-    place: &Place,
+    scope: &Place,
     flags: &str,
     global: &GlobalOptions,
 ) -> CliError {
-    let place = describe_scope(place, global);
+    let scope = describe_scope(scope, global);
     failure.with_tip(|error| {
         if is_absent(error) {
-            return Some(format!("it was looked for {place} only: see {flags}"));
+            return Some(format!("it was looked for {scope} only: see {flags}"));
         }
-        forbidden(error, Some(&format!("{place} (see {flags})")))
+        forbidden(error, Some(&format!("{scope} (see {flags})")))
     })
 }
 
 /// Returns whether the requested object was not found, as opposed to its enclosing namespace or
 /// key.
 pub(crate) fn is_absent(error: &Error) -> bool {
-    let is_place = ["the namespace ", "the key "].iter().any(|it| detail(error).starts_with(it));
-    error.code() == Some(Code::NotFound) && !is_place
+    let is_scope = ["the namespace ", "the key "].iter().any(|it| detail(error).starts_with(it));
+    error.code() == Some(Code::NotFound) && !is_scope
 }
 
 /// Returns a tip for a permission error, or `None` for a 403 that explains itself, such as missing
 /// signatures.
-pub(crate) fn forbidden(error: &Error, place: Option<&str>) -> Option<String> {
+pub(crate) fn forbidden(error: &Error, scope: Option<&str>) -> Option<String> {
     let right = missing_right(error)?;
-    let place = place.filter(|_| !right.is_cluster_scoped());
-    let place = place.map(|place| format!("the request was made {place}. ")).unwrap_or_default();
-    let is_of_a_key = right.levels() == [model_types::ScopeLevel::Key];
-    let only = if is_of_a_key && !right.is_exempt_from_policy_only() {
+    let scope = scope.filter(|_| !right.is_cluster_scoped());
+    let scope = scope.map(|scope| format!("the request was made {scope}. ")).unwrap_or_default();
+    let is_key_scoped = right.levels() == [model_types::ScopeLevel::Key];
+    let only = if is_key_scoped && !right.is_exempt_from_policy_only() {
         ", and so does a key that is policy-only"
     } else {
         ""
     };
-    let key = if is_of_a_key { " --key KEY" } else { "" };
+    let key = if is_key_scoped { " --key KEY" } else { "" };
     Some(format!(
-        "{place}A `forbid` overrules a role{only}. An auditor or admin sees the cause with \
+        "{scope}A `forbid` overrules a role{only}. An auditor or admin sees the cause with \
          `strongroom explain {right}{key} --principal PRINCIPAL`; `strongroom whoami` shows yours"
     ))
 }
@@ -98,9 +98,9 @@ fn credential(global: &GlobalOptions) -> Option<String> {
     causes.map(|causes| format!("{causes}; {CHECK}"))
 }
 
-fn describe_scope(place: &Place, global: &GlobalOptions) -> String {
+fn describe_scope(scope: &Place, global: &GlobalOptions) -> String {
     let namespace = global.namespace_name();
-    match place {
+    match scope {
         Place::Cluster => "at the cluster".to_owned(),
         Place::Namespace => format!("in the namespace {namespace}"),
         Place::Key(key) => format!("at the key {key} of the namespace {namespace}"),
@@ -118,29 +118,29 @@ fn detail(error: &Error) -> &str {
 mod tests {
     use super::*;
 
-    fn refusal(code: Code, detail: &str) -> Error {
+    fn api_error(code: Code, detail: &str) -> Error {
         wire::Problem::new(code).detail(detail).into()
     }
 
     #[test]
-    fn a_tip_names_only_causes_that_the_right_can_have() {
+    fn tip_lists_only_causes_relevant_to_the_permission() {
         let tip = |right: &str| {
             let detail = format!("`{right}` needs the role `user` or a policy that permits it");
-            forbidden(&refusal(Code::Forbidden, &detail), Some("here")).unwrap()
+            forbidden(&api_error(Code::Forbidden, &detail), Some("here")).unwrap()
         };
-        for (right, has_place, may_be_policy_only) in
+        for (right, has_scope, may_be_policy_only) in
             [("decrypt", true, true), ("disable_key", true, false), ("put_issuer", false, false)]
         {
-            assert_eq!(tip(right).contains("made here"), has_place, "{right}");
+            assert_eq!(tip(right).contains("made here"), has_scope, "{right}");
             assert_eq!(tip(right).contains("policy-only"), may_be_policy_only, "{right}");
         }
-        let unsigned = refusal(Code::Forbidden, "`development` needs the signatures of 1");
+        let unsigned = api_error(Code::Forbidden, "`development` needs the signatures of 1");
         assert_eq!(forbidden(&unsigned, None), None);
     }
 
     #[test]
     fn missing_scope_is_not_a_missing_object() {
-        assert!(is_absent(&refusal(Code::NotFound, "the policy p does not exist")));
-        assert!(!is_absent(&refusal(Code::NotFound, "the key k does not exist")));
+        assert!(is_absent(&api_error(Code::NotFound, "the policy p does not exist")));
+        assert!(!is_absent(&api_error(Code::NotFound, "the key k does not exist")));
     }
 }

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_byte_more_than_a_request_takes_is_hashed() {
+    fn input_over_the_request_limit_is_hashed_locally() {
         let file = tempfile::NamedTempFile::new().unwrap();
         for length in [0, PLAINTEXT_MAX, PLAINTEXT_MAX + 1, 5 * PLAINTEXT_MAX + 7] {
             let bytes: Vec<u8> = (0..=250).cycle().take(length).collect();

@@ -28,9 +28,9 @@ pub(crate) fn resolve_path(input: &Path) -> &Path {
     if input.as_os_str() == STDIO_PATH { Path::new("/dev/stdin") } else { input }
 }
 
-pub(crate) fn read_error(input: &Path, why: impl Display) -> CliError {
+pub(crate) fn read_error(input: &Path, reason: impl Display) -> CliError {
     if input.as_os_str() == STDIO_PATH {
-        return CliError::local(format_args!("cannot read stdin: {why}"));
+        return CliError::local(format_args!("cannot read stdin: {reason}"));
     }
-    CliError::local(format_args!("cannot read {}: {why}", input.display()))
+    CliError::local(format_args!("cannot read {}: {reason}", input.display()))
 }

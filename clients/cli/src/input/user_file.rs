@@ -53,14 +53,15 @@ impl InputEncoding {
     /// Reads key material to wrap. PKCS#8 is not parsed, because the key may use an algorithm that
     /// we do not support.
     pub(crate) fn read(self, path: &Path) -> Result<InputMaterial, CliError> {
-        let material = self.material(read(path)?).map_err(|why| source::read_error(path, why))?;
+        let material =
+            self.material(read(path)?).map_err(|error| source::read_error(path, error))?;
         material.bytes.expose(|bytes| self.warn_about_text(bytes));
         Ok(material)
     }
 
     /// Reads the file, decoding it only if `--hex`, `--base64` or `--text` was given.
     pub(crate) fn read_bytes(self, path: &Path) -> Result<Zeroizing<Vec<u8>>, CliError> {
-        self.decode(read(path)?).map_err(|why| source::read_error(path, why))
+        self.decode(read(path)?).map_err(|error| source::read_error(path, error))
     }
 
     /// Returns whether the user passed `--hex`, `--base64` or `--text`.
@@ -177,20 +178,20 @@ pub(crate) fn public_key(path: &Path) -> Result<Bytes64, CliError> {
             None => Ok(decode_if_base64(&bytes)),
         }
     };
-    decode().map_err(|why| source::read_error(path, why))
+    decode().map_err(|error| source::read_error(path, error))
 }
 
 /// Reads the field `name` from saved command output, or else the file's whole text with whitespace
 /// removed.
 pub(crate) fn text_value(path: &Path, name: &str) -> Result<String, CliError> {
-    let text = files::text(read(path)?).map_err(|why| source::read_error(path, why))?;
+    let text = files::text(read(path)?).map_err(|error| source::read_error(path, error))?;
     Ok(output_field(&text, name).unwrap_or_else(|| strip_whitespace(&text).to_string()))
 }
 
 /// Extracts the field `name` from a command's table or JSON output.
 fn output_field(output: &str, name: &str) -> Option<String> {
-    if let Ok(answer) = serde_json::from_str::<serde_json::Value>(output) {
-        return answer[name].as_str().or(answer.as_str()).map(str::to_owned);
+    if let Ok(response) = serde_json::from_str::<serde_json::Value>(output) {
+        return response[name].as_str().or(response.as_str()).map(str::to_owned);
     }
     let value = output.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     value.map(|value| value.trim().to_owned())
@@ -272,8 +273,8 @@ mod tests {
             ("ENCRYPTED PRIVATE KEY", "is encrypted"),
             ("PUBLIC KEY", "no private key"),
         ] {
-            let refused = decoded(RAW, &pem(label)).unwrap_err().to_string();
-            assert!(refused.contains(expected), "{refused}");
+            let error = decoded(RAW, &pem(label)).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
         }
     }
 

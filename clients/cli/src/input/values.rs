@@ -17,11 +17,11 @@ pub(crate) fn ahead_or_none(text: &str) -> Result<Patch<Time>, String> {
 }
 
 pub(crate) fn span_or_none(text: &str) -> Result<Patch<Span>, String> {
-    or_none(text, |text| text.parse::<Span>().map_err(|why| why.to_string()))
+    or_none(text, |text| text.parse::<Span>().map_err(|error| error.to_string()))
 }
 
 pub(crate) fn number_or_none(text: &str) -> Result<Patch<u64>, String> {
-    or_none(text, |text| text.parse::<u64>().map_err(|why| why.to_string()))
+    or_none(text, |text| text.parse::<u64>().map_err(|error| error.to_string()))
 }
 
 pub(crate) fn label(text: &str) -> Result<(String, String), String> {
@@ -35,7 +35,7 @@ fn or_none<T>(text: &str, parse: fn(&str) -> Result<T, String>) -> Result<Patch<
     if matches!(text, "none" | "never") {
         return Ok(Patch::Clear);
     }
-    parse(text).map(Patch::Set).map_err(|why| format!("{why}; use `none` to clear the value"))
+    parse(text).map(Patch::Set).map_err(|error| format!("{error}; use `none` to clear the value"))
 }
 
 fn time(text: &str, from_now: fn(Span) -> Option<u64>) -> Result<Time, String> {
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn none_takes_a_value_away() {
+    fn none_clears_a_value() {
         assert_eq!(ahead_or_none("never"), Ok(Patch::Clear));
         assert_eq!(number_or_none("none"), Ok(Patch::Clear));
         assert_eq!(span_or_none("2h"), Ok(Patch::Set(Span::from_hours(2))));

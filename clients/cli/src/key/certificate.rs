@@ -48,8 +48,9 @@ pub struct Certificate {
 impl Csr {
     pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let Self { name, subject, san } = self;
-        global
-            .show(&client.csr(&name, &CsrRequest { subject, san }).await?, |made| made.csr.clone())
+        global.show(&client.csr(&name, &CsrRequest { subject, san }).await?, |created| {
+            created.csr.clone()
+        })
     }
 }
 
@@ -63,7 +64,10 @@ impl Certificate {
             // Send only the certificates: the file may also contain a private key.
             let chain = files::pem::certificates(&user_file::read(&file)?);
             client
-                .store_certificate(&name, chain.map_err(|why| source::read_error(&file, why))?)
+                .store_certificate(
+                    &name,
+                    chain.map_err(|reason| source::read_error(&file, reason))?,
+                )
                 .await?
         } else {
             let version = match version {

@@ -108,8 +108,8 @@ mod tests {
     use crate::testing::parse_args;
 
     #[test]
-    fn only_what_was_typed_is_sent() {
-        let body = |words| json!(parse_args::<Create>(words).body());
+    fn request_omits_unset_options() {
+        let body = |args| json!(parse_args::<Create>(args).body());
         assert_eq!(body("a"), json!({"name": "a"}));
         assert_eq!(
             body(

@@ -45,7 +45,7 @@ impl Destroy {
             confirm(&confirmation_prompt(&key, version, last_used_at), false)?;
         }
         let body = ScheduleDestruction { after, force };
-        let (what, last_used_at, destroy_at) = match version {
+        let (description, last_used_at, destroy_at) = match version {
             None => {
                 let key = client.schedule_destruction(&name, &body).await?;
                 show::key(global, &key)?;
@@ -66,8 +66,10 @@ impl Destroy {
         }
         if let Some(at) = destroy_at {
             let namespace = client.namespace_name().map(|name| format!(" --namespace {name}"));
-            let what = what + &namespace.unwrap_or_default();
-            notice(format!("until {at}, `strongroom key cancel-destruction {what}` prevents this"));
+            let description = description + &namespace.unwrap_or_default();
+            notice(format!(
+                "until {at}, `strongroom key cancel-destruction {description}` prevents this"
+            ));
         }
         Ok(())
     }
@@ -76,10 +78,10 @@ impl Destroy {
 fn confirmation_prompt(key: &Key, version: Option<u32>, last_used_at: Option<Time>) -> String {
     // Older servers do not report `latest_version`, but their primary version is always the latest.
     let versions = count(key.latest_version.max(key.primary_version), "version");
-    let what = match version {
+    let description = match version {
         Some(version) => format!("version {version} of {} encrypted", key.name),
         None => format!("{} encrypted since {}, with {versions},", key.name, key.created_at),
     };
     let used = last_used_at.map(|at| format!(" It was last used at {at}.")).unwrap_or_default();
-    format!("Everything that {what} will become unreadable.{used} Destroy it?")
+    format!("Everything that {description} will become unreadable.{used} Destroy it?")
 }

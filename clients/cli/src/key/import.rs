@@ -92,7 +92,8 @@ impl Import {
             self.written.warn_about_text(bytes);
             return Ok(DecodedKey::raw(bytes));
         }
-        let detected = detect::decode(bytes).map_err(|why| source::read_error(&self.file, why))?;
+        let detected =
+            detect::decode(bytes).map_err(|reason| source::read_error(&self.file, reason))?;
         Ok(detected.unwrap_or_else(|| {
             self.written.warn_about_text(bytes);
             algorithm
@@ -153,7 +154,7 @@ impl Import {
         let fits = stated.is_none_or(|it| it.has_public_key() == algorithm.has_public_key())
             && crypto::key::Key::import(algorithm, &material).is_ok();
         if !fits {
-            let why = match stated.filter(|it| *it != algorithm) {
+            let reason = match stated.filter(|it| *it != algorithm) {
                 Some(stated) => format!("it is a key of {stated}, not of {algorithm}"),
                 None => format!(
                     "its {} bytes are not a valid key for {algorithm}, which takes {}",
@@ -161,7 +162,7 @@ impl Import {
                     expected(algorithm)
                 ),
             };
-            return Err(source::read_error(&self.file, why));
+            return Err(source::read_error(&self.file, reason));
         }
         if usage == KeyUsage::PssSignatures {
             notice(

@@ -61,9 +61,10 @@ impl Compromise {
 
 /// Asks for confirmation of an irreversible state change, but only on a terminal.
 fn confirm_irreversible(target: &KeySelector, state: &str, yes: bool) -> Result<(), CliError> {
-    let of = target.version.map(|version| format!("version {version} of ")).unwrap_or_default();
+    let version_prefix =
+        target.version.map(|version| format!("version {version} of ")).unwrap_or_default();
     let question = format!(
-        "Once {state}, {of}{} never encrypts or signs again, and this is final. Continue?",
+        "Once {state}, {version_prefix}{} never encrypts or signs again, and this is final. Continue?",
         target.name
     );
     confirm(&question, yes || !std::io::stdin().is_terminal())
@@ -77,7 +78,7 @@ impl StateChange {
             Self::Activate => client.activate_key(name).await,
             Self::Suspend => client.suspend_key(name).await,
             Self::Deactivate => client.deactivate_key(name).await,
-            Self::Compromise(why) => client.compromise_key(name, &why).await,
+            Self::Compromise(request) => client.compromise_key(name, &request).await,
             Self::CancelDestruction => client.cancel_destruction(name).await,
         }
     }
@@ -94,7 +95,7 @@ impl StateChange {
             Self::Activate => client.activate_version(name, version).await,
             Self::Suspend => client.suspend_version(name, version).await,
             Self::Deactivate => client.deactivate_version(name, version).await,
-            Self::Compromise(why) => client.compromise_version(name, version, &why).await,
+            Self::Compromise(request) => client.compromise_version(name, version, &request).await,
             Self::CancelDestruction => client.cancel_version_destruction(name, version).await,
         }
     }

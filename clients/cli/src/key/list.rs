@@ -14,7 +14,7 @@ use crate::display::output::{notice, or_dash, rows};
 use crate::display::page::Table;
 use crate::{CliError, GlobalOptions};
 
-const ON_A_TERMINAL: u32 = 200;
+const TERMINAL_ROWS_MAX: u32 = 200;
 
 #[derive(Args, Debug)]
 pub struct List {
@@ -47,12 +47,14 @@ impl List {
             _ => label,
         });
         let list = ListKeys { state, algorithm, label, owner, order_by, ..ListKeys::default() };
-        let most =
+        let max_keys =
             limit.map_or_else(|| default_limit(global.format, stdout().is_terminal()), u32::from);
-        let found = client.first_keys(&list, most).await?;
-        global.show(&found, |found| table(&found.keys, order_by))?;
-        if limit.is_none() && found.next_page_token.is_some() {
-            notice(format!("these are the first {ON_A_TERMINAL}: for more use --limit, or a pipe"));
+        let page = client.first_keys(&list, max_keys).await?;
+        global.show(&page, |page| table(&page.keys, order_by))?;
+        if limit.is_none() && page.next_page_token.is_some() {
+            notice(format!(
+                "these are the first {TERMINAL_ROWS_MAX}: for more use --limit, or a pipe"
+            ));
         }
         Ok(())
     }
@@ -62,7 +64,7 @@ impl List {
 /// truncated, because scripts run with `ssh -t` or `docker -t` also have a terminal.
 fn default_limit(format: Format, on_a_terminal: bool) -> u32 {
     let is_table = matches!(format, Format::Table | Format::Wide);
-    if is_table && on_a_terminal { ON_A_TERMINAL } else { u32::MAX }
+    if is_table && on_a_terminal { TERMINAL_ROWS_MAX } else { u32::MAX }
 }
 
 fn table(keys: &[Key], order: Option<KeyOrder>) -> Table {

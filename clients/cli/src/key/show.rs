@@ -114,9 +114,9 @@ fn transitions(transitions: &[Transition]) -> Table {
 }
 
 fn versions_table(versions: &[Version]) -> Table {
-    let is_ahead = versions.iter().any(|version| version.destroy_at.is_some())
+    let is_scheduled = versions.iter().any(|version| version.destroy_at.is_some())
         && versions.iter().all(|version| version.destroyed_at.is_none());
-    let destroyed = destruction_label(is_ahead, "DESTROYED", "DESTROYS AT");
+    let destroyed = destruction_label(is_scheduled, "DESTROYED", "DESTROYS AT");
     let table = rows(
         [
             "VERSION",
@@ -150,8 +150,12 @@ fn versions_table(versions: &[Version]) -> Table {
 
 /// Chooses the label for a destruction time. The future tense appears only on a terminal, because
 /// scripts expect a fixed label.
-fn destruction_label(is_ahead: bool, always: &'static str, ahead: &'static str) -> &'static str {
-    if is_ahead && std::io::stdout().is_terminal() { ahead } else { always }
+fn destruction_label(
+    is_scheduled: bool,
+    always: &'static str,
+    scheduled_label: &'static str,
+) -> &'static str {
+    if is_scheduled && std::io::stdout().is_terminal() { scheduled_label } else { always }
 }
 
 #[cfg(test)]

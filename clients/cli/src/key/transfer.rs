@@ -73,17 +73,17 @@ impl Export {
     pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let Self { name, version, form, recipient: file, accept_compromised, out } = self;
         let recipient = file.as_deref().map(recipient).transpose()?;
-        let delivery = out.open_private()?;
+        let output = out.open_private()?;
         let body = ExportRequest { recipient, version, format: form, accept_compromised };
-        let Answered { value: answer, head } = client.export_key(&name, &body).await?;
-        let KeyMaterial { key_material, sealed, key, version, compromised } = &answer;
+        let Answered { value: response, head } = client.export_key(&name, &body).await?;
+        let KeyMaterial { key_material, sealed, key, version, compromised } = &response;
         warn_if_compromised(*compromised, key);
         let Some(sealed) = sealed else {
             let rest = with_key_version([], key, *version);
-            return delivery.deliver_secret(
+            return output.deliver_secret(
                 global,
                 ("key material", key_material.as_ref()),
-                &answer,
+                &response,
                 rest,
             );
         };
@@ -91,7 +91,7 @@ impl Export {
             head.request_id.ok_or_else(|| CliError::local("the response has no request id"))?;
         let info =
             model_types::sealing_info(&request_id, key, *version, &crypto::sha256(b"")).into();
-        global.show(&SealedExport { answer: &answer, info }, |it| {
+        global.show(&SealedExport { answer: &response, info }, |it| {
             facts(with_key_version(
                 [("sealed", sealed.to_string()), ("info", it.info.to_string())],
                 key,
@@ -104,10 +104,10 @@ impl Export {
 impl Backup {
     pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let recipient = self.recipient.as_deref().map(recipient).transpose()?;
-        let delivery = self.out.open_private()?;
-        let made = client.backup_key(&self.name, &KeyBackupRequest { recipient }).await?;
+        let output = self.out.open_private()?;
+        let created = client.backup_key(&self.name, &KeyBackupRequest { recipient }).await?;
         // Print only the base64, so that `key restore` can read the output.
-        delivery.deliver(global, &made.backup.0, &made, made.backup.to_string())
+        output.deliver(global, &created.backup.0, &created, created.backup.to_string())
     }
 }
 
@@ -116,10 +116,10 @@ impl Restore {
         let backup = user_file::bytes(&self.file, "backup")?;
         if backup.0.len() > KEY_BACKUP_MAX {
             let got = backup.0.len();
-            let why = format_args!(
+            let reason = format_args!(
                 "it has {got} bytes, and the backup of a key has at most {KEY_BACKUP_MAX}"
             );
-            return Err(source::read_error(&self.file, why));
+            return Err(source::read_error(&self.file, reason));
         }
         show::key(global, &client.restore_key(&RestoreKey { backup, name: self.name }).await?)
     }

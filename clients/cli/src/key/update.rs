@@ -79,12 +79,12 @@ pub struct Update {
 
 impl Update {
     pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
-        let careful = match &self.if_match {
+        let conditional_client = match &self.if_match {
             Some(etag) => client.with_header("If-Match", etag)?,
             None => client.clone(),
         };
         let (name, is_policy_only) = (self.name.clone(), self.policy_only == Some(true));
-        show::key(global, &careful.update_key(&name, &self.patch()).await?)?;
+        show::key(global, &conditional_client.update_key(&name, &self.patch()).await?)?;
         if is_policy_only {
             warn_if_unusable(client, &name).await;
         }
@@ -149,8 +149,8 @@ mod tests {
     use crate::testing::parse_args;
 
     #[test]
-    fn a_patch_names_only_what_was_typed() {
-        for (words, patch) in [
+    fn patch_omits_unset_options() {
+        for (args, patch) in [
             ("a", json!({})),
             ("a --policy-only", json!({"policy_only": true})),
             ("a --policy-only false", json!({"policy_only": false})),
@@ -165,7 +165,7 @@ mod tests {
                 json!({"expires_at": null, "decrypt_from": 2}),
             ),
         ] {
-            assert_eq!(json!(parse_args::<Update>(words).patch()), patch, "{words}");
+            assert_eq!(json!(parse_args::<Update>(args).patch()), patch, "{args}");
         }
     }
 }

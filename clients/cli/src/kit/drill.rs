@@ -54,22 +54,23 @@ impl Drill {
         let kit = combine(&self.shares)?;
         let id = hex_id(&kit);
         let kits = client.recovery_kits().await?;
-        let shown = kits.into_iter().find(|shown| shown.id == id).ok_or_else(|| {
-            CliError::local(format_args!(
-                "the recovery kit {id} is not registered with this cluster"
-            ))
-        })?;
-        if !shown.escrow.iter().any(|escrow| escrow.state == KekState::Active) {
+        let registered =
+            kits.into_iter().find(|registered| registered.id == id).ok_or_else(|| {
+                CliError::local(format_args!(
+                    "the recovery kit {id} is not registered with this cluster"
+                ))
+            })?;
+        if !registered.escrow.iter().any(|escrow| escrow.state == KekState::Active) {
             return Err(CliError::local("the active KEK has not been encrypted for this kit"));
         }
-        for escrow in &shown.escrow {
+        for escrow in &registered.escrow {
             let mut kek = [0; 16];
             hex::decode_to_slice(&escrow.kek_id, &mut kek).map_err(CliError::local)?;
             kit.check(&escrow.share.0, &kek, &escrow.canary.0).map_err(|error| {
                 CliError::local(format_args!("epoch {}: {error}", escrow.epoch))
             })?;
         }
-        let epochs = shown.escrow.iter().map(|escrow| escrow.epoch).collect();
-        Ok(DrillReport { kit: id, name: shown.name, epochs })
+        let epochs = registered.escrow.iter().map(|escrow| escrow.epoch).collect();
+        Ok(DrillReport { kit: id, name: registered.name, epochs })
     }
 }

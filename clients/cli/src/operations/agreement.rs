@@ -84,14 +84,18 @@ pub struct DataKeyPair {
 pub(crate) async fn agree(agree: Agree, global: &GlobalOptions) -> Result<(), CliError> {
     let Agree { maker: SecretOptions { key, version, out }, public_key } = agree;
     let public_key = user_file::public_key(&public_key)?.to_string();
-    let (client, delivery) = (global.client()?, out.open_private()?);
+    let (client, output) = (global.client()?, out.open_private()?);
     let response =
         client.agree(&key, &wire::Agree { public_key, version, recipient: None }).await?;
-    deliver(delivery, global, &response.value)
+    deliver(output, global, &response.value)
 }
 
-pub(crate) async fn encapsulate(new: Encapsulate, global: &GlobalOptions) -> Result<(), CliError> {
-    let response = global.client()?.encapsulate(&new.key, &wire::Encapsulate::default()).await?;
+pub(crate) async fn encapsulate(
+    options: Encapsulate,
+    global: &GlobalOptions,
+) -> Result<(), CliError> {
+    let response =
+        global.client()?.encapsulate(&options.key, &wire::Encapsulate::default()).await?;
     global.show(&response.value, |response| {
         let secret =
             response.shared_secret.iter().map(|it| ("shared secret", it.to_base64().to_string()));
@@ -104,23 +108,26 @@ pub(crate) async fn encapsulate(new: Encapsulate, global: &GlobalOptions) -> Res
     })
 }
 
-pub(crate) async fn decapsulate(old: Decapsulate, global: &GlobalOptions) -> Result<(), CliError> {
+pub(crate) async fn decapsulate(
+    options: Decapsulate,
+    global: &GlobalOptions,
+) -> Result<(), CliError> {
     let Decapsulate { maker: SecretOptions { key, version, out }, ciphertext, accept_compromised } =
-        old;
+        options;
     let ciphertext = user_file::bytes(&ciphertext, "ciphertext")?;
-    let (client, delivery) = (global.client()?, out.open_private()?);
+    let (client, output) = (global.client()?, out.open_private()?);
     let body = wire::Decapsulate { ciphertext, version, recipient: None, accept_compromised };
-    deliver(delivery, global, &client.decapsulate(&key, &body).await?.value)
+    deliver(output, global, &client.decapsulate(&key, &body).await?.value)
 }
 
 pub(crate) async fn derive(derive: Derive, global: &GlobalOptions) -> Result<(), CliError> {
     let Derive { maker: SecretOptions { key, version, out }, context, bits } = derive;
-    let (client, delivery) = (global.client()?, out.open_private()?);
+    let (client, output) = (global.client()?, out.open_private()?);
     let body =
         wire::Derive { context: context.into_bytes().into(), bits, version, recipient: None };
     let response = client.derive(&key, &body).await?.value;
     let rest = with_key_version([], &response.key, response.version);
-    delivery.deliver_secret(global, ("derived key", response.derived.as_ref()), &response, rest)
+    output.deliver_secret(global, ("derived key", response.derived.as_ref()), &response, rest)
 }
 
 pub(crate) async fn data_key_pair(
@@ -146,13 +153,13 @@ pub(crate) async fn data_key_pair(
 }
 
 fn deliver(
-    delivery: BinaryOutput,
+    output: BinaryOutput,
     global: &GlobalOptions,
     response: &SharedSecret,
 ) -> Result<(), CliError> {
     warn_if_compromised(response.compromised, &response.key);
     let rest = with_key_version([], &response.key, response.version);
-    delivery.deliver_secret(
+    output.deliver_secret(
         global,
         ("shared secret", response.shared_secret.as_ref()),
         response,

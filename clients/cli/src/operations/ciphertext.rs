@@ -39,14 +39,14 @@ pub struct DataKey {
 pub(crate) async fn data_key(data_key: DataKey, global: &GlobalOptions) -> Result<(), CliError> {
     let DataKey { key, bits, aad, wrapped_only } = data_key;
     let request = DataKeyRequest { bits, aad: aad.into_bytes().into(), wrapped_only };
-    let made = global.client()?.data_key(&key, &request).await?;
-    global.show(&made, |made| {
-        let plaintext = made.plaintext.as_ref();
+    let output = global.client()?.data_key(&key, &request).await?;
+    global.show(&output, |output| {
+        let plaintext = output.plaintext.as_ref();
         let plaintext = plaintext.map(|key| ("plaintext", key.to_base64().to_string()));
         let others = [
-            ("ciphertext", made.ciphertext.to_string()),
-            ("key", made.key.clone()),
-            ("version", made.version.to_string()),
+            ("ciphertext", output.ciphertext.to_string()),
+            ("key", output.key.clone()),
+            ("version", output.version.to_string()),
         ];
         facts(plaintext.into_iter().chain(others))
     })
@@ -81,13 +81,13 @@ async fn reencrypt_and_print(
     global: &GlobalOptions,
 ) -> Result<(), CliError> {
     let client = global.client()?;
-    let mut made = Vec::with_capacity(lines.len());
+    let mut output = Vec::with_capacity(lines.len());
     let mut failed = Vec::new();
     let overhead = 2 * reencrypt.aad_length();
     for batch in batches(lines, |(_, ciphertext)| ciphertext.0.len() * 4 / 3 + overhead) {
         for ((line, _), result) in batch.iter().zip(reencrypt.send(&client, key, batch).await?) {
             match result {
-                Ok(ciphertext) => made.push(ciphertext),
+                Ok(ciphertext) => output.push(ciphertext),
                 Err(problem) => failed.push((*line, problem)),
             }
         }
@@ -95,10 +95,15 @@ async fn reencrypt_and_print(
     if let Some(problem) = summarize_failures(failed) {
         return Err(Error::from(problem).into());
     }
-    warn_if_compromised(made.iter().any(|made| made.compromised), key);
+    warn_if_compromised(output.iter().any(|output| output.compromised), key);
     // Output a list even for one line, so that scripts always see the same shape.
-    global.show(&ReencryptOutput { results: made }, |made| {
-        made.results.iter().map(|made| made.ciphertext.to_string()).collect::<Vec<_>>().join("\n")
+    global.show(&ReencryptOutput { results: output }, |output| {
+        output
+            .results
+            .iter()
+            .map(|output| output.ciphertext.to_string())
+            .collect::<Vec<_>>()
+            .join("\n")
     })
 }
 
@@ -107,16 +112,17 @@ fn read(list: &Path) -> Result<Vec<(usize, Bytes64)>, CliError> {
     let path = source::resolve_path(list);
     let bytes = files::read(path).map_err(CliError::unreadable)?;
     if bytes.starts_with(stream::MAGIC) {
-        let why = "files written by `strongroom encrypt` are rewritten in place: name the file instead \
+        let reason = "files written by `strongroom encrypt` are rewritten in place: name the file instead \
              of piping it";
-        return Err(CliError::in_file(path, why));
+        return Err(CliError::in_file(path, reason));
     }
-    let text = files::text(bytes).map_err(|why| CliError::unreadable(why.with_path(path)))?;
+    let text = files::text(bytes).map_err(|reason| CliError::unreadable(reason.with_path(path)))?;
     let parse = |(line, entry): (usize, &str)| {
         let tip =
             if entry.starts_with(['{', '[']) { "\ntip: JSON lines need --pointer" } else { "" };
-        let wrong = |why| CliError::local(format_args!("{}:{line}: {why}{tip}", path.display()));
-        Bytes64::parse(entry).map(|ciphertext| (line, ciphertext)).map_err(wrong)
+        let line_error =
+            |reason| CliError::local(format_args!("{}:{line}: {reason}{tip}", path.display()));
+        Bytes64::parse(entry).map(|ciphertext| (line, ciphertext)).map_err(line_error)
     };
     let lines = files::entries(&text).map(parse).collect::<Result<Vec<_>, _>>()?;
     if lines.is_empty() {
@@ -168,10 +174,12 @@ fn summarize_failures(failed: Vec<(usize, Problem)>) -> Option<Problem> {
     let more = failed.len().saturating_sub(MAX_LISTED_LINES);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
     let (_, first) = failed.into_iter().next()?;
-    let why = first.detail.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+    let reason = first.detail.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
     Some(
-        first
-            .detail(format!("nothing is printed, because of line {}{more}{why}", lines.join(", "))),
+        first.detail(format!(
+            "nothing is printed, because of line {}{more}{reason}",
+            lines.join(", ")
+        )),
     )
 }
 

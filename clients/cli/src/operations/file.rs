@@ -78,13 +78,13 @@ pub(crate) async fn encrypt(encrypt: Encrypt, global: &GlobalOptions) -> Result<
         return Err(CliError::local("ciphertext cannot go to a terminal: name a file with --out"));
     }
     let request = DataKeyRequest { bits: 256, aad: aad.into_bytes().into(), wrapped_only: false };
-    let made = global.client()?.data_key(&key, &request).await?;
+    let created = global.client()?.data_key(&key, &request).await?;
     let plaintext =
-        made.plaintext.ok_or_else(|| CliError::local("the response contains no data key"))?;
+        created.plaintext.ok_or_else(|| CliError::local("the response contains no data key"))?;
     let data_key = SecretBytes::from_zeroizing(plaintext.into_zeroizing());
-    let wrapped = made.ciphertext.0;
+    let wrapped = created.ciphertext.0;
     transfer(target, bar, move |target, bar| {
-        stream::encrypt(&data_key, &wrapped, &mut source, target, |done| bar.set_position(done))
+        stream::encrypt(&data_key, &wrapped, &mut source, target, |result| bar.set_position(result))
             .map(drop)
             .map_err(CliError::local)
     })
@@ -117,7 +117,7 @@ pub(crate) async fn decrypt(decrypt: Decrypt, global: &GlobalOptions) -> Result<
         let Some(header) = header else {
             return plaintext.expose(|bytes| target.write_all(bytes)).map_err(CliError::local);
         };
-        stream::decrypt(&header, &plaintext, &mut source, target, |done| bar.set_position(done))
+        stream::decrypt(&header, &plaintext, &mut source, target, |result| bar.set_position(result))
             .map(drop)
             .map_err(CliError::local)
     })
@@ -204,7 +204,7 @@ impl FileOptions {
         } else {
             fs::metadata(&self.input)
         };
-        if source.is_ok_and(|source| target.destroys(&source)) {
+        if source.is_ok_and(|source| target.overwrites_input(&source)) {
             let out = self.out.display();
             return Err(CliError::local(format_args!(
                 "{out} is also the input, and cannot be replaced safely: specify another --out"

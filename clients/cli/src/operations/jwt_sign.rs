@@ -66,9 +66,9 @@ impl Sign {
         };
         let signed = client.sign_with(&key, &item.with_version(Some(version))).await?;
         let token = format!("{input}.{}", signed.signature);
-        let answer =
+        let response =
             json!({"token": token, "kid": kid, "alg": alg, "key": key, "version": version});
-        global.show(&answer, |_| token)
+        global.show(&response, |_| token)
     }
 }
 
@@ -78,9 +78,11 @@ fn read_claims(path: &Path) -> Result<Claims, CliError> {
             "name a file with the claims as a JSON object, or pipe them in",
         ));
     }
-    let text = files::text(user_file::read(path)?).map_err(|why| source::read_error(path, why))?;
-    serde_json::from_str(&text)
-        .map_err(|why| source::read_error(path, format!("the claims must be a JSON object: {why}")))
+    let text =
+        files::text(user_file::read(path)?).map_err(|reason| source::read_error(path, reason))?;
+    serde_json::from_str(&text).map_err(|reason| {
+        source::read_error(path, format!("the claims must be a JSON object: {reason}"))
+    })
 }
 
 /// Adds `iat` and `exp`, and rejects registered claims of a type that verifiers reject (RFC 7519, 4.1).

@@ -19,12 +19,12 @@ pub struct Random {
 }
 
 pub(crate) async fn run(random: Random, global: &GlobalOptions) -> Result<(), CliError> {
-    let answer = global.client()?.random(random.bytes).await?;
+    let response = global.client()?.random(random.bytes).await?;
     if random.raw {
-        return answer.random.expose(write);
+        return response.random.expose(write);
     }
     if random.hex && !matches!(global.format, Format::Json | Format::Yaml) {
-        return print(&answer.random.expose(|bytes| hex::encode(bytes)));
+        return print(&response.random.expose(|bytes| hex::encode(bytes)));
     }
-    global.show(&answer, |answer| answer.random.to_base64().to_string())
+    global.show(&response, |response| response.random.to_base64().to_string())
 }

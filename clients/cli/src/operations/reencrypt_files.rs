@@ -36,9 +36,9 @@ use crate::{CliError, GlobalOptions};
 
 /// Returns whether `path` is a directory or an encrypted file. Never reads from a pipe.
 pub(crate) fn is_rewritable(path: &Path) -> bool {
-    fs::metadata(path).is_ok_and(|about| {
-        about.is_dir()
-            || (about.is_file() && walk::open(path).is_ok_and(|(_, is_envelope)| is_envelope))
+    fs::metadata(path).is_ok_and(|metadata| {
+        metadata.is_dir()
+            || (metadata.is_file() && walk::open(path).is_ok_and(|(_, is_envelope)| is_envelope))
     })
 }
 
@@ -50,9 +50,9 @@ pub(crate) async fn run(mut options: Reencrypt, global: &GlobalOptions) -> Resul
     let mut interrupt = signal(SignalKind::interrupt()).map_err(CliError::local)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(CliError::local)?;
     let interrupted = Arc::new(AtomicBool::new(false));
-    let seen = interrupted.clone();
+    let stop_flag = interrupted.clone();
     let mut work =
-        tokio::task::spawn_blocking(move || run_job(&options, &cluster, &seen, spinner()));
+        tokio::task::spawn_blocking(move || run_job(&options, &cluster, &stop_flag, spinner()));
     let ended = loop {
         tokio::select! {
             ended = &mut work => break ended,
@@ -83,8 +83,8 @@ fn check(options: &Reencrypt) -> Result<(), CliError> {
         if path.as_os_str() == STDIO_PATH {
             return Err(CliError::local("stdin cannot be rewritten: specify files or directories"));
         }
-        let about = fs::metadata(path).map_err(|error| CliError::in_file(path, error))?;
-        if !about.is_dir() && !about.is_file() {
+        let metadata = fs::metadata(path).map_err(|error| CliError::in_file(path, error))?;
+        if !metadata.is_dir() && !metadata.is_file() {
             return Err(CliError::in_file(path, "it is neither a file nor a directory"));
         }
     }
@@ -99,7 +99,7 @@ fn run_job(
     interrupted: &AtomicBool,
     bar: ProgressBar,
 ) -> Result<(ReencryptReport, Result<(), CliError>), CliError> {
-    let mut campaign = ReencryptJob {
+    let mut job = ReencryptJob {
         options,
         cluster,
         interrupted,
@@ -108,20 +108,20 @@ fn run_job(
             options.key.as_deref(),
             options.to_key.as_deref(),
         )?,
-        waiting: Vec::new(),
+        queue: Vec::new(),
         pointer_matched: None,
         fatal_error: None,
         report: ReencryptReport::new(options.dry_run),
         bar,
     };
     for path in &options.paths {
-        campaign.walk(path);
+        job.walk(path);
     }
-    campaign.rewrite_waiting();
-    campaign.bar.finish_and_clear();
-    campaign.report.complete = !campaign.is_stopped();
-    let outcome = campaign.outcome();
-    Ok((campaign.report, outcome))
+    job.rewrite_waiting();
+    job.bar.finish_and_clear();
+    job.report.complete = !job.is_stopped();
+    let outcome = job.outcome();
+    Ok((job.report, outcome))
 }
 
 /// Creates a spinner, drawn on stderr if that is a terminal. It shows no total, because that would

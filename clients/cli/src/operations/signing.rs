@@ -135,18 +135,18 @@ struct WithMacInput<'a, T> {
 }
 
 pub(crate) async fn sign(sign: Sign, global: &GlobalOptions) -> Result<(), CliError> {
-    let Sign { signed, version, out } = sign;
-    let (client, delivery) = (global.client()?, out.open_public()?);
-    let item = signed.item(&client).await?.with_version(version);
-    let response = client.sign_with(&signed.key, &item).await?;
-    let bytes = if signed.encoding == Some(Encoding::Jws) {
+    let Sign { signed: options, version, out } = sign;
+    let (client, output) = (global.client()?, out.open_public()?);
+    let item = options.item(&client).await?.with_version(version);
+    let response = client.sign_with(&options.key, &item).await?;
+    let bytes = if options.encoding == Some(Encoding::Jws) {
         response.signature.clone().into_bytes()
     } else {
         Bytes64::parse(&response.signature).map_err(CliError::local)?.0
     };
     let fields =
         [("signature", response.signature.clone()), ("scheme", response.scheme.to_string())];
-    delivery.deliver(
+    output.deliver(
         global,
         &bytes,
         &response,
@@ -155,24 +155,24 @@ pub(crate) async fn sign(sign: Sign, global: &GlobalOptions) -> Result<(), CliEr
 }
 
 pub(crate) async fn verify(verify: Verify, global: &GlobalOptions) -> Result<(), CliError> {
-    let Verify { signed, signature, signature_file, tried } = verify;
-    let signature = match second_input(&signed.input, signature_file.as_deref())? {
-        Some(file) if signed.encoding == Some(Encoding::Jws) => {
+    let Verify { signed: options, signature, signature_file, tried: versions } = verify;
+    let signature = match second_input(&options.input, signature_file.as_deref())? {
+        Some(file) if options.encoding == Some(Encoding::Jws) => {
             user_file::text_value(file, "signature")?
         }
         Some(file) => user_file::bytes(file, "signature")?.to_string(),
         None => signature.unwrap_or_default(),
     };
     if signature.len() > SIGNATURE_TEXT_MAX {
-        let why = format_args!(
+        let reason = format_args!(
             "no signature has more than {} KiB: is it the message?",
             SIGNATURE_TEXT_MAX / 4 * 3 / 1024
         );
-        return Err(CliError::local(why));
+        return Err(CliError::local(reason));
     }
     let client = global.client()?;
-    let wire::Sign { message, digest, scheme, encoding, context } = signed.item(&client).await?;
-    let VersionOptions { version, accept_compromised } = tried;
+    let wire::Sign { message, digest, scheme, encoding, context } = options.item(&client).await?;
+    let VersionOptions { version, accept_compromised } = versions;
     let item = wire::Verify {
         message,
         digest,
@@ -183,23 +183,23 @@ pub(crate) async fn verify(verify: Verify, global: &GlobalOptions) -> Result<(),
         version,
         accept_compromised,
     };
-    report_verification(global, "signature", &client.verify(&signed.key, &item).await?, None)
+    report_verification(global, "signature", &client.verify(&options.key, &item).await?, None)
 }
 
 pub(crate) async fn mac(mac: Mac, global: &GlobalOptions) -> Result<(), CliError> {
     let Mac { key, version, input, out } = mac;
-    let (client, delivery) = (global.client()?, out.open_public()?);
-    let (message, of) = mac_input(&input)?;
+    let (client, output) = (global.client()?, out.open_public()?);
+    let (message, input_kind) = mac_input(&input)?;
     let response = client.mac(&key, &MakeMac { message, version }).await?;
     let fields = with_key_version(
-        [("mac", response.mac.to_string()), ("of", of.to_owned())],
+        [("mac", response.mac.to_string()), ("of", input_kind.to_owned())],
         &response.key,
         response.version,
     );
-    delivery.deliver(
+    output.deliver(
         global,
         &response.mac.0,
-        &WithMacInput { answer: &response, of: Some(of) },
+        &WithMacInput { answer: &response, of: Some(input_kind) },
         facts(fields),
     )
 }
@@ -217,22 +217,22 @@ pub(crate) async fn verify_mac(verify: VerifyMac, global: &GlobalOptions) -> Res
         None => mac.unwrap_or_default(),
     };
     let client = global.client()?;
-    let (message, of) = mac_input(&input)?;
+    let (message, input_kind) = mac_input(&input)?;
     let item = wire::VerifyMac { message, mac, version, accept_compromised };
-    report_verification(global, "MAC", &client.verify_mac(&key, &item).await?, Some(of))
+    report_verification(global, "MAC", &client.verify_mac(&key, &item).await?, Some(input_kind))
 }
 
 pub(crate) async fn hash(
     Hash { algorithm, input }: Hash,
     global: &GlobalOptions,
 ) -> Result<(), CliError> {
-    let answer = match input.read()? {
+    let response = match input.read()? {
         Message::Whole(message) => {
             global.client()?.hash(&HashRequest { message, algorithm: Some(algorithm) }).await?
         }
         Message::Large(large) => wire::Digest { digest: large.digest(algorithm)? },
     };
-    global.show(&answer, |answer| hex::encode(&answer.digest))
+    global.show(&response, |response| hex::encode(&response.digest))
 }
 
 impl SignatureOptions {
@@ -327,22 +327,22 @@ fn second_input<'a>(
 
 fn report_verification(
     global: &GlobalOptions,
-    what: &str,
-    answer: &Verified,
-    of: Option<&'static str>,
+    kind: &str,
+    response: &Verified,
+    input_kind: Option<&'static str>,
 ) -> Result<(), CliError> {
-    global.show(&WithMacInput { answer, of }, |_| {
+    global.show(&WithMacInput { answer: response, of: input_kind }, |_| {
         let fields = [
-            ("valid", answer.valid.to_string()),
-            ("key", answer.key.clone()),
-            ("version", or_dash(answer.version)),
+            ("valid", response.valid.to_string()),
+            ("key", response.key.clone()),
+            ("version", or_dash(response.version)),
         ];
-        facts(fields.into_iter().chain(of.map(|of| ("of", of.to_owned()))))
+        facts(fields.into_iter().chain(input_kind.map(|input_kind| ("of", input_kind.to_owned()))))
     })?;
-    if !answer.valid {
-        return Err(CliError::Rejected(format!("the {what} is not valid")));
+    if !response.valid {
+        return Err(CliError::Rejected(format!("the {kind} is not valid")));
     }
-    warn_if_compromised(answer.compromised, &answer.key);
+    warn_if_compromised(response.compromised, &response.key);
     Ok(())
 }
 
@@ -351,15 +351,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_scheme_without_a_digest_is_refused_with_a_way_out() {
+    fn scheme_without_prehash_is_rejected_with_a_tip() {
         assert_eq!(hash_of(Scheme::EcdsaSha384).unwrap(), HashAlgorithm::Sha384);
         for (scheme, fields) in [
             (Scheme::Ed25519, "64 KiB\ntip: with `--scheme ed25519ph`"),
             (Scheme::MlDsa, "sha512sum"),
             (Scheme::AesKwp, "not a signature scheme"),
         ] {
-            let refused = hash_of(scheme).unwrap_err().to_string();
-            assert!(refused.contains(fields), "{refused}");
+            let error = hash_of(scheme).unwrap_err().to_string();
+            assert!(error.contains(fields), "{error}");
         }
     }
 }

@@ -64,10 +64,11 @@ pub(crate) async fn wrap(wrap: Wrap, global: &GlobalOptions) -> Result<(), CliEr
         let InputMaterial { bytes, format } = written.read(&input)?;
         (body.key_material, body.format) = (Some(bytes), form.or(format));
     }
-    let (client, delivery) = (global.client()?, out.open_public()?);
-    let made = client.wrap_key(&key, &body).await?;
-    let fields = with_key_version([("wrapped", made.wrapped.to_string())], &made.key, made.version);
-    delivery.deliver(global, &made.wrapped.0, &made, facts(fields))
+    let (client, output) = (global.client()?, out.open_public()?);
+    let created = client.wrap_key(&key, &body).await?;
+    let fields =
+        with_key_version([("wrapped", created.wrapped.to_string())], &created.key, created.version);
+    output.deliver(global, &created.wrapped.0, &created, facts(fields))
 }
 
 pub(crate) async fn unwrap(unwrap: Unwrap, global: &GlobalOptions) -> Result<(), CliError> {
@@ -75,11 +76,11 @@ pub(crate) async fn unwrap(unwrap: Unwrap, global: &GlobalOptions) -> Result<(),
     let wrapped = user_file::bytes(&input, "wrapped")?;
     let body =
         wire::Unwrap { wrapped, scheme, version, accept_compromised, ..wire::Unwrap::default() };
-    let (client, delivery) = (global.client()?, out.open_private()?);
+    let (client, output) = (global.client()?, out.open_private()?);
     let opened = client.unwrap_key(&key, &body).await?.value;
     warn_if_compromised(opened.compromised, &opened.key);
     let rest = with_key_version([], &opened.key, opened.version);
-    delivery.deliver_secret(global, ("key material", opened.key_material.as_ref()), &opened, rest)
+    output.deliver_secret(global, ("key material", opened.key_material.as_ref()), &opened, rest)
 }
 
 fn wraps(scheme: Scheme) -> bool {

@@ -21,19 +21,19 @@ pub(super) async fn warnings(client: &Client) -> Vec<String> {
         Err(_) => return Vec::new(),
     };
     // Query only what the caller's roles permit, because each denial would create an audit record.
-    let may = |right| match &bindings {
+    let is_permitted = |right| match &bindings {
         Some(bindings) => bindings.iter().any(|binding| permits(binding, right)),
         None => right == Right::ListTokens,
     };
     let page = Page { page_size: Some(wire::PAGE_SIZE_MAX), ..Page::default() };
     let admin = Some(TokenRole::Admin);
     let (settings, tokens, admins, issuers, policies, namespaces) = tokio::join!(
-        query_if(may(Right::ShowSettings), client.settings()),
-        query_if(may(Right::ListTokens), client.tokens(&page)),
-        query_if(may(Right::ListBindings), client.bindings(&Place::Cluster, None, admin)),
-        query_if(may(Right::ListIssuers), client.issuers()),
-        query_if(may(Right::ListPolicies), client.policies(&Place::Cluster)),
-        query_if(may(Right::ListNamespaces), client.namespaces()),
+        query_if(is_permitted(Right::ShowSettings), client.settings()),
+        query_if(is_permitted(Right::ListTokens), client.tokens(&page)),
+        query_if(is_permitted(Right::ListBindings), client.bindings(&Place::Cluster, None, admin)),
+        query_if(is_permitted(Right::ListIssuers), client.issuers()),
+        query_if(is_permitted(Right::ListPolicies), client.policies(&Place::Cluster)),
+        query_if(is_permitted(Right::ListNamespaces), client.namespaces()),
     );
 
     let mut lines = Vec::new();
@@ -44,7 +44,7 @@ pub(super) async fn warnings(client: &Client) -> Vec<String> {
                 .to_owned(),
         );
     }
-    lines.extend(token::about(&tokens.tokens, Time::now()));
+    lines.extend(token::risk_warnings(&tokens.tokens, Time::now()));
     let inherited = admins.iter().filter(|binding| binding.inherited).count();
     if inherited > 0 {
         lines.push(format!(
@@ -70,13 +70,12 @@ fn permits(binding: &Binding, right: Right) -> bool {
     binding.scope == "cluster" && matches!(binding.role, Word::Known(role) if role.has(right))
 }
 
-async fn query_if<T: Default>(may: bool, question: impl Future<Output = Result<T, Error>>) -> T {
-    if !may {
+async fn query_if<T: Default>(
+    is_permitted: bool,
+    query: impl Future<Output = Result<T, Error>>,
+) -> T {
+    if !is_permitted {
         return T::default();
     }
-    tokio::time::timeout(QUERY_TIMEOUT, question)
-        .await
-        .ok()
-        .and_then(Result::ok)
-        .unwrap_or_default()
+    tokio::time::timeout(QUERY_TIMEOUT, query).await.ok().and_then(Result::ok).unwrap_or_default()
 }

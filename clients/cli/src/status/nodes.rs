@@ -25,15 +25,15 @@ pub(super) struct NodeHealth {
 }
 
 pub(super) async fn query_each(client: &Client) -> Result<Vec<NodeHealth>, CliError> {
-    let asked: Vec<_> = (0..client.addresses().len())
+    let queried: Vec<_> = (0..client.addresses().len())
         .map(|index| {
             let node = client.pinned(index).with_deadline(REQUEST_TIMEOUT);
             tokio::spawn(async move { node.health().await })
         })
         .collect();
     let mut nodes = Vec::new();
-    for (address, answer) in client.addresses().iter().zip(asked) {
-        let (health, failure) = match answer.await.map_err(CliError::local)? {
+    for (address, response) in client.addresses().iter().zip(queried) {
+        let (health, failure) = match response.await.map_err(CliError::local)? {
             Ok(health) => (Some(health), None),
             Err(failure) => (None, Some(failure)),
         };
@@ -45,17 +45,17 @@ pub(super) async fn query_each(client: &Client) -> Result<Vec<NodeHealth>, CliEr
 
 /// Queries the cluster members that were not reached through the `--addr` list.
 pub(super) async fn query_others(
-    asked: &[NodeHealth],
+    queried: &[NodeHealth],
     cluster: &ClusterStatus,
     global: &GlobalOptions,
 ) -> Result<Vec<NodeHealth>, CliError> {
-    let ids: Vec<_> = asked.iter().filter_map(|node| node.health.as_ref()?.node_id).collect();
+    let ids: Vec<_> = queried.iter().filter_map(|node| node.health.as_ref()?.node_id).collect();
     let addresses: Vec<String> = cluster
         .nodes
         .iter()
         .filter(|node| !ids.contains(&node.id))
         .map(|node| format!("https://{}", node.address.trim_start_matches("https://")))
-        .filter(|address| asked.iter().all(|node| node.address != *address))
+        .filter(|address| queried.iter().all(|node| node.address != *address))
         .collect();
     if addresses.is_empty() {
         return Ok(Vec::new());
@@ -71,9 +71,9 @@ pub(super) fn best_node(nodes: &[NodeHealth]) -> Option<usize> {
         (_, Some(_)) => 1,
         (_, None) => 2,
     };
-    let answering =
+    let responsive =
         nodes.iter().enumerate().filter_map(|(at, node)| Some((rank(node.health.as_ref()?), at)));
-    answering.min().map(|(_, at)| at)
+    responsive.min().map(|(_, at)| at)
 }
 
 /// Builds the error to report when no node responds.
@@ -122,8 +122,8 @@ mod tests {
 
     use super::*;
 
-    fn node(answers: Option<(Role, Option<wire::NodeId>)>) -> NodeHealth {
-        let health = answers.map(|(role, leader)| Health {
+    fn node(state: Option<(Role, Option<wire::NodeId>)>) -> NodeHealth {
+        let health = state.map(|(role, leader)| Health {
             node_id: Some(1),
             phase: Phase::Serving,
             role: Some(role),
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn the_node_that_knows_most_is_asked_first() {
+    fn best_node_prefers_the_leader() {
         let (silent, lost) = (|| node(None), || node(Some((Role::Follower, None))));
         let follower = || node(Some((Role::Follower, Some(3))));
         let leader = || node(Some((Role::Leader, Some(3))));

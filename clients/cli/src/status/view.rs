@@ -38,7 +38,7 @@ impl StatusView {
     }
 
     /// Reports the unreachable voters if the cluster has no leader.
-    pub(super) fn loss(&self) -> Option<QuorumReport> {
+    pub(super) fn quorum_report(&self) -> Option<QuorumReport> {
         match self {
             Self::Stale(cluster, _) if cluster.leader.is_none() => {
                 Some(QuorumReport::from_status(cluster))
@@ -80,19 +80,19 @@ mod tests {
     use crate::testing::cluster;
 
     #[test]
-    fn a_cluster_passes_that_serves_and_survives_a_loss() {
-        let seen = Box::new(cluster());
-        assert!(StatusView::Current(seen.clone()).check().is_ok());
-        assert_eq!(StatusView::Stale(seen.clone(), None).check().unwrap_err().code(), 2);
+    fn check_requires_a_leader_and_fault_tolerance() {
+        let status = Box::new(cluster());
+        assert!(StatusView::Current(status.clone()).check().is_ok());
+        assert_eq!(StatusView::Stale(status.clone(), None).check().unwrap_err().code(), 2);
         let silent = || Error::Unreachable { tried: Vec::new(), maybe_done: false };
-        let mut led = seen.clone();
-        led.leader = Some(led.nodes[0].id);
-        assert_eq!(StatusView::Stale(led, Some(silent())).check().unwrap_err().code(), 3);
-        let mut fragile = seen;
+        let mut with_leader = status.clone();
+        with_leader.leader = Some(with_leader.nodes[0].id);
+        assert_eq!(StatusView::Stale(with_leader, Some(silent())).check().unwrap_err().code(), 3);
+        let mut fragile = status;
         fragile.survives.nodes = 0;
         assert_eq!(StatusView::Current(fragile).check().unwrap_err().code(), 2);
-        let refused = Error::from(Problem::new(Code::Forbidden));
-        assert_eq!(StatusView::Unavailable(refused).check().unwrap_err().code(), 2);
+        let error = Error::from(Problem::new(Code::Forbidden));
+        assert_eq!(StatusView::Unavailable(error).check().unwrap_err().code(), 2);
         assert_eq!(StatusView::Unavailable(silent()).check().unwrap_err().code(), 3);
     }
 }

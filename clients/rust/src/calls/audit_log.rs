@@ -83,8 +83,8 @@ impl Client {
 
     async fn bytes(&self, request: Request) -> Result<Vec<u8>, Error> {
         let (mut download, mut bytes) = (self.download(request).await?, Vec::new());
-        while let Some(piece) = download.next().await? {
-            bytes.extend_from_slice(&piece);
+        while let Some(chunk) = download.next().await? {
+            bytes.extend_from_slice(&chunk);
         }
         Ok(bytes)
     }

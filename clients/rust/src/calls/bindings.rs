@@ -10,20 +10,20 @@ impl Client {
     /// Grants a role to a principal or group.
     pub async fn create_binding(
         &self,
-        place: &Place,
+        scope: &Place,
         body: &CreateBinding,
     ) -> Result<Binding, Error> {
-        self.value(self.post_request(path(place)?, body)).await
+        self.value(self.post_request(path(scope)?, body)).await
     }
 
     /// Lists all role bindings in a scope, optionally filtered by subject or role.
     pub fn bindings(
         &self,
-        place: &Place,
+        scope: &Place,
         subject: Option<&str>,
         role: Option<TokenRole>,
     ) -> Call<'_, Vec<Binding>> {
-        let mut request = match path(place) {
+        let mut request = match path(scope) {
             Ok(path) => Request::get(path),
             Err(error) => return Box::pin(std::future::ready(Err(error))),
         };
@@ -37,14 +37,14 @@ impl Client {
     }
 
     /// Deletes a role binding.
-    pub async fn delete_binding(&self, place: &Place, id: &str) -> Result<(), Error> {
-        self.delete(&format!("{}/{}", path(place)?, encode(id))).await
+    pub async fn delete_binding(&self, scope: &Place, id: &str) -> Result<(), Error> {
+        self.delete(&format!("{}/{}", path(scope)?, encode(id))).await
     }
 }
 
-fn path(place: &Place) -> Result<String, Error> {
-    match place {
-        Place::Cluster | Place::Namespace => Ok(place.path("/bindings")),
+fn path(scope: &Place) -> Result<String, Error> {
+    match scope {
+        Place::Cluster | Place::Namespace => Ok(scope.path("/bindings")),
         Place::Key(_) => Err(Error::Local("a key has no bindings: give it a policy".to_owned())),
     }
 }

@@ -14,24 +14,24 @@ use crate::{Client, Error, Repeat, Request};
 impl Client {
     /// Creates or replaces a policy. An `invalid_policy` problem gives the source positions in
     /// `errors`.
-    pub fn put_policy(&self, place: &Place, id: &str, body: &PutPolicy) -> Call<'_, Policy> {
-        self.value(self.put_request(self.policy_path(place, id), body))
+    pub fn put_policy(&self, scope: &Place, id: &str, body: &PutPolicy) -> Call<'_, Policy> {
+        self.value(self.put_request(self.policy_path(scope, id), body))
     }
 
     /// Returns a policy, including its Cedar text.
-    pub fn policy(&self, place: &Place, id: &str) -> Call<'_, Policy> {
-        self.value(Ok(Request::get(self.policy_path(place, id))))
+    pub fn policy(&self, scope: &Place, id: &str) -> Call<'_, Policy> {
+        self.value(Ok(Request::get(self.policy_path(scope, id))))
     }
 
     /// Lists all policies in a scope.
-    pub fn policies(&self, place: &Place) -> Call<'_, Vec<Policy>> {
-        let request = Request::get(place.path("/policies"));
+    pub fn policies(&self, scope: &Place) -> Call<'_, Vec<Policy>> {
+        let request = Request::get(scope.path("/policies"));
         self.all_pages(request, |page: Policies| (page.policies, page.next_page_token))
     }
 
     /// Deletes a policy.
-    pub async fn delete_policy(&self, place: &Place, id: &str) -> Result<(), Error> {
-        self.delete(&self.policy_path(place, id)).await
+    pub async fn delete_policy(&self, scope: &Place, id: &str) -> Result<(), Error> {
+        self.delete(&self.policy_path(scope, id)).await
     }
 
     /// Returns whether the caller may either store `body` as this policy or delete it. Uses dry
@@ -39,17 +39,17 @@ impl Client {
     /// real call.
     pub async fn may_change_policy(
         &self,
-        place: &Place,
+        scope: &Place,
         id: &str,
         body: &PutPolicy,
     ) -> Result<bool, Error> {
         let dry = |method| {
-            Request::new(method, self.policy_path(place, id), Repeat::Freely).query("dry_run", true)
+            Request::new(method, self.policy_path(scope, id), Repeat::Freely).query("dry_run", true)
         };
         for request in [dry(Method::PUT).json(body)?, dry(Method::DELETE)] {
             match self.value::<IgnoredAny>(Ok(request)).await {
                 Err(error) if error.code() == Some(Code::Forbidden) => {}
-                answer => return answer.map(|_| true),
+                response => return response.map(|_| true),
             }
         }
         Ok(false)
@@ -62,10 +62,10 @@ impl Client {
 
     /// Re-evaluates recorded calls under a proposed change to the cluster's or the namespace's
     /// policies.
-    pub fn test_policies(&self, place: &Place, body: &TestPolicy) -> Call<'_, PolicyTest> {
-        self.value(match place {
+    pub fn test_policies(&self, scope: &Place, body: &TestPolicy) -> Call<'_, PolicyTest> {
+        self.value(match scope {
             Place::Cluster | Place::Namespace => {
-                Request::usage(self.policy_path(place, "test")).json(body)
+                Request::usage(self.policy_path(scope, "test")).json(body)
             }
             Place::Key(_) => Err(Error::Local(
                 "only policies of the cluster and of a namespace can be tested".to_owned(),
@@ -83,13 +83,13 @@ impl Client {
         self.value(Request::usage("/v1/who-can").json(body))
     }
 
-    fn policy_path(&self, place: &Place, id: &str) -> String {
+    fn policy_path(&self, scope: &Place, id: &str) -> String {
         // A policy named `schema` needs the long path, because `/v1/policies/schema` returns the
         // Cedar schema.
-        if *place == Place::Namespace && id == "schema" {
+        if *scope == Place::Namespace && id == "schema" {
             let namespace = encode(self.namespace_name().unwrap_or("default"));
             return format!("/v1/namespaces/{namespace}/policies/schema");
         }
-        place.path(&format!("/policies/{}", encode(id)))
+        scope.path(&format!("/policies/{}", encode(id)))
     }
 }

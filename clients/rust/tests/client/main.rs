@@ -37,7 +37,7 @@ enum MockReply {
     GoAway(u8),
     HangUp,
     Hang,
-    Nonsense,
+    InvalidJson,
 }
 
 #[derive(Clone, Debug)]
@@ -53,7 +53,7 @@ struct RecordedRequest {
 struct MockNode {
     address: String,
     ca: String,
-    seen: Arc<Mutex<Vec<RecordedRequest>>>,
+    requests: Arc<Mutex<Vec<RecordedRequest>>>,
     task: JoinHandle<()>,
 }
 
@@ -69,22 +69,22 @@ impl MockNode {
     }
 
     async fn verifying(script: &[MockReply], clients: Arc<dyn ClientCertVerifier>) -> Self {
-        let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
-        let key = rustls_pki_types::PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
+        let certified = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
+        let key = rustls_pki_types::PrivatePkcs8KeyDer::from(certified.signing_key.serialize_der());
         let mut config = rustls::ServerConfig::builder_with_provider(Arc::new(
             rustls::crypto::aws_lc_rs::default_provider(),
         ))
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_client_cert_verifier(clients)
-        .with_single_cert(vec![made.cert.der().clone()], key.into())
+        .with_single_cert(vec![certified.cert.der().clone()], key.into())
         .unwrap();
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         let acceptor = TlsAcceptor::from(Arc::new(config));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let seen = Arc::new(Mutex::new(Vec::new()));
-        let (script, record) = (script.to_vec(), seen.clone());
+        let recorded = Arc::new(Mutex::new(Vec::new()));
+        let (script, record) = (script.to_vec(), recorded.clone());
         let task = tokio::spawn(async move {
             for connection in 0.. {
                 let (tcp, _) = listener.accept().await.unwrap();
@@ -95,7 +95,7 @@ impl MockNode {
                         return go_away::serve(tls, last_stream).await;
                     }
                     let service = service_fn(move |request| {
-                        answer(script.clone(), record.clone(), connection, request)
+                        handle_request(script.clone(), record.clone(), connection, request)
                     });
                     let builder =
                         hyper_util::server::conn::auto::Builder::new(TokioExecutor::new());
@@ -103,15 +103,15 @@ impl MockNode {
                 });
             }
         });
-        Self { address, ca: made.cert.pem(), seen, task }
+        Self { address, ca: certified.cert.pem(), requests: recorded, task }
     }
 
-    fn seen(&self) -> Vec<RecordedRequest> {
-        self.seen.lock().unwrap().clone()
+    fn requests(&self) -> Vec<RecordedRequest> {
+        self.requests.lock().unwrap().clone()
     }
 }
 
-async fn answer(
+async fn handle_request(
     script: Vec<MockReply>,
     record: Arc<Mutex<Vec<RecordedRequest>>>,
     connection: usize,
@@ -131,8 +131,8 @@ async fn answer(
         });
         record.len() - 1
     };
-    let does = script[nth.min(script.len() - 1)];
-    if let MockReply::Proxy(status) = does {
+    let reply = script[nth.min(script.len() - 1)];
+    if let MockReply::Proxy(status) = reply {
         let response = http::Response::builder().status(status);
         return response.body(Full::new("<html>".into())).map_err(std::io::Error::other);
     }
@@ -143,7 +143,7 @@ async fn answer(
     let json = |status: u16, body: String| {
         response.status(status).body(Full::new(Bytes::from(body))).map_err(std::io::Error::other)
     };
-    match does {
+    match reply {
         MockReply::Proxy(_) => unreachable!("answered above"),
         MockReply::Health => json(
             503,
@@ -155,11 +155,11 @@ async fn answer(
             json(code.status(), serde_json::to_string(&Problem::new(code)).unwrap())
         }
         MockReply::AuthThrottled => {
-            let mut refusal =
+            let mut throttled =
                 json(429, serde_json::to_string(&Problem::new(Code::RateLimited)).unwrap())?;
-            refusal.headers_mut().insert("www-authenticate", "Bearer".parse().unwrap());
-            refusal.headers_mut().insert("retry-after", u64::MAX.into());
-            Ok(refusal)
+            throttled.headers_mut().insert("www-authenticate", "Bearer".parse().unwrap());
+            throttled.headers_mut().insert("retry-after", u64::MAX.into());
+            Ok(throttled)
         }
         MockReply::Keys => json(200, r#"{"keys":[]}"#.to_owned()),
         MockReply::Session => {
@@ -167,7 +167,7 @@ async fn answer(
             let rest = r#""id":"s","principal":"p","groups":[]"#;
             json(200, format!(r#"{{"token":"s{nth}","expires_at":"{end}",{rest}}}"#))
         }
-        MockReply::Nonsense => json(200, "<html>".to_owned()),
+        MockReply::InvalidJson => json(200, "<html>".to_owned()),
         MockReply::HangUp | MockReply::GoAway(_) => Err(std::io::Error::other("hangs up")),
         MockReply::Hang => {
             std::future::pending::<Infallible>().await;
@@ -196,35 +196,36 @@ fn client(nodes: &[&MockNode], before: &[String]) -> Client {
 
 #[tokio::test]
 async fn it_finds_the_live_node_and_stays_with_it() {
-    let (sick, well) = (
+    let (leaderless, healthy) = (
         MockNode::start(&[MockReply::Problem(Code::NoLeader)]).await,
         MockNode::start(&[MockReply::Keys]).await,
     );
-    let client = client(&[&sick, &well], &[unused_address().await]);
+    let client = client(&[&leaderless, &healthy], &[unused_address().await]);
     let started = Instant::now();
     for _ in 0..3 {
-        let answered = client.call::<wire::Keys>(Request::get("/v1/keys")).await.unwrap();
-        assert_eq!(answered.head.node.as_deref(), Some("7"));
-        assert_eq!(answered.head.index, Some(42));
-        assert_eq!(answered.head.etag.as_deref(), Some("\"9\""));
-        assert!(!answered.head.replayed);
+        let response = client.call::<wire::Keys>(Request::get("/v1/keys")).await.unwrap();
+        assert_eq!(response.head.node.as_deref(), Some("7"));
+        assert_eq!(response.head.index, Some(42));
+        assert_eq!(response.head.etag.as_deref(), Some("\"9\""));
+        assert!(!response.head.replayed);
     }
     assert!(started.elapsed() < Duration::from_secs(1), "{:?}", started.elapsed());
-    assert_eq!((sick.seen().len(), well.seen().len()), (1, 3));
-    assert_eq!(well.seen()[0].headers["authorization"], "Bearer t0ken");
+    assert_eq!((leaderless.requests().len(), healthy.requests().len()), (1, 3));
+    assert_eq!(healthy.requests()[0].headers["authorization"], "Bearer t0ken");
 }
 
 /// A listener that never accepts simulates a stopped process: the kernel still completes the TCP
 /// handshake.
 #[tokio::test]
-async fn a_node_that_is_stopped_costs_little_time_and_nothing_else() {
+async fn stopped_node_causes_a_quick_failover() {
     let stopped = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let well = MockNode::start(&[MockReply::Keys]).await;
-    let client = Client::builder([stopped.local_addr().unwrap().to_string(), well.address.clone()])
-        .ca_pem(well.ca.as_str())
-        .connect_timeout(Duration::from_millis(200))
-        .build()
-        .unwrap();
+    let healthy = MockNode::start(&[MockReply::Keys]).await;
+    let client =
+        Client::builder([stopped.local_addr().unwrap().to_string(), healthy.address.clone()])
+            .ca_pem(healthy.ca.as_str())
+            .connect_timeout(Duration::from_millis(200))
+            .build()
+            .unwrap();
     let started = Instant::now();
     // This request is not retryable, so it fails over only if the client knows that nothing was
     // sent.
@@ -238,7 +239,7 @@ async fn timeout_does_not_hide_an_earlier_error() {
     let node = MockNode::start(&[MockReply::Problem(Code::NoLeader), MockReply::Hang]).await;
     let client = client(&[&node], &[]).with_deadline(Duration::from_millis(700));
     assert_eq!(client.key("a").await.unwrap_err().code(), Some(Code::NoLeader));
-    assert!(node.seen().len() > 1);
+    assert!(node.requests().len() > 1);
 }
 
 /// Behind a load balancer, only a new connection can reach a different node.
@@ -258,7 +259,7 @@ async fn retry_after_node_failure_uses_a_new_connection() {
     for _ in 0..3 {
         client.call::<wire::Keys>(Request::get("/v1/keys")).await.unwrap();
     }
-    let connections: Vec<_> = node.seen().iter().map(|seen| seen.connection).collect();
+    let connections: Vec<_> = node.requests().iter().map(|recorded| recorded.connection).collect();
     assert_eq!(connections, [0, 0, 0, 1, 2, 3, 3]);
 }
 
@@ -275,12 +276,12 @@ async fn retries_reuse_the_idempotency_key() {
     let body = CreateKey { name: "a".to_owned(), ..CreateKey::default() };
     let error = client(&[&node], &[]).create_key(&body).await.unwrap_err();
     assert_eq!(error.code(), Some(Code::AlreadyExists));
-    let seen = node.seen();
-    assert_eq!(seen.len(), 5);
-    for request in &seen {
-        assert_eq!(request.headers["idempotency-key"], seen[0].headers["idempotency-key"]);
+    let recorded = node.requests();
+    assert_eq!(recorded.len(), 5);
+    for request in &recorded {
+        assert_eq!(request.headers["idempotency-key"], recorded[0].headers["idempotency-key"]);
         assert_eq!((&request.method, &*request.path), (&Method::POST, "/v1/keys"));
-        assert_eq!(request.body, seen[0].body);
+        assert_eq!(request.body, recorded[0].body);
     }
 }
 
@@ -317,12 +318,12 @@ async fn proxy_error_leaves_the_outcome_unknown() {
 
         let node = MockNode::start(&[MockReply::Proxy(status), MockReply::Keys]).await;
         let read: Result<serde_json::Value, _> =
-            brief(&node).call(Request::get("/v1/keys")).await.map(|answer| answer.value);
+            brief(&node).call(Request::get("/v1/keys")).await.map(|response| response.value);
         assert!(read.is_ok(), "{status}: a read is repeated: {read:?}");
 
         let node = MockNode::start(&[MockReply::Proxy(status), MockReply::Keys]).await;
         assert!(brief(&node).snapshot().await.is_err());
-        assert_eq!(node.seen().len(), 1, "{status}: a snapshot would be made twice");
+        assert_eq!(node.requests().len(), 1, "{status}: a snapshot would be made twice");
     }
 }
 
@@ -333,25 +334,25 @@ async fn non_retryable_request_is_sent_once() {
     let request = Request::new(Method::POST, "/v1/keys", Repeat::Never);
     let error = client.send(request).await.unwrap_err();
     assert!(matches!(error, Error::Unreachable { maybe_done: true, .. }), "{error}");
-    assert_eq!(node.seen().len(), 1);
+    assert_eq!(node.requests().len(), 1);
 }
 
 #[tokio::test]
-async fn a_pinned_client_asks_once_and_only_there() {
-    let (sick, well) = (
+async fn pinned_client_makes_one_attempt_on_one_node() {
+    let (leaderless, healthy) = (
         MockNode::start(&[MockReply::Problem(Code::NoLeader)]).await,
         MockNode::start(&[MockReply::Health]).await,
     );
-    let client = client(&[&sick, &well], &[]);
+    let client = client(&[&leaderless, &healthy], &[]);
     let response = client.pinned(0).send(Request::get("/v1/keys")).await.unwrap();
     assert_eq!(response.status, StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(response.problem().unwrap().code, Code::NoLeader);
-    assert_eq!((sick.seen().len(), well.seen().len()), (1, 0));
+    assert_eq!((leaderless.requests().len(), healthy.requests().len()), (1, 0));
     let health = client.pinned(1).health().await.unwrap();
     assert_eq!(health.phase, wire::Phase::Recovering);
     let with_id = client.pinned(1).with_header("X-Request-Id", "abc").unwrap();
     with_id.health().await.unwrap();
-    assert_eq!(well.seen()[1].headers["x-request-id"], "abc");
+    assert_eq!(healthy.requests()[1].headers["x-request-id"], "abc");
 }
 
 #[tokio::test]
@@ -384,7 +385,7 @@ async fn trust_connection_and_protocol_errors_are_distinct() {
         assert_eq!(tried.len(), 1, "the error must include the connection failure");
     }
 
-    let odd = MockNode::start(&[MockReply::Nonsense]).await;
+    let odd = MockNode::start(&[MockReply::InvalidJson]).await;
     let error = client(&[&odd], &[]).key("a").await.unwrap_err();
     assert!(matches!(error, Error::Protocol { .. }), "{error}");
 }
@@ -397,22 +398,22 @@ async fn rate_limit_is_retried_but_auth_throttling_is_not() {
     );
     let error = client(&[&one, &two], &[]).key("a").await.unwrap_err();
     assert_eq!(error.code(), Some(Code::RateLimited));
-    assert_eq!((one.seen().len(), two.seen().len()), (1, 1));
+    assert_eq!((one.requests().len(), two.requests().len()), (1, 1));
 
     let busy = MockNode::start(&[MockReply::Problem(Code::RateLimited), MockReply::Keys]).await;
     client(&[&busy], &[]).call::<wire::Keys>(Request::get("/v1/keys")).await.unwrap();
 }
 
 #[tokio::test]
-async fn a_login_shows_no_token_and_spends_a_secret_once() {
+async fn machine_login_sends_no_token_and_is_not_retried() {
     let node =
         MockNode::start(&[MockReply::HangUp, MockReply::Problem(Code::Unauthenticated)]).await;
     let login = r#"{"method": "machine", "secret": "srm.1.x"}"#;
     let error = client(&[&node], &[]).login(&serde_json::from_str(login).unwrap()).await;
     assert!(!error.unwrap_err().is_definite());
-    let [seen] = &node.seen()[..] else { panic!("the login must be sent exactly once") };
-    assert!(!seen.headers.contains_key("idempotency-key"));
-    assert!(!seen.headers.contains_key("authorization"));
+    let [recorded] = &node.requests()[..] else { panic!("the login must be sent exactly once") };
+    assert!(!recorded.headers.contains_key("idempotency-key"));
+    assert!(!recorded.headers.contains_key("authorization"));
 }
 
 #[tokio::test]
@@ -424,8 +425,8 @@ async fn a_client_keeps_to_its_namespace_and_its_token() {
     shop.policy(&client::Place::Namespace, "schema").await.unwrap_err();
     shop.policy_schema().await.unwrap_err();
     shop.download(Request::get("/v1/audit/tail")).await.unwrap_err();
-    let seen = node.seen();
-    let paths: Vec<_> = seen.iter().map(|seen| seen.path.as_str()).collect();
+    let recorded = node.requests();
+    let paths: Vec<_> = recorded.iter().map(|recorded| recorded.path.as_str()).collect();
     let expected = [
         "/v1/namespaces/shop/keys/k/policies/p",
         "/v1/cluster/policies/p",
@@ -434,5 +435,5 @@ async fn a_client_keeps_to_its_namespace_and_its_token() {
         "/v1/namespaces/shop/audit/tail",
     ];
     assert_eq!(paths, expected);
-    assert_eq!(seen[0].headers["authorization"], "Bearer other");
+    assert_eq!(recorded[0].headers["authorization"], "Bearer other");
 }

@@ -42,5 +42,5 @@ async fn only_the_proxy_sees_its_password() {
     assert!(error.contains("through the proxy") && error.contains("authorization"), "{error}");
     let web = web.with_proxy(|url| Ok(Some(proxy(url, Some("Basic YTpi")))));
     assert_eq!(web.get(&url).await.unwrap().status, 200);
-    assert!(!provider.seen()[0].headers.contains_key("proxy-authorization"));
+    assert!(!provider.requests()[0].headers.contains_key("proxy-authorization"));
 }

@@ -17,17 +17,17 @@ async fn read(client: &Client) -> Result<Value, Error> {
     client.send(Request::get("/v1/keys")).await?.json()
 }
 
-fn patient_client(node: &MockNode) -> Client {
+fn default_client(node: &MockNode) -> Client {
     Client::builder([&node.address]).ca_pem(node.ca.clone()).token("unused").build().unwrap()
 }
 
 /// The bearer token of each request, or the JWT of a login.
 fn credentials(node: &MockNode) -> Vec<String> {
-    let credential = |seen: &RecordedRequest| match seen.headers.get("authorization") {
+    let credential = |recorded: &RecordedRequest| match recorded.headers.get("authorization") {
         Some(bearer) => bearer.to_str().unwrap().replace("Bearer ", ""),
-        None => serde_json::from_slice::<wire::Login>(&seen.body).unwrap().jwt.unwrap(),
+        None => serde_json::from_slice::<wire::Login>(&recorded.body).unwrap().jwt.unwrap(),
     };
-    node.seen().iter().map(credential).collect()
+    node.requests().iter().map(credential).collect()
 }
 
 #[tokio::test]
@@ -57,7 +57,7 @@ async fn a_renewed_certificate_is_used_once_its_key_is_there() {
     assert_eq!(accepted().await, [true, false]);
     fs::remove_file(&key).unwrap();
     assert_eq!(accepted().await, [true, false]);
-    assert!(nodes[0].seen().iter().all(|seen| seen.connection == 0));
+    assert!(nodes[0].requests().iter().all(|recorded| recorded.connection == 0));
     fs::write(&key, new.signing_key.serialize_pem()).unwrap();
     assert_eq!(accepted().await, [false, true]);
 }
@@ -88,7 +88,7 @@ async fn an_ended_session_is_replaced_once_per_call() {
         let node = MockNode::start(&[Session, Keys, end, Session, Keys, end, Session, end]).await;
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(&file, "old").unwrap();
-        let client = patient_client(&node).with_login_file(login(), file.path()).unwrap();
+        let client = default_client(&node).with_login_file(login(), file.path()).unwrap();
         read(&client).await.unwrap();
         fs::write(&file, "renewed").unwrap();
         client.in_namespace("shop").download(Request::get("/v1/keys")).await.unwrap();
@@ -117,7 +117,7 @@ async fn concurrent_calls_share_a_login_and_one_renews_early() {
 #[tokio::test]
 async fn change_with_unknown_outcome_is_not_retried_in_a_new_session() {
     let node = MockNode::start(&[MockReply::Session, MockReply::HangUp, REJECTS]).await;
-    let client = patient_client(&node).with_login(login());
+    let client = default_client(&node).with_login(login());
     let error = client.create_key(&CreateKey::default()).await.unwrap_err();
     assert_eq!(error.code(), Some(Code::OutcomeUnknown));
     assert_eq!(credentials(&node), ["jwt", "s0", "s0"]);

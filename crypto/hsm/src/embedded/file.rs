@@ -23,8 +23,8 @@ pub(super) struct TokenFile {
 /// Re-encrypts the token file under a new PIN. The change is atomic, so one of the two PINs always
 /// works.
 pub fn change_pin(path: PathBuf, from: &SecretString, to: &SecretString) -> Result<(), OpenError> {
-    let none = |_: &mut TokenContents| Err("there is no token file yet");
-    let (file, contents) = TokenFile::open(path, from, none)?;
+    let reject_missing = |_: &mut TokenContents| Err("there is no token file yet");
+    let (file, contents) = TokenFile::open(path, from, reject_missing)?;
     let file = TokenFile { key: FileKey::new(to)?, ..file };
     file.write(&contents).map_err(|error| unusable(&error))
 }
@@ -37,11 +37,11 @@ pub fn check_pin(path: &Path, pin: &SecretString) -> Result<(), OpenError> {
 
 impl TokenFile {
     /// Opens the token file. If it does not exist, creates it with contents initialized by
-    /// `complete`.
+    /// `initialize`.
     pub(super) fn open<E: Display>(
         path: PathBuf,
         pin: &SecretString,
-        complete: impl FnOnce(&mut TokenContents) -> Result<(), E>,
+        initialize: impl FnOnce(&mut TokenContents) -> Result<(), E>,
     ) -> Result<(Self, TokenContents), OpenError> {
         let lock = lock(&path)?;
         match std::fs::read(&path) {
@@ -51,7 +51,7 @@ impl TokenFile {
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let mut contents = TokenContents::default();
-                complete(&mut contents).map_err(|error| unusable(&error))?;
+                initialize(&mut contents).map_err(|error| unusable(&error))?;
                 let file = Self { path, lock, key: FileKey::new(pin)? };
                 file.write(&contents).map_err(|error| unusable(&error))?;
                 Ok((file, contents))
@@ -91,15 +91,15 @@ impl TokenFile {
 /// Takes an exclusive lock, because two processes sharing a token file would overwrite each other's
 /// keys.
 fn lock(path: &Path) -> Result<File, OpenError> {
-    let beside = with_suffix(path, ".lock");
+    let lock_path = with_suffix(path, ".lock");
     let file = OpenOptions::new()
         .read(true)
         .write(true)
         .create(true)
         .truncate(false)
         .mode(0o600)
-        .open(&beside)
-        .map_err(|error| unusable(&format!("{}: {error}", beside.display())))?;
+        .open(&lock_path)
+        .map_err(|error| unusable(&format!("{}: {error}", lock_path.display())))?;
     file.try_lock().map_err(|_| {
         unusable(&format!("another process has the token file {} open", path.display()))
     })?;
@@ -107,7 +107,7 @@ fn lock(path: &Path) -> Result<File, OpenError> {
 }
 
 fn unusable(error: &dyn Display) -> OpenError {
-    OpenError::Unusable { what: error.to_string() }
+    OpenError::Unusable { reason: error.to_string() }
 }
 
 fn with_suffix(path: &Path, suffix: &str) -> PathBuf {

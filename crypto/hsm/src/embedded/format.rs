@@ -29,10 +29,10 @@ const VERIFIER_LEN: usize = 16;
 const NONCE_LEN: usize = 12;
 const TAG_LEN: usize = 16;
 const DIGEST_LEN: usize = 32;
-const SALT_AT: usize = 8 + 12;
-const VERIFIER_AT: usize = SALT_AT + SALT_LEN;
-const NONCE_AT: usize = VERIFIER_AT + VERIFIER_LEN;
-const SEALED_AT: usize = NONCE_AT + NONCE_LEN;
+const SALT_OFFSET: usize = 8 + 12;
+const VERIFIER_OFFSET: usize = SALT_OFFSET + SALT_LEN;
+const NONCE_OFFSET: usize = VERIFIER_OFFSET + VERIFIER_LEN;
+const CIPHERTEXT_OFFSET: usize = NONCE_OFFSET + NONCE_LEN;
 
 /// The Argon2id cost. It takes 60 to 100 ms in a release build, paid once at startup and by an
 /// attacker for every PIN guess.
@@ -42,7 +42,7 @@ const COST: Argon2Cost = Argon2Cost { memory_kib: 64 * 1024, passes: 2, lanes: 1
 /// parameters.
 pub(super) struct FileKey {
     /// The file header up to the nonce. It changes only when the PIN does.
-    head: Vec<u8>,
+    header: Vec<u8>,
     key: Zeroizing<[u8; 32]>,
 }
 
@@ -50,17 +50,17 @@ impl FileKey {
     /// Derives the key for a new token file, using a fresh salt.
     pub(super) fn new(pin: &SecretString) -> Result<Self, OpenError> {
         let unusable =
-            |error: &dyn std::fmt::Display| OpenError::Unusable { what: error.to_string() };
+            |error: &dyn std::fmt::Display| OpenError::Unusable { reason: error.to_string() };
         let mut salt = [0; SALT_LEN];
         crypto::random(&mut salt).map_err(|error| unusable(&error))?;
         let (key, verifier) = derive(pin, &salt, COST).map_err(|error| unusable(&error))?;
-        let mut head = MAGIC.to_vec();
+        let mut header = MAGIC.to_vec();
         for number in [COST.memory_kib, COST.passes, COST.lanes] {
-            head.extend_from_slice(&number.to_be_bytes());
+            header.extend_from_slice(&number.to_be_bytes());
         }
-        head.extend_from_slice(&salt);
-        head.extend_from_slice(&verifier);
-        Ok(Self { head, key })
+        header.extend_from_slice(&salt);
+        header.extend_from_slice(&verifier);
+        Ok(Self { header, key })
     }
 
     /// Encrypts `contents` and returns the bytes of the complete token file.
@@ -72,7 +72,7 @@ impl FileKey {
 
         let mut nonce = [0; NONCE_LEN];
         crypto::random(&mut nonce).map_err(io::Error::other)?;
-        let mut file = self.head.clone();
+        let mut file = self.header.clone();
         file.extend_from_slice(&nonce);
         let tag = Aes256Gcm::new((&*self.key).into())
             .encrypt_inout_detached((&nonce).into(), &file, plaintext.as_mut_slice().into())
@@ -99,14 +99,16 @@ pub(super) fn unseal(
     if cost.memory_kib > 1024 * 1024 || cost.passes > 64 || cost.lanes > 64 {
         return Err(damaged("its Argon2 cost is too high"));
     }
-    let salt = &body[SALT_AT..VERIFIER_AT];
+    let salt = &body[SALT_OFFSET..VERIFIER_OFFSET];
     let (key, verifier) = derive(pin, salt, cost).map_err(|error| damaged(&error.to_string()))?;
-    if !digest::equal(&verifier, &body[VERIFIER_AT..NONCE_AT]) {
+    if !digest::equal(&verifier, &body[VERIFIER_OFFSET..NONCE_OFFSET]) {
         return Err(OpenError::WrongPin);
     }
     let plaintext = decrypt(&key, body).ok_or_else(|| damaged("it was modified"))?;
     match postcard::take_from_bytes::<TokenContents>(&plaintext) {
-        Ok((contents, [])) => Ok((FileKey { head: body[..NONCE_AT].to_vec(), key }, contents)),
+        Ok((contents, [])) => {
+            Ok((FileKey { header: body[..NONCE_OFFSET].to_vec(), key }, contents))
+        }
         Ok(_) | Err(_) => Err(damaged("its contents are not valid for format 1")),
     }
 }
@@ -117,7 +119,7 @@ fn verify_checksum(bytes: &[u8]) -> Result<&[u8], &'static str> {
     if !bytes.starts_with(&MAGIC[..7]) {
         return Err("it is not a Strongroom token file");
     }
-    if bytes.len() < SEALED_AT + TAG_LEN + DIGEST_LEN {
+    if bytes.len() < CIPHERTEXT_OFFSET + TAG_LEN + DIGEST_LEN {
         return Err("it is too short");
     }
     let (body, sum) = bytes.split_at(bytes.len() - DIGEST_LEN);
@@ -131,15 +133,15 @@ fn verify_checksum(bytes: &[u8]) -> Result<&[u8], &'static str> {
 }
 
 fn decrypt(key: &[u8; 32], body: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
-    let (head, sealed) = body.split_at(SEALED_AT);
-    let nonce: [u8; NONCE_LEN] = head[NONCE_AT..].try_into().expect("twelve bytes");
+    let (header, sealed) = body.split_at(CIPHERTEXT_OFFSET);
+    let nonce: [u8; NONCE_LEN] = header[NONCE_OFFSET..].try_into().expect("twelve bytes");
     let (ciphertext, tag) = sealed.split_at(sealed.len() - TAG_LEN);
     let tag: [u8; TAG_LEN] = tag.try_into().expect("sixteen bytes");
     let mut plaintext = Zeroizing::new(ciphertext.to_vec());
     Aes256Gcm::new(key.into())
         .decrypt_inout_detached(
             (&nonce).into(),
-            head,
+            header,
             plaintext.as_mut_slice().into(),
             (&tag).into(),
         )

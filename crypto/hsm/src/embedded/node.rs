@@ -56,13 +56,13 @@ impl NodeKeyPairs {
 
     pub(super) fn unwrap_share(&self, share: &[u8]) -> Result<SecretBytes, HsmError> {
         share::parse(share).map_err(|error| HsmError::BadShare(error.to_string()))?;
-        let opened = self.enrolment.open(share);
-        opened.map_err(|_| {
+        let plaintext = self.enrolment.open(share);
+        plaintext.map_err(|_| {
             HsmError::BadShare("it is not for the enrolment key of this slot".to_owned())
         })
     }
 }
 
-fn failed(what: &str) -> Fault {
-    Fault::Permanent(HsmError::Device(format!("{what} failed")))
+fn failed(operation: &str) -> Fault {
+    Fault::Permanent(HsmError::Device(format!("{operation} failed")))
 }

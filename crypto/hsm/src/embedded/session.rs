@@ -51,7 +51,7 @@ impl Session for EmbeddedSession {
     }
 
     fn generate_kek(&mut self, kek: KekId, recipients: &[Vec<u8>]) -> Result<GeneratedKek, Fault> {
-        memory_kek::make_epoch(kek, &self.random(32)?, recipients)
+        memory_kek::generate_kek(kek, &self.random(32)?, recipients)
     }
 
     fn import_kek(
@@ -61,8 +61,8 @@ impl Session for EmbeddedSession {
         share: &[u8],
         canary: &[u8],
     ) -> Result<(), Fault> {
-        if let Ok(held) = self.kek(kek) {
-            return held.check(kek, canary);
+        if let Ok(existing) = self.kek(kek) {
+            return existing.check(kek, canary);
         }
         let key = self.node(name)?.unwrap_share(share)?;
         let accepted = MemoryKek::new(&key)?;

@@ -25,7 +25,7 @@ pub(super) struct TokenState {
 impl TokenState {
     /// Opens the token file, creating it if necessary.
     pub(super) fn open(path: PathBuf, pin: &SecretString) -> Result<Self, OpenError> {
-        let unusable = |what: String| OpenError::Unusable { what };
+        let unusable = |reason: String| OpenError::Unusable { reason };
         let (file, contents) =
             TokenFile::open(path, pin, |contents| crypto::random(&mut contents.serial))?;
         let mut state = Self { file, contents, nodes: HashMap::new(), keks: HashMap::new() };

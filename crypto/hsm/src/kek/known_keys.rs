@@ -46,12 +46,12 @@ impl KnownKeys {
     /// missing KEK or a device failure.
     pub(crate) fn diagnose(&self, session: &mut dyn Session, kek: KekId, fault: Fault) -> Fault {
         match fault {
-            Fault::DecryptFailed(what) => {
+            Fault::DecryptFailed(reason) => {
                 let canary = self.canary(kek);
                 match canary::verify_kek(session, kek, canary.as_deref()) {
                     Ok(true) => Fault::Permanent(HsmError::Integrity),
                     Ok(false) => Fault::Device(format!(
-                        "{what}, and the KEK's canary does not decrypt either"
+                        "{reason}, and the KEK's canary does not decrypt either"
                     )),
                     Err(fault) => fault,
                 }
@@ -61,11 +61,11 @@ impl KnownKeys {
                 Ok(Err(fault)) => fault,
                 Ok(Ok(false)) | Err(_) => Fault::Missing(error),
             },
-            clear @ (Fault::Session(_)
+            unambiguous @ (Fault::Session(_)
             | Fault::SessionLimit(_)
             | Fault::Login(_)
             | Fault::Device(_)
-            | Fault::Permanent(_)) => clear,
+            | Fault::Permanent(_)) => unambiguous,
         }
     }
 

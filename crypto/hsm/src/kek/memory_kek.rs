@@ -23,53 +23,53 @@ pub(crate) struct MemoryKek {
 
 impl MemoryKek {
     pub(crate) fn new(key: &SecretBytes) -> Result<Self, HsmError> {
-        let wrong = |_| HsmError::BadShare("the KEK must be 32 bytes long".to_owned());
+        let invalid_length = |_| HsmError::BadShare("the KEK must be 32 bytes long".to_owned());
         key.expose(|key| {
             Ok(Self {
-                cipher: Aes256Gcm::new_from_slice(key).map_err(wrong)?,
-                iv16_cipher: Aes256Gcm16::new_from_slice(key).map_err(wrong)?,
+                cipher: Aes256Gcm::new_from_slice(key).map_err(invalid_length)?,
+                iv16_cipher: Aes256Gcm16::new_from_slice(key).map_err(invalid_length)?,
             })
         })
     }
 
     pub(crate) fn seal(&self, key: &SecretBytes, aad: &[u8]) -> Result<GcmCiphertext, Fault> {
-        let broken = |what: String| Fault::Permanent(HsmError::Device(what));
+        let device_error = |reason: String| Fault::Permanent(HsmError::Device(reason));
         let mut iv = [0; IV_LEN];
-        crypto::random(&mut iv).map_err(|error| broken(error.to_string()))?;
+        crypto::random(&mut iv).map_err(|error| device_error(error.to_string()))?;
         let mut ciphertext = Vec::with_capacity(key.len() + TAG_LEN);
         key.expose(|key| ciphertext.extend_from_slice(key));
         let tag = self
             .cipher
             .encrypt_inout_detached((&iv).into(), aad, ciphertext.as_mut_slice().into())
-            .map_err(|_| broken("AES-GCM failed".to_owned()))?;
+            .map_err(|_| device_error("AES-GCM failed".to_owned()))?;
         ciphertext.extend_from_slice(&tag);
         Ok(GcmCiphertext { iv: iv.to_vec(), ciphertext })
     }
 
     pub(crate) fn open(&self, sealed: &GcmCiphertext, aad: &[u8]) -> Result<SecretBytes, Fault> {
-        let suspect = || Fault::DecryptFailed("AES-GCM authentication failed".to_owned());
-        let length = sealed.ciphertext.len().checked_sub(TAG_LEN).ok_or_else(suspect)?;
+        let decrypt_failed = || Fault::DecryptFailed("AES-GCM authentication failed".to_owned());
+        let length = sealed.ciphertext.len().checked_sub(TAG_LEN).ok_or_else(decrypt_failed)?;
         let (ciphertext, tag) = sealed.ciphertext.split_at(length);
         let tag: &[u8; TAG_LEN] = tag.try_into().expect("the slice has the length of a tag");
         SecretBytes::fill(length, |plaintext| {
             plaintext.copy_from_slice(ciphertext);
             let (buffer, tag) = (plaintext.into(), tag.into());
-            let opened = if let Ok(iv) = <&[u8; IV_LEN]>::try_from(&sealed.iv[..]) {
+            let decrypted = if let Ok(iv) = <&[u8; IV_LEN]>::try_from(&sealed.iv[..]) {
                 self.cipher.decrypt_inout_detached(iv.into(), aad, buffer, tag)
             } else if let Ok(iv) = <&[u8; 16]>::try_from(&sealed.iv[..]) {
                 self.iv16_cipher.decrypt_inout_detached(iv.into(), aad, buffer, tag)
             } else {
-                return Err(suspect());
+                return Err(decrypt_failed());
             };
-            opened.map_err(|_| suspect())
+            decrypted.map_err(|_| decrypt_failed())
         })
     }
 
     /// Verifies this KEK by decrypting its canary ciphertext.
     pub(crate) fn check(&self, kek: KekId, canary: &[u8]) -> Result<(), Fault> {
-        let opened = canary::parse(canary).map(|canary| self.open(&canary, &canary::aad(kek)));
-        match opened {
-            Some(Ok(opened)) if canary::matches_plaintext(&opened) => Ok(()),
+        let decrypted = canary::parse(canary).map(|canary| self.open(&canary, &canary::aad(kek)));
+        match decrypted {
+            Some(Ok(decrypted)) if canary::matches_plaintext(&decrypted) => Ok(()),
             _ => Err(Fault::Permanent(HsmError::BadShare(
                 "it does not decrypt the canary".to_owned(),
             ))),
@@ -79,7 +79,7 @@ impl MemoryKek {
 
 /// Wraps a new KEK to each recipient and creates its canary ciphertext. The plaintext KEK is not
 /// retained.
-pub(crate) fn make_epoch(
+pub(crate) fn generate_kek(
     kek: KekId,
     key: &SecretBytes,
     recipients: &[Vec<u8>],

@@ -37,7 +37,7 @@ pub(crate) enum LoginOutcome {
 #[must_use]
 pub(crate) struct LoginAttempt {
     file: PinHistoryFile,
-    tries: PinHistory,
+    history: PinHistory,
     fingerprint: PinFingerprint,
 }
 
@@ -47,36 +47,39 @@ impl LoginAttempt {
         directory: &Path,
         target: &LoginTarget<'_>,
         pin: &SecretString,
-        refused: RejectedPinPolicy,
+        retry_policy: RejectedPinPolicy,
     ) -> Result<Self, OpenError> {
-        let failed = |path: &Path, reason: &dyn std::fmt::Display| OpenError::Tries {
+        let failed = |path: &Path, reason: &dyn std::fmt::Display| OpenError::PinHistoryFile {
             path: path.to_owned(),
             reason: reason.to_string(),
         };
         let file = PinHistoryFile::lock(directory, target.label, target.serial)
             .map_err(|error| failed(directory, &error))?;
-        let mut tries = file.read().map_err(|error| failed(file.path(), &error))?;
-        let mark = fingerprint(pin, &tries.salt).map_err(|error| failed(file.path(), &error))?;
-        match refused {
-            RejectedPinPolicy::Withhold => {
-                tries.begin(mark, target.has_failed_logins).map_err(|why| match why {
-                    RetryBlocked::Refused => OpenError::WrongPin,
-                    RetryBlocked::Unanswered => OpenError::Unanswered,
+        let mut history = file.read().map_err(|error| failed(file.path(), &error))?;
+        let pin_fingerprint =
+            fingerprint(pin, &history.salt).map_err(|error| failed(file.path(), &error))?;
+        match retry_policy {
+            RejectedPinPolicy::NeverRetry => {
+                history.begin(pin_fingerprint, target.has_failed_logins).map_err(|cause| {
+                    match cause {
+                        RetryBlocked::Rejected => OpenError::WrongPin,
+                        RetryBlocked::Interrupted => OpenError::LoginInterrupted,
+                    }
                 })?;
             }
-            RejectedPinPolicy::PresentOnce => tries.begin_forced(mark),
+            RejectedPinPolicy::RetryOnce => history.begin_forced(pin_fingerprint),
         }
-        file.write(&tries).map_err(|error| failed(file.path(), &error))?;
-        Ok(Self { file, tries, fingerprint: mark })
+        file.write(&history).map_err(|error| failed(file.path(), &error))?;
+        Ok(Self { file, history, fingerprint: pin_fingerprint })
     }
 
-    pub(crate) fn end(mut self, verdict: LoginOutcome) {
-        match verdict {
-            LoginOutcome::Accepted => self.tries.accept(self.fingerprint),
-            LoginOutcome::Rejected => self.tries.refuse(self.fingerprint),
-            LoginOutcome::Inconclusive => self.tries.fail(self.fingerprint),
+    pub(crate) fn end(mut self, outcome: LoginOutcome) {
+        match outcome {
+            LoginOutcome::Accepted => self.history.accept(self.fingerprint),
+            LoginOutcome::Rejected => self.history.record_rejection(self.fingerprint),
+            LoginOutcome::Inconclusive => self.history.record_inconclusive(self.fingerprint),
         }
-        if let Err(error) = self.file.write(&self.tries) {
+        if let Err(error) = self.file.write(&self.history) {
             let path = self.file.path().display();
             tracing::warn!(%path, %error, "cannot record the outcome of the login attempt");
         }

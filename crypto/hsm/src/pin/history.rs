@@ -17,7 +17,7 @@ pub(super) type Salt = [u8; 16];
 /// 1 time in 4,096; `strongroom hsm retry-pin` overrides that.
 const PINS_MAX: usize = 16;
 /// How many login attempts with an unknown outcome a PIN gets before it is blocked.
-const UNANSWERED_MAX: u8 = 2;
+const MAX_INTERRUPTED_LOGINS: u8 = 2;
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub(super) struct PinHistory {
@@ -30,13 +30,13 @@ pub(super) struct PinHistory {
 
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Serialize)]
 struct PinRecord {
-    mark: PinFingerprint,
-    answer: PinOutcome,
+    fingerprint: PinFingerprint,
+    outcome: PinOutcome,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Serialize)]
 enum PinOutcome {
-    Refused,
+    Rejected,
     /// The process exited `times` times before it learned the outcome of the login.
     Unknown {
         times: u8,
@@ -49,8 +49,8 @@ enum PinOutcome {
 /// Why a PIN may not be tried again.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum RetryBlocked {
-    Refused,
-    Unanswered,
+    Rejected,
+    Interrupted,
 }
 
 impl PinHistory {
@@ -58,61 +58,64 @@ impl PinHistory {
         Self { salt, pins: Vec::new() }
     }
 
-    /// Records a login attempt, or fails if this PIN may not be retried. `failures` is the token's
+    /// Records a login attempt, or fails if this PIN may not be retried. `has_failed_logins` is the token's
     /// `CKF_USER_PIN_COUNT_LOW` flag, which reports a failed login since the last successful one.
     pub(super) fn begin(
         &mut self,
-        mark: PinFingerprint,
-        failures: bool,
+        fingerprint: PinFingerprint,
+        has_failed_logins: bool,
     ) -> Result<(), RetryBlocked> {
-        let (times, failures_before) = match self.answer(mark) {
-            None => (0, failures),
-            Some(PinOutcome::Refused) => return Err(RetryBlocked::Refused),
-            Some(PinOutcome::Unknown { failures_before: false, .. }) if failures => {
-                return Err(RetryBlocked::Refused);
+        let (times, failures_before) = match self.outcome(fingerprint) {
+            None => (0, has_failed_logins),
+            Some(PinOutcome::Rejected) => return Err(RetryBlocked::Rejected),
+            Some(PinOutcome::Unknown { failures_before: false, .. }) if has_failed_logins => {
+                return Err(RetryBlocked::Rejected);
             }
-            Some(PinOutcome::Unknown { times: UNANSWERED_MAX.., .. }) => {
-                return Err(RetryBlocked::Unanswered);
+            Some(PinOutcome::Unknown { times: MAX_INTERRUPTED_LOGINS.., .. }) => {
+                return Err(RetryBlocked::Interrupted);
             }
             Some(PinOutcome::Unknown { times, failures_before }) => (times, failures_before),
         };
-        self.record(mark, PinOutcome::Unknown { times: times + 1, failures_before });
+        self.record(fingerprint, PinOutcome::Unknown { times: times + 1, failures_before });
         Ok(())
     }
 
     /// Records a login attempt that an operator forced despite the PIN's history. If its outcome is
     /// lost, the operator must force it again.
-    pub(super) fn begin_forced(&mut self, mark: PinFingerprint) {
-        self.record(mark, PinOutcome::Unknown { times: UNANSWERED_MAX, failures_before: true });
+    pub(super) fn begin_forced(&mut self, fingerprint: PinFingerprint) {
+        self.record(
+            fingerprint,
+            PinOutcome::Unknown { times: MAX_INTERRUPTED_LOGINS, failures_before: true },
+        );
     }
 
-    pub(super) fn accept(&mut self, mark: PinFingerprint) {
-        self.pins.retain(|tried| tried.mark != mark);
+    pub(super) fn accept(&mut self, fingerprint: PinFingerprint) {
+        self.pins.retain(|entry| entry.fingerprint != fingerprint);
     }
 
-    pub(super) fn refuse(&mut self, mark: PinFingerprint) {
-        self.record(mark, PinOutcome::Refused);
+    pub(super) fn record_rejection(&mut self, fingerprint: PinFingerprint) {
+        self.record(fingerprint, PinOutcome::Rejected);
     }
 
     /// Records a login failure unrelated to the PIN, which does not count against the PIN. If the
     /// token did count a failed login, [`PinHistory::begin`] detects that.
-    pub(super) fn fail(&mut self, mark: PinFingerprint) {
-        if let Some(PinOutcome::Unknown { times, failures_before }) = self.answer(mark) {
+    pub(super) fn record_inconclusive(&mut self, fingerprint: PinFingerprint) {
+        if let Some(PinOutcome::Unknown { times, failures_before }) = self.outcome(fingerprint) {
             let times = times.saturating_sub(1);
-            self.record(mark, PinOutcome::Unknown { times, failures_before });
+            self.record(fingerprint, PinOutcome::Unknown { times, failures_before });
         }
     }
 
-    fn answer(&self, mark: PinFingerprint) -> Option<PinOutcome> {
-        self.pins.iter().find(|tried| tried.mark == mark).map(|tried| tried.answer)
+    fn outcome(&self, fingerprint: PinFingerprint) -> Option<PinOutcome> {
+        self.pins.iter().find(|entry| entry.fingerprint == fingerprint).map(|entry| entry.outcome)
     }
 
-    fn record(&mut self, mark: PinFingerprint, answer: PinOutcome) {
-        self.accept(mark);
+    fn record(&mut self, fingerprint: PinFingerprint, outcome: PinOutcome) {
+        self.accept(fingerprint);
         if self.pins.len() == PINS_MAX {
             self.pins.remove(0);
         }
-        self.pins.push(PinRecord { mark, answer });
+        self.pins.push(PinRecord { fingerprint, outcome });
     }
 }
 
@@ -125,63 +128,64 @@ mod tests {
 
     #[test]
     fn rejected_pin_is_retried_only_on_operator_request() {
-        let mut tries = PinHistory::new([0; 16]);
-        assert_eq!(tries.begin(PIN, false), Ok(()));
-        tries.refuse(PIN);
-        assert_eq!(tries.begin(PIN, false), Err(RetryBlocked::Refused));
-        assert_eq!(tries.begin(OTHER, true), Ok(()));
-        tries.accept(OTHER);
-        assert_eq!(tries.begin(PIN, false), Err(RetryBlocked::Refused), "the PIN stays blocked");
+        let mut history = PinHistory::new([0; 16]);
+        assert_eq!(history.begin(PIN, false), Ok(()));
+        history.record_rejection(PIN);
+        assert_eq!(history.begin(PIN, false), Err(RetryBlocked::Rejected));
+        assert_eq!(history.begin(OTHER, true), Ok(()));
+        history.accept(OTHER);
+        assert_eq!(history.begin(PIN, false), Err(RetryBlocked::Rejected), "the PIN stays blocked");
 
-        tries.begin_forced(PIN);
+        history.begin_forced(PIN);
         assert_eq!(
-            tries.begin(PIN, false),
-            Err(RetryBlocked::Unanswered),
+            history.begin(PIN, false),
+            Err(RetryBlocked::Interrupted),
             "an operator's request allows only one attempt"
         );
-        tries.begin_forced(PIN);
-        tries.accept(PIN);
-        assert_eq!(tries, PinHistory::new([0; 16]), "an accepted PIN leaves no record");
+        history.begin_forced(PIN);
+        history.accept(PIN);
+        assert_eq!(history, PinHistory::new([0; 16]), "an accepted PIN leaves no record");
     }
 
     #[test]
-    fn a_pin_without_an_answer_is_presented_once_more() {
-        let mut tries = PinHistory::new([0; 16]);
-        for times in [Ok(()), Ok(()), Err(RetryBlocked::Unanswered), Err(RetryBlocked::Unanswered)]
+    fn interrupted_login_is_retried_once() {
+        let mut history = PinHistory::new([0; 16]);
+        for times in
+            [Ok(()), Ok(()), Err(RetryBlocked::Interrupted), Err(RetryBlocked::Interrupted)]
         {
-            assert_eq!(tries.begin(PIN, false), times);
+            assert_eq!(history.begin(PIN, false), times);
         }
-        assert_eq!(tries.begin(OTHER, false), Ok(()));
+        assert_eq!(history.begin(OTHER, false), Ok(()));
     }
 
     #[test]
     fn new_failed_login_flag_counts_as_a_rejection() {
-        let mut tries = PinHistory::new([0; 16]);
-        tries.begin(PIN, false).unwrap();
-        assert_eq!(tries.begin(PIN, true), Err(RetryBlocked::Refused));
+        let mut history = PinHistory::new([0; 16]);
+        history.begin(PIN, false).unwrap();
+        assert_eq!(history.begin(PIN, true), Err(RetryBlocked::Rejected));
         // A failed login that predates the first attempt with this PIN does not count against it.
-        tries.begin(OTHER, true).unwrap();
-        assert_eq!(tries.begin(OTHER, true), Ok(()));
-        assert_eq!(tries.begin(OTHER, true), Err(RetryBlocked::Unanswered));
+        history.begin(OTHER, true).unwrap();
+        assert_eq!(history.begin(OTHER, true), Ok(()));
+        assert_eq!(history.begin(OTHER, true), Err(RetryBlocked::Interrupted));
     }
 
     #[test]
-    fn a_token_that_fails_gets_the_pin_until_it_counts_a_failure() {
-        let mut tries = PinHistory::new([0; 16]);
+    fn inconclusive_logins_are_retried_until_the_token_counts_a_failure() {
+        let mut history = PinHistory::new([0; 16]);
         for _ in 0..100 {
-            assert_eq!(tries.begin(PIN, false), Ok(()));
-            tries.fail(PIN);
+            assert_eq!(history.begin(PIN, false), Ok(()));
+            history.record_inconclusive(PIN);
         }
-        assert_eq!(tries.begin(PIN, true), Err(RetryBlocked::Refused));
+        assert_eq!(history.begin(PIN, true), Err(RetryBlocked::Rejected));
     }
 
     #[test]
-    fn the_latest_refusals_are_kept() {
-        let mut tries = PinHistory::new([0; 16]);
+    fn full_history_evicts_the_oldest_rejection() {
+        let mut history = PinHistory::new([0; 16]);
         for pin in 0..=PINS_MAX {
-            tries.refuse([0, u8::try_from(pin).unwrap()]);
+            history.record_rejection([0, u8::try_from(pin).unwrap()]);
         }
-        assert_eq!(tries.begin([0, 1], false), Err(RetryBlocked::Refused));
-        assert_eq!(tries.begin([0, 0], false), Ok(()));
+        assert_eq!(history.begin([0, 1], false), Err(RetryBlocked::Rejected));
+        assert_eq!(history.begin([0, 0], false), Ok(()));
     }
 }

@@ -18,8 +18,8 @@ use crypto::sha256;
 use super::history::{PinHistory, Salt};
 
 const MAGIC: &[u8; 8] = b"SRTRIES\x01";
-const SECTOR: usize = 512;
-const DIGEST_AT: usize = SECTOR - 32;
+const SECTOR_LEN: usize = 512;
+const DIGEST_OFFSET: usize = SECTOR_LEN - 32;
 
 pub(super) struct PinHistoryFile {
     file: File,
@@ -54,7 +54,7 @@ impl PinHistoryFile {
     }
 
     pub(super) fn read(&self) -> io::Result<PinHistory> {
-        let mut sector = [0; SECTOR];
+        let mut sector = [0; SECTOR_LEN];
         let length = self.file.read_at(&mut sector, 0)?;
         // An empty file means that no PIN was tried yet, even if a crash occurred after the file
         // was created.
@@ -68,8 +68,8 @@ impl PinHistoryFile {
     }
 
     /// Writes the PIN history and syncs it to disk.
-    pub(super) fn write(&self, tries: &PinHistory) -> io::Result<()> {
-        self.file.write_all_at(&sector(tries)?, 0)?;
+    pub(super) fn write(&self, history: &PinHistory) -> io::Result<()> {
+        self.file.write_all_at(&sector(history)?, 0)?;
         self.file.sync_data()
     }
 }
@@ -83,28 +83,29 @@ fn name(label: &str, serial: &str) -> String {
 
 /// If root created the file, transfers it to the directory's owner, so that the server can still
 /// use it.
-fn chown_to_directory_owner(directory: Option<&Path>, made: &File) -> io::Result<()> {
+fn chown_to_directory_owner(directory: Option<&Path>, created: &File) -> io::Result<()> {
     let Some(directory) = directory.filter(|it| !it.as_os_str().is_empty()) else { return Ok(()) };
-    let (owner, now) = (directory.metadata()?, made.metadata()?);
-    if now.uid() == 0 && owner.uid() != 0 {
-        fchown(made, Some(owner.uid()), Some(owner.gid()))?;
+    let (owner, current) = (directory.metadata()?, created.metadata()?);
+    if current.uid() == 0 && owner.uid() != 0 {
+        fchown(created, Some(owner.uid()), Some(owner.gid()))?;
     }
     Ok(())
 }
 
-fn sector(tries: &PinHistory) -> io::Result<[u8; SECTOR]> {
-    let mut sector = [0; SECTOR];
+fn sector(history: &PinHistory) -> io::Result<[u8; SECTOR_LEN]> {
+    let mut sector = [0; SECTOR_LEN];
     sector[..MAGIC.len()].copy_from_slice(MAGIC);
-    postcard::to_slice(tries, &mut sector[MAGIC.len()..DIGEST_AT]).map_err(io::Error::other)?;
-    let digest = sha256(&sector[..DIGEST_AT]);
-    sector[DIGEST_AT..].copy_from_slice(&digest);
+    postcard::to_slice(history, &mut sector[MAGIC.len()..DIGEST_OFFSET])
+        .map_err(io::Error::other)?;
+    let digest = sha256(&sector[..DIGEST_OFFSET]);
+    sector[DIGEST_OFFSET..].copy_from_slice(&digest);
     Ok(sector)
 }
 
-fn parse(sector: &[u8; SECTOR]) -> Option<PinHistory> {
-    let (body, digest) = sector.split_at(DIGEST_AT);
+fn parse(sector: &[u8; SECTOR_LEN]) -> Option<PinHistory> {
+    let (body, digest) = sector.split_at(DIGEST_OFFSET);
     let contents = body.strip_prefix(MAGIC).filter(|_| sha256(body) == digest)?;
-    postcard::take_from_bytes(contents).ok().map(|(tries, _)| tries)
+    postcard::take_from_bytes(contents).ok().map(|(history, _)| history)
 }
 
 #[cfg(test)]
@@ -116,23 +117,23 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let directory = folder.path().join("data");
         let lock = |serial| PinHistoryFile::lock(&directory, "kms", serial).unwrap();
-        let mut tries = lock("1").read().unwrap();
+        let mut history = lock("1").read().unwrap();
         for pin in 0..40 {
-            tries.refuse([0xff, pin]);
+            history.record_rejection([0xff, pin]);
         }
-        lock("1").write(&tries).unwrap();
-        assert_eq!(lock("1").read().unwrap(), tries);
-        assert_ne!(lock("2").read().unwrap(), tries);
+        lock("1").write(&history).unwrap();
+        assert_eq!(lock("1").read().unwrap(), history);
+        assert_ne!(lock("2").read().unwrap(), history);
 
         let path = lock("1").path().to_owned();
         let mut bytes = std::fs::read(&path).unwrap();
-        assert_eq!(bytes.len(), SECTOR);
+        assert_eq!(bytes.len(), SECTOR_LEN);
         bytes[20] ^= 1;
         std::fs::write(&path, &bytes).unwrap();
         assert!(lock("1").read().unwrap_err().to_string().contains("damaged"));
         std::fs::write(&path, &bytes[..100]).unwrap();
         assert!(lock("1").read().is_err());
-        std::fs::write(&path, [0; SECTOR]).unwrap();
+        std::fs::write(&path, [0; SECTOR_LEN]).unwrap();
         assert_ne!(lock("1").read().unwrap().salt, Salt::default(), "nothing was written yet");
     }
 }

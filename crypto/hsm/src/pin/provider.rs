@@ -14,39 +14,39 @@ pub(crate) struct PinProvider {
     history_dir: PathBuf,
     current: Option<SecretString>,
     /// The error with which the token rejected the current PIN, if it did.
-    refusal: Option<OpenError>,
-    refused: RejectedPinPolicy,
+    rejection: Option<OpenError>,
+    retry_policy: RejectedPinPolicy,
 }
 
 impl PinProvider {
     pub(crate) fn new(
         source: PinSource,
-        tries: PathBuf,
-        refused: RejectedPinPolicy,
+        history_dir: PathBuf,
+        retry_policy: RejectedPinPolicy,
     ) -> Result<Self, OpenError> {
         let current = match &source {
             PinSource::File(path) => Some(read(path)?),
             PinSource::Protected => None,
         };
-        Ok(Self { source, history_dir: tries, current, refusal: None, refused })
+        Ok(Self { source, history_dir, current, rejection: None, retry_policy })
     }
 
     /// Returns the PIN to log in with, or `None` if it is entered at the device. After a rejection,
     /// this fails until the PIN file changes or an operator allows a retry.
     pub(crate) fn next(&mut self) -> Result<Option<SecretString>, OpenError> {
-        let Some(refusal) = &self.refusal else { return Ok(self.current.clone()) };
+        let Some(rejection) = &self.rejection else { return Ok(self.current.clone()) };
         let fresh = match &self.source {
             PinSource::File(path) => read(path).ok(),
             PinSource::Protected => None,
         };
-        let is_other = fresh.as_ref().is_some_and(|fresh| !self.is_current(fresh));
-        if !is_other && self.refused == RejectedPinPolicy::Withhold {
-            return Err(refusal.clone());
+        let differs = fresh.as_ref().is_some_and(|fresh| !self.is_current(fresh));
+        if !differs && self.retry_policy == RejectedPinPolicy::NeverRetry {
+            return Err(rejection.clone());
         }
-        if is_other {
+        if differs {
             tracing::info!("the PIN file has changed since the last PIN was rejected");
         }
-        self.refusal = None;
+        self.rejection = None;
         self.current = fresh.or_else(|| self.current.take());
         Ok(self.current.clone())
     }
@@ -55,17 +55,17 @@ impl PinProvider {
         &self.history_dir
     }
 
-    pub(crate) fn refuse(&mut self, refusal: OpenError) {
-        self.refusal = Some(refusal);
+    pub(crate) fn record_rejection(&mut self, rejection: OpenError) {
+        self.rejection = Some(rejection);
     }
 
     /// Consumes an operator's one-time permission to retry a rejected PIN, if there is one.
     pub(crate) fn take_retry_policy(&mut self) -> RejectedPinPolicy {
-        std::mem::replace(&mut self.refused, RejectedPinPolicy::Withhold)
+        std::mem::replace(&mut self.retry_policy, RejectedPinPolicy::NeverRetry)
     }
 
-    pub(crate) fn set_retry_policy(&mut self, refused: RejectedPinPolicy) {
-        self.refused = refused;
+    pub(crate) fn set_retry_policy(&mut self, retry_policy: RejectedPinPolicy) {
+        self.retry_policy = retry_policy;
     }
 
     fn is_current(&self, pin: &SecretString) -> bool {

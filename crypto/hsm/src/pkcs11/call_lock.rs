@@ -40,8 +40,8 @@ impl CallLock {
     }
 
     /// Holds off new calls and waits until all others have returned. `None` if that takes longer
-    /// than `limit`, or if there is an exclusive owner already.
-    pub(super) fn exclusive(&self, limit: Duration) -> Option<ExclusiveGuard<'_>> {
+    /// than `timeout`, or if there is an exclusive owner already.
+    pub(super) fn exclusive(&self, timeout: Duration) -> Option<ExclusiveGuard<'_>> {
         let mut state = lock(&self.state);
         if state.exclusive {
             return None;
@@ -50,7 +50,7 @@ impl CallLock {
         let guard = ExclusiveGuard(self);
         let (state, _) = self
             .changed
-            .wait_timeout_while(state, limit, |state| state.calls > 0)
+            .wait_timeout_while(state, timeout, |state| state.calls > 0)
             .unwrap_or_else(PoisonError::into_inner);
         let all_returned = state.calls == 0;
         drop(state);

@@ -25,7 +25,7 @@ const TAG_BITS: u64 = 128;
 
 pub(super) fn seal(
     raw: &Raw,
-    ivs: IvSource,
+    iv_source: IvSource,
     key: ObjectHandle,
     plaintext: &[u8],
     aad: &[u8],
@@ -33,17 +33,17 @@ pub(super) fn seal(
     // Fail if the device handles IVs differently than when it was probed. The stored IV could
     // otherwise be wrong or reused.
     let unexpected = || Error::Pkcs11(RvError::MechanismParamInvalid, Function::Encrypt);
-    let mut iv = match ivs {
+    let mut iv = match iv_source {
         IvSource::Host | IvSource::Written => vec![0; IV_LEN],
         IvSource::Appended => vec![0; APPENDED_IV_LEN],
         IvSource::Omitted => Vec::new(),
         IvSource::Repeated => return Err(unexpected()),
     };
-    if ivs == IvSource::Host {
+    if iv_source == IvSource::Host {
         raw.generate_random_slice(&mut iv)?;
     }
     let given = iv.clone();
-    let mut ciphertext = if ivs == IvSource::Omitted {
+    let mut ciphertext = if iv_source == IvSource::Omitted {
         let parameters = GcmParamsWithoutIv::new(aad);
         let mechanism = VendorDefinedMechanism::new(MechanismType::AES_GCM, Some(&parameters));
         raw.encrypt(&Mechanism::VendorDefined(mechanism), key, plaintext)?
@@ -51,7 +51,7 @@ pub(super) fn seal(
         let mechanism = Mechanism::AesGcm(GcmParams::new(&mut iv, aad, tag_bits())?);
         raw.encrypt(&mechanism, key, plaintext)?
     };
-    match ivs {
+    match iv_source {
         IvSource::Host if iv != given => return Err(unexpected()),
         IvSource::Written if iv == given => return Err(unexpected()),
         IvSource::Appended | IvSource::Omitted => {

@@ -28,31 +28,31 @@ pub(super) struct DeviceKeks {
 }
 
 /// Generates a KEK, wraps it to the recipients and destroys it.
-pub(super) fn make_epoch(
+pub(super) fn generate_kek(
     objects: &TokenObjects,
-    ivs: IvSource,
+    iv_source: IvSource,
     kek: KekId,
     recipients: &[Vec<u8>],
 ) -> Result<GeneratedKek, Fault> {
     let raw = objects.raw();
-    can_seal(ivs)?;
+    check_can_encrypt(iv_source)?;
     let template = template::generated(kek, &objects.profile());
     let generate =
         |[template]: [Vec<Attribute>; 1]| raw.generate_key(&Mechanism::AesKeyGen, &template);
     let key =
         optional::create_with_fallback([&template], generate, |key| drop(raw.destroy_object(key)))?;
-    let made = share_key(objects, ivs, kek, key, recipients);
+    let created = wrap_for_recipients(objects, iv_source, kek, key, recipients);
     // The generated KEK is extractable, so it must not stay in the device. If destroying it fails,
     // report a session fault, since closing the session also destroys it.
     match raw.destroy_object(key) {
-        Ok(()) => made,
+        Ok(()) => created,
         Err(error) => Err(Fault::Session(error.to_string())),
     }
 }
 
-fn share_key(
+fn wrap_for_recipients(
     objects: &TokenObjects,
-    ivs: IvSource,
+    iv_source: IvSource,
     kek: KekId,
     key: ObjectHandle,
     recipients: &[Vec<u8>],
@@ -63,7 +63,7 @@ fn share_key(
         Ok::<_, Fault>(share::assemble(hash, &wrapped))
     };
     let shares = recipients.iter().map(wrap).collect::<Result<_, _>>()?;
-    let canary = seal(objects, ivs, key, &canary::plaintext(), &canary::aad(kek));
+    let canary = seal(objects, iv_source, key, &canary::plaintext(), &canary::aad(kek));
     Ok(GeneratedKek { shares, canary: canary.map_err(|error| classify(&error))?.to_bytes() })
 }
 
@@ -74,7 +74,7 @@ pub(super) fn find(objects: &TokenObjects, kek: KekId) -> Result<Vec<ObjectHandl
 }
 
 impl DeviceKeks {
-    pub(super) fn accept(
+    pub(super) fn import(
         &mut self,
         objects: &TokenObjects,
         node: &str,
@@ -82,9 +82,11 @@ impl DeviceKeks {
         share: &[u8],
         canary: &[u8],
     ) -> Result<(), Fault> {
-        let held = find(objects, kek)?;
-        if !held.is_empty() {
-            return held.into_iter().try_for_each(|held| check_canary(objects, held, kek, canary));
+        let existing = find(objects, kek)?;
+        if !existing.is_empty() {
+            return existing
+                .into_iter()
+                .try_for_each(|existing| check_canary(objects, existing, kek, canary));
         }
         // Import and verify the KEK as a session object first, so that a wrong KEK is never stored
         // permanently.
@@ -96,7 +98,7 @@ impl DeviceKeks {
         self.handle(objects, kek).map(drop)
     }
 
-    pub(super) fn forget(&mut self, objects: &TokenObjects, kek: KekId) -> Result<(), Fault> {
+    pub(super) fn destroy(&mut self, objects: &TokenObjects, kek: KekId) -> Result<(), Fault> {
         self.handles.remove(&kek);
         find(objects, kek)?.into_iter().try_for_each(|key| objects.destroy(key))
     }
@@ -104,13 +106,14 @@ impl DeviceKeks {
     pub(super) fn wrap(
         &mut self,
         objects: &TokenObjects,
-        ivs: IvSource,
+        iv_source: IvSource,
         kek: KekId,
         key: &SecretBytes,
         aad: &[u8],
     ) -> Result<GcmCiphertext, Fault> {
-        can_seal(ivs)?;
-        let wrapped = self.with_handle(objects, kek, |kek| seal(objects, ivs, kek, key, aad))?;
+        check_can_encrypt(iv_source)?;
+        let wrapped =
+            self.with_handle(objects, kek, |kek| seal(objects, iv_source, kek, key, aad))?;
         wrapped.map_err(|error| classify(&error))
     }
 
@@ -147,11 +150,11 @@ impl DeviceKeks {
         if let Some(handle) = self.handles.get(&kek) {
             return Ok(*handle);
         }
-        let found = find(objects, kek)?;
-        let handle = *found.first().ok_or(Fault::Missing(HsmError::NoSuchKek(kek)))?;
-        if !found[1..].iter().all(|other| are_equal(objects, handle, *other)) {
-            let what = "the token has different keys under the id of one KEK".to_owned();
-            return Err(Fault::Permanent(HsmError::Refused(what)));
+        let handles = find(objects, kek)?;
+        let handle = *handles.first().ok_or(Fault::Missing(HsmError::NoSuchKek(kek)))?;
+        if !handles[1..].iter().all(|other| are_equal(objects, handle, *other)) {
+            let reason = "the token has different keys under the id of one KEK".to_owned();
+            return Err(Fault::Permanent(HsmError::Refused(reason)));
         }
         objects.check_attributes(handle, "the KEK", &template::expected(&objects.profile()))?;
         self.handles.insert(kek, handle);
@@ -161,21 +164,21 @@ impl DeviceKeks {
 
 /// Tests whether two key objects are equal by encrypting with one and decrypting with the other.
 fn are_equal(objects: &TokenObjects, one: ObjectHandle, other: ObjectHandle) -> bool {
-    let KekLocation::Device(ivs) = objects.shared().kek_location() else { return false };
+    let KekLocation::Device(iv_source) = objects.shared().kek_location() else { return false };
     let (raw, aad) = (objects.raw(), b"equal");
     // A device that repeats IVs is never used to encrypt, so it cannot pick the wrong key and the
     // check can pass.
-    let Ok(sealed) = cipher::seal(raw, ivs, one, b"strongroom", aad) else {
-        return ivs == IvSource::Repeated;
+    let Ok(sealed) = cipher::seal(raw, iv_source, one, b"strongroom", aad) else {
+        return iv_source == IvSource::Repeated;
     };
     cipher::open(raw, other, &sealed, aad).is_ok()
 }
 
-fn can_seal(ivs: IvSource) -> Result<(), Fault> {
-    if ivs == IvSource::Repeated {
-        let what =
+fn check_can_encrypt(iv_source: IvSource) -> Result<(), Fault> {
+    if iv_source == IvSource::Repeated {
+        let reason =
             "it uses an IV twice, so no key is wrapped with it: replace the token".to_owned();
-        return Err(Fault::Permanent(HsmError::Refused(what)));
+        return Err(Fault::Permanent(HsmError::Refused(reason)));
     }
     Ok(())
 }
@@ -185,10 +188,10 @@ fn unwrap_share(
     node: &str,
     kek: KekId,
     share: &[u8],
-    storage: ObjectLifetime,
+    lifetime: ObjectLifetime,
 ) -> Result<ObjectHandle, Fault> {
     let profile = objects.profile();
-    let template = template::imported(kek, storage, &profile, profile.unwrap);
+    let template = template::imported(kek, lifetime, &profile, profile.unwrap);
     shares::open(objects, node, share, |oaep, private, ciphertext| {
         objects.raw().unwrap_key(oaep, private, ciphertext, &template)
     })
@@ -202,9 +205,9 @@ fn check_canary(
 ) -> Result<(), Fault> {
     let bad = || Fault::Permanent(HsmError::BadShare("it does not decrypt the canary".to_owned()));
     let canary = canary::parse(canary).ok_or_else(bad)?;
-    let opened = cipher::open(objects.raw(), key, &canary, &canary::aad(kek));
-    match opened.map_err(|error| classify_decrypt_error(&error)) {
-        Ok(opened) if canary::matches_plaintext(&opened) => Ok(()),
+    let plaintext = cipher::open(objects.raw(), key, &canary, &canary::aad(kek));
+    match plaintext.map_err(|error| classify_decrypt_error(&error)) {
+        Ok(plaintext) if canary::matches_plaintext(&plaintext) => Ok(()),
         Ok(_) | Err(Fault::DecryptFailed(_)) => Err(bad()),
         Err(fault) => Err(fault),
     }
@@ -212,10 +215,10 @@ fn check_canary(
 
 fn seal(
     objects: &TokenObjects,
-    ivs: IvSource,
+    iv_source: IvSource,
     kek: ObjectHandle,
     key: &SecretBytes,
     aad: &[u8],
 ) -> Result<GcmCiphertext, Error> {
-    key.expose(|key| cipher::seal(objects.raw(), ivs, kek, key, aad))
+    key.expose(|key| cipher::seal(objects.raw(), iv_source, kek, key, aad))
 }

@@ -38,22 +38,22 @@ pub(super) fn discover(
 ) -> Result<DeviceProfile, OpenError> {
     let listed = context.get_mechanism_list(slot).map_err(unusable)?;
     let has = |mechanism: &MechanismType| listed.contains(mechanism);
-    let lacking: Vec<String> =
+    let missing: Vec<String> =
         REQUIRED.iter().filter(|mechanism| !has(mechanism)).map(ToString::to_string).collect();
-    if !lacking.is_empty() {
-        return Err(OpenError::Unusable { what: format!("it lacks {}", lacking.join(", ")) });
+    if !missing.is_empty() {
+        return Err(OpenError::Unusable { reason: format!("it lacks {}", missing.join(", ")) });
     }
     let padded_wrap = has(&MechanismType::AES_KEY_WRAP_PAD).then_some("0x210A");
     let mut profile = DeviceProfile::untested(describe(context)?, padded_wrap, accept);
     let rsa = context.get_mechanism_info(slot, MechanismType::RSA_PKCS_KEY_PAIR_GEN);
     profile.rsa_bits_max = rsa.ok().and_then(|info| u64::try_from(info.max_key_size()).ok());
-    let lacks = if GCM.iter().all(has) {
+    let gcm_problem = if GCM.iter().all(has) {
         test_gcm(context, slot, &mut profile)?
     } else {
         Some("it has no AES-GCM")
     };
-    if let Some((weakness, what)) = weakness(&profile, lacks) {
-        let added = profile.add_weakness(weakness, &what);
+    if let Some((weakness, reason)) = weakness(&profile, gcm_problem) {
+        let added = profile.add_weakness(weakness, &reason);
         added.map_err(|error| OpenError::Refused(error.to_string()))?;
     }
     Ok(profile)
@@ -71,22 +71,22 @@ fn describe(context: &Pkcs11) -> Result<String, OpenError> {
 
 fn weakness(
     profile: &DeviceProfile,
-    lacks: Option<&'static str>,
+    gcm_problem: Option<&'static str>,
 ) -> Option<(TokenWeakness, String)> {
-    if let Some(lacks) = lacks {
+    if let Some(gcm_problem) = gcm_problem {
         return Some((
             TokenWeakness::KekInMemory,
-            format!("{lacks}, so the KEK would be in memory"),
+            format!("{gcm_problem}, so the KEK would be in memory"),
         ));
     }
-    let what = match profile.allowed_mechanisms {
+    let reason = match profile.allowed_mechanisms {
         Enforcement::Ignored => {
             "a key for AES-GCM works in ECB: CKA_ALLOWED_MECHANISMS is not enforced"
         }
         Enforcement::Unknown => "it does not know CKA_ALLOWED_MECHANISMS",
         Enforcement::Enforced | Enforcement::Untested => return None,
     };
-    Some((TokenWeakness::UnenforcedTemplates, what.to_owned()))
+    Some((TokenWeakness::UnenforcedTemplates, reason.to_owned()))
 }
 
 /// The result of testing AES-GCM with one way of supplying the IV.
@@ -106,14 +106,14 @@ fn test_gcm(
     profile: &mut DeviceProfile,
 ) -> Result<Option<&'static str>, OpenError> {
     let (mut why, mut repeats) = (None, None);
-    for ivs in IvSource::CANDIDATES {
+    for iv_source in IvSource::CANDIDATES {
         // Use a new session for each test, because a rejected call may leave an operation active.
         let raw = context.open_rw_session_no_drop(slot).map_err(unusable)?;
-        let tested = test_ivs(&raw, ivs);
+        let tested = test_ivs(&raw, iv_source);
         let _ = raw.close();
         match tested? {
             GcmTestResult::Works(allowed_mechanisms) => {
-                profile.kek_location = KekLocation::Device(ivs);
+                profile.kek_location = KekLocation::Device(iv_source);
                 profile.allowed_mechanisms = allowed_mechanisms;
                 return Ok(None);
             }
@@ -140,7 +140,7 @@ fn test_gcm(
 
 /// Tests an AES-GCM round trip with this IV source, and whether the device restricts the key to
 /// AES-GCM.
-fn test_ivs(raw: &Raw, ivs: IvSource) -> Result<GcmTestResult, OpenError> {
+fn test_ivs(raw: &Raw, iv_source: IvSource) -> Result<GcmTestResult, OpenError> {
     let generate = |[template]: [Vec<Attribute>; 1]| {
         let is_limited = template
             .iter()
@@ -152,14 +152,18 @@ fn test_ivs(raw: &Raw, ivs: IvSource) -> Result<GcmTestResult, OpenError> {
         match optional::create_with_fallback([&kek::trial(true)], generate, destroy)
             .map_err(Fault::from)
         {
-            Ok(made) => made,
-            Err(Fault::Permanent(HsmError::Refused(why))) => return Ok(GcmTestResult::Fails(why)),
+            Ok(created) => created,
+            Err(Fault::Permanent(HsmError::Refused(reason))) => {
+                return Ok(GcmTestResult::Fails(reason));
+            }
             // Other faults do not mean that AES-GCM is unsupported. The device is failing or
             // waiting for an operator.
-            Err(fault) => return Err(OpenError::Unusable { what: fault.into_error().to_string() }),
+            Err(fault) => {
+                return Err(OpenError::Unusable { reason: fault.into_error().to_string() });
+            }
         };
     let (plaintext, aad) = (b"strongroom", b"trial");
-    let seal = || cipher::seal(raw, ivs, key, plaintext, aad);
+    let seal = || cipher::seal(raw, iv_source, key, plaintext, aad);
     let tested = seal().and_then(|sealed| {
         let opened = cipher::open(raw, key, &sealed, aad)?;
         Ok((opened.expose(|opened| opened == plaintext), seal()?.iv != sealed.iv))

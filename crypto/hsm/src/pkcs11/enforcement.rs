@@ -37,7 +37,7 @@ pub(super) fn check(
             check_exporting(raw, profile, enrolment_spki, private, is_in_use)?;
             check_immutable(raw, profile, private, is_in_use)
         }
-        KekLocation::Memory => check_unsealing(raw, profile, enrolment_spki, private),
+        KekLocation::Memory => check_oaep_decryption(raw, profile, enrolment_spki, private),
     }
 }
 
@@ -50,13 +50,13 @@ fn check_unwrapping(
     let fault = |error: Error| classify(&error);
     let key = raw.generate_key(&Mechanism::AesKeyGen, &attack::throwaway()).map_err(fault)?;
     let (ciphertext, unwrapped) = {
-        let found = find_form(raw, profile, enrolment_spki, private, key);
+        let result = find_unwrap_parameters(raw, profile, enrolment_spki, private, key);
         raw.destroy_object(key).map_err(fault)?;
-        found?
+        result?
     };
-    let onward = wrap_to(raw, profile.oaep, enrolment_spki, unwrapped);
+    let rewrapped = wrap_to(raw, profile.oaep, enrolment_spki, unwrapped);
     raw.destroy_object(unwrapped).map_err(fault)?;
-    if onward.is_ok() {
+    if rewrapped.is_ok() {
         profile.add_weakness(
             TokenWeakness::UnenforcedTemplates,
             "it wraps a key that is not extractable",
@@ -65,14 +65,14 @@ fn check_unwrapping(
 
     let oaep = oaep(profile.oaep);
     if raw.decrypt(&oaep, private, &ciphertext).is_ok() {
-        let what = "its enrolment key decrypts, which was forbidden";
-        profile.add_weakness(TokenWeakness::UnenforcedTemplates, what)?;
+        let reason = "its enrolment key decrypts, which was forbidden";
+        profile.add_weakness(TokenWeakness::UnenforcedTemplates, reason)?;
     }
     if let Ok(leaked) = raw.unwrap_key(&oaep, private, &ciphertext, &attack::readable()) {
         let _ = raw.destroy_object(leaked);
         profile.unwrap_template = Enforcement::Ignored;
-        let what = "its enrolment key unwraps to readable keys: no CKA_UNWRAP_TEMPLATE";
-        profile.add_weakness(TokenWeakness::UnenforcedTemplates, what)?;
+        let reason = "its enrolment key unwraps to readable keys: no CKA_UNWRAP_TEMPLATE";
+        profile.add_weakness(TokenWeakness::UnenforcedTemplates, reason)?;
     } else {
         profile.unwrap_template = Enforcement::Enforced;
     }
@@ -98,13 +98,13 @@ fn check_exporting(
     };
     // Some devices create the key but override the requested attributes, so read them back.
     let extractable = raw.get_attributes(leaked, &[AttributeType::Extractable]);
-    let leaks = extractable.is_ok_and(|found| found == [Attribute::Extractable(true)]);
+    let leaks = extractable.is_ok_and(|result| result == [Attribute::Extractable(true)]);
     raw.destroy_object(leaked).map_err(fault)?;
     if leaks {
         profile.unwrap_template = Enforcement::Ignored;
-        let what =
+        let reason =
             "its enrolment key unwraps to keys that can be wrapped again: no CKA_UNWRAP_TEMPLATE";
-        profile.add_weakness_or_warn(TokenWeakness::UnenforcedTemplates, what, is_in_use)?;
+        profile.add_weakness_or_warn(TokenWeakness::UnenforcedTemplates, reason, is_in_use)?;
     }
     Ok(())
 }
@@ -118,68 +118,74 @@ fn check_immutable(
     is_in_use: bool,
 ) -> Result<(), Fault> {
     let modifiable = raw.get_attributes(private, &[AttributeType::Modifiable]);
-    if modifiable.is_ok_and(|found| found == [Attribute::Modifiable(true)]) {
-        let what = "its enrolment key can be changed later: it refuses CKA_MODIFIABLE = false";
-        profile.add_weakness_or_warn(TokenWeakness::UnenforcedTemplates, what, is_in_use)?;
+    if modifiable.is_ok_and(|result| result == [Attribute::Modifiable(true)]) {
+        let reason = "its enrolment key can be changed later: it refuses CKA_MODIFIABLE = false";
+        profile.add_weakness_or_warn(TokenWeakness::UnenforcedTemplates, reason, is_in_use)?;
     }
     Ok(())
 }
 
 /// Finds an OAEP hash and unwrap attributes that the device accepts, and records them in the
 /// profile. Returns `key` wrapped to the enrolment key, and the handle of its unwrapped copy.
-fn find_form(
+fn find_unwrap_parameters(
     raw: &Raw,
     profile: &mut DeviceProfile,
     enrolment_spki: &[u8],
     private: ObjectHandle,
     key: ObjectHandle,
 ) -> Result<(Vec<u8>, ObjectHandle), Fault> {
-    let mut last = None;
+    let mut last_fault = None;
     for hash in HASHES {
         let ciphertext = match wrap_to(raw, hash, enrolment_spki, key) {
             Ok(ciphertext) => ciphertext,
             Err(fault) => {
-                last = Some(fault);
+                last_fault = Some(fault);
                 continue;
             }
         };
-        for form in UnwrapAttributes::ALL {
-            let template = kek::imported(kek::TRIAL, ObjectLifetime::Session, profile, form);
+        for unwrap_attributes in UnwrapAttributes::ALL {
+            let template = kek::imported(
+                kek::TEST_KEK_ID,
+                ObjectLifetime::Session,
+                profile,
+                unwrap_attributes,
+            );
             match raw.unwrap_key(&oaep(hash), private, &ciphertext, &template) {
                 Ok(unwrapped) => {
-                    (profile.oaep, profile.unwrap) = (hash, form);
+                    (profile.oaep, profile.unwrap) = (hash, unwrap_attributes);
                     return Ok((ciphertext, unwrapped));
                 }
-                Err(error) => last = Some(classify(&error)),
+                Err(error) => last_fault = Some(classify(&error)),
             }
         }
     }
-    Err(last.expect("at least one hash was tried"))
+    Err(last_fault.expect("at least one hash was tried"))
 }
 
-fn check_unsealing(
+fn check_oaep_decryption(
     raw: &Raw,
     profile: &mut DeviceProfile,
     enrolment_spki: &[u8],
     private: ObjectHandle,
 ) -> Result<(), Fault> {
-    let failed = |what: String| Fault::Permanent(HsmError::Device(what));
+    let failed = |reason: String| Fault::Permanent(HsmError::Device(reason));
     let key = SecretBytes::random(32).map_err(|error| failed(error.to_string()))?;
-    let mut last = None;
+    let mut last_fault = None;
     for hash in HASHES {
         let share =
             wrap_with(hash, enrolment_spki, &key).map_err(|error| failed(error.to_string()))?;
         match raw.decrypt(&oaep(hash), private, &share[1..]) {
-            Ok(opened) => {
-                let opened = SecretBytes::from_zeroizing(opened.into());
-                if opened.ct_eq(&key) {
+            Ok(plaintext) => {
+                let plaintext = SecretBytes::from_zeroizing(plaintext.into());
+                if plaintext.ct_eq(&key) {
                     profile.oaep = hash;
                     return Ok(());
                 }
-                last = Some(failed("RSA-OAEP decryption returned a wrong plaintext".to_owned()));
+                last_fault =
+                    Some(failed("RSA-OAEP decryption returned a wrong plaintext".to_owned()));
             }
-            Err(error) => last = Some(classify(&error)),
+            Err(error) => last_fault = Some(classify(&error)),
         }
     }
-    Err(last.expect("at least one hash was tried"))
+    Err(last_fault.expect("at least one hash was tried"))
 }

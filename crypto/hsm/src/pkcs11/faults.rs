@@ -16,24 +16,24 @@ const NO_CARD: RvError = RvError::VendorDefined(0x8000_00e0);
     reason = "PKCS#11 has many codes and vendors add more: all others count as device failures"
 )]
 pub(super) fn classify(error: &Error) -> Fault {
-    let what = describe(error);
-    let Error::Pkcs11(code, _) = error else { return Fault::Device(what) };
+    let reason = describe(error);
+    let Error::Pkcs11(code, _) = error else { return Fault::Device(reason) };
     match code {
         RvError::SessionHandleInvalid
         | RvError::SessionClosed
         | RvError::OperationActive
         | RvError::OperationNotInitialized
-        | RvError::BufferTooSmall => Fault::Session(what),
+        | RvError::BufferTooSmall => Fault::Session(reason),
 
         RvError::SessionCount | RvError::HostMemory | RvError::DeviceMemory => {
-            Fault::SessionLimit(what)
+            Fault::SessionLimit(reason)
         }
 
         RvError::UserNotLoggedIn
         | RvError::ObjectHandleInvalid
         | RvError::KeyHandleInvalid
         | RvError::WrappingKeyHandleInvalid
-        | RvError::UnwrappingKeyHandleInvalid => Fault::Login(what),
+        | RvError::UnwrappingKeyHandleInvalid => Fault::Login(reason),
 
         RvError::PinIncorrect
         | RvError::PinLocked
@@ -45,7 +45,7 @@ pub(super) fn classify(error: &Error) -> Fault {
         | RvError::Cancel
         | RvError::SessionReadOnly
         | RvError::TokenWriteProtected
-        | &NO_CARD => Fault::Permanent(HsmError::Device(what)),
+        | &NO_CARD => Fault::Permanent(HsmError::Device(reason)),
 
         RvError::MechanismInvalid
         | RvError::MechanismParamInvalid
@@ -66,23 +66,23 @@ pub(super) fn classify(error: &Error) -> Fault {
         | RvError::FunctionNotSupported
         | RvError::UserAnotherAlreadyLoggedIn
         | RvError::SessionReadOnlyExists
-        | RvError::SessionReadWriteSoExists => Fault::Permanent(HsmError::Refused(what)),
+        | RvError::SessionReadWriteSoExists => Fault::Permanent(HsmError::Refused(reason)),
 
         RvError::WrappedKeyInvalid | RvError::WrappedKeyLenRange => {
-            Fault::Permanent(HsmError::BadShare(what))
+            Fault::Permanent(HsmError::BadShare(reason))
         }
 
         // This includes `GeneralError`, `DeviceError`, `TokenNotPresent` and
         // `CryptokiNotInitialized`.
-        _ => Fault::Device(what),
+        _ => Fault::Device(reason),
     }
 }
 
 /// Classifies a decryption error. Either the ciphertext or the device may be at fault, which a
 /// later test with a known ciphertext resolves.
 pub(super) fn classify_decrypt_error(error: &Error) -> Fault {
-    match (classify(error), is_gone(error)) {
-        (Fault::Device(what), false) => Fault::DecryptFailed(what),
+    match (classify(error), is_token_absent(error)) {
+        (Fault::Device(reason), false) => Fault::DecryptFailed(reason),
         (fault, _) => fault,
     }
 }
@@ -93,7 +93,7 @@ pub(super) fn is_stale(error: &Error) -> bool {
 }
 
 /// Returns whether the error is one of the codes that devices use to reject a template attribute.
-pub(super) fn is_about_attributes(error: &Error) -> bool {
+pub(super) fn is_attribute_error(error: &Error) -> bool {
     matches!(
         error,
         Error::Pkcs11(
@@ -108,7 +108,7 @@ pub(super) fn is_about_attributes(error: &Error) -> bool {
 
 #[expect(clippy::needless_pass_by_value, reason = "reads well in map_err")]
 pub(super) fn unusable(error: Error) -> OpenError {
-    OpenError::Unusable { what: describe(&error) }
+    OpenError::Unusable { reason: describe(&error) }
 }
 
 fn describe(error: &Error) -> String {
@@ -122,7 +122,7 @@ fn describe(error: &Error) -> String {
 }
 
 /// Returns whether the error means that the token is absent or the module is not initialized.
-fn is_gone(error: &Error) -> bool {
+fn is_token_absent(error: &Error) -> bool {
     matches!(
         error,
         Error::Pkcs11(

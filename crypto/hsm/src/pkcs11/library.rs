@@ -122,14 +122,14 @@ impl Library {
         self.generation.load(Ordering::Acquire)
     }
 
-    /// Runs one recovery at a time. Does nothing if another has completed since generation `seen`.
+    /// Runs one recovery at a time. Does nothing if another has completed since generation `failed_generation`.
     pub(super) fn recover(
         &self,
-        seen: u64,
+        failed_generation: u64,
         recover: impl FnOnce() -> Result<(), Fault>,
     ) -> Result<(), Fault> {
-        let _turn = lock(&self.recovery);
-        if self.generation() != seen {
+        let _recovery_guard = lock(&self.recovery);
+        if self.generation() != failed_generation {
             return Ok(());
         }
         let result = recover();
@@ -143,8 +143,8 @@ impl Library {
     pub(super) fn reinitialize(&self) -> Result<(), Fault> {
         let backoff = lock(&self.backoff);
         if backoff.not_before.is_some_and(|not_before| Instant::now() < not_before) {
-            let what = "waiting before the module is initialized again";
-            return Err(Fault::Device(what.to_owned()));
+            let reason = "waiting before the module is initialized again";
+            return Err(Fault::Device(reason.to_owned()));
         }
         self.initialize_again(backoff)
     }

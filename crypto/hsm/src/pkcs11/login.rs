@@ -60,7 +60,7 @@ impl Login {
     pub(super) fn find(&self) -> Result<(Slot, TokenInfo), OpenError> {
         let slots = self.library.context().get_slots_with_token().map_err(unusable)?;
         let mut known = Vec::new();
-        let mut found = Vec::new();
+        let mut matches = Vec::new();
         for slot in slots {
             // Skip tokens whose label cannot be read.
             let Ok(token) = self.library.context().get_token_info(slot) else { continue };
@@ -71,13 +71,13 @@ impl Login {
             if token.label() == self.label
                 && serial.is_none_or(|serial| token.serial_number() == serial)
             {
-                found.push((slot, token));
+                matches.push((slot, token));
             } else {
                 known.push(format!("{:?} (serial {})", token.label(), token.serial_number()));
             }
         }
-        match found.len() {
-            1 => Ok(found.remove(0)),
+        match matches.len() {
+            1 => Ok(matches.remove(0)),
             0 => Err(OpenError::NoSuchToken { label: self.label.clone(), known }),
             count => Err(OpenError::Ambiguous { label: self.label.clone(), count }),
         }
@@ -122,9 +122,9 @@ impl Login {
         self.library.reinitialize_now()?;
         let _call = self.library.call();
         let mut state = lock(&self.state);
-        state.pins.set_retry_policy(RejectedPinPolicy::PresentOnce);
+        state.pins.set_retry_policy(RejectedPinPolicy::RetryOnce);
         let logged_in = self.log_in(&mut state);
-        state.pins.set_retry_policy(RejectedPinPolicy::Withhold);
+        state.pins.set_retry_policy(RejectedPinPolicy::NeverRetry);
         logged_in.map(drop).map_err(fault)
     }
 
@@ -157,7 +157,7 @@ impl Login {
         let (slot, _) = self.find()?;
         let context = self.library.context();
         let raw = context.open_rw_session_no_drop(slot).map_err(unusable)?;
-        if let Err(error) = present_pins(context, slot, &raw, &mut state.pins) {
+        if let Err(error) = try_pins(context, slot, &raw, &mut state.pins) {
             let _ = raw.close();
             return Err(error);
         }
@@ -175,7 +175,7 @@ impl Login {
 
 /// Logs in with the current PIN. If it is rejected and the PIN file has changed, tries the new PIN,
 /// since it may have been rotated while this process was running.
-fn present_pins(
+fn try_pins(
     context: &Pkcs11,
     slot: Slot,
     session: &Raw,
@@ -184,9 +184,9 @@ fn present_pins(
     loop {
         let pin = pins.next()?;
         let token = context.get_token_info(slot).map_err(unusable)?;
-        let refused = pins.take_retry_policy();
-        check_flags(&token, refused)?;
-        let presented = match pin {
+        let retry_policy = pins.take_retry_policy();
+        check_flags(&token, retry_policy)?;
+        let result = match pin {
             None => log_in(session, None),
             Some(pin) => {
                 let target = LoginTarget {
@@ -194,38 +194,38 @@ fn present_pins(
                     serial: token.serial_number(),
                     has_failed_logins: token.user_pin_count_low(),
                 };
-                LoginAttempt::begin(pins.history_dir(), &target, &pin, refused).and_then(
+                LoginAttempt::begin(pins.history_dir(), &target, &pin, retry_policy).and_then(
                     |attempt| {
-                        let presented = log_in(session, Some(&pin));
-                        attempt.end(verdict(&presented));
-                        presented
+                        let result = log_in(session, Some(&pin));
+                        attempt.end(login_outcome(&result));
+                        result
                     },
                 )
             }
         };
-        match presented {
-            Err(error) if error.is_about_pin() => pins.refuse(error),
-            presented => return presented,
+        match result {
+            Err(error) if error.is_pin_error() => pins.record_rejection(error),
+            result => return result,
         }
     }
 }
 
 /// Fails if the token is locked or on its final login attempt. These flags can change, so the PIN
 /// is not recorded as rejected.
-fn check_flags(token: &TokenInfo, refused: RejectedPinPolicy) -> Result<(), OpenError> {
+fn check_flags(token: &TokenInfo, retry_policy: RejectedPinPolicy) -> Result<(), OpenError> {
     if token.user_pin_locked() {
         return Err(OpenError::PinRefused("the token says that it is locked".to_owned()));
     }
-    if token.user_pin_final_try() && refused == RejectedPinPolicy::Withhold {
-        return Err(OpenError::LastTry);
+    if token.user_pin_final_try() && retry_policy == RejectedPinPolicy::NeverRetry {
+        return Err(OpenError::FinalAttempt);
     }
     Ok(())
 }
 
-fn verdict(presented: &Result<(), OpenError>) -> LoginOutcome {
-    match presented {
+fn login_outcome(result: &Result<(), OpenError>) -> LoginOutcome {
+    match result {
         Ok(()) => LoginOutcome::Accepted,
-        Err(error) if error.is_about_pin() => LoginOutcome::Rejected,
+        Err(error) if error.is_pin_error() => LoginOutcome::Rejected,
         Err(_) => LoginOutcome::Inconclusive,
     }
 }
@@ -252,10 +252,10 @@ fn log_in(session: &Raw, pin: Option<&SecretString>) -> Result<(), OpenError> {
 
 #[expect(clippy::needless_pass_by_value, reason = "reads well in map_err")]
 fn fault(error: OpenError) -> Fault {
-    let what = error.to_string();
-    if error.is_about_pin() {
-        Fault::Permanent(HsmError::Device(what))
+    let reason = error.to_string();
+    if error.is_pin_error() {
+        Fault::Permanent(HsmError::Device(reason))
     } else {
-        Fault::Device(what)
+        Fault::Device(reason)
     }
 }

@@ -21,23 +21,23 @@ use crate::fault::Fault;
 use crate::kek::memory_kek::MemoryKek;
 use crate::keys::KekId;
 
-pub(super) fn accept(
+pub(super) fn import(
     objects: &TokenObjects,
     node: &str,
     kek: KekId,
     share: &[u8],
     canary: &[u8],
 ) -> Result<(), Fault> {
-    if let Some(held) = read(objects, kek)? {
-        return held.check(kek, canary);
+    if let Some(existing) = read(objects, kek)? {
+        return existing.check(kek, canary);
     }
-    let opened = MemoryKek::new(&unseal(objects, node, share)?)?;
-    opened.check(kek, canary)?;
+    let decrypted = MemoryKek::new(&unseal(objects, node, share)?)?;
+    decrypted.check(kek, canary)?;
     objects
         .raw()
         .create_object(&template::sealed(kek, node, share.to_vec()))
         .map_err(|error| classify(&error))?;
-    objects.shared().memory_keks().insert(kek, Arc::new(opened));
+    objects.shared().memory_keks().insert(kek, Arc::new(decrypted));
     Ok(())
 }
 
@@ -49,23 +49,23 @@ pub(super) fn cached(objects: &TokenObjects, kek: KekId) -> Result<Arc<MemoryKek
 
 /// Decrypts the KEK with the device and replaces any cached copy.
 pub(super) fn load(objects: &TokenObjects, kek: KekId) -> Result<Arc<MemoryKek>, Fault> {
-    let opened = Arc::new(read(objects, kek)?.ok_or(Fault::Missing(HsmError::NoSuchKek(kek)))?);
-    objects.shared().memory_keks().insert(kek, Arc::clone(&opened));
-    Ok(opened)
+    let decrypted = Arc::new(read(objects, kek)?.ok_or(Fault::Missing(HsmError::NoSuchKek(kek)))?);
+    objects.shared().memory_keks().insert(kek, Arc::clone(&decrypted));
+    Ok(decrypted)
 }
 
 /// Finds the encrypted copies of this KEK stored by any node that uses the token.
 pub(super) fn find(objects: &TokenObjects, kek: KekId) -> Result<Vec<ObjectHandle>, Fault> {
     for search in template::sealed_searches(kek) {
-        let found = objects.find_all(&search)?;
-        if !found.is_empty() {
-            return Ok(found);
+        let matches = objects.find_all(&search)?;
+        if !matches.is_empty() {
+            return Ok(matches);
         }
     }
     Ok(Vec::new())
 }
 
-pub(super) fn forget(objects: &TokenObjects, kek: KekId) -> Result<(), Fault> {
+pub(super) fn destroy(objects: &TokenObjects, kek: KekId) -> Result<(), Fault> {
     objects.shared().memory_keks().remove(&kek);
     find(objects, kek)?.into_iter().try_for_each(|object| objects.destroy(object))
 }
@@ -74,7 +74,7 @@ pub(super) fn forget(objects: &TokenObjects, kek: KekId) -> Result<(), Fault> {
 fn read(objects: &TokenObjects, kek: KekId) -> Result<Option<MemoryKek>, Fault> {
     for object in find(objects, kek)? {
         match open(objects, object) {
-            Ok(opened) => return Ok(Some(opened)),
+            Ok(decrypted) => return Ok(Some(decrypted)),
             Err(Fault::Permanent(HsmError::BadShare(why))) => {
                 tracing::debug!(%kek, why, "a share in the token is not for this node");
             }
@@ -86,9 +86,9 @@ fn read(objects: &TokenObjects, kek: KekId) -> Result<Option<MemoryKek>, Fault> 
 
 fn open(objects: &TokenObjects, object: ObjectHandle) -> Result<MemoryKek, Fault> {
     let kinds = [AttributeType::Application, AttributeType::Value];
-    let found = objects.raw().get_attributes(object, &kinds).map_err(|error| classify(&error))?;
+    let matches = objects.raw().get_attributes(object, &kinds).map_err(|error| classify(&error))?;
     let (mut owner, mut share) = (None, Vec::new());
-    for attribute in found {
+    for attribute in matches {
         if let Attribute::Application(bytes) = attribute {
             owner = String::from_utf8(bytes).ok();
         } else if let Attribute::Value(bytes) = attribute {
@@ -110,8 +110,8 @@ fn unwrapping_node(objects: &TokenObjects, owner: Option<String>) -> Result<Stri
 }
 
 fn unseal(objects: &TokenObjects, node: &str, share: &[u8]) -> Result<SecretBytes, Fault> {
-    let opened = shares::open(objects, node, share, |oaep, private, ciphertext| {
+    let decrypted = shares::open(objects, node, share, |oaep, private, ciphertext| {
         objects.raw().decrypt(oaep, private, ciphertext)
     })?;
-    Ok(SecretBytes::from_zeroizing(opened.into()))
+    Ok(SecretBytes::from_zeroizing(decrypted.into()))
 }

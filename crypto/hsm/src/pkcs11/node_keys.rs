@@ -62,11 +62,11 @@ fn create(objects: &TokenObjects, role: NodeKeyRole, name: &str) -> Result<(), F
 pub(super) fn create_enrolment(
     objects: &TokenObjects,
     name: &str,
-    storage: ObjectLifetime,
+    lifetime: ObjectLifetime,
 ) -> Result<(ObjectHandle, ObjectHandle), Fault> {
     check_size(objects)?;
-    let public = node_key::enrolment_public(name, storage);
-    let private = node_key::enrolment_private(name, storage, &objects.profile());
+    let public = node_key::enrolment_public(name, lifetime);
+    let private = node_key::enrolment_private(name, lifetime, &objects.profile());
     generate(objects.raw(), &Mechanism::RsaPkcsKeyPairGen, &public, &private)
 }
 
@@ -99,12 +99,12 @@ fn generate(
 
 /// Checks that a private key has the required attributes.
 pub(super) fn check(objects: &TokenObjects, role: NodeKeyRole, name: &str) -> Result<(), Fault> {
-    let what = match role {
+    let key_name = match role {
         NodeKeyRole::Enrolment => "the enrolment key",
         NodeKeyRole::Identity => "the identity key",
     };
     let expected = role.expected(objects.shared().kek_location());
-    objects.check_attributes(objects.private_key(role, name)?, what, &expected)
+    objects.check_attributes(objects.private_key(role, name)?, key_name, &expected)
 }
 
 /// Tests which key attributes the device enforces, and stores the results in its profile.
@@ -122,18 +122,20 @@ pub(super) fn check_enforcement(
 /// Notes in the profile which other nodes have keys in this token.
 pub(super) fn record_other_nodes(objects: &TokenObjects, name: &str) -> Result<(), Fault> {
     let private = [Attribute::Class(ObjectClass::PRIVATE_KEY), Attribute::Token(true)];
-    let mut sharers = Vec::new();
+    let mut other_nodes = Vec::new();
     for key in objects.find_all(&private)? {
         let label = objects.raw().get_attributes(key, &[AttributeType::Label]);
         if let [Attribute::Label(label)] = &label.map_err(|error| classify(&error))?[..] {
-            sharers.extend(NodeKeyRole::Enrolment.name_in(label).filter(|other| other != name));
+            other_nodes.extend(
+                NodeKeyRole::Enrolment.node_name_from_label(label).filter(|other| other != name),
+            );
         }
     }
-    sharers.sort();
+    other_nodes.sort();
     let mut profile = objects.shared().profile();
-    if profile.other_nodes != sharers {
-        tracing::warn!(nodes = ?sharers, "other nodes also use this token: if it fails, they all fail together");
-        profile.other_nodes = sharers;
+    if profile.other_nodes != other_nodes {
+        tracing::warn!(nodes = ?other_nodes, "other nodes also use this token: if it fails, they all fail together");
+        profile.other_nodes = other_nodes;
     }
     Ok(())
 }
@@ -149,14 +151,14 @@ pub(super) fn count_keks(objects: &TokenObjects) -> Result<usize, Fault> {
 
 pub(super) fn public_keys(objects: &TokenObjects, name: &str) -> Result<NodeKeys, Fault> {
     let public = |role: NodeKeyRole| {
-        objects.find(ObjectClass::PUBLIC_KEY, role.id(name))?.ok_or_else(no_public_half)
+        objects.find(ObjectClass::PUBLIC_KEY, role.id(name))?.ok_or_else(missing_public_key)
     };
     let enrolment_spki = rsa_spki(objects, public(NodeKeyRole::Enrolment)?)?;
     let identity =
         objects.raw().get_attributes(public(NodeKeyRole::Identity)?, &[AttributeType::EcPoint]);
     let identity_spki = match &identity.map_err(|error| classify(&error))?[..] {
-        [Attribute::EcPoint(point)] => spki::p256(point).ok_or_else(no_public_half)?,
-        _ => return Err(no_public_half()),
+        [Attribute::EcPoint(point)] => spki::p256(point).ok_or_else(missing_public_key)?,
+        _ => return Err(missing_public_key()),
     };
     spki::rsa_parts(&enrolment_spki)?;
     Ok(NodeKeys { enrolment_spki, identity_spki })
@@ -164,19 +166,19 @@ pub(super) fn public_keys(objects: &TokenObjects, name: &str) -> Result<NodeKeys
 
 pub(super) fn rsa_spki(objects: &TokenObjects, public: ObjectHandle) -> Result<Vec<u8>, Fault> {
     let kinds = [AttributeType::Modulus, AttributeType::PublicExponent];
-    let found = objects.raw().get_attributes(public, &kinds);
+    let matches = objects.raw().get_attributes(public, &kinds);
     let (mut modulus, mut exponent) = (None, None);
-    for attribute in found.map_err(|error| classify(&error))? {
+    for attribute in matches.map_err(|error| classify(&error))? {
         if let Attribute::Modulus(bytes) = attribute {
             modulus = Some(bytes);
         } else if let Attribute::PublicExponent(bytes) = attribute {
             exponent = Some(bytes);
         }
     }
-    let (modulus, exponent) = modulus.zip(exponent).ok_or_else(no_public_half)?;
+    let (modulus, exponent) = modulus.zip(exponent).ok_or_else(missing_public_key)?;
     Ok(spki::rsa(&modulus, &exponent))
 }
 
-fn no_public_half() -> Fault {
+fn missing_public_key() -> Fault {
     Fault::Permanent(HsmError::Refused("a key pair has no public key".to_owned()))
 }

@@ -53,13 +53,13 @@ impl TokenObjects {
         class: ObjectClass,
         id: Vec<u8>,
     ) -> Result<Option<ObjectHandle>, Fault> {
-        let found = self.find_all(&object::search(class, id))?;
-        match found[..] {
+        let reported = self.find_all(&object::search(class, id))?;
+        match reported[..] {
             [] => Ok(None),
             [one] => Ok(Some(one)),
             _ => Err(Fault::Permanent(HsmError::Refused(format!(
                 "the token has {} objects with the same id",
-                found.len()
+                reported.len()
             )))),
         }
     }
@@ -83,29 +83,29 @@ impl TokenObjects {
     pub(super) fn check_attributes(
         &self,
         key: ObjectHandle,
-        what: &str,
+        key_name: &str,
         expected: &[Attribute],
     ) -> Result<(), Fault> {
         let kinds: Vec<AttributeType> = expected.iter().map(Attribute::attribute_type).collect();
-        let found = self.raw().get_attributes(key, &kinds).map_err(|error| classify(&error))?;
+        let reported = self.raw().get_attributes(key, &kinds).map_err(|error| classify(&error))?;
         let is_absent = |attribute: &Attribute| {
-            found.iter().all(|found| found.attribute_type() != attribute.attribute_type())
+            reported.iter().all(|reported| reported.attribute_type() != attribute.attribute_type())
         };
-        let is_right = |attribute: &Attribute| {
-            found.contains(attribute) || is_ruled_out(attribute) && is_absent(attribute)
+        let is_satisfied = |attribute: &Attribute| {
+            reported.contains(attribute) || disables_usage(attribute) && is_absent(attribute)
         };
-        match expected.iter().find(|attribute| !is_right(attribute)) {
+        match expected.iter().find(|attribute| !is_satisfied(attribute)) {
             None => Ok(()),
-            Some(attribute) => {
-                Err(Fault::Permanent(HsmError::Refused(format!("{what} must have {attribute:?}"))))
-            }
+            Some(attribute) => Err(Fault::Permanent(HsmError::Refused(format!(
+                "{key_name} must have {attribute:?}"
+            )))),
         }
     }
 }
 
 /// Returns whether the attribute disables a key usage. Devices may omit such attributes for key
 /// types that never support the usage.
-fn is_ruled_out(attribute: &Attribute) -> bool {
+fn disables_usage(attribute: &Attribute) -> bool {
     matches!(
         attribute,
         Attribute::Decrypt(false)

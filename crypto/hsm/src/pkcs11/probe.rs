@@ -27,7 +27,7 @@ const SLOW_THRESHOLD: Duration = Duration::from_millis(20);
 pub(crate) fn probe(token: &Pkcs11Token, node: &str, workers: usize) -> Vec<Finding> {
     let mut findings = vec![Finding::good("login", "succeeded on the first attempt")];
     match examine_keys(token, node) {
-        Ok(found) => findings.extend(found),
+        Ok(details) => findings.extend(details),
         Err(fault) => {
             findings.push(Finding::bad("keys of the node", fault.into_error().to_string()));
         }
@@ -45,10 +45,10 @@ fn examine_keys(token: &Pkcs11Token, node: &str) -> Result<Vec<Finding>, Fault> 
         "KEKs of epochs",
         format!("{} stored in the token", node_keys::count_keks(objects)?),
     ));
-    if let KekLocation::Device(ivs) = objects.shared().kek_location()
-        && ivs != IvSource::Repeated
+    if let KekLocation::Device(iv_source) = objects.shared().kek_location()
+        && iv_source != IvSource::Repeated
     {
-        findings.push(measure(objects, ivs)?);
+        findings.push(measure(objects, iv_source)?);
     }
     Ok(findings)
 }
@@ -56,7 +56,7 @@ fn examine_keys(token: &Pkcs11Token, node: &str) -> Result<Vec<Finding>, Fault> 
 /// Runs the attribute enforcement tests on the node's enrolment key, or on a temporary key if the
 /// node has none.
 fn examine_node_keys(objects: &TokenObjects, node: &str) -> Result<Finding, Fault> {
-    let what = "keys of the node";
+    let check_name = "keys of the node";
     let has = |role| objects.private_key(role, node).is_ok();
     let present = [NodeKeyRole::Enrolment, NodeKeyRole::Identity].map(has);
     if present == [true, true] {
@@ -66,8 +66,8 @@ fn examine_node_keys(objects: &TokenObjects, node: &str) -> Result<Finding, Faul
         let spki = node_keys::public_keys(objects, node)?.enrolment_spki;
         let private = objects.private_key(NodeKeyRole::Enrolment, node)?;
         node_keys::check_enforcement(objects, private, &spki)?;
-        let found = format!("the keys of {node:?} are present and have safe attributes");
-        return Ok(Finding::good(what, found));
+        let details = format!("the keys of {node:?} are present and have safe attributes");
+        return Ok(Finding::good(check_name, details));
     }
     let (public, private) =
         match node_keys::create_enrolment(objects, node, ObjectLifetime::Session) {
@@ -77,9 +77,9 @@ fn examine_node_keys(objects: &TokenObjects, node: &str) -> Result<Finding, Faul
                 if objects.shared().kek_location() == KekLocation::Memory
                     && node_keys::check_size(objects).is_ok() =>
             {
-                let found =
+                let details =
                     format!("{node:?} has no keys yet: first startup generates and tests them");
-                return Ok(Finding::good(what, found));
+                return Ok(Finding::good(check_name, details));
             }
             created => created?,
         };
@@ -91,21 +91,24 @@ fn examine_node_keys(objects: &TokenObjects, node: &str) -> Result<Finding, Faul
     checked?;
     Ok(if present == [false, false] {
         Finding::good(
-            what,
+            check_name,
             format!("{node:?} has no keys yet: they are generated at first startup"),
         )
     } else {
-        Finding::bad(what, format!("{node:?} has one of its two keys: the token lost the other"))
+        Finding::bad(
+            check_name,
+            format!("{node:?} has one of its two keys: the token lost the other"),
+        )
     })
 }
 
 /// Measures the average time to unwrap a key, using sequential calls.
-fn measure(objects: &TokenObjects, ivs: IvSource) -> Result<Finding, Fault> {
+fn measure(objects: &TokenObjects, iv_source: IvSource) -> Result<Finding, Fault> {
     let (raw, fault) = (objects.raw(), |error| classify(&error));
     let template = kek::trial(objects.profile().limits_mechanisms());
     let key = raw.generate_key(&Mechanism::AesKeyGen, &template).map_err(fault)?;
     let timed = (|| {
-        let sealed = cipher::seal(raw, ivs, key, &[7; 32], b"trial")?;
+        let sealed = cipher::seal(raw, iv_source, key, &[7; 32], b"trial")?;
         let start = Instant::now();
         for round in 1..=ROUNDS {
             drop(cipher::open(raw, key, &sealed, b"trial")?);
@@ -116,21 +119,21 @@ fn measure(objects: &TokenObjects, ivs: IvSource) -> Result<Finding, Fault> {
         Ok(start.elapsed() / ROUNDS)
     })();
     let _ = raw.destroy_object(key);
-    let each: Duration = timed.map_err(fault)?;
-    let found = format!("{each:.1?} to unwrap a key, one call at a time");
-    Ok(if each > SLOW_THRESHOLD {
-        Finding::weak("speed", found)
+    let average: Duration = timed.map_err(fault)?;
+    let details = format!("{average:.1?} to unwrap a key, one call at a time");
+    Ok(if average > SLOW_THRESHOLD {
+        Finding::weak("speed", details)
     } else {
-        Finding::good("speed", found)
+        Finding::good("speed", details)
     })
 }
 
 /// Opens as many sessions as there will be workers, and closes them again.
 fn count_sessions(token: &Pkcs11Token, workers: usize) -> Finding {
-    let what = "sessions";
+    let check_name = "sessions";
     let _call = token.login().library().call();
     let mut open = Vec::new();
-    let refused = loop {
+    let rejection = loop {
         if open.len() == workers {
             break None;
         }
@@ -143,14 +146,15 @@ fn count_sessions(token: &Pkcs11Token, workers: usize) -> Finding {
     for raw in open {
         let _ = raw.close();
     }
-    match refused {
-        None => Finding::good(what, format!("{workers} for workers, plus one for the login")),
-        Some(why) if got == 0 => {
-            Finding::bad(what, format!("it allows only one session, and two are needed: {why}"))
-        }
-        Some(why) => Finding::weak(
-            what,
-            format!("it allows {got} of {workers}, so fewer workers will run: {why}"),
+    match rejection {
+        None => Finding::good(check_name, format!("{workers} for workers, plus one for the login")),
+        Some(reason) if got == 0 => Finding::bad(
+            check_name,
+            format!("it allows only one session, and two are needed: {reason}"),
+        ),
+        Some(reason) => Finding::weak(
+            check_name,
+            format!("it allows {got} of {workers}, so fewer workers will run: {reason}"),
         ),
     }
 }
@@ -188,11 +192,11 @@ fn describe(profile: &DeviceProfile) -> Vec<Finding> {
         findings.push(Finding::good("CKA_ALLOWED_MECHANISMS", mechanisms));
         let template = describe_enforcement(profile.unwrap_template);
         findings.push(Finding::good("CKA_UNWRAP_TEMPLATE", template));
-        findings.push(describe_unwrap_form(profile));
+        findings.push(describe_unwrap_attributes(profile));
     }
     if let Some(number) = profile.padded_wrap {
-        let found = format!("available as mechanism {number}, but not used");
-        findings.push(Finding::good("AES key wrap with padding", found));
+        let details = format!("available as mechanism {number}, but not used");
+        findings.push(Finding::good("AES key wrap with padding", details));
     }
     findings
 }
@@ -206,14 +210,18 @@ fn describe_enforcement(enforcement: Enforcement) -> &'static str {
     }
 }
 
-fn describe_unwrap_form(profile: &DeviceProfile) -> Finding {
-    let form = profile.unwrap;
-    let with = [("CKA_MODIFIABLE", form.modifiable), ("CKA_VALUE_LEN", form.value_len)];
-    let with: Vec<_> = with.iter().filter(|(_, said)| *said).map(|(name, _)| *name).collect();
-    let found = if with.is_empty() {
+fn describe_unwrap_attributes(profile: &DeviceProfile) -> Finding {
+    let unwrap_attributes = profile.unwrap;
+    let attributes = [
+        ("CKA_MODIFIABLE", unwrap_attributes.modifiable),
+        ("CKA_VALUE_LEN", unwrap_attributes.value_len),
+    ];
+    let attributes: Vec<_> =
+        attributes.iter().filter(|(_, is_set)| *is_set).map(|(name, _)| *name).collect();
+    let details = if attributes.is_empty() {
         "neither CKA_MODIFIABLE nor CKA_VALUE_LEN".to_owned()
     } else {
-        with.join(", ")
+        attributes.join(", ")
     };
-    Finding::good("said when unwrapping", found)
+    Finding::good("said when unwrapping", details)
 }

@@ -126,20 +126,20 @@ impl DeviceProfile {
     pub(super) fn add_weakness(
         &mut self,
         weakness: TokenWeakness,
-        what: &str,
+        reason: &str,
     ) -> Result<(), HsmError> {
         if !self.accept.contains(&weakness) {
             return Err(HsmError::Refused(format!(
-                "{what} (SECURITY.md explains the risk; to use the token anyway, set hsm.accept \
+                "{reason} (SECURITY.md explains the risk; to use the token anyway, set hsm.accept \
                  = [\"{weakness}\"])"
             )));
         }
-        if !self.weaknesses.iter().any(|(_, known)| known == what) {
+        if !self.weaknesses.iter().any(|(_, known)| known == reason) {
             tracing::warn!(
                 accepted = weakness.name(),
-                "the token has an accepted weakness: {what}"
+                "the token has an accepted weakness: {reason}"
             );
-            self.weaknesses.push((weakness, what.to_owned()));
+            self.weaknesses.push((weakness, reason.to_owned()));
         }
         Ok(())
     }
@@ -150,23 +150,23 @@ impl DeviceProfile {
     pub(super) fn add_weakness_or_warn(
         &mut self,
         weakness: TokenWeakness,
-        what: &str,
+        reason: &str,
         is_in_use: bool,
     ) -> Result<(), HsmError> {
-        let added = self.add_weakness(weakness, what);
+        let added = self.add_weakness(weakness, reason);
         if added.is_ok() || !is_in_use {
             return added;
         }
-        self.flag_for_replacement(what);
+        self.flag_for_replacement(reason);
         Ok(())
     }
 
     /// Flags a token that already holds a KEK for replacement, because of a weakness that would
     /// disqualify a new token.
-    pub(super) fn flag_for_replacement(&mut self, what: &str) {
-        if !self.replacement_reasons.iter().any(|known| known == what) {
-            tracing::warn!("the token is in use and should be replaced: {what}");
-            self.replacement_reasons.push(what.to_owned());
+    pub(super) fn flag_for_replacement(&mut self, reason: &str) {
+        if !self.replacement_reasons.iter().any(|known| known == reason) {
+            tracing::warn!("the token is in use and should be replaced: {reason}");
+            self.replacement_reasons.push(reason.to_owned());
             REPLACE.set(true);
         }
     }
@@ -214,11 +214,11 @@ impl fmt::Display for DeviceProfile {
         if let Some(number) = self.padded_wrap {
             write!(f, "; AES key wrap with padding under {number}")?;
         }
-        for (accepted, what) in &self.weaknesses {
-            write!(f, "; ACCEPTED {accepted}: {what}")?;
+        for (accepted, reason) in &self.weaknesses {
+            write!(f, "; ACCEPTED {accepted}: {reason}")?;
         }
-        for what in &self.replacement_reasons {
-            write!(f, "; REPLACE THIS TOKEN: {what}")?;
+        for reason in &self.replacement_reasons {
+            write!(f, "; REPLACE THIS TOKEN: {reason}")?;
         }
         if !self.other_nodes.is_empty() {
             write!(f, "; SHARED WITH {}: they fail together", self.other_nodes.join(", "))?;

@@ -57,8 +57,8 @@ impl TokenSession {
     fn begin(&mut self) -> Result<(CallGuard<'_>, &mut SessionKeys), Fault> {
         let call = self.library.call();
         if self.initialization != self.library.initialization() {
-            let what = "the session was opened before the module was initialized again";
-            return Err(Fault::Session(what.to_owned()));
+            let reason = "the session was opened before the module was initialized again";
+            return Err(Fault::Session(reason.to_owned()));
         }
         Ok((call, &mut self.keys))
     }
@@ -95,11 +95,11 @@ impl Session for TokenSession {
 
     fn generate_kek(&mut self, kek: KekId, recipients: &[Vec<u8>]) -> Result<GeneratedKek, Fault> {
         match self.kek_location() {
-            KekLocation::Device(ivs) => {
+            KekLocation::Device(iv_source) => {
                 let (_call, objects) = self.objects()?;
-                device_keks::make_epoch(objects, ivs, kek, recipients)
+                device_keks::generate_kek(objects, iv_source, kek, recipients)
             }
-            KekLocation::Memory => memory_kek::make_epoch(kek, &self.random(32)?, recipients),
+            KekLocation::Memory => memory_kek::generate_kek(kek, &self.random(32)?, recipients),
         }
     }
 
@@ -114,37 +114,37 @@ impl Session for TokenSession {
         let _creation = shared.creation();
         let (_call, SessionKeys { objects, keks, .. }) = self.begin()?;
         match shared.kek_location() {
-            KekLocation::Device(_) => keks.accept(objects, name, kek, share, canary)?,
-            KekLocation::Memory => memory_keks::accept(objects, name, kek, share, canary)?,
+            KekLocation::Device(_) => keks.import(objects, name, kek, share, canary)?,
+            KekLocation::Memory => memory_keks::import(objects, name, kek, share, canary)?,
         }
         // A new KEK often means that a node has joined, so recheck which nodes share this token.
         node_keys::record_other_nodes(objects, name)
     }
 
     fn has_kek(&mut self, kek: KekId) -> Result<bool, Fault> {
-        let place = self.kek_location();
+        let location = self.kek_location();
         let (_call, objects) = self.objects()?;
-        let found = match place {
+        let matches = match location {
             KekLocation::Device(_) => device_keks::find(objects, kek)?,
             KekLocation::Memory => memory_keks::find(objects, kek)?,
         };
-        Ok(!found.is_empty())
+        Ok(!matches.is_empty())
     }
 
     fn destroy_kek(&mut self, kek: KekId) -> Result<(), Fault> {
-        let place = self.kek_location();
+        let location = self.kek_location();
         let (_call, SessionKeys { objects, keks, .. }) = self.begin()?;
-        match place {
-            KekLocation::Device(_) => keks.forget(objects, kek),
-            KekLocation::Memory => memory_keks::forget(objects, kek),
+        match location {
+            KekLocation::Device(_) => keks.destroy(objects, kek),
+            KekLocation::Memory => memory_keks::destroy(objects, kek),
         }
     }
 
     fn wrap(&mut self, kek: KekId, key: &SecretBytes, aad: &[u8]) -> Result<GcmCiphertext, Fault> {
-        let place = self.kek_location();
+        let location = self.kek_location();
         let (_call, SessionKeys { objects, keks, .. }) = self.begin()?;
-        match place {
-            KekLocation::Device(ivs) => keks.wrap(objects, ivs, kek, key, aad),
+        match location {
+            KekLocation::Device(iv_source) => keks.wrap(objects, iv_source, kek, key, aad),
             KekLocation::Memory => memory_keks::cached(objects, kek)?.seal(key, aad),
         }
     }
@@ -159,18 +159,18 @@ impl Session for TokenSession {
         if !matches!(sealed.iv.len(), 12 | 16) || sealed.ciphertext.len() < cipher::TAG_LEN {
             return Err(Fault::DecryptFailed("the blob is too short".to_owned()));
         }
-        let place = self.kek_location();
+        let location = self.kek_location();
         let (_call, SessionKeys { objects, keks, .. }) = self.begin()?;
-        match place {
+        match location {
             KekLocation::Device(_) => keks.unwrap(objects, kek, sealed, aad),
             KekLocation::Memory => memory_keks::cached(objects, kek)?.open(sealed, aad),
         }
     }
 
     fn refresh(&mut self, kek: KekId) -> Result<(), Fault> {
-        let place = self.kek_location();
+        let location = self.kek_location();
         let (_call, objects) = self.objects()?;
-        match place {
+        match location {
             KekLocation::Device(_) => Ok(()),
             KekLocation::Memory => memory_keks::load(objects, kek).map(drop),
         }

@@ -40,19 +40,19 @@ pub(super) fn open<T>(
     share: &[u8],
     open: impl Fn(&Mechanism<'_>, ObjectHandle, &[u8]) -> Result<T, Error>,
 ) -> Result<T, Fault> {
-    let bad = |what: String| Fault::Permanent(HsmError::BadShare(what));
+    let bad = |reason: String| Fault::Permanent(HsmError::BadShare(reason));
     let (hash, ciphertext) = share::parse(share).map_err(|error| bad(error.to_string()))?;
     let private = objects.private_key(NodeKeyRole::Enrolment, name)?;
     let attempt =
         || open(&oaep(hash), private, ciphertext).map_err(|error| classify_decrypt_error(&error));
     // Devices use the same error codes for a bad ciphertext and an internal failure. The device has
     // just answered a key lookup, so two failures in a row mean that the ciphertext is bad.
-    let opened = match attempt() {
+    let result = match attempt() {
         Err(Fault::DecryptFailed(_)) => attempt(),
         first => first,
     };
-    match opened {
-        Err(Fault::DecryptFailed(what)) => Err(bad(what)),
-        opened => opened,
+    match result {
+        Err(Fault::DecryptFailed(reason)) => Err(bad(reason)),
+        result => result,
     }
 }

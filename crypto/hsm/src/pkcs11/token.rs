@@ -32,19 +32,19 @@ impl Pkcs11Token {
             token_label,
             serial,
             pin,
-            pin_history_dir: tries,
-            refused_pin,
+            pin_history_dir,
+            rejected_pin_policy,
             accept,
         } = config;
-        let pins = PinProvider::new(pin, tries, refused_pin)?;
+        let pins = PinProvider::new(pin, pin_history_dir, rejected_pin_policy)?;
         let login = Login::new(Library::acquire(&module)?, token_label, serial, pins);
-        let opened = (|| {
+        let result = (|| {
             let _call = login.library().call();
             let (_, info) = login.find()?;
             let slot = login.ensure()?;
             Ok((info, discover(login.library().context(), slot, accept)?))
         })();
-        match opened {
+        match result {
             Ok((info, profile)) => {
                 Ok(Self { login, info, shared: Arc::new(SharedTokenState::new(profile)) })
             }
@@ -97,8 +97,8 @@ impl Hsm for Pkcs11Token {
         Ok(Box::new(self.open_session()?))
     }
 
-    fn recover(&self, step: RecoveryStep, seen: u64) -> Result<(), Fault> {
-        self.login.library().recover(seen, || match step {
+    fn recover(&self, step: RecoveryStep, failed_generation: u64) -> Result<(), Fault> {
+        self.login.library().recover(failed_generation, || match step {
             RecoveryStep::Reopen => Ok(()),
             RecoveryStep::Relogin => self.login.renew(),
             RecoveryStep::Reinitialize => self.login.reinitialize(),

@@ -16,21 +16,21 @@ use crate::metrics::{OPERATION_SECONDS, OPERATIONS, Operation, Outcome};
 
 pub(super) async fn asynchronous<T: Send + 'static>(
     operation: Operation,
-    limit: Duration,
+    timeout: Duration,
     submit: impl FnOnce(Job) -> Result<(), HsmError>,
     attempt: impl FnMut(&mut dyn Session) -> Result<T, Fault> + Send + 'static,
 ) -> Result<T, HsmError> {
     let started = Instant::now();
-    let (answer, wait) = oneshot::channel();
-    let job = Job::new(started + limit, attempt, move |result| {
-        let _ = answer.send(result);
+    let (sender, receiver) = oneshot::channel();
+    let job = Job::new(started + timeout, attempt, move |result| {
+        let _ = sender.send(result);
     });
     let result = match submit(job) {
-        Err(refused) => Err(refused),
-        Ok(()) => match tokio::time::timeout(limit, wait).await {
+        Err(error) => Err(error),
+        Ok(()) => match tokio::time::timeout(timeout, receiver).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => Err(HsmError::Closed),
-            Err(_) => Err(HsmError::Deadline(limit)),
+            Err(_) => Err(HsmError::Deadline(timeout)),
         },
     };
     record(operation, started, result.as_ref().err());
@@ -39,18 +39,18 @@ pub(super) async fn asynchronous<T: Send + 'static>(
 
 pub(super) fn blocking<T: Send + 'static>(
     operation: Operation,
-    limit: Duration,
+    timeout: Duration,
     submit: impl FnOnce(Job) -> Result<(), HsmError>,
     attempt: impl FnMut(&mut dyn Session) -> Result<T, Fault> + Send + 'static,
 ) -> Result<T, HsmError> {
     let started = Instant::now();
-    let (answer, wait) = mpsc::sync_channel(1);
-    let job = Job::new(started + limit, attempt, move |result| {
-        let _ = answer.send(result);
+    let (sender, receiver) = mpsc::sync_channel(1);
+    let job = Job::new(started + timeout, attempt, move |result| {
+        let _ = sender.send(result);
     });
-    let result = submit(job).and_then(|()| match wait.recv_timeout(limit) {
+    let result = submit(job).and_then(|()| match receiver.recv_timeout(timeout) {
         Ok(result) => result,
-        Err(mpsc::RecvTimeoutError::Timeout) => Err(HsmError::Deadline(limit)),
+        Err(mpsc::RecvTimeoutError::Timeout) => Err(HsmError::Deadline(timeout)),
         Err(mpsc::RecvTimeoutError::Disconnected) => Err(HsmError::Closed),
     });
     record(operation, started, result.as_ref().err());

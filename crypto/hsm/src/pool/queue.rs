@@ -73,10 +73,10 @@ impl Queue {
         }
     }
 
-    /// Waits until the queue is closed, but no longer than `limit`. Returns whether it is closed.
-    pub(super) fn wait_closed(&self, limit: Duration) -> bool {
+    /// Waits until the queue is closed, but no longer than `timeout`. Returns whether it is closed.
+    pub(super) fn wait_closed(&self, timeout: Duration) -> bool {
         let state = lock(&self.state);
-        let waited = self.closed.wait_timeout_while(state, limit, |state| !state.closed);
+        let waited = self.closed.wait_timeout_while(state, timeout, |state| !state.closed);
         let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         state.closed
     }

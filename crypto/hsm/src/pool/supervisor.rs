@@ -30,12 +30,16 @@ pub(super) struct Supervisor {
 
 impl Supervisor {
     pub(super) fn run(mut self) {
-        let mut slow = 0;
+        let mut consecutive_timeouts = 0;
         while !self.queue.wait_closed(INTERVAL) {
             let checked = self.check.run();
             let stuck = self.workers.replace_stuck();
-            slow = if matches!(checked, Err(HsmError::Deadline(_))) { slow + 1 } else { 0 };
-            if let Some(health) = next_health(checked, stuck, slow) {
+            consecutive_timeouts = if matches!(checked, Err(HsmError::Deadline(_))) {
+                consecutive_timeouts + 1
+            } else {
+                0
+            };
+            if let Some(health) = next_health(checked, stuck, consecutive_timeouts) {
                 self.publish(health);
             }
         }
@@ -72,13 +76,15 @@ impl Supervisor {
 fn next_health(
     checked: Result<(), HsmError>,
     stuck: Option<String>,
-    slow: u32,
+    consecutive_timeouts: u32,
 ) -> Option<SlotHealth> {
     match (checked, stuck) {
         (Err(HsmError::Closed), _) => None,
         (Ok(()), _) => Some(SlotHealth::Healthy),
         (Err(_), Some(stuck)) => Some(SlotHealth::Unhealthy(stuck)),
-        (Err(HsmError::Deadline(_)), None) if slow < MAX_CONSECUTIVE_TIMEOUTS => None,
+        (Err(HsmError::Deadline(_)), None) if consecutive_timeouts < MAX_CONSECUTIVE_TIMEOUTS => {
+            None
+        }
         (Err(error), None) => Some(SlotHealth::Unhealthy(error.to_string())),
     }
 }
@@ -88,17 +94,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_answer_is_not_yet_a_fault() {
-        let late = || Err(HsmError::Deadline(INTERVAL));
-        let unhealthy = |what: &str| Some(SlotHealth::Unhealthy(what.to_owned()));
+    fn only_repeated_timeouts_make_the_slot_unhealthy() {
+        let timed_out = || Err(HsmError::Deadline(INTERVAL));
+        let unhealthy = |reason: &str| Some(SlotHealth::Unhealthy(reason.to_owned()));
         assert_eq!(next_health(Ok(()), None, 0), Some(SlotHealth::Healthy));
-        assert_eq!(next_health(late(), None, MAX_CONSECUTIVE_TIMEOUTS - 1), None);
+        assert_eq!(next_health(timed_out(), None, MAX_CONSECUTIVE_TIMEOUTS - 1), None);
         assert_eq!(
-            next_health(late(), None, MAX_CONSECUTIVE_TIMEOUTS),
+            next_health(timed_out(), None, MAX_CONSECUTIVE_TIMEOUTS),
             unhealthy("the token did not answer in 1s")
         );
         assert_eq!(
-            next_health(late(), Some("3 are stuck".to_owned()), 1),
+            next_health(timed_out(), Some("3 are stuck".to_owned()), 1),
             unhealthy("3 are stuck")
         );
         let failed = Err(HsmError::Device("CKR_DEVICE_ERROR".to_owned()));

@@ -19,7 +19,7 @@ fn random(pool: &WorkerPool) -> Result<(), HsmError> {
     pool.call_blocking(Operation::Random, pool.deadline(), |session| session.random(1).map(drop))
 }
 
-fn until(mut condition: impl FnMut() -> bool) {
+fn wait_until(mut condition: impl FnMut() -> bool) {
     let end = Instant::now() + Duration::from_secs(20);
     while !condition() {
         assert!(Instant::now() < end, "the condition was not met in time");
@@ -34,9 +34,9 @@ fn a_call_that_hangs_ends_at_its_deadline_and_its_worker_is_replaced() {
     assert_eq!(random(&pool), Err(HsmError::Deadline(pool.deadline())));
     // The hung call still blocks its thread, so a replacement worker must serve new calls.
     fake.stop_hanging();
-    until(|| random(&pool).is_ok());
+    wait_until(|| random(&pool).is_ok());
     assert_eq!(fake.hanging(), 1);
-    until(|| pool.health().borrow().is_healthy());
+    wait_until(|| pool.health().borrow().is_healthy());
     fake.release_calls();
     pool.stop();
     pool.join();
@@ -51,11 +51,11 @@ fn too_many_hung_calls_make_the_slot_unhealthy_until_they_come_back() {
         SlotHealth::Healthy => false,
         SlotHealth::Unhealthy(reason) => reason.contains("never came back"),
     };
-    until(|| is_stuck(&pool.health().borrow()));
+    wait_until(|| is_stuck(&pool.health().borrow()));
     assert_eq!(fake.hanging(), STUCK_FACTOR, "replaced up to the cap");
     fake.stop_hanging();
     fake.release_calls();
-    until(|| pool.health().borrow().is_healthy());
+    wait_until(|| pool.health().borrow().is_healthy());
     pool.stop();
     pool.join();
     assert!(fake.is_closed());
@@ -66,19 +66,19 @@ fn a_device_with_few_sessions_is_shared_by_fewer_workers() {
     let (fake, pool) = pool(4, 1024);
     fake.limit_sessions(2);
     #[expect(clippy::disallowed_methods, reason = "the test joins these threads")]
-    let asked = (0..64).map(|_| {
+    let callers = (0..64).map(|_| {
         let pool = Arc::clone(&pool);
         std::thread::spawn(move || random(&pool))
     });
-    for answer in asked.collect::<Vec<_>>() {
-        assert_eq!(answer.join().unwrap(), Ok(()), "no call is lost to a refused session");
+    for reply in callers.collect::<Vec<_>>() {
+        assert_eq!(reply.join().unwrap(), Ok(()), "no call is lost to a refused session");
     }
     assert!(fake.open_sessions() <= 2);
     fake.limit_sessions(0);
     fake.fail_with(&[Fault::Session("closed".to_owned()), Fault::Session("closed".to_owned())]);
-    until(|| random(&pool) == Err(HsmError::Device("SESSION_COUNT".to_owned())));
+    wait_until(|| random(&pool) == Err(HsmError::Device("SESSION_COUNT".to_owned())));
     fake.limit_sessions(1);
-    until(|| random(&pool).is_ok());
+    wait_until(|| random(&pool).is_ok());
     pool.stop();
     pool.join();
 }
@@ -95,27 +95,27 @@ fn a_module_with_a_call_inside_is_not_finalized() {
 }
 
 #[test]
-fn a_full_queue_refuses_and_a_closed_one_answers_all() {
+fn full_queue_rejects_jobs_and_closing_fails_queued_ones() {
     let (fake, pool) = pool(1, 2);
     fake.hang();
-    let (answer, answers) = mpsc::channel();
+    let (reply, replies) = mpsc::channel();
     let job = || {
-        let answer = answer.clone();
-        let late = Instant::now() + Duration::from_mins(1);
+        let reply = reply.clone();
+        let deadline = Instant::now() + Duration::from_mins(1);
         Job::new(
-            late,
+            deadline,
             |session| session.random(1).map(drop),
             move |result| {
-                let _ = answer.send(result);
+                let _ = reply.send(result);
             },
         )
     };
     pool.queue.submit(job()).unwrap();
-    until(|| fake.hanging() == 1);
+    wait_until(|| fake.hanging() == 1);
     pool.queue.submit(job()).unwrap();
-    until(|| pool.queue.submit(job()) == Err(HsmError::Busy));
+    wait_until(|| pool.queue.submit(job()) == Err(HsmError::Busy));
     pool.stop();
-    assert_eq!(answers.recv().unwrap(), Err(HsmError::Closed));
+    assert_eq!(replies.recv().unwrap(), Err(HsmError::Closed));
     assert_eq!(pool.queue.submit(job()), Err(HsmError::Closed));
     fake.release_calls();
     pool.join();

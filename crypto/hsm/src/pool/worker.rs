@@ -25,9 +25,9 @@ impl Worker {
 
     /// Opens a session if necessary. Returns the error message if the device's session limit is
     /// reached. Other faults surface on the next call.
-    pub(crate) fn session_refusal(&mut self) -> Option<String> {
+    pub(crate) fn session_limit_error(&mut self) -> Option<String> {
         match self.session(self.hsm.generation()) {
-            Err(Fault::SessionLimit(what)) => Some(what),
+            Err(Fault::SessionLimit(reason)) => Some(reason),
             Ok(_) | Err(_) => None,
         }
     }
@@ -37,10 +37,10 @@ impl Worker {
         deadline: Instant,
         attempt: &mut dyn FnMut(&mut dyn Session) -> Result<T, Fault>,
     ) -> Result<T, HsmError> {
-        let mut lowest = Some(RecoveryStep::Reopen);
+        let mut min_step = Some(RecoveryStep::Reopen);
         loop {
-            let seen = self.hsm.generation();
-            let fault = match self.session(seen).and_then(&mut *attempt) {
+            let failed_generation = self.hsm.generation();
+            let fault = match self.session(failed_generation).and_then(&mut *attempt) {
                 Ok(value) => {
                     self.hsm.call_succeeded();
                     return Ok(value);
@@ -51,24 +51,24 @@ impl Worker {
             self.session = None;
             // Logging in again or reinitializing the module does not help when the device is out of
             // sessions.
-            if matches!(fault, Fault::SessionLimit(_)) && lowest > Some(RecoveryStep::Reopen) {
+            if matches!(fault, Fault::SessionLimit(_)) && min_step > Some(RecoveryStep::Reopen) {
                 return Err(fault.into_error());
             }
-            let step = match lowest {
-                Some(lowest) if Instant::now() < deadline => lowest.max(first_step(&fault)),
+            let step = match min_step {
+                Some(min_step) if Instant::now() < deadline => min_step.max(first_step(&fault)),
                 Some(_) | None => return Err(fault.into_error()),
             };
             tracing::debug!(?fault, ?step, "the token failed, trying to recover");
-            lowest = self.recover(step, seen)?;
+            min_step = self.recover(step, failed_generation)?;
         }
     }
 
     /// Returns the current session, reopening it if the token has been through a recovery since.
     /// The stale session is dropped first.
     fn session(&mut self, generation: u64) -> Result<&mut dyn Session, Fault> {
-        let kept = self.session.take().filter(|(opened_in, _)| *opened_in == generation);
-        let (_, session) = self.session.insert(match kept {
-            Some(kept) => kept,
+        let current = self.session.take().filter(|(opened_in, _)| *opened_in == generation);
+        let (_, session) = self.session.insert(match current {
+            Some(current) => current,
             None => (generation, self.hsm.session()?),
         });
         Ok(&mut **session)
@@ -76,14 +76,18 @@ impl Worker {
 
     /// Performs a recovery step, escalating if it fails. Returns the next step to try if the call
     /// fails again.
-    fn recover(&self, mut step: RecoveryStep, seen: u64) -> Result<Option<RecoveryStep>, HsmError> {
+    fn recover(
+        &self,
+        mut step: RecoveryStep,
+        failed_generation: u64,
+    ) -> Result<Option<RecoveryStep>, HsmError> {
         loop {
             let next = match step {
                 RecoveryStep::Reopen => return Ok(Some(RecoveryStep::Relogin)),
                 RecoveryStep::Relogin => Some(RecoveryStep::Reinitialize),
                 RecoveryStep::Reinitialize => None,
             };
-            match (self.hsm.recover(step, seen), next) {
+            match (self.hsm.recover(step, failed_generation), next) {
                 (Ok(()), next) => return Ok(next),
                 (Err(Fault::Permanent(error)), _) => return Err(error),
                 (Err(_), Some(next)) => step = next,
@@ -111,7 +115,7 @@ mod tests {
     use super::*;
     use crate::fake::FakeToken;
 
-    fn soon() -> Instant {
+    fn test_deadline() -> Instant {
         Instant::now() + Duration::from_mins(1)
     }
 
@@ -121,7 +125,7 @@ mod tests {
         let fake = Arc::new(FakeToken::default());
         fake.fail_with(faults);
         let mut worker = Worker::new(Arc::clone(&fake) as Arc<dyn Hsm>);
-        let result = worker.run(soon(), &mut |session| session.random(1).map(drop));
+        let result = worker.run(test_deadline(), &mut |session| session.random(1).map(drop));
         (result, fake.recoveries(), fake.sessions())
     }
 
@@ -186,11 +190,11 @@ mod tests {
     fn a_refused_pin_ends_the_recovery() {
         let fake = Arc::new(FakeToken::default());
         fake.fail_with(&[Fault::Login("out".to_owned())]);
-        let refused = HsmError::Device("the PIN is wrong".to_owned());
-        fake.refuse_recovery(Fault::Permanent(refused.clone()));
+        let rejection = HsmError::Device("the PIN is wrong".to_owned());
+        fake.fail_recovery_with(Fault::Permanent(rejection.clone()));
         let mut worker = Worker::new(Arc::clone(&fake) as Arc<dyn Hsm>);
-        let result = worker.run(soon(), &mut |session| session.random(1).map(drop));
-        assert_eq!(result, Err(refused));
+        let result = worker.run(test_deadline(), &mut |session| session.random(1).map(drop));
+        assert_eq!(result, Err(rejection));
         assert_eq!(fake.recoveries(), [RecoveryStep::Relogin]);
     }
 }

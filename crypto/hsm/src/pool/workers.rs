@@ -69,9 +69,9 @@ impl Workers {
         (stuck >= cap).then(|| format!("{stuck} calls never came back from the token"))
     }
 
-    /// Waits up to `limit` in total for all workers to exit. Returns whether they did.
-    pub(super) fn join(self, limit: Duration) -> bool {
-        let until = Instant::now() + limit;
+    /// Waits up to `timeout` in total for all workers to exit. Returns whether they did.
+    pub(super) fn join(self, timeout: Duration) -> bool {
+        let until = Instant::now() + timeout;
         for (_, thread) in self.threads {
             while !thread.is_finished() && Instant::now() < until {
                 std::thread::sleep(Duration::from_millis(1));
@@ -104,8 +104,8 @@ fn work(worker: &mut Worker, state: &WorkerState, queue: &Queue, size: &PoolSize
             continue;
         }
         *lock(&state.busy_until) = Some(job.deadline());
-        if let Some(what) = worker.session_refusal()
-            && size.reduce(&what)
+        if let Some(reason) = worker.session_limit_error()
+            && size.reduce(&reason)
         {
             // Requeue the job for a worker that has a session.
             if let Err(refused) = queue.submit_first(job) {

@@ -41,15 +41,15 @@ impl ProbeReport {
 }
 
 impl Finding {
-    pub(crate) fn good(what: &'static str, found: impl Into<String>) -> Self {
-        Self { verdict: ProbeVerdict::Good, what, found: found.into() }
+    pub(crate) fn good(check_name: &'static str, details: impl Into<String>) -> Self {
+        Self { verdict: ProbeVerdict::Good, what: check_name, found: details.into() }
     }
 
-    pub(crate) fn weak(what: &'static str, found: impl Into<String>) -> Self {
-        Self { verdict: ProbeVerdict::Weak, what, found: found.into() }
+    pub(crate) fn weak(check_name: &'static str, details: impl Into<String>) -> Self {
+        Self { verdict: ProbeVerdict::Weak, what: check_name, found: details.into() }
     }
 
-    pub(crate) fn bad(what: &'static str, found: impl Into<String>) -> Self {
-        Self { verdict: ProbeVerdict::Bad, what, found: found.into() }
+    pub(crate) fn bad(check_name: &'static str, details: impl Into<String>) -> Self {
+        Self { verdict: ProbeVerdict::Bad, what: check_name, found: details.into() }
     }
 }

@@ -87,7 +87,7 @@ impl Session for MemoryToken {
     fn generate_kek(&mut self, kek: KekId, recipients: &[Vec<u8>]) -> Result<GeneratedKek, Fault> {
         let key = self.random(32)?;
         let shares = vec![key.expose(<[u8]>::to_vec); recipients.len()];
-        Ok(GeneratedKek { shares, ..memory_kek::make_epoch(kek, &key, &[])? })
+        Ok(GeneratedKek { shares, ..memory_kek::generate_kek(kek, &key, &[])? })
     }
 
     fn import_kek(

@@ -49,7 +49,7 @@ struct Scenario {
 impl Scenario {
     async fn prepare() -> Result<Self> {
         let slot = token("one").open();
-        let made = distribute_kek(KEK, &[(&slot, "one")]).await?;
+        let generated = distribute_kek(KEK, &[(&slot, "one")]).await?;
         slot.close().await;
         let attacker = Attacker::log_in("one")?;
         let kek = attacker.only(&[Attribute::Class(ObjectClass::SECRET_KEY)])?;
@@ -60,7 +60,7 @@ impl Scenario {
             Attribute::Token(true),
             Attribute::Unwrap(true),
         ])?;
-        Ok(Self { attacker, share: made.shares[0][1..].to_vec(), kek, enrolment })
+        Ok(Self { attacker, share: generated.shares[0][1..].to_vec(), kek, enrolment })
     }
 
     /// Ends the attack scenario and checks that the HSM slot still opens and holds its KEK.
@@ -79,10 +79,12 @@ impl Scenario {
 async fn decrypt_the_share() -> Result {
     let scenario = Scenario::prepare().await?;
     let Scenario { attacker, share, enrolment, .. } = &scenario;
-    attacker.refuses(|session| session.decrypt(&oaep(), *enrolment, share));
-    attacker.refuses(|session| session.update_attributes(*enrolment, &[Attribute::Decrypt(true)]));
-    attacker.refuses(|session| session.decrypt(&oaep(), *enrolment, share));
-    attacker.refuses(|session| session.sign(&Mechanism::RsaPkcs, *enrolment, b"message"));
+    attacker.assert_denied(|session| session.decrypt(&oaep(), *enrolment, share));
+    attacker.assert_denied(|session| {
+        session.update_attributes(*enrolment, &[Attribute::Decrypt(true)])
+    });
+    attacker.assert_denied(|session| session.decrypt(&oaep(), *enrolment, share));
+    attacker.assert_denied(|session| session.sign(&Mechanism::RsaPkcs, *enrolment, b"message"));
     scenario.end().await
 }
 
@@ -91,11 +93,11 @@ async fn decrypt_the_share() -> Result {
 async fn unwrap_the_share_to_read_it() -> Result {
     let scenario = Scenario::prepare().await?;
     let Scenario { attacker, share, enrolment, .. } = &scenario;
-    attacker.refuses(|session| session.unwrap_key(&oaep(), *enrolment, share, &readable()));
+    attacker.assert_denied(|session| session.unwrap_key(&oaep(), *enrolment, share, &readable()));
     for left_out in [AttributeType::Extractable, AttributeType::Sensitive] {
         let mut template = readable();
         template.retain(|attribute| attribute.attribute_type() != left_out);
-        attacker.refuses(|session| session.unwrap_key(&oaep(), *enrolment, share, &template));
+        attacker.assert_denied(|session| session.unwrap_key(&oaep(), *enrolment, share, &template));
     }
     scenario.end().await
 }
@@ -107,10 +109,11 @@ async fn wrap_with_the_kek_or_the_kek() -> Result {
     let Scenario { attacker, kek, .. } = &scenario;
     let (recipient, _) = attacker.rsa_pair()?;
     let other = attacker.extractable()?;
-    attacker.refuses(|session| session.wrap_key(&oaep(), recipient, *kek));
-    attacker.refuses(|session| session.wrap_key(&Mechanism::AesKeyWrap, *kek, other));
-    attacker
-        .refuses(|session| session.unwrap_key(&Mechanism::AesKeyWrap, *kek, &[0; 40], &readable()));
+    attacker.assert_denied(|session| session.wrap_key(&oaep(), recipient, *kek));
+    attacker.assert_denied(|session| session.wrap_key(&Mechanism::AesKeyWrap, *kek, other));
+    attacker.assert_denied(|session| {
+        session.unwrap_key(&Mechanism::AesKeyWrap, *kek, &[0; 40], &readable())
+    });
     scenario.end().await
 }
 
@@ -133,16 +136,20 @@ async fn weaken_attributes() -> Result {
             Attribute::Verify(false),
         ],
     )?;
-    attacker.refuses(|session| match session.get_attributes(kek, &[AttributeType::Value])?[..] {
-        [] => Err(Error::NotSupported),
-        _ => Ok(()),
+    attacker.assert_denied(|session| {
+        match session.get_attributes(kek, &[AttributeType::Value])?[..] {
+            [] => Err(Error::NotSupported),
+            _ => Ok(()),
+        }
     });
-    attacker.refuses(|session| session.update_attributes(kek, &[Attribute::Extractable(true)]));
-    attacker.refuses(|session| session.update_attributes(kek, &[Attribute::Sensitive(false)]));
-    attacker.refuses(|session| session.encrypt(&Mechanism::AesEcb, kek, &[0; 16]));
-    attacker.refuses(|session| session.decrypt(&Mechanism::AesEcb, kek, &[0; 16]));
+    attacker
+        .assert_denied(|session| session.update_attributes(kek, &[Attribute::Extractable(true)]));
+    attacker
+        .assert_denied(|session| session.update_attributes(kek, &[Attribute::Sensitive(false)]));
+    attacker.assert_denied(|session| session.encrypt(&Mechanism::AesEcb, kek, &[0; 16]));
+    attacker.assert_denied(|session| session.decrypt(&Mechanism::AesEcb, kek, &[0; 16]));
     let copy = [Attribute::Extractable(true), Attribute::Token(false)];
-    attacker.refuses(|session| session.copy_object(kek, &copy));
+    attacker.assert_denied(|session| session.copy_object(kek, &copy));
     scenario.end().await
 }
 
@@ -153,8 +160,8 @@ async fn the_embedded_token_offers_no_way_to_extract_a_kek() -> Result {
     let folder = tempfile::tempdir()?;
     let path = folder.path().join("token");
     let slot = embedded(folder.path(), "token").open();
-    let made = distribute_kek(KEK, &[(&slot, "one")]).await?;
-    let share = &made.shares[0];
+    let generated = distribute_kek(KEK, &[(&slot, "one")]).await?;
+    let share = &generated.shares[0];
     // Try to decrypt the wrapped KEK by passing it off as an ordinary wrapped key.
     let (iv, ciphertext) = share[1..].split_at(12);
     let disguised = GcmCiphertext { iv: iv.to_vec(), ciphertext: ciphertext.to_vec() };
@@ -162,7 +169,8 @@ async fn the_embedded_token_offers_no_way_to_extract_a_kek() -> Result {
     assert_eq!(opened.map(drop), Err(HsmError::Integrity));
     // Try to use the KEK's ID as a recipient, and to import the canary ciphertext as a KEK.
     assert!(slot.generate_kek(hsm::KekId([9; 16]), vec![KEK.0.to_vec()]).await.is_err());
-    let accepted = slot.import_kek(hsm::KekId([9; 16]), made.canary.clone(), made.canary).await;
+    let accepted =
+        slot.import_kek(hsm::KekId([9; 16]), generated.canary.clone(), generated.canary).await;
     assert!(matches!(accepted, Err(HsmError::BadShare(_))), "{accepted:?}");
     slot.close().await;
     // Without the PIN, the file reveals nothing.
@@ -213,8 +221,8 @@ async fn weak_keys_are_refused() -> Result {
     attacker.close()?;
 
     let slot = token("one").open();
-    let refused = slot.node_keys("one").await.unwrap_err();
-    assert!(refused.to_string().contains("Decrypt"), "{refused}");
+    let error = slot.node_keys("one").await.unwrap_err();
+    assert!(error.to_string().contains("Decrypt"), "{error}");
     slot.close().await;
     Ok(())
 }
@@ -244,9 +252,9 @@ impl Attacker {
     }
 
     fn only(&self, template: &[Attribute]) -> Result<ObjectHandle> {
-        let found = self.find(template)?;
-        assert_eq!(found.len(), 1);
-        Ok(found[0])
+        let objects = self.find(template)?;
+        assert_eq!(objects.len(), 1);
+        Ok(objects[0])
     }
 
     fn has(&self, object: ObjectHandle, expected: &[Attribute]) -> Result {
@@ -258,7 +266,7 @@ impl Attacker {
     /// Asserts that the device explicitly denies the attack. An unrelated failure would prove
     /// nothing.
     #[track_caller]
-    fn refuses<T>(&self, attempt: impl FnOnce(&Session) -> Result<T, Error>) {
+    fn assert_denied<T>(&self, attempt: impl FnOnce(&Session) -> Result<T, Error>) {
         match attempt(&self.session) {
             Ok(_) => panic!("an attack succeeded"),
             Err(Error::NotSupported) => {}

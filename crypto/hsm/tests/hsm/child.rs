@@ -140,8 +140,9 @@ pub(crate) fn log_in(label: &str, pin: &AuthPin) -> Result<(Pkcs11, Session)> {
     let context = Pkcs11::new(module())?;
     context.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK))?;
     let slots = context.get_slots_with_initialized_token()?;
-    let is_it = |slot: &_| context.get_token_info(*slot).is_ok_and(|token| token.label() == label);
-    let slot = slots.into_iter().find(is_it).expect("the token is there");
+    let has_label =
+        |slot: &_| context.get_token_info(*slot).is_ok_and(|token| token.label() == label);
+    let slot = slots.into_iter().find(has_label).expect("the token is there");
     let session = context.open_rw_session(slot)?;
     session.login(UserType::User, Some(pin))?;
     Ok((context, session))

@@ -8,14 +8,14 @@ use super::support::{KEK, Result, TestToken, distribute_kek, verifies, wait_for_
 /// Runs the suite on two fresh tokens.
 pub(crate) async fn run_suite(first: &TestToken, second: &TestToken) -> Result {
     let (ours, theirs) = (first.open(), second.open());
-    keys_are_made_once_and_sign(&ours).await?;
+    node_keys_are_stable_and_sign(&ours).await?;
     shared_kek_unwraps_keys_from_the_other_slot(&ours, &theirs).await?;
     corrupt_key_is_not_a_device_failure(&ours).await?;
-    a_bad_share_is_refused_and_leaves_nothing(&ours, &theirs).await?;
-    a_recipient_that_is_no_enrolment_key_is_refused(&ours).await?;
-    many_calls_at_once_are_all_answered(&ours).await?;
+    invalid_wrapped_kek_is_not_stored(&ours, &theirs).await?;
+    invalid_recipient_is_rejected(&ours).await?;
+    concurrent_calls_all_succeed(&ours).await?;
     health_follows_the_canary_check(&ours).await?;
-    blobs_move_from_one_kek_to_the_next(&ours, &theirs).await?;
+    keys_are_rewrapped_under_a_new_kek(&ours, &theirs).await?;
     destroyed_kek_is_unusable(&theirs).await?;
     let keys = ours.node_keys("one").await?;
     let sealed = ours.wrap(KEK, secret(b"kept"), b"aad".to_vec()).await?;
@@ -33,7 +33,7 @@ pub(crate) async fn run_suite(first: &TestToken, second: &TestToken) -> Result {
     Ok(())
 }
 
-async fn keys_are_made_once_and_sign(slot: &Slot) -> Result {
+async fn node_keys_are_stable_and_sign(slot: &Slot) -> Result {
     assert_eq!(slot.sign(b"early".to_vec()).await, Err(HsmError::NoIdentity));
     let keys = slot.node_keys("one").await?;
     assert_eq!(slot.node_keys("one").await?, keys);
@@ -56,9 +56,9 @@ async fn keys_are_made_once_and_sign(slot: &Slot) -> Result {
 
 async fn shared_kek_unwraps_keys_from_the_other_slot(ours: &Slot, theirs: &Slot) -> Result {
     assert!(!ours.has_kek(KEK).await?);
-    let made = distribute_kek(KEK, &[(ours, "one"), (theirs, "two")]).await?;
+    let generated = distribute_kek(KEK, &[(ours, "one"), (theirs, "two")]).await?;
     assert!(ours.has_kek(KEK).await? && theirs.has_kek(KEK).await?);
-    ours.import_kek(KEK, made.shares[0].clone(), made.canary.clone()).await?;
+    ours.import_kek(KEK, generated.shares[0].clone(), generated.canary.clone()).await?;
 
     let sealed = ours.wrap(KEK, secret(b"a data key"), b"its place".to_vec()).await?;
     assert_eq!(sealed.ciphertext.len(), 10 + 16);
@@ -67,13 +67,13 @@ async fn shared_kek_unwraps_keys_from_the_other_slot(ours: &Slot, theirs: &Slot)
     let again = ours.wrap(KEK, secret(b"a data key"), b"its place".to_vec()).await?;
     assert_ne!(again.iv, sealed.iv, "every wrap has its own IV");
 
-    let mut made = Vec::new();
+    let mut generated = Vec::new();
     for _ in 0..2 {
         let sealed = ours.generate_wrapped(KEK, 32, b"its place".to_vec()).await?;
         let opened = theirs.unwrap(KEK, sealed, b"its place".to_vec()).await?;
-        made.push(opened.expose(<[u8]>::to_vec));
+        generated.push(opened.expose(<[u8]>::to_vec));
     }
-    assert!(made[0].len() == 32 && made[0] != made[1], "every key is different");
+    assert!(generated[0].len() == 32 && generated[0] != generated[1], "every key is different");
     Ok(())
 }
 
@@ -114,24 +114,24 @@ async fn corrupt_key_is_not_a_device_failure(slot: &Slot) -> Result {
     Ok(())
 }
 
-async fn a_bad_share_is_refused_and_leaves_nothing(ours: &Slot, theirs: &Slot) -> Result {
+async fn invalid_wrapped_kek_is_not_stored(ours: &Slot, theirs: &Slot) -> Result {
     let kek = KekId([2; 16]);
     let keys = [ours.node_keys("one").await?, theirs.node_keys("two").await?];
     let recipients = keys.map(|keys| keys.enrolment_spki).to_vec();
-    let made = ours.generate_kek(kek, recipients.clone()).await?;
+    let generated = ours.generate_kek(kek, recipients.clone()).await?;
     let other = ours.generate_kek(kek, recipients).await?;
-    let good = &made.shares[0];
+    let good = &generated.shares[0];
     let mut changed = good.clone();
     changed[40] ^= 1;
     let shares = [
-        made.shares[1].clone(),
+        generated.shares[1].clone(),
         changed,
         good[..100].to_vec(),
         [&[9][..], &good[1..]].concat(),
         Vec::new(),
     ];
     for (number, share) in shares.into_iter().enumerate() {
-        let accepted = ours.import_kek(kek, share, made.canary.clone()).await;
+        let accepted = ours.import_kek(kek, share, generated.canary.clone()).await;
         assert!(matches!(accepted, Err(HsmError::BadShare(_))), "{number}: {accepted:?}");
     }
     for canary in [other.canary, Vec::new(), vec![0; 60]] {
@@ -139,7 +139,7 @@ async fn a_bad_share_is_refused_and_leaves_nothing(ours: &Slot, theirs: &Slot) -
         assert!(matches!(accepted, Err(HsmError::BadShare(_))), "{accepted:?}");
     }
     assert!(!ours.has_kek(kek).await?);
-    ours.import_kek(kek, good.clone(), made.canary).await?;
+    ours.import_kek(kek, good.clone(), generated.canary).await?;
     let replaced = ours.import_kek(kek, other.shares[0].clone(), vec![0; 60]).await;
     assert!(matches!(replaced, Err(HsmError::BadShare(_))), "a KEK is never replaced");
     assert!(ours.has_kek(kek).await?);
@@ -147,17 +147,17 @@ async fn a_bad_share_is_refused_and_leaves_nothing(ours: &Slot, theirs: &Slot) -
     Ok(())
 }
 
-async fn a_recipient_that_is_no_enrolment_key_is_refused(slot: &Slot) -> Result {
+async fn invalid_recipient_is_rejected(slot: &Slot) -> Result {
     let keys = slot.node_keys("one").await?;
     let cut = keys.enrolment_spki[..300].to_vec();
     for recipient in [keys.identity_spki, cut, Vec::new()] {
-        let made = slot.generate_kek(KekId([3; 16]), vec![recipient]).await;
-        assert_eq!(made, Err(HsmError::BadRecipient));
+        let generated = slot.generate_kek(KekId([3; 16]), vec![recipient]).await;
+        assert_eq!(generated, Err(HsmError::BadRecipient));
     }
     Ok(())
 }
 
-async fn many_calls_at_once_are_all_answered(slot: &Slot) -> Result {
+async fn concurrent_calls_all_succeed(slot: &Slot) -> Result {
     let calls = (0..200u8).map(|number| {
         let slot = slot.clone();
         tokio::spawn(async move {
@@ -187,13 +187,13 @@ async fn health_follows_the_canary_check(slot: &Slot) -> Result {
     Ok(())
 }
 
-async fn blobs_move_from_one_kek_to_the_next(ours: &Slot, theirs: &Slot) -> Result {
+async fn keys_are_rewrapped_under_a_new_kek(ours: &Slot, theirs: &Slot) -> Result {
     let next = KekId([5; 16]);
     distribute_kek(next, &[(ours, "one"), (theirs, "two")]).await?;
     let mut blobs = Vec::new();
     for number in 0..5_u8 {
         let sealed = ours.wrap(KEK, secret(&[number; 32]), vec![number]).await?;
-        blobs.push(RewrapRequest { sealed, aad: vec![number], aad_after: vec![number, number] });
+        blobs.push(RewrapRequest { sealed, aad: vec![number], new_aad: vec![number, number] });
     }
     blobs[3].aad = b"another".to_vec();
     let moved = theirs.rewrap(KEK, next, blobs.clone()).await?;

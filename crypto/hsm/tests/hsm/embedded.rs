@@ -32,13 +32,13 @@ async fn corruption_is_distinguished_from_a_wrong_pin() -> Result {
         let mut bad = good.clone();
         bad[byte] ^= 1;
         std::fs::write(&path, &bad)?;
-        let refused = token.open_error(PIN);
-        assert!(matches!(refused, OpenError::Damaged { .. }), "byte {byte}: {refused}");
+        let error = token.open_error(PIN);
+        assert!(matches!(error, OpenError::Damaged { .. }), "byte {byte}: {error}");
     }
     for length in [0, 3, 40, good.len() / 2, good.len() - 1] {
         std::fs::write(&path, &good[..length])?;
-        let refused = token.open_error(PIN);
-        assert!(matches!(refused, OpenError::Damaged { .. }), "cut to {length}: {refused}");
+        let error = token.open_error(PIN);
+        assert!(matches!(error, OpenError::Damaged { .. }), "cut to {length}: {error}");
     }
     std::fs::write(&path, &good)?;
     let slot = token.open();
@@ -53,15 +53,15 @@ async fn a_token_file_has_one_user_at_a_time() -> Result {
     let directory = tempfile::tempdir()?;
     let token = embedded(directory.path(), "token");
     let slot = token.open();
-    let refused = Slot::open(token.config(PIN), options()).unwrap_err();
-    assert!(refused.to_string().contains("another process"), "{refused}");
+    let error = Slot::open(token.config(PIN), options()).unwrap_err();
+    assert!(error.to_string().contains("another process"), "{error}");
     slot.close().await;
     token.open().close().await;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_clone_to_go_releases_the_file() -> Result {
+async fn dropping_the_slot_unlocks_the_file() -> Result {
     let directory = tempfile::tempdir()?;
     let token = embedded(directory.path(), "token");
     drop(token.open());

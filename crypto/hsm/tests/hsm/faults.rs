@@ -69,8 +69,8 @@ async fn rotated_pin() -> Result {
     set_quirks("");
     tokio::time::sleep(Duration::from_secs(4)).await;
     assert!(round_trip(&slot).await.is_err(), "the file does not have the new PIN yet");
-    let refused = logins().into_iter().filter(|login| login == "login 160").count();
-    assert_eq!(refused, 1, "the old PIN must be tried only once");
+    let error = logins().into_iter().filter(|login| login == "login 160").count();
+    assert_eq!(error, 1, "the old PIN must be tried only once");
     // A mistyped PIN is also tried only once. The slot recovers when the file has the correct PIN.
     std::fs::write(&pin_file, "a typing error")?;
     tokio::time::sleep(Duration::from_secs(3)).await;
@@ -142,11 +142,11 @@ async fn few_sessions() -> Result {
     // One session keeps the login, two workers get one each, and the other two workers get none.
     set_quirks("sessions=3");
     let slot = open_with_kek(&token("one")).await?;
-    let uses = (0..200).map(|_| {
+    let calls = (0..200).map(|_| {
         let slot = slot.clone();
         tokio::spawn(async move { round_trip(&slot).await.map(drop) })
     });
-    for done in uses.collect::<Vec<_>>() {
+    for done in calls.collect::<Vec<_>>() {
         done.await??;
     }
     assert!(slot.health().borrow().is_healthy());
@@ -218,14 +218,14 @@ async fn failing_device() -> Result {
     // A bad wrapped KEK and a transient device failure have the same error code, so the import is
     // retried once.
     let own = slot.node_keys("one").await?.enrolment_spki;
-    for (refusals, taken) in [(1, true), (2, false)] {
-        let kek = KekId([refusals; 16]);
-        let made = slot.generate_kek(kek, vec![own.clone()]).await?;
-        set_quirks(&format!("refuse-unwrap={refusals}"));
-        let accepted = slot.import_kek(kek, made.shares[0].clone(), made.canary).await;
+    for (failures, should_succeed) in [(1, true), (2, false)] {
+        let kek = KekId([failures; 16]);
+        let generated = slot.generate_kek(kek, vec![own.clone()]).await?;
+        set_quirks(&format!("refuse-unwrap={failures}"));
+        let accepted = slot.import_kek(kek, generated.shares[0].clone(), generated.canary).await;
         set_quirks("");
-        assert_eq!(accepted.is_ok(), taken, "{accepted:?}");
-        assert!(taken || matches!(accepted, Err(HsmError::BadShare(_))), "{accepted:?}");
+        assert_eq!(accepted.is_ok(), should_succeed, "{accepted:?}");
+        assert!(should_succeed || matches!(accepted, Err(HsmError::BadShare(_))), "{accepted:?}");
     }
     slot.close().await;
     Ok(())

@@ -30,17 +30,17 @@ pins!(a_token_that_is_about_to_lock_gets_no_pin, flags);
 pins!(operator_can_retry_a_rejected_pin_once, retry);
 pins!(an_open_slot_presents_a_refused_pin_once_more, open_slot);
 
-fn config(pin: &str, refused_pin: RejectedPinPolicy) -> TokenConfig {
+fn config(pin: &str, rejected_pin_policy: RejectedPinPolicy) -> TokenConfig {
     let TokenConfig::Pkcs11(config) = token("one").config(pin) else { unreachable!("not PKCS#11") };
-    TokenConfig::Pkcs11(Pkcs11Config { refused_pin, ..config })
+    TokenConfig::Pkcs11(Pkcs11Config { rejected_pin_policy, ..config })
 }
 
 fn open(pin: &str) -> Result<Slot, OpenError> {
-    Slot::open(config(pin, RejectedPinPolicy::Withhold), options())
+    Slot::open(config(pin, RejectedPinPolicy::NeverRetry), options())
 }
 
-fn open_once_more(pin: &str) -> Result<Slot, OpenError> {
-    Slot::open(config(pin, RejectedPinPolicy::PresentOnce), options())
+fn open_with_pin_retry(pin: &str) -> Result<Slot, OpenError> {
+    Slot::open(config(pin, RejectedPinPolicy::RetryOnce), options())
 }
 
 /// Opens the slot in a process of its own.
@@ -66,7 +66,7 @@ async fn restarts() -> Result {
     assert!(!open_in_child("wrong").wait()?.success());
     for _ in 0..20 {
         assert_eq!(open("wrong").unwrap_err(), OpenError::WrongPin);
-        let probed = hsm::probe(config("wrong", RejectedPinPolicy::Withhold), "one", 1);
+        let probed = hsm::probe(config("wrong", RejectedPinPolicy::NeverRetry), "one", 1);
         assert_eq!(probed.unwrap_err(), OpenError::WrongPin);
     }
     assert_eq!(logins(), ["login 160"]);
@@ -113,9 +113,9 @@ async fn unanswered() -> Result {
         assert_eq!(open_in_child(PIN).wait()?.code(), ENDED_IN_LOGIN);
     }
     set_quirks("");
-    assert_eq!(open(PIN).unwrap_err(), OpenError::Unanswered);
+    assert_eq!(open(PIN).unwrap_err(), OpenError::LoginInterrupted);
     assert_eq!(logins(), ["login 0", "login 0"], "the PIN is blocked after two crashes");
-    open_once_more(PIN)?.close().await;
+    open_with_pin_retry(PIN)?.close().await;
     open(PIN)?.close().await;
     Ok(())
 }
@@ -126,11 +126,11 @@ async fn flags() -> Result {
     logins();
     set_quirks(&format!("token-flags={LOCKED}"));
     assert!(matches!(open(PIN), Err(OpenError::PinRefused(_))));
-    assert!(matches!(open_once_more(PIN), Err(OpenError::PinRefused(_))));
+    assert!(matches!(open_with_pin_retry(PIN), Err(OpenError::PinRefused(_))));
     set_quirks(&format!("token-flags={FINAL_TRY}"));
-    assert_eq!(open(PIN).unwrap_err(), OpenError::LastTry);
+    assert_eq!(open(PIN).unwrap_err(), OpenError::FinalAttempt);
     assert_eq!(logins(), [""; 0]);
-    open_once_more(PIN)?.close().await;
+    open_with_pin_retry(PIN)?.close().await;
     assert_eq!(logins(), ["login 0"]);
     Ok(())
 }
@@ -140,14 +140,14 @@ async fn flags() -> Result {
 async fn retry() -> Result {
     assert_eq!(open("a new one").unwrap_err(), OpenError::WrongPin);
     logins();
-    assert_eq!(open_once_more("a new one").unwrap_err(), OpenError::WrongPin);
+    assert_eq!(open_with_pin_retry("a new one").unwrap_err(), OpenError::WrongPin);
     assert_eq!(open("a new one").unwrap_err(), OpenError::WrongPin);
     assert_eq!(logins(), ["login 160"], "an operator's request allows only one attempt");
 
     change_pin(PIN, "a new one")?;
     assert_eq!(open("a new one").unwrap_err(), OpenError::WrongPin, "the PIN stays blocked");
     assert_eq!(logins(), [""; 0]);
-    open_once_more("a new one")?.close().await;
+    open_with_pin_retry("a new one")?.close().await;
     open("a new one")?.close().await;
     assert_eq!(logins(), ["login 0", "login 0"]);
     Ok(())
@@ -166,8 +166,8 @@ async fn open_slot() -> Result {
     set_quirks("fail=48");
     wait_for_health(&slot, |health| !health.is_healthy()).await;
     set_quirks("");
-    let is_refused = |health: &SlotHealth| matches!(health, SlotHealth::Unhealthy(why) if why.contains("the PIN is wrong"));
-    wait_for_health(&slot, is_refused).await;
+    let is_pin_rejected = |health: &SlotHealth| matches!(health, SlotHealth::Unhealthy(reason) if reason.contains("the PIN is wrong"));
+    wait_for_health(&slot, is_pin_rejected).await;
     change_pin("a new one", PIN)?;
     assert_eq!(logins(), ["login 160"]);
     slot.retry_pin().await?;

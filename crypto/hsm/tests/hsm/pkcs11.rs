@@ -36,7 +36,7 @@ on_every_module!(
 async fn epochs_cross_between_kinds() -> Result {
     let directory = tempfile::tempdir()?;
     let (soft, file) = (token("one").open(), embedded(directory.path(), "token").open());
-    open_each_others_blobs(&soft, &file).await?;
+    assert_slots_interoperate(&soft, &file).await?;
     println!("FIGURE {} = {}", soft.info().model, soft.info().profile);
     soft.close().await;
     file.close().await;
@@ -45,7 +45,7 @@ async fn epochs_cross_between_kinds() -> Result {
 
 /// Generates a KEK in each of two slots, and checks that each slot unwraps keys that the other
 /// wrapped.
-pub(crate) async fn open_each_others_blobs(ours: &Slot, theirs: &Slot) -> Result {
+pub(crate) async fn assert_slots_interoperate(ours: &Slot, theirs: &Slot) -> Result {
     for (kek, slots) in [
         (KekId([1; 16]), [(ours, "ours"), (theirs, "theirs")]),
         (KekId([2; 16]), [(theirs, "theirs"), (ours, "ours")]),
@@ -113,7 +113,7 @@ async fn opening_says_why() -> Result {
             serial: serial.map(str::to_owned),
             pin: PinSource::File(pin_file.clone()),
             pin_history_dir: folder().join("tries"),
-            refused_pin: RejectedPinPolicy::Withhold,
+            rejected_pin_policy: RejectedPinPolicy::NeverRetry,
             accept: [].into(),
         };
         Slot::open(TokenConfig::Pkcs11(config), options())
@@ -121,8 +121,8 @@ async fn opening_says_why() -> Result {
     assert!(matches!(open("/none.so", "one", None), Err(OpenError::MissingLibrary { .. })));
     let not_a_module = folder().join("not-a-module");
     std::fs::write(&not_a_module, b"text")?;
-    let refused = open(&not_a_module.to_string_lossy(), "one", None);
-    assert!(matches!(refused, Err(OpenError::MissingLibrary { .. })), "{refused:?}");
+    let error = open(&not_a_module.to_string_lossy(), "one", None);
+    assert!(matches!(error, Err(OpenError::MissingLibrary { .. })), "{error:?}");
 
     let module = child::module();
     let module = module.to_str().expect("a plain path");

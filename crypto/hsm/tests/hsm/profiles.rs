@@ -6,7 +6,7 @@ use hsm::{OpenError, Slot, TokenWeakness};
 
 use super::child::{self, Module, set_quirks};
 use super::contract::{self, secret};
-use super::pkcs11::open_each_others_blobs;
+use super::pkcs11::assert_slots_interoperate;
 use super::support::{KEK, PIN, Result, distribute_kek, embedded, options, token, token_accepting};
 
 #[test]
@@ -21,9 +21,9 @@ fn a_token_that_ignores_unwrap_templates_is_refused_unless_accepted() {
 #[ignore = "runs in a child"]
 async fn templates_are_not_enforced() -> Result {
     let slot = token("one").open();
-    let refused = slot.node_keys("one").await.unwrap_err().to_string();
-    assert!(refused.contains("CKA_UNWRAP_TEMPLATE"), "{refused}");
-    assert!(refused.contains("hsm.accept = [\"unenforced-templates\"]"), "{refused}");
+    let error = slot.node_keys("one").await.unwrap_err().to_string();
+    assert!(error.contains("CKA_UNWRAP_TEMPLATE"), "{error}");
+    assert!(error.contains("hsm.accept = [\"unenforced-templates\"]"), "{error}");
     slot.close().await;
 
     let slot = token_accepting("one", &[TokenWeakness::UnenforcedTemplates]).open();
@@ -40,7 +40,7 @@ async fn templates_are_not_enforced() -> Result {
 /// A token that already holds a KEK keeps working when a newer check finds that it ignores unwrap
 /// templates.
 #[test]
-fn a_token_in_use_is_not_refused_for_what_is_found_later() {
+fn weak_token_in_use_is_flagged_for_replacement() {
     child::run(Module::Quirks(""), "profiles::a_token_in_use_turns_out_to_be_weak");
 }
 
@@ -61,7 +61,7 @@ async fn a_token_in_use_turns_out_to_be_weak() -> Result {
 }
 
 #[test]
-fn a_device_without_long_rsa_keys_says_so() {
+fn device_without_rsa_3072_is_rejected() {
     child::run(Module::Quirks("rsa-2048"), "profiles::rsa_keys_are_too_short");
 }
 
@@ -69,8 +69,8 @@ fn a_device_without_long_rsa_keys_says_so() {
 #[ignore = "runs in a child"]
 async fn rsa_keys_are_too_short() -> Result {
     let slot = token("one").open();
-    let refused = slot.node_keys("one").await.unwrap_err().to_string();
-    assert!(refused.contains("2048 bits at most, and 3072 are needed"), "{refused}");
+    let error = slot.node_keys("one").await.unwrap_err().to_string();
+    assert!(error.contains("2048 bits at most, and 3072 are needed"), "{error}");
     slot.close().await;
     Ok(())
 }
@@ -78,7 +78,7 @@ async fn rsa_keys_are_too_short() -> Result {
 /// This device appends an IV to the ciphertext as if it had generated one, but only echoes the
 /// caller's IV.
 #[test]
-fn no_iv_is_used_twice_on_a_device_that_appends_what_it_is_given() {
+fn ivs_are_unique_on_a_device_that_echoes_them() {
     child::run(Module::Quirks("echo-iv"), "profiles::the_device_appends_what_it_is_given");
 }
 
@@ -99,15 +99,15 @@ async fn the_device_appends_what_it_is_given() -> Result {
 
 /// Reusing an AES-GCM IV exposes the plaintexts, so a token that does so may only decrypt.
 #[test]
-fn a_token_that_repeats_ivs_opens_and_seals_no_more() {
+fn token_that_repeats_ivs_only_decrypts() {
     child::run(Module::Quirks("stuck-iv"), "profiles::the_device_repeats_ivs");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn the_device_repeats_ivs() -> Result {
-    let refused = token("one").open_error(PIN).to_string();
-    assert!(refused.contains("uses an IV twice"), "a new one: {refused}");
+    let error = token("one").open_error(PIN).to_string();
+    assert!(error.contains("uses an IV twice"), "a new one: {error}");
 
     set_quirks("append-iv");
     let slot = token("one").open();
@@ -120,8 +120,8 @@ async fn the_device_repeats_ivs() -> Result {
     let slot = token("one").open();
     slot.node_keys("one").await?;
     slot.unwrap(KEK, sealed, Vec::new()).await?.expose(|key| assert_eq!(key, b"key"));
-    let refused = slot.wrap(KEK, secret(b"key"), Vec::new()).await.unwrap_err().to_string();
-    assert!(refused.contains("replace the token"), "{refused}");
+    let error = slot.wrap(KEK, secret(b"key"), Vec::new()).await.unwrap_err().to_string();
+    assert!(error.contains("replace the token"), "{error}");
     let profile = slot.info().profile;
     assert!(profile.contains("REPLACE THIS TOKEN: its AES-GCM uses an IV twice"), "{profile}");
     assert!(telemetry::text().contains("strongroom_hsm_replace_token 1"));
@@ -152,7 +152,7 @@ async fn the_device_makes_ivs(length: usize) -> Result {
     contract::run_suite(&token("one"), &token("two")).await?;
     let folder = tempfile::tempdir()?;
     let (device, file) = (token("one").open(), embedded(folder.path(), "token").open());
-    open_each_others_blobs(&device, &file).await?;
+    assert_slots_interoperate(&device, &file).await?;
     assert_eq!((device.suite(), file.suite()), (WrapSuite::DeviceIv, WrapSuite::HostIv));
     let sealed = device.wrap(hsm::KekId([1; 16]), secret(b"key"), Vec::new()).await?;
     assert_eq!(sealed.iv.len(), length);
@@ -176,16 +176,16 @@ fn without_aes_gcm_a_kek_is_in_memory_if_that_was_accepted() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn the_kek_is_in_memory() -> Result {
-    let refused = token("one").open_error(PIN);
-    let OpenError::Refused(why) = &refused else { panic!("{refused}") };
-    assert!(why.contains("no AES-GCM") && why.contains("kek-in-memory"), "{why}");
+    let error = token("one").open_error(PIN);
+    let OpenError::Refused(reason) = &error else { panic!("{error}") };
+    assert!(reason.contains("no AES-GCM") && reason.contains("kek-in-memory"), "{reason}");
 
     let accepted = |label| token_accepting(label, &[TokenWeakness::KekInMemory]);
     contract::run_suite(&accepted("one"), &accepted("two")).await?;
     let folder = tempfile::tempdir()?;
     let slot = accepted("one").open();
     let file = embedded(folder.path(), "token").open();
-    open_each_others_blobs(&slot, &file).await?;
+    assert_slots_interoperate(&slot, &file).await?;
     assert!(slot.info().profile.contains("THE KEK IS IN MEMORY"), "{}", slot.info().profile);
     assert_eq!(slot.info().accepted, [TokenWeakness::KekInMemory].into());
     file.close().await;
@@ -195,8 +195,8 @@ async fn the_kek_is_in_memory() -> Result {
     // allows decryption.
     set_quirks("");
     let slot = Slot::open(accepted("one").config(PIN), options())?;
-    let refused = slot.node_keys("ours").await.unwrap_err().to_string();
-    assert!(refused.contains("Decrypt"), "{refused}");
+    let error = slot.node_keys("ours").await.unwrap_err().to_string();
+    assert!(error.contains("Decrypt"), "{error}");
     slot.close().await;
     Ok(())
 }

@@ -14,7 +14,7 @@ fn nodes_that_share_a_token_may_store_a_kek_at_once() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn two_nodes_store_a_kek() -> Result {
-    store_at_once(&[]).await
+    store_concurrently(&[]).await
 }
 
 #[test]
@@ -25,25 +25,25 @@ fn nodes_that_share_a_device_without_aes_gcm_store_their_own_shares() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn two_nodes_store_a_share() -> Result {
-    store_at_once(&[hsm::TokenWeakness::KekInMemory]).await
+    store_concurrently(&[hsm::TokenWeakness::KekInMemory]).await
 }
 
-async fn store_at_once(accept: &[hsm::TokenWeakness]) -> Result {
+async fn store_concurrently(accept: &[hsm::TokenWeakness]) -> Result {
     let token = token_accepting("one", accept);
     let [one, two] = [token.open(), token.open()];
     let mut recipients = Vec::new();
     for (slot, name) in [(&one, "one"), (&two, "two")] {
         recipients.push(slot.node_keys(name).await?.enrolment_spki);
     }
-    let made = one.generate_kek(KEK, recipients).await?;
-    one.import_kek(KEK, made.shares[0].clone(), made.canary.clone()).await?;
+    let generated = one.generate_kek(KEK, recipients).await?;
+    one.import_kek(KEK, generated.shares[0].clone(), generated.canary.clone()).await?;
     if accept.is_empty() {
         // Simulate a race in which the second node searches for the KEK before the first has stored
         // it.
         set_quirks("unseen=1");
     }
-    two.import_kek(KEK, made.shares[1].clone(), made.canary.clone()).await?;
-    one.import_kek(KEK, made.shares[0].clone(), made.canary.clone()).await?;
+    two.import_kek(KEK, generated.shares[1].clone(), generated.canary.clone()).await?;
+    one.import_kek(KEK, generated.shares[0].clone(), generated.canary.clone()).await?;
 
     let profile = one.info().profile;
     assert!(profile.contains("SHARED WITH two: they fail together"), "{profile}");
@@ -81,8 +81,8 @@ async fn somebody_adds_a_key() -> Result {
 
     let slot = token("one").open();
     slot.node_keys("one").await?;
-    let refused = slot.wrap(KEK, secret(b"key"), Vec::new()).await.unwrap_err().to_string();
-    assert!(refused.contains("different keys"), "{refused}");
+    let error = slot.wrap(KEK, secret(b"key"), Vec::new()).await.unwrap_err().to_string();
+    assert!(error.contains("different keys"), "{error}");
     assert!(!slot.has_kek(KekId([1; 16])).await?);
     slot.close().await;
     Ok(())

@@ -42,7 +42,7 @@ impl TestToken {
                     serial: None,
                     pin: PinSource::File(pin_file),
                     pin_history_dir: child::folder().join("tries"),
-                    refused_pin: RejectedPinPolicy::Withhold,
+                    rejected_pin_policy: RejectedPinPolicy::NeverRetry,
                     accept: accept.iter().copied().collect(),
                 })
             }
@@ -83,12 +83,12 @@ pub(crate) async fn distribute_kek(
     for (slot, name) in slots {
         recipients.push(slot.node_keys(name).await?.enrolment_spki);
     }
-    let made = slots[0].0.generate_kek(kek, recipients).await?;
-    for ((slot, _), share) in slots.iter().zip(&made.shares) {
-        slot.import_kek(kek, share.clone(), made.canary.clone()).await?;
-        slot.set_canary(kek, made.canary.clone());
+    let generated = slots[0].0.generate_kek(kek, recipients).await?;
+    for ((slot, _), share) in slots.iter().zip(&generated.shares) {
+        slot.import_kek(kek, share.clone(), generated.canary.clone()).await?;
+        slot.set_canary(kek, generated.canary.clone());
     }
-    Ok(made)
+    Ok(generated)
 }
 
 pub(crate) fn verifies(identity_spki: &[u8], message: &[u8], signature: &[u8]) -> bool {
@@ -97,12 +97,12 @@ pub(crate) fn verifies(identity_spki: &[u8], message: &[u8], signature: &[u8]) -
         .is_ok()
 }
 
-/// Waits until the slot's health satisfies `wanted`, allowing enough time for a recovery.
+/// Waits until the slot's health satisfies `predicate`, allowing enough time for a recovery.
 pub(crate) async fn wait_for_health(
     slot: &Slot,
-    wanted: impl Fn(&SlotHealth) -> bool,
+    predicate: impl Fn(&SlotHealth) -> bool,
 ) -> SlotHealth {
     let mut health = slot.health();
-    let seen = tokio::time::timeout(Duration::from_secs(40), health.wait_for(|now| wanted(now)));
+    let seen = tokio::time::timeout(Duration::from_secs(40), health.wait_for(|now| predicate(now)));
     seen.await.expect("in time").expect("the slot is open").clone()
 }

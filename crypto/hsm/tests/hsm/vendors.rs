@@ -8,10 +8,10 @@ use super::child::{self, Module, set_quirks};
 use super::contract::{self, secret};
 use super::support::{KEK, PIN, Result, TestToken, distribute_kek, token, token_accepting};
 
-fn why_refused(token: &TestToken) -> String {
-    let refused = token.open_error(PIN);
-    let OpenError::Refused(why) = &refused else { panic!("{refused}") };
-    why.clone()
+fn rejection_reason(token: &TestToken) -> String {
+    let error = token.open_error(PIN);
+    let OpenError::Refused(reason) = &error else { panic!("{error}") };
+    reason.clone()
 }
 
 /// Probes an empty token and asserts that it is usable. Probing must not leave any keys behind.
@@ -22,16 +22,16 @@ fn probe(token: &TestToken) -> ProbeVerdict {
 }
 
 #[test]
-fn aws_cloudhsm_works_with_what_it_takes_of_the_templates() {
+fn aws_cloudhsm_works_with_reduced_templates() {
     child::run(Module::Quirks("cloudhsm own-iv"), "vendors::aws_cloudhsm");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn aws_cloudhsm() -> Result {
-    let why = why_refused(&token("one"));
-    assert!(why.contains("CKA_ALLOWED_MECHANISMS"), "{why}");
-    assert!(why.contains("hsm.accept = [\"unenforced-templates\"]"), "{why}");
+    let reason = rejection_reason(&token("one"));
+    assert!(reason.contains("CKA_ALLOWED_MECHANISMS"), "{reason}");
+    assert!(reason.contains("hsm.accept = [\"unenforced-templates\"]"), "{reason}");
 
     let accepted = |label| token_accepting(label, &[TokenWeakness::UnenforcedTemplates]);
     probe(&accepted("one"));
@@ -75,8 +75,8 @@ fn a_tpm_2_with_long_rsa_keys_stores_keks() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn without_aes_gcm() -> Result {
-    let why = why_refused(&token("one"));
-    assert!(why.contains("hsm.accept = [\"kek-in-memory\"]"), "{why}");
+    let reason = rejection_reason(&token("one"));
+    assert!(reason.contains("hsm.accept = [\"kek-in-memory\"]"), "{reason}");
     let accepted = |label| token_accepting(label, &[TokenWeakness::KekInMemory]);
     probe(&accepted("one"));
     contract::run_suite(&accepted("one"), &accepted("two")).await
@@ -90,8 +90,8 @@ fn nshield_in_a_strict_fips_world_asks_for_a_card() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn nshield_without_a_card() -> Result {
-    let refused = token("one").open_error(PIN).to_string();
-    assert!(refused.contains("card") && !refused.contains("AES-GCM"), "{refused}");
+    let error = token("one").open_error(PIN).to_string();
+    assert!(error.contains("card") && !error.contains("AES-GCM"), "{error}");
 
     set_quirks("");
     let slot = token("one").open();
@@ -106,7 +106,7 @@ async fn nshield_without_a_card() -> Result {
 }
 
 #[test]
-fn an_attribute_that_is_needed_and_refused_is_named() {
+fn error_names_the_unsupported_attribute() {
     child::run(Module::Quirks("odd-derive"), "vendors::a_needed_attribute_is_refused");
 }
 
@@ -114,8 +114,8 @@ fn an_attribute_that_is_needed_and_refused_is_named() {
 #[ignore = "runs in a child"]
 async fn a_needed_attribute_is_refused() -> Result {
     let slot = token("one").open();
-    let refused = slot.node_keys("one").await.unwrap_err().to_string();
-    assert!(refused.contains("CKA_DERIVE"), "{refused}");
+    let error = slot.node_keys("one").await.unwrap_err().to_string();
+    assert!(error.contains("CKA_DERIVE"), "{error}");
     slot.close().await;
     Ok(())
 }

@@ -18,12 +18,12 @@ const ED448: &[u8] = b"\x2b\x65\x71";
 pub fn from_der(bytes: &[u8]) -> Option<Result<DecodedKey, KeyFileError>> {
     let mut reader = Reader::from_sequence(bytes)?;
     if reader.take(SEQUENCE).is_some() {
-        let what = if reader.take(SEQUENCE).is_some() {
+        let description = if reader.take(SEQUENCE).is_some() {
             "a certificate or a request for one"
         } else {
             "a public key"
         };
-        return reader.take(BIT_STRING).map(|_| Err(KeyFileError::Public(what)));
+        return reader.take(BIT_STRING).map(|_| Err(KeyFileError::Public(description)));
     }
     reader.unsigned()?;
     if let Some(algorithm) = reader.take(SEQUENCE) {

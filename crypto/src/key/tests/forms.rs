@@ -17,7 +17,7 @@ fn import_private(algorithm: Algorithm, private: &[u8]) -> Option<Vec<u8>> {
 }
 
 #[test]
-fn what_was_exported_is_imported_as_the_same_key() {
+fn export_and_import_round_trip() {
     let mut forms = 0;
     for (algorithm, key) in keys() {
         assert_eq!(key.export(KeyFormat::Pkcs8).is_some(), algorithm.has_public_key());
@@ -84,7 +84,7 @@ fn the_public_key_in_pkcs8_of_version_2_has_to_match() {
 }
 
 #[test]
-fn an_expanded_key_is_taken_only_beside_its_own_seed() {
+fn expanded_key_requires_its_matching_seed() {
     let mut algorithms = 0;
     for (algorithm, key) in keys() {
         let seed = plain(key.stored());
@@ -102,7 +102,7 @@ fn an_expanded_key_is_taken_only_beside_its_own_seed() {
 }
 
 #[test]
-fn a_scalar_out_of_range_or_beside_another_point_is_refused() {
+fn invalid_scalar_or_mismatched_point_is_rejected() {
     for (algorithm, key) in
         keys().filter(|(algorithm, _)| ecdsa::Curve::for_algorithm(*algorithm).is_some())
     {
@@ -131,7 +131,7 @@ fn an_rsa_key_with_any_wrong_number_is_refused() {
 }
 
 #[test]
-fn a_public_key_comes_back_from_its_pem_as_editors_leave_it() {
+fn public_key_pem_tolerates_bom_and_crlf() {
     for (algorithm, key) in keys() {
         let Ok(public) = key.public() else { continue };
         let pem = public.pem();

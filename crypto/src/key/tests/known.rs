@@ -13,7 +13,7 @@ fn import(algorithm: Algorithm, material: &[u8]) -> Key {
 }
 
 #[test]
-fn ed25519ph_is_that_of_rfc_8032() {
+fn ed25519ph_matches_rfc_8032() {
     let seed = unhex("833fe62409237b9d62ec77587520911e9a759cec1d19755b7da901b96dca3d42");
     let key = import(Algorithm::Ed25519, &seed);
     let public = "ec172b93ad5e563bf4932c70e1245034c35467ef2efd4d64ebf819683467e2bf";
@@ -27,7 +27,7 @@ fn ed25519ph_is_that_of_rfc_8032() {
 /// The first test vector of the X-Wing draft. Its long ciphertext is recomputed from the vector's
 /// randomness.
 #[test]
-fn x_wing_is_that_of_its_draft() {
+fn x_wing_matches_the_draft_vector() {
     let seed = unhex("7f9c2ba4e88f827d616045507605853ed73b8093f6efbc88eb1a6eacfa66ef26");
     let message = unhex("3cb1eea988004b93103cfb0aeefd2a686e01fa4a58e8a3639ca8a1e3f9ae57e2");
     let ephemeral = unhex("35b8cc873c23dc62b8d260169afa2f75ab916a58d974918835d25e6a435085b2");

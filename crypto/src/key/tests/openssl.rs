@@ -44,7 +44,7 @@ fn hash(scheme: Scheme) -> &'static str {
 }
 
 #[test]
-fn openssl_reads_our_keys_and_we_read_its() {
+fn keys_interoperate_with_openssl() {
     for (algorithm, key) in known_to_openssl() {
         let private = TempFile::private(key);
         let public = openssl(&format!("pkey -in {private} -pubout"), b"");
@@ -67,8 +67,8 @@ fn openssl_reads_our_keys_and_we_read_its() {
 }
 
 #[test]
-fn openssl_verifies_our_signatures_and_we_verify_its() {
-    let (message, signed) = (TempFile::with_content("message"), SigningInput::Message(b"message"));
+fn signatures_interoperate_with_openssl() {
+    let (message, input) = (TempFile::with_content("message"), SigningInput::Message(b"message"));
     let mut schemes = 0;
     for (algorithm, key) in known_to_openssl() {
         let private = TempFile::private(key);
@@ -83,13 +83,12 @@ fn openssl_verifies_our_signatures_and_we_verify_its() {
                 _ => format!("-digest {}", hash(scheme)),
             };
             let command = format!("pkeyutl -inkey {private} -rawin -in {message} {options}");
-            let ours =
-                TempFile::with_content(key.sign(scheme, signed, b"", Encoding::Der).unwrap());
+            let ours = TempFile::with_content(key.sign(scheme, input, b"", Encoding::Der).unwrap());
             openssl(&format!("{command} -verify -sigfile {ours}"), b"");
             let theirs = openssl(&format!("{command} -sign"), b"");
             let public = key.public().unwrap();
             assert!(
-                public.verify(scheme, signed, b"", Encoding::Der, &theirs),
+                public.verify(scheme, input, b"", Encoding::Der, &theirs),
                 "{algorithm} {scheme}"
             );
             schemes += 1;
@@ -105,7 +104,7 @@ fn oaep(key: &Key, scheme: Scheme, direction: &str, input: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn openssl_decrypts_our_oaep_and_we_decrypt_its() {
+fn oaep_interoperates_with_openssl() {
     let key = key(Algorithm::Rsa2048);
     for &scheme in Algorithm::Rsa2048.encryption_schemes() {
         let ours = key.public().unwrap().encrypt_oaep(scheme, b"plain").unwrap();

@@ -17,8 +17,8 @@ fn every_scheme_and_encoding_verifies_its_own_signature_and_no_other() {
             for &encoding in algorithm.encodings() {
                 let case = format!("{algorithm} {scheme} {encoding}");
                 let public = key.public().unwrap();
-                let verify = |scheme, signed: SigningInput<'_>, signature: &[u8]| {
-                    public.verify(scheme, signed, b"", encoding, signature)
+                let verify = |scheme, input: SigningInput<'_>, signature: &[u8]| {
+                    public.verify(scheme, input, b"", encoding, signature)
                 };
                 let signature = key.sign(scheme, MESSAGE, b"", encoding).unwrap();
                 for &other in Scheme::ALL {
@@ -75,7 +75,7 @@ fn a_digest_of_another_length_is_refused() {
 }
 
 #[test]
-fn a_key_does_only_what_its_family_can() {
+fn key_supports_only_the_operations_of_its_family() {
     let material = bytes(&[7; 32]);
     for (algorithm, key) in keys() {
         let family = algorithm.family();
@@ -110,7 +110,7 @@ fn a_damaged_stored_key_is_an_error() {
 }
 
 #[test]
-fn oaep_holds_exactly_as_much_as_its_error_says() {
+fn oaep_error_reports_the_exact_size_limit() {
     for (algorithm, key) in keys() {
         for (&scheme, digest) in algorithm.encryption_schemes().iter().zip([32, 20, 48, 64]) {
             let public = key.public().unwrap();
@@ -126,7 +126,7 @@ fn oaep_holds_exactly_as_much_as_its_error_says() {
 }
 
 #[test]
-fn what_was_wrapped_unwraps_unless_it_was_changed() {
+fn wrapping_round_trips_and_detects_tampering() {
     let mut combinations = 0;
     for (algorithm, key) in keys() {
         for &scheme in algorithm.wrapping_schemes() {

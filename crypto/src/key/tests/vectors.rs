@@ -21,19 +21,19 @@ use crate::key::{PublicKey, SigningInput};
 /// The expected result for vectors that Wycheproof marks as "acceptable". The first matching flag
 /// decides.
 const ACCEPTABLE: [(&str, Verdict, &str); 7] = [
-    ("ZeroSharedSecret", Verdict::Refuse, "a peer could force the secret (RFC 7748, 6.1)"),
+    ("ZeroSharedSecret", Verdict::Reject, "a peer could force the secret (RFC 7748, 6.1)"),
     ("Twist", Verdict::Accept, "X25519 is defined and safe on the twist (RFC 7748, 7)"),
     ("NonCanonicalPublic", Verdict::Accept, "RFC 7748, 5 demands it"),
     ("CompressedPoint", Verdict::Accept, "it is the same point, and is checked like any"),
-    ("UnnamedCurve", Verdict::Refuse, "RFC 5480 allows only named curves"),
-    ("InvalidAsn", Verdict::Refuse, "only DER is read"),
-    ("MissingNull", Verdict::Refuse, "a digest has one encoding (RFC 8017, 9.2)"),
+    ("UnnamedCurve", Verdict::Reject, "RFC 5480 allows only named curves"),
+    ("InvalidAsn", Verdict::Reject, "only DER is read"),
+    ("MissingNull", Verdict::Reject, "a digest has one encoding (RFC 8017, 9.2)"),
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Verdict {
     Accept,
-    Refuse,
+    Reject,
 }
 
 /// The numbers of Wycheproof test vectors that were accepted and rejected.
@@ -52,7 +52,7 @@ impl Tally {
         let flags: Vec<_> = flags.iter().map(|flag| format!("{flag:?}")).collect();
         let (verdict, reason) = match result {
             TestResult::Valid => (Verdict::Accept, "valid"),
-            TestResult::Invalid => (Verdict::Refuse, "invalid"),
+            TestResult::Invalid => (Verdict::Reject, "invalid"),
             TestResult::Acceptable => ACCEPTABLE
                 .iter()
                 .find(|(flag, ..)| flags.iter().any(|has| has == flag))

@@ -112,7 +112,7 @@ fn nesting_is_limited() {
 }
 
 #[test]
-fn hostile_lengths_cost_nothing() {
+fn huge_lengths_and_deep_nesting_are_rejected() {
     // An array that claims 4 billion elements, and 100,000 nested arrays.
     let (long, deep) = ([0xdd, 0xff, 0xff, 0xff, 0xff], vec![0x91; 100_000]);
     for bytes in [&long[..], &deep] {

@@ -54,14 +54,14 @@ async fn only_trusted_proxies_can_set_the_source() {
         ("127.0.0.2", true, HEADER, None),
         ("127.0.0.2", false, none, Some("127.0.0.1 false")),
     ] {
-        let found =
+        let actual =
             observed_client(&start_behind_proxy(trusted, proxy_protocol).await, before_tls).await;
-        assert_eq!(found.as_deref(), expected, "{trusted} {proxy_protocol} {before_tls:?}");
+        assert_eq!(actual.as_deref(), expected, "{trusted} {proxy_protocol} {before_tls:?}");
     }
 }
 
 #[tokio::test]
-async fn a_header_that_does_not_come_to_its_end_closes_the_connection() {
+async fn an_incomplete_proxy_header_times_out() {
     let options = ServeOptions {
         trusted_proxies: vec!["127.0.0.1".parse().unwrap()],
         proxy_protocol: true,

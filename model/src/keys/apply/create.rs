@@ -16,7 +16,7 @@ impl<R: Records> ApplyContext<'_, R> {
     pub(crate) fn create_key_with(
         &mut self,
         new: &CreateKey,
-        life: &LifecyclePatch,
+        lifecycle: &LifecyclePatch,
     ) -> Result<Receipt, ApplyError> {
         let rotation =
             new.rotation_period.map(|period| Rotation { period, next_at: self.now.plus(period) });
@@ -36,26 +36,27 @@ impl<R: Records> ApplyContext<'_, R> {
             deletion_protection: new.deletion_protection,
             traits: new.traits,
             revision: self.revision,
-            life: KeyLifecycle::default(),
+            lifecycle: KeyLifecycle::default(),
         };
         self.register_key_name(&key)?;
         if self.supports_lifecycle()? {
-            let ends = [("deactivate_at", life.deactivate_at), ("expires_at", life.expires_at)];
+            let ends =
+                [("deactivate_at", lifecycle.deactivate_at), ("expires_at", lifecycle.expires_at)];
             for (name, date) in ends {
                 self.check_future(name, date.value())?;
             }
-            let waits = life.activate_at.value().is_some_and(|at| at > self.now);
-            key.life = KeyLifecycle {
+            let is_pending = lifecycle.activate_at.value().is_some_and(|at| at > self.now);
+            key.lifecycle = KeyLifecycle {
                 owner: Some(self.by.clone()),
                 latest: Some(Version::FIRST),
-                phase: if waits { Phase::PreActive } else { Phase::Active },
+                phase: if is_pending { Phase::PreActive } else { Phase::Active },
                 awaits_import: new.traits.is_imported(),
-                activate_at: life.activate_at.value(),
-                expires_at: life.expires_at.value(),
+                activate_at: lifecycle.activate_at.value(),
+                expires_at: lifecycle.expires_at.value(),
                 ..KeyLifecycle::default()
             };
             key.lifecycle_mut().refresh_state();
-            self.amend(&mut key, life)?;
+            self.amend(&mut key, lifecycle)?;
         }
         let wrapped = (!new.traits.is_imported()).then(|| new.wrapped.clone());
         self.add_version(

@@ -37,7 +37,7 @@ impl<R: Records> ApplyContext<'_, R> {
         }
         let mut stored = self.load_version(&key, *version)?;
         check_version_state(&stored, Operation::Maintain)?;
-        if stored.imported.is_some_and(|known| known.fingerprint != imported.fingerprint) {
+        if stored.imported.is_some_and(|existing| existing.fingerprint != imported.fingerprint) {
             // A concurrent import has already filled this version with different material.
             return Err(Reject::StaleVersion { current: key.latest() }.into());
         }
@@ -53,7 +53,7 @@ impl<R: Records> ApplyContext<'_, R> {
         }
         stored.imported = Some(ImportMetadata { expires_at, ..*imported });
         self.save_version(&key, stored)?;
-        key.life.awaits_import &= *version != key.primary;
+        key.lifecycle.awaits_import &= *version != key.primary;
         key.lifecycle_mut().refresh_state();
         self.save_key_with_receipt(key)
     }
@@ -67,14 +67,14 @@ impl<R: Records> ApplyContext<'_, R> {
         {
             return Err(Reject::OtherMaterial.into());
         }
-        let (mut key, known) = match view::key_by_id(&self.draft, it.key.id)? {
+        let (mut key, existing) = match view::key_by_id(&self.draft, it.key.id)? {
             Some(key) => (self.check_backup_matches(key.clone(), it)?, key.latest().0 as usize),
             None => (self.restore_new_key(it)?, 0),
         };
-        if it.versions.len() <= known {
+        if it.versions.len() <= existing {
             return Ok(Receipt::Key(Box::new(key)));
         }
-        for (stored, usage) in &it.versions[known..] {
+        for (stored, usage) in &it.versions[existing..] {
             let mut stored = stored.clone();
             if stored.state.destroyed_at().is_some() {
                 stored.wrapped = None;
@@ -93,12 +93,16 @@ impl<R: Records> ApplyContext<'_, R> {
             self.restore_usage(key.id, stored.version, usage);
             self.add_version(key.id, stored)?;
         }
-        key.life.latest = Some(it.key.latest());
-        key.make_primary(it.key.primary.max(if known == 0 { Version::FIRST } else { key.primary }));
+        key.lifecycle.latest = Some(it.key.latest());
+        key.make_primary(it.key.primary.max(if existing == 0 {
+            Version::FIRST
+        } else {
+            key.primary
+        }));
         let primary = self.load_version(&key, key.primary)?;
-        key.life.awaits_import =
+        key.lifecycle.awaits_import =
             primary.wrapped.is_none() && primary.state.destroyed_at().is_none();
-        key.life.is_worn = self.reached_rotation_threshold(&key, key.primary)?;
+        key.lifecycle.is_worn = self.reached_rotation_threshold(&key, key.primary)?;
         key.lifecycle_mut().refresh_state();
         self.save_key_with_receipt(key.as_of(self.now))
     }
@@ -107,9 +111,9 @@ impl<R: Records> ApplyContext<'_, R> {
         let mut key = it.key.clone();
         check_key_state(&key, Operation::Maintain)?;
         self.register_key_name(&key)?;
-        key.life.owner = Some(self.by.clone());
+        key.lifecycle.owner = Some(self.by.clone());
         // A key backup does not include the key's policies.
-        (key.life.rules.revision, key.life.rules.has_policies) = (self.revision, false);
+        (key.lifecycle.rules.revision, key.lifecycle.rules.has_policies) = (self.revision, false);
         self.restore_usage(key.id, WHOLE_KEY, &it.usage);
         Ok(key)
     }

@@ -33,8 +33,8 @@ impl<R: Records> ApplyContext<'_, R> {
     /// Flags a key for rotation if its updated usage count has reached the threshold. The key's
     /// revision does not change.
     pub(crate) fn flag_rotation_if_needed(&mut self, mut key: Key) -> Result<(), ApplyError> {
-        if !key.life.is_worn && self.reached_rotation_threshold(&key, key.primary)? {
-            key.life.is_worn = true;
+        if !key.lifecycle.is_worn && self.reached_rotation_threshold(&key, key.primary)? {
+            key.lifecycle.is_worn = true;
             self.put_key(&key)?;
         }
         Ok(())
@@ -54,7 +54,7 @@ impl<R: Records> ApplyContext<'_, R> {
             at::sweep(),
             &last.map_or(LegacyKeyScan::Done, |key| LegacyKeyScan::After(key.id)),
         );
-        for key in keys.into_iter().filter(|key| key.life.latest.is_none()) {
+        for key in keys.into_iter().filter(|key| key.lifecycle.latest.is_none()) {
             let Some(threshold) = rotation_threshold(&key) else { continue };
             for version in (1..=key.primary.0).map(Version) {
                 let mut usage = operations::view::usage(&self.draft, key.id, version)?;

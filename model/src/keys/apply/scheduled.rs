@@ -35,8 +35,8 @@ impl<R: Records> ApplyContext<'_, R> {
             if self.next_retirement(&key)?.is_none_or(|at| at > self.now) {
                 break;
             }
-            key.life.retirement.passed += 1;
-            let mut stored = self.load_version(&key, Version(key.life.retirement.passed))?;
+            key.lifecycle.retirement.passed += 1;
+            let mut stored = self.load_version(&key, Version(key.lifecycle.retirement.passed))?;
             if stored.state != KeyState::Disabled && stored.state.kind().allows(Operation::Disable)
             {
                 stored.lifecycle_mut().apply_step(&LifecycleStep::Disable, self.now);
@@ -63,7 +63,7 @@ impl<R: Records> ApplyContext<'_, R> {
         }
         self.append_key_event(&key, version, "expire_material")?;
         let stored = self.save_version(&key, stored)?;
-        key.life.awaits_import |= version == key.primary && stored.wrapped.is_none();
+        key.lifecycle.awaits_import |= version == key.primary && stored.wrapped.is_none();
         key.lifecycle_mut().refresh_state();
         self.save_key(key).map(drop)
     }

@@ -38,18 +38,18 @@ impl<R: Records> ApplyContext<'_, R> {
             return Ok(before);
         }
         let key = before.clone().as_of(self.now);
-        let action = if key.life.expires_at != before.life.expires_at {
+        let action = if key.lifecycle.expires_at != before.lifecycle.expires_at {
             "expire_key"
-        } else if key.life.phase == Phase::Active {
+        } else if key.lifecycle.phase == Phase::Active {
             "activate_key"
         } else {
             "deactivate_key"
         };
         self.append_key_event(&key, WHOLE_KEY, action)?;
         let by = std::mem::replace(&mut self.by, Principal::Cluster);
-        let revised = self.save_key(key);
+        let saved = self.save_key(key);
         self.by = by;
-        revised
+        saved
     }
 
     /// Appends an audit leaf for an action that the cluster performed on a key automatically.

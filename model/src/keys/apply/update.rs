@@ -12,10 +12,10 @@ impl<R: Records> ApplyContext<'_, R> {
         &mut self,
         target: &KeyChangeTarget,
         patch: &KeyPatch,
-        life: &LifecyclePatch,
+        lifecycle: &LifecyclePatch,
     ) -> Result<Receipt, ApplyError> {
         let mut key = self.load_target_for(target, Operation::Update)?;
-        let known = (key.labels.clone(), key.life.rules);
+        let existing = (key.labels.clone(), key.lifecycle.rules);
         if let Some(description) = &patch.description {
             key.description.clone_from(description);
         }
@@ -33,8 +33,9 @@ impl<R: Records> ApplyContext<'_, R> {
         Label::check_count(key.labels.len()).map_err(|error| Reject::Invalid(error.to_string()))?;
         if let Some(period) = patch.rotation_period {
             key.rotation = period.map(|period| Rotation { period, next_at: self.now.plus(period) });
-            key.life.jitter = key.life.jitter.filter(|_| period.is_some());
-            key.life.retirement.after = key.life.retirement.after.filter(|_| period.is_some());
+            key.lifecycle.jitter = key.lifecycle.jitter.filter(|_| period.is_some());
+            key.lifecycle.retirement.after =
+                key.lifecycle.retirement.after.filter(|_| period.is_some());
             key.schedule_rotation(self.now);
         }
         if let Some(protection) = patch.deletion_protection {
@@ -45,9 +46,11 @@ impl<R: Records> ApplyContext<'_, R> {
             }
             key.deletion_protection = protection;
         }
-        self.amend(&mut key, life)?;
-        if (&key.labels, key.life.rules) != (&known.0, known.1) && self.supports_lifecycle()? {
-            key.life.rules.revision = self.revision;
+        self.amend(&mut key, lifecycle)?;
+        if (&key.labels, key.lifecycle.rules) != (&existing.0, existing.1)
+            && self.supports_lifecycle()?
+        {
+            key.lifecycle.rules.revision = self.revision;
         }
         self.save_key_with_receipt(key.as_of(self.now))
     }
@@ -58,13 +61,14 @@ impl<R: Records> ApplyContext<'_, R> {
         patch: &LifecyclePatch,
     ) -> Result<(), ApplyError> {
         // Reject past dates, because a mistyped year would deactivate the key permanently.
-        let changed = patch.deactivate_at.value().filter(|at| Some(*at) != key.life.deactivate_at);
+        let changed =
+            patch.deactivate_at.value().filter(|at| Some(*at) != key.lifecycle.deactivate_at);
         self.check_future("deactivate_at", changed)?;
         amend_dates(key, patch)?;
         amend_rotation(key, patch, self.now)?;
         for (name, edit, field) in [
-            ("decrypt_from", patch.decrypt_from, &mut key.life.decrypt_from),
-            ("protect_from", patch.protect_from, &mut key.life.protect_from),
+            ("decrypt_from", patch.decrypt_from, &mut key.lifecycle.decrypt_from),
+            ("protect_from", patch.protect_from, &mut key.lifecycle.protect_from),
         ] {
             if edit.value().is_some_and(|version| !(1..=key.primary.0).contains(&version.0)) {
                 let message =
@@ -74,11 +78,11 @@ impl<R: Records> ApplyContext<'_, R> {
             edit.apply_to(field);
         }
         if !patch.policy_only.is_keep() {
-            key.life.rules.is_policy_only = patch.policy_only.value().unwrap_or(false);
+            key.lifecycle.rules.is_policy_only = patch.policy_only.value().unwrap_or(false);
         }
-        patch.uses_max.apply_to(&mut key.life.limits.uses);
-        patch.bytes_max.apply_to(&mut key.life.limits.bytes);
-        patch.destruction_unused_for.apply_to(&mut key.life.destruction_unused_for);
+        patch.uses_max.apply_to(&mut key.lifecycle.limits.uses);
+        patch.bytes_max.apply_to(&mut key.lifecycle.limits.bytes);
+        patch.destruction_unused_for.apply_to(&mut key.lifecycle.destruction_unused_for);
         if !patch.material_expires_at.is_keep() {
             let mut stored = self.load_version(key, key.primary)?;
             if stored.imported.is_none() && patch.material_expires_at.value().is_some() {
@@ -104,23 +108,25 @@ impl<R: Records> ApplyContext<'_, R> {
 }
 
 fn amend_dates(key: &mut Key, patch: &LifecyclePatch) -> Result<(), Reject> {
-    let life = &mut key.life;
-    let before = (life.activate_at, life.deactivate_at);
-    patch.activate_at.apply_to(&mut life.activate_at);
-    patch.deactivate_at.apply_to(&mut life.deactivate_at);
-    let is_over = !matches!(life.phase, Phase::PreActive | Phase::Active);
-    if life.activate_at != before.0 && life.phase != Phase::PreActive {
+    let lifecycle = &mut key.lifecycle;
+    let before = (lifecycle.activate_at, lifecycle.deactivate_at);
+    patch.activate_at.apply_to(&mut lifecycle.activate_at);
+    patch.deactivate_at.apply_to(&mut lifecycle.deactivate_at);
+    let has_ended = !matches!(lifecycle.phase, Phase::PreActive | Phase::Active);
+    if lifecycle.activate_at != before.0 && lifecycle.phase != Phase::PreActive {
         return Err(Reject::WrongState("`activate_at`: the key was activated already".into()));
     }
-    if life.deactivate_at != before.1 && is_over {
+    if lifecycle.deactivate_at != before.1 && has_ended {
         return Err(Reject::WrongState(
             "`deactivate_at`: the key is already deactivated or compromised".into(),
         ));
     }
-    postpone("expires_at", patch.expires_at, &mut life.expires_at)?;
-    for (name, end) in [("deactivate_at", life.deactivate_at), ("expires_at", life.expires_at)] {
-        if life.phase == Phase::PreActive
-            && life.activate_at.zip(end).is_some_and(|(begin, end)| end <= begin)
+    postpone("expires_at", patch.expires_at, &mut lifecycle.expires_at)?;
+    for (name, end) in
+        [("deactivate_at", lifecycle.deactivate_at), ("expires_at", lifecycle.expires_at)]
+    {
+        if lifecycle.phase == Phase::PreActive
+            && lifecycle.activate_at.zip(end).is_some_and(|(begin, end)| end <= begin)
         {
             return Err(Reject::Invalid(format!("`{name}` must be after `activate_at`")));
         }
@@ -132,13 +138,13 @@ fn amend_rotation(key: &mut Key, patch: &LifecyclePatch, now: Time) -> Result<()
     if key.rotation.is_some() && key.traits.is_imported() {
         return Err(Reject::imported_key_rotation());
     }
-    patch.retire_after.apply_to(&mut key.life.retirement.after);
-    patch.jitter.apply_to(&mut key.life.jitter);
+    patch.retire_after.apply_to(&mut key.lifecycle.retirement.after);
+    patch.jitter.apply_to(&mut key.lifecycle.jitter);
     let period = key.rotation.map(|rotation| rotation.period);
-    if period.is_none() && key.life.retirement.after.or(key.life.jitter).is_some() {
+    if period.is_none() && key.lifecycle.retirement.after.or(key.lifecycle.jitter).is_some() {
         return Err(Reject::Invalid("`rotation` needs a `period`".into()));
     }
-    if key.life.jitter.is_some_and(|jitter| Some(jitter) >= period) {
+    if key.lifecycle.jitter.is_some_and(|jitter| Some(jitter) >= period) {
         return Err(Reject::Invalid("`rotation.jitter` must be less than `period`".into()));
     }
     if !patch.jitter.is_keep() {

@@ -38,9 +38,9 @@ impl<R: Records> ApplyContext<'_, R> {
         next: KeyVersion,
     ) -> Result<Receipt, ApplyError> {
         if key.primary != key.latest() {
-            key.life.retirement.not_before = self.now;
+            key.lifecycle.retirement.not_before = self.now;
         }
-        key.life.latest = self.supports_lifecycle()?.then_some(next.version);
+        key.lifecycle.latest = self.supports_lifecycle()?.then_some(next.version);
         key.make_primary(next.version);
         self.add_version(key.id, next)?;
         key.schedule_rotation(self.now);
@@ -134,13 +134,13 @@ impl<R: Records> ApplyContext<'_, R> {
 
     pub(crate) fn save_key(&mut self, mut key: Key) -> Result<Key, ApplyError> {
         (key.updated_at, key.revision) = (self.now, self.revision);
-        key.life.retirement.next_at = self.next_retirement(&key)?;
+        key.lifecycle.retirement.next_at = self.next_retirement(&key)?;
         self.put_key(&key)?;
         Ok(key)
     }
 
     pub(crate) fn next_retirement(&self, key: &Key) -> Result<Option<Time>, ApplyError> {
-        let retirement = key.life.retirement;
+        let retirement = key.lifecycle.retirement;
         let successor = Version(retirement.passed.saturating_add(2));
         match retirement.after {
             Some(after)
@@ -164,7 +164,7 @@ impl<R: Records> ApplyContext<'_, R> {
             (ScheduledAction::DestroyKey, |key| key.state.destroy_at()),
             (ScheduledAction::Rotate, Key::rotates_at),
             (ScheduledAction::Date, Key::next_transition_at),
-            (ScheduledAction::Retire, |key| key.life.retirement.next_at),
+            (ScheduledAction::Retire, |key| key.lifecycle.retirement.next_at),
         ];
         for (kind, when) in queues {
             self.requeue(kind, (key.id, WHOLE_KEY), before.as_ref().and_then(when), when(key));
@@ -190,7 +190,7 @@ impl<R: Records> ApplyContext<'_, R> {
     fn update_skipped_rotation(&mut self, key: &Key) -> Result<(), ApplyError> {
         let record = at::skipped_rotation(key.id);
         let has_ended = key.state.destroyed_at().is_some()
-            || !matches!(key.life.phase, Phase::PreActive | Phase::Active);
+            || !matches!(key.lifecycle.phase, Phase::PreActive | Phase::Active);
         if read(&self.draft, &record)?.is_some_and(|latest| has_ended || key.primary > latest) {
             self.draft.remove(record);
         }
@@ -238,8 +238,8 @@ impl<R: Records> ApplyContext<'_, R> {
             let mut all = view::transitions(&self.draft, key)?;
             let (by, revision) = (self.by.clone(), self.revision);
             all.push(Transition { version, state, at: self.now, by, revision });
-            let kept = &all[all.len().saturating_sub(TRANSITIONS_MAX)..];
-            self.draft.put(at::transitions(key.id), &kept);
+            let recent = &all[all.len().saturating_sub(TRANSITIONS_MAX)..];
+            self.draft.put(at::transitions(key.id), &recent);
         }
         Ok(())
     }
@@ -250,8 +250,8 @@ impl Key {
     /// key id so that all replicas agree.
     pub(crate) fn schedule_rotation(&mut self, since: Time) {
         let version_salt = u128::from(self.latest().0).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let drawn = u128::from_be_bytes(self.id.0) ^ version_salt;
-        let early = self.life.jitter.map_or(0, |jitter| drawn % (u128::from(jitter.0) + 1));
+        let random = u128::from_be_bytes(self.id.0) ^ version_salt;
+        let early = self.lifecycle.jitter.map_or(0, |jitter| random % (u128::from(jitter.0) + 1));
         let early = u64::try_from(early).expect("the offset is at most the jitter, which is a u64");
         if let Some(rotation) = &mut self.rotation {
             rotation.next_at = since.plus(Span(rotation.period.0.saturating_sub(early)));
@@ -261,8 +261,8 @@ impl Key {
     /// Makes `version` primary. It must have key material and be below its message limit.
     pub(crate) fn make_primary(&mut self, version: Version) {
         self.primary = version;
-        (self.life.is_worn, self.life.awaits_import) = (false, false);
-        self.life.retirement.passed = self.life.retirement.passed.min(version.0 - 1);
+        (self.lifecycle.is_worn, self.lifecycle.awaits_import) = (false, false);
+        self.lifecycle.retirement.passed = self.lifecycle.retirement.passed.min(version.0 - 1);
         self.lifecycle_mut().refresh_state();
     }
 }
@@ -280,16 +280,16 @@ pub(crate) fn check_key_state(key: &Key, operation: Operation) -> Result<(), Rej
 }
 
 pub(crate) fn check_version_state(stored: &KeyVersion, operation: Operation) -> Result<(), Reject> {
-    let (state, what) = (stored.state.kind(), format!("version {}", stored.version));
+    let (state, subject) = (stored.state.kind(), format!("version {}", stored.version));
     if state.allows(operation) {
         return Ok(());
     }
-    let rejection = Reject::WrongState(state.rejection_message(&what));
-    Err(nothing_to_cancel(&what, state, operation).unwrap_or(rejection))
+    let rejection = Reject::WrongState(state.rejection_message(&subject));
+    Err(nothing_to_cancel(&subject, state, operation).unwrap_or(rejection))
 }
 
-fn nothing_to_cancel(what: &str, state: State, operation: Operation) -> Option<Reject> {
+fn nothing_to_cancel(subject: &str, state: State, operation: Operation) -> Option<Reject> {
     (operation == Operation::CancelDestruction && state != State::Destroyed).then(|| {
-        Reject::WrongState(format!("there is no destruction to cancel: {what} is {state}"))
+        Reject::WrongState(format!("there is no destruction to cancel: {subject} is {state}"))
     })
 }

@@ -15,7 +15,7 @@ use model_types::Minting;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
-use super::mark::mark;
+use super::mark::mark_as_development;
 use super::plan::{ClusterPlan, PlannedNode, Ports, SlotKind};
 use super::prepare::prepare;
 use super::servers::{START_TIMEOUT, Servers, start, stop, wait_for_any_exit};
@@ -113,9 +113,9 @@ pub(super) async fn run(cluster: DevOptions) -> Result<(), String> {
     }
     // This fails if the saved token was revoked or the operators were replaced. The cluster works
     // anyway.
-    if let Err(why) = mark(&plan).await {
+    if let Err(reason) = mark_as_development(&plan).await {
         crate::logging::print_stderr(format_args!(
-            "the cluster could not be marked for development: {why}"
+            "the cluster could not be marked for development: {reason}"
         ));
     }
     let cargo_folder = cargo_output_folder();
@@ -131,7 +131,7 @@ pub(super) async fn run(cluster: DevOptions) -> Result<(), String> {
 /// Initialises the first node, and lets the others join one after another.
 async fn bootstrap(plan: &ClusterPlan, minting: Minting, recovery_kit: bool) -> Result<(), String> {
     let (first, others) = plan.nodes.split_first().expect("there is at least one node");
-    wait(first, WaitCondition::Answers).await?;
+    wait(first, WaitCondition::Responding).await?;
     print_step("initialising");
     let operators = cli::kit::operator_keys(&[plan.operator_key()]).map_err(|it| it.to_string())?;
     let bootstrapped = membership::initialise(&first.admin(), &operators, 1, Some(minting)).await?;
@@ -145,7 +145,7 @@ async fn bootstrap(plan: &ClusterPlan, minting: Minting, recovery_kit: bool) -> 
         .build()
         .map_err(|error| error.to_string())?;
     for node in others {
-        wait(node, WaitCondition::Answers).await?;
+        wait(node, WaitCondition::Responding).await?;
         print_step(&format!("{} joins", node.name));
         let token = membership::join_token(&client, &node.name).await?;
         let admin = node.admin();
@@ -188,26 +188,26 @@ async fn wait_for_api(nodes: &[PlannedNode], ca: &str) -> Result<(), String> {
 async fn resume(plan: &ClusterPlan, servers: &mut Servers) -> Result<(), String> {
     let deadline = Instant::now() + START_TIMEOUT;
     loop {
-        let (mut serve, mut lost, mut late) = (0, Vec::new(), Vec::new());
+        let (mut serving, mut failed, mut starting) = (0, Vec::new(), Vec::new());
         for (node, child) in plan.nodes.iter().zip(&mut servers.0) {
-            let ended = !matches!(child.try_wait(), Ok(None));
+            let has_exited = !matches!(child.try_wait(), Ok(None));
             let phase = node.admin().node().await.map(|view| view.phase);
             match phase.as_deref() {
-                _ if ended => lost.push(node),
-                Ok("serving") => serve += 1,
-                Ok("uninitialised" | AWAITING_PIN) => lost.push(node),
-                Ok(_) | Err(_) => late.push(node),
+                _ if has_exited => failed.push(node),
+                Ok("serving") => serving += 1,
+                Ok("uninitialised" | AWAITING_PIN) => failed.push(node),
+                Ok(_) | Err(_) => starting.push(node),
             }
         }
-        if !late.is_empty() && Instant::now() < deadline {
+        if !starting.is_empty() && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(50)).await;
             continue;
         }
-        if serve == 0 {
+        if serving == 0 {
             let dir = plan.dir.display();
             return Err(format!("no node serves; see {dir}/n*/server.log"));
         }
-        for node in lost.into_iter().chain(late) {
+        for node in failed.into_iter().chain(starting) {
             let log = node.dir.join("server.log");
             crate::logging::print_stderr(format_args!(
                 "{} does not serve; see {}",
@@ -222,7 +222,7 @@ async fn resume(plan: &ClusterPlan, servers: &mut Servers) -> Result<(), String>
 #[derive(Clone, Copy, PartialEq)]
 enum WaitCondition {
     /// The node responds on its admin socket.
-    Answers,
+    Responding,
     /// The node is a member and sees a leader.
     Member,
 }
@@ -239,7 +239,7 @@ async fn wait(node: &PlannedNode, until: WaitCondition) -> Result<(), String> {
     let admin: AdminClient = node.admin();
     while Instant::now() < deadline {
         if let Ok(NodeView { phase, .. }) = admin.node().await
-            && (until == WaitCondition::Answers || phase == "serving")
+            && (until == WaitCondition::Responding || phase == "serving")
         {
             return Ok(());
         }
@@ -249,17 +249,17 @@ async fn wait(node: &PlannedNode, until: WaitCondition) -> Result<(), String> {
     Err(format!("{} is not ready after {START_TIMEOUT:?}; see {}", node.name, log.display()))
 }
 
-fn print_step(what: &str) {
-    let _ = writeln!(std::io::stderr(), "{what} ...");
+fn print_step(step: &str) {
+    let _ = writeln!(std::io::stderr(), "{step} ...");
 }
 
 fn print_instructions(plan: &ClusterPlan, resumed: bool, alias: Option<PathBuf>) {
     let (bold, plain) =
         if std::io::stdout().is_terminal() { ("\x1b[1m", "\x1b[0m") } else { ("", "") };
     let count = plan.nodes.len();
-    let how = if resumed { "runs again" } else { "is ready" };
+    let state = if resumed { "runs again" } else { "is ready" };
     let mut page = format!(
-        "{bold}A cluster of {count} {how}.{plain} Ctrl-C stops it; the same command resumes it.\n"
+        "{bold}A cluster of {count} {state}.{plain} Ctrl-C stops it; the same command resumes it.\n"
     );
     for PlannedNode { name, base, .. } in &plan.nodes {
         let _ = writeln!(page, "  {name}  https://127.0.0.1:{base}");
@@ -269,9 +269,9 @@ fn print_instructions(plan: &ClusterPlan, resumed: bool, alias: Option<PathBuf>)
     }
     page += "\nIn another terminal:\n\n";
     if let Some(program) = alias {
-        let _ = writeln!(page, "  alias strongroom={}", files::shell_word(&program));
+        let _ = writeln!(page, "  alias strongroom={}", files::shell_quote(&program));
     }
-    let _ = writeln!(page, "  source {}", files::shell_word(&plan.dir.join("env")));
+    let _ = writeln!(page, "  source {}", files::shell_quote(&plan.dir.join("env")));
     page += "  strongroom key create demo\n";
     page += "  echo 'attack at dawn' | strongroom encrypt --key demo > message.sealed\n";
     page += "  strongroom decrypt message.sealed\n";
@@ -291,7 +291,7 @@ fn cargo_output_folder() -> Option<PathBuf> {
 fn alias_target() -> Option<PathBuf> {
     let program = std::env::current_exe().ok()?;
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let found =
+    let on_path =
         std::env::split_paths(&path).find_map(|it| it.join("strongroom").canonicalize().ok());
-    (found != program.canonicalize().ok()).then_some(program)
+    (on_path != program.canonicalize().ok()).then_some(program)
 }

@@ -13,20 +13,23 @@ use crate::admin::BootstrapResponse;
 use crate::secret_file;
 
 /// Quotes a path for a shell, if needed.
-pub(super) fn shell_word(path: &Path) -> String {
+pub(super) fn shell_quote(path: &Path) -> String {
     let text = path.display().to_string();
     let is_plain = |it: char| it.is_alphanumeric() || "/._-+,:@=".contains(it);
     if text.chars().all(is_plain) { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
-pub(super) fn write_credentials(plan: &ClusterPlan, founded: &BootstrapResponse) -> io::Result<()> {
-    fs::write(plan.ca(), &founded.ca)?;
-    secret_file::write(&plan.token(), founded.token.as_bytes())?;
+pub(super) fn write_credentials(
+    plan: &ClusterPlan,
+    bootstrapped: &BootstrapResponse,
+) -> io::Result<()> {
+    fs::write(plan.ca(), &bootstrapped.ca)?;
+    secret_file::write(&plan.token(), bootstrapped.token.as_bytes())?;
     let addresses: Vec<String> = plan.nodes.iter().map(PlannedNode::address).collect();
     let env = format!(
         "export STRONGROOM_ADDR={}\nexport STRONGROOM_TOKEN={}\nexport STRONGROOM_CACERT={:?}\n",
         addresses.join(","),
-        founded.token,
+        bootstrapped.token,
         plan.ca().display().to_string(),
     );
     secret_file::write(&plan.dir.join("env"), env.as_bytes())
@@ -46,9 +49,9 @@ pub(super) fn write_path(plan: &ClusterPlan, folder: Option<&Path>) -> io::Resul
 
 fn with_path(env: &str, folder: Option<&Path>) -> String {
     const MARK: &str = " # the program that cargo built";
-    let kept = env.lines().filter(|line| !line.ends_with(MARK)).map(str::to_owned);
-    let added = folder.map(|folder| format!("export PATH={}:\"$PATH\"{MARK}", shell_word(folder)));
-    kept.chain(added).map(|line| line + "\n").collect()
+    let other_lines = env.lines().filter(|line| !line.ends_with(MARK)).map(str::to_owned);
+    let added = folder.map(|folder| format!("export PATH={}:\"$PATH\"{MARK}", shell_quote(folder)));
+    other_lines.chain(added).map(|line| line + "\n").collect()
 }
 
 /// Writes `cluster.json` atomically, as the last step, so that its presence means that the cluster
@@ -95,12 +98,12 @@ pub(super) fn write_cluster(plan: &ClusterPlan, pids: &[u32]) -> io::Result<()> 
 }
 
 fn replace_cluster(dir: &Path, document: &Value) -> io::Result<()> {
-    let (fresh, path) = (dir.join("cluster.json.tmp"), dir.join("cluster.json"));
+    let (temp_path, path) = (dir.join("cluster.json.tmp"), dir.join("cluster.json"));
     secret_file::write(
-        &fresh,
+        &temp_path,
         &serde_json::to_vec_pretty(document).expect("a JSON value always serializes"),
     )?;
-    fs::rename(fresh, path)?;
+    fs::rename(temp_path, path)?;
     File::open(dir)?.sync_all()
 }
 

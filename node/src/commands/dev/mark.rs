@@ -11,7 +11,7 @@ use super::plan::{ClusterPlan, PlannedNode};
 
 /// Turns on the `development` setting. A cluster created by an older release is skipped until it
 /// has upgraded to state format 4.
-pub(super) async fn mark(plan: &ClusterPlan) -> Result<(), Box<dyn Error>> {
+pub(super) async fn mark_as_development(plan: &ClusterPlan) -> Result<(), Box<dyn Error>> {
     let (ca, token) =
         (files::read_text(&plan.dir.join("ca.pem"))?, files::read_text(&plan.dir.join("token"))?);
     let addresses = plan.nodes.iter().map(PlannedNode::address);

@@ -35,8 +35,9 @@ pub(super) async fn kill(member: &NodeOptions) -> Result<(), String> {
         return Err(format!("{} is not running", node.name));
     };
     stop_process(&node, process, Signal::KILL).await?;
-    let (name, place) = (&node.name, data_dir_option(&member.data_dir));
-    let next = format!("{name} is killed. To start it again: strongroom dev restart {name}{place}");
+    let (name, dir_option) = (&node.name, data_dir_option(&member.data_dir));
+    let next =
+        format!("{name} is killed. To start it again: strongroom dev restart {name}{dir_option}");
     cli::print(&next).map_err(text)
 }
 
@@ -45,15 +46,17 @@ pub(super) async fn kill(member: &NodeOptions) -> Result<(), String> {
 pub(super) fn data_dir_option(dir: &Path) -> String {
     match (dir.canonicalize(), Path::new(DATA_DIR).canonicalize()) {
         (Ok(dir), Ok(default)) if dir == default => String::new(),
-        _ => format!(" --data-dir {}", files::shell_word(dir)),
+        _ => format!(" --data-dir {}", files::shell_quote(dir)),
     }
 }
 
 pub(super) async fn restart(member: &NodeOptions) -> Result<(), String> {
     let (node, dir) = (find(member)?, &member.data_dir);
     if !ClusterLock::is_taken(dir) {
-        let place = data_dir_option(dir);
-        return Err(format!("the cluster is stopped: `strongroom dev{place}` starts all of it"));
+        let dir_option = data_dir_option(dir);
+        return Err(format!(
+            "the cluster is stopped: `strongroom dev{dir_option}` starts all of it"
+        ));
     }
     if let Some(process) = node.process().await?
         && stop_process(&node, process, Signal::TERM).await.is_err()
@@ -65,8 +68,8 @@ pub(super) async fn restart(member: &NodeOptions) -> Result<(), String> {
     files::write_process(dir, &node.name, child.id()).map_err(|error| error.to_string())?;
     let deadline = Instant::now() + START_TIMEOUT;
     while !node.admin().node().await.is_ok_and(|view| view.phase == "serving") {
-        let ended = !matches!(child.try_wait(), Ok(None));
-        if ended || Instant::now() >= deadline {
+        let has_exited = !matches!(child.try_wait(), Ok(None));
+        if has_exited || Instant::now() >= deadline {
             return Err(format!("{} does not serve; see {}", node.name, log.display()));
         }
         sleep(POLL_INTERVAL).await;
@@ -81,9 +84,9 @@ pub(super) async fn stop_restarted(dir: &Path, started: &[u32]) {
         // Leave a process with another id alone: the user started it manually.
         if let Ok(Some(process)) = node.process().await
             && u32::try_from(process.as_raw_nonzero().get()) == Ok(node.pid)
-            && let Err(why) = stop_process(node, process, Signal::TERM).await
+            && let Err(reason) = stop_process(node, process, Signal::TERM).await
         {
-            print_stderr(format_args!("{why}"));
+            print_stderr(format_args!("{reason}"));
         }
     }
 }
@@ -93,9 +96,9 @@ fn find(NodeOptions { node, data_dir }: &NodeOptions) -> Result<DevNode, String>
         let dir = data_dir.display();
         format!("{dir} holds no cluster of `strongroom dev` ({error}); see --data-dir")
     })?;
-    let is_meant =
+    let is_match =
         |it: &DevNode| it.name == *node || it.id.is_some_and(|id| id.to_string() == *node);
-    match nodes.iter().position(is_meant) {
+    match nodes.iter().position(is_match) {
         Some(index) => Ok(nodes.swap_remove(index)),
         None => {
             let names: Vec<_> = nodes.into_iter().map(|node| node.name).collect();
@@ -110,7 +113,7 @@ impl DevNode {
     }
 
     async fn process(&self) -> Result<Option<Pid>, String> {
-        self.admin().process().await.map_err(String::from)
+        self.admin().server_pid().await.map_err(String::from)
     }
 }
 

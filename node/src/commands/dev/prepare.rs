@@ -22,18 +22,18 @@ pub(super) fn prepare(plan: &ClusterPlan, segment_leaves: &str) -> Result<bool, 
         .collect();
     if !busy.is_empty() {
         let busy = busy.join(", ");
-        let runs = if plan.dir.join("cluster.json").exists() {
+        let hint = if plan.dir.join("cluster.json").exists() {
             " (this cluster may already be running)"
         } else {
             ""
         };
-        return Err(format!("these ports of 127.0.0.1 are taken{runs}: {busy}; see --base-port"));
+        return Err(format!("these ports of 127.0.0.1 are taken{hint}: {busy}; see --base-port"));
     }
     let existing = plan.dir.join("cluster.json").exists();
     if existing {
         let complete = plan.nodes.iter().all(|node| node.config().exists());
-        let more = plan.dir.join(format!("n{}", plan.nodes.len() + 1)).exists();
-        if !complete || more {
+        let has_extra_nodes = plan.dir.join(format!("n{}", plan.nodes.len() + 1)).exists();
+        if !complete || has_extra_nodes {
             let dir = plan.dir.display();
             let nodes = (1..100).take_while(|at| plan.dir.join(format!("n{at}")).exists()).count();
             return Err(format!("{dir} holds a cluster of {nodes} nodes: add --nodes {nodes}"));
@@ -48,11 +48,12 @@ pub(super) fn prepare(plan: &ClusterPlan, segment_leaves: &str) -> Result<bool, 
              or empty it"
         ));
     }
-    make(plan, segment_leaves).map_err(|error| format!("{}: {error}", plan.dir.display()))?;
+    create_files(plan, segment_leaves)
+        .map_err(|error| format!("{}: {error}", plan.dir.display()))?;
     Ok(false)
 }
 
-fn make(plan: &ClusterPlan, segment_leaves: &str) -> Result<(), String> {
+fn create_files(plan: &ClusterPlan, segment_leaves: &str) -> Result<(), String> {
     let io = |error: std::io::Error| error.to_string();
     let operator = OperatorKey::generate().map_err(|error| error.to_string())?;
     secret_file::write(&plan.operator_key(), operator.to_pem().as_bytes()).map_err(io)?;
@@ -66,7 +67,7 @@ fn make(plan: &ClusterPlan, segment_leaves: &str) -> Result<(), String> {
                 let path = node.dir.join("token");
                 format!("kind = \"embedded\"\npath = {:?}\n", path.display().to_string())
             }
-            SlotKind::Softhsm => softhsm::make_token(node, &pin)?,
+            SlotKind::Softhsm => softhsm::create_token(node, &pin)?,
         };
         fs::write(node.config(), config(node, &token, segment_leaves)).map_err(io)?;
     }

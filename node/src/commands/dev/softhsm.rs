@@ -16,8 +16,8 @@ const MODULES: [&str; 4] = [
 
 pub(super) fn module() -> Result<PathBuf, String> {
     MODULES.iter().map(PathBuf::from).find(|path| path.exists()).ok_or_else(|| {
-        let places = MODULES.join(", ");
-        format!("SoftHSM 2 is not installed (Debian: apt-get install softhsm2); not in {places}")
+        let paths = MODULES.join(", ");
+        format!("SoftHSM 2 is not installed (Debian: apt-get install softhsm2); not in {paths}")
     })
 }
 
@@ -30,7 +30,7 @@ pub(super) fn tokens_dir(node: &PlannedNode) -> PathBuf {
 }
 
 /// Initializes a node's token and returns the settings for its `[hsm]` section.
-pub(super) fn make_token(node: &PlannedNode, pin: &str) -> Result<String, String> {
+pub(super) fn create_token(node: &PlannedNode, pin: &str) -> Result<String, String> {
     let (module, conf, tokens) = (module()?, conf(node), tokens_dir(node));
     fs::create_dir_all(&tokens).map_err(|error| error.to_string())?;
     let text = format!(
@@ -40,14 +40,14 @@ pub(super) fn make_token(node: &PlannedNode, pin: &str) -> Result<String, String
     fs::write(&conf, text).map_err(|error| error.to_string())?;
     let so_pin = crypto::SecretBytes::random(12).map_err(|error| error.to_string())?;
     let so_pin = so_pin.expose(|bytes| hex::encode(bytes));
-    let made = Command::new("softhsm2-util")
+    let output = Command::new("softhsm2-util")
         .args(["--init-token", "--free", "--label", &node.name, "--pin", pin, "--so-pin", &so_pin])
         .env("SOFTHSM2_CONF", &conf)
         .output()
         .map_err(|error| format!("cannot run softhsm2-util: {error}"))?;
-    if !made.status.success() {
-        let why = String::from_utf8_lossy(&made.stderr);
-        return Err(format!("softhsm2-util: {}", why.trim()));
+    if !output.status.success() {
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        return Err(format!("softhsm2-util: {}", stderr.trim()));
     }
     let quoted = |path: &Path| format!("{:?}", path.display().to_string());
     let (module, conf) = (quoted(&module), quoted(&conf));

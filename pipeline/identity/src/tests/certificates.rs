@@ -49,11 +49,11 @@ impl Authority {
         let mut params = params(name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         change(&mut params);
-        let made = match above {
+        let generated = match above {
             Some(above) => params.signed_by(&key, &above.issuer),
             None => params.self_signed(&key),
         };
-        Self { der: made.unwrap().der().to_vec(), issuer: Issuer::new(params, key) }
+        Self { der: generated.unwrap().der().to_vec(), issuer: Issuer::new(params, key) }
     }
 
     fn root(algorithm: &'static SignatureAlgorithm, change: Change) -> Self {
@@ -141,8 +141,8 @@ fn a_leaf_must_be_current_and_meant_for_a_client() {
             Some(CredentialError::CriticalExtension),
         ),
     ];
-    for (row, (change, refused)) in rows.into_iter().enumerate() {
-        assert_eq!(verify(&[root.leaf(change)], &rules).err(), refused, "row {row}");
+    for (row, (change, expected_error)) in rows.into_iter().enumerate() {
+        assert_eq!(verify(&[root.leaf(change)], &rules).err(), expected_error, "row {row}");
     }
 }
 
@@ -165,11 +165,11 @@ fn each_authority_on_the_path_must_be_allowed_to_sign() {
         (AS_IS, expired, Some(CredentialError::Expired)),
         (expired, AS_IS, Some(CredentialError::Chain)),
     ];
-    for (row, (first, second, refused)) in rows.into_iter().enumerate() {
+    for (row, (first, second, expected_error)) in rows.into_iter().enumerate() {
         let root = Authority::root(P256, first);
         let middle = root.below("middle", second);
         let chain = [middle.leaf(|it| it.subject_alt_names.push(dns("api.example"))), middle.der];
-        assert_eq!(verify(&chain, &root.rules()).err(), refused, "row {row}");
+        assert_eq!(verify(&chain, &root.rules()).err(), expected_error, "row {row}");
     }
 }
 
@@ -190,7 +190,7 @@ fn another_ca_with_the_same_name_is_untrusted() {
 }
 
 #[test]
-fn a_chain_is_bounded() {
+fn chain_size_is_limited() {
     let root = Authority::root(P256, AS_IS);
     let leaf = root.leaf(AS_IS);
     let filled = |bytes: usize| vec![leaf.clone(), vec![0; bytes - leaf.len()]];
@@ -225,9 +225,9 @@ fn the_subject_is_the_only_name_of_its_kind() {
         (Email, vec![email("a@x.example"), email("b@x.example")], None),
     ] {
         let leaf = root.leaf(|it| it.subject_alt_names.clone_from(&names));
-        let found = verify(&[leaf], &CertificateRules { subject_from, ..root.rules() });
+        let result = verify(&[leaf], &CertificateRules { subject_from, ..root.rules() });
         let expected = expected.map(str::to_owned).ok_or(CredentialError::Subject);
-        assert_eq!(found.map(|it| it.subject), expected, "{names:?}");
+        assert_eq!(result.map(|it| it.subject), expected, "{names:?}");
     }
     let second = DnType::CustomDnType(vec![2, 5, 4, 3]);
     let twice = root.leaf(|it| it.distinguished_name.push(second, "admin"));
@@ -278,13 +278,13 @@ fn no_value_of_a_distinguished_name_imitates_a_separator() {
                 it.distinguished_name.push(kind, value);
             }
         });
-        let found = verify(&[leaf], &rules).ok();
-        assert_eq!(found.as_ref().map(|it| (&*it.subject, it.groups.len())), expected);
+        let result = verify(&[leaf], &rules).ok();
+        assert_eq!(result.as_ref().map(|it| (&*it.subject, it.groups.len())), expected);
     }
 }
 
 #[test]
-fn a_root_is_an_authority() {
+fn root_must_be_a_ca() {
     let root = Authority::root(P256, AS_IS);
     for (der, expected) in [
         (root.der.clone(), Ok(())),
@@ -312,10 +312,10 @@ fn malleated_certificate_verifies_and_round_trips() {
         let root = Authority::root(algorithm, AS_IS);
         for _ in 0..30 {
             let leaf = root.leaf(AS_IS);
-            let twin = malleated_certificate(&leaf).unwrap();
-            assert_ne!(twin, leaf);
-            assert_eq!(malleated_certificate(&twin), Some(leaf));
-            assert_eq!(verify(&[twin], &root.rules()).unwrap().subject, ID);
+            let malleated = malleated_certificate(&leaf).unwrap();
+            assert_ne!(malleated, leaf);
+            assert_eq!(malleated_certificate(&malleated), Some(leaf));
+            assert_eq!(verify(&[malleated], &root.rules()).unwrap().subject, ID);
         }
     }
     for algorithm in [&rcgen::PKCS_ED25519, &rcgen::PKCS_RSA_SHA256] {
@@ -353,7 +353,7 @@ fn rewritten(leaf: &[u8], number: usize, odd: Encoding) -> Vec<u8> {
 fn no_other_encoding_of_a_certificate_verifies() {
     let root = Authority::root(P256, AS_IS);
     let leaf = root.leaf(AS_IS);
-    let oddities: [Encoding; 6] = [
+    let encodings: [Encoding; 6] = [
         |tag, it| [&[tag, 0x83, 0], &it.len().to_be_bytes()[size_of::<usize>() - 2..], it].concat(),
         |tag, it| [&[tag, 0x80], it, &[0, 0]].concat(),
         |tag, it| [der::write(tag, it).unwrap(), vec![5, 0]].concat(),
@@ -361,8 +361,8 @@ fn no_other_encoding_of_a_certificate_verifies() {
         |tag, it| der::write(tag, &[&[0], it].concat()).unwrap(),
         |tag, it| der::write(tag ^ 0x20, it).unwrap(),
     ];
-    assert_eq!(rewritten(&leaf, 7, oddities[0]), leaf);
-    for (row, odd) in oddities.into_iter().enumerate() {
+    assert_eq!(rewritten(&leaf, 7, encodings[0]), leaf);
+    for (row, odd) in encodings.into_iter().enumerate() {
         for number in 0..7 {
             let other = rewritten(&leaf, number, odd);
             assert!(verify(&[other], &root.rules()).is_err(), "row {row}, element {number}");

@@ -21,7 +21,7 @@ fn each_claim_is_validated() {
         Audience, Claim, Expired, Groups, GroupsOverage, Issuer, NotYetValid, Subject,
         TooManyGroups, TooOld,
     };
-    for (claims, refused) in [
+    for (claims, expected_error) in [
         (json!({"iss": "https://id.example/"}), Some(Issuer)),
         (json!({"iss": null}), Some(Claim("iss"))),
         (json!({"aud": ["other", "strongroom"]}), None),
@@ -64,12 +64,12 @@ fn each_claim_is_validated() {
         (json!({"hasgroups": true}), Some(GroupsOverage)),
         (json!({"_claim_names": {"address": "src1"}}), None),
     ] {
-        assert_eq!(read(&claims, &rules(), NOW).err(), refused, "{claims}");
+        assert_eq!(read(&claims, &rules(), NOW).err(), expected_error, "{claims}");
     }
 }
 
 #[test]
-fn an_identity_says_exactly_when_its_jwt_is_accepted() {
+fn validity_period_matches_acceptance() {
     for (claims, from, until) in [
         (json!({}), NOW.0 - 30_000, NOW.0 + 630_000),
         (json!({"nbf": SECONDS + 9, "exp": 1_800_000_060.25}), NOW.0 - 21_000, NOW.0 + 90_250),

@@ -8,7 +8,7 @@ use super::signer::{Signer, all, encode, with};
 use crate::{IssuerConfigError, fingerprint, jwks_uri, read_key, read_keys, write_key};
 
 #[test]
-fn a_key_is_written_as_it_was_read() {
+fn jwk_round_trips() {
     for algorithm in JwtAlgorithm::ALL {
         let jwk = Signer::new(*algorithm).jwk();
         for jwk in [with(jwk.clone(), &json!({"kid": null})), jwk] {
@@ -20,7 +20,7 @@ fn a_key_is_written_as_it_was_read() {
 #[test]
 fn invalid_jwks_get_specific_errors() {
     let modulus = |first: u8, rest| encode([vec![first], vec![0xff; rest]].concat());
-    for (algorithm, changes, unfit) in [
+    for (algorithm, changes, expected_error) in [
         (Rs256, json!({"kty": null}), Some(IssuerConfigError::InvalidJwk)),
         (Rs256, json!({"kty": "oct", "k": "AA"}), Some(IssuerConfigError::Symmetric)),
         (Rs256, json!({"p": "AA"}), Some(IssuerConfigError::Private("p"))),
@@ -51,21 +51,21 @@ fn invalid_jwks_get_specific_errors() {
         (Rs256, json!({"e": encode([1; 5])}), Some(IssuerConfigError::RsaNumbers)),
     ] {
         let jwk = with(Signer::new(algorithm).jwk(), &changes);
-        assert_eq!(read_key(&jwk, &all()).err(), unfit, "{changes}");
+        assert_eq!(read_key(&jwk, &all()).err(), expected_error, "{changes}");
     }
     assert_eq!(read_key(&json!("text"), &all()), Err(IssuerConfigError::InvalidJwk));
 }
 
 #[test]
 fn a_key_without_alg_gets_the_first_that_is_allowed() {
-    for (made, alg, allowed, expected) in [
+    for (generated, alg, allowed, expected) in [
         (Ps256, None, all(), Ok(Rs256)),
         (Rs256, None, [Ps256, Rs512].into(), Ok(Rs512)),
         (Es384, None, all(), Ok(Es384)),
         (Es384, None, [Es256].into(), Err(IssuerConfigError::NotAllowed)),
         (Rs256, Some("RS256"), [Ps256].into(), Err(IssuerConfigError::NotAllowed)),
     ] {
-        let jwk = with(Signer::new(made).jwk(), &json!({"alg": alg}));
+        let jwk = with(Signer::new(generated).jwk(), &json!({"alg": alg}));
         assert_eq!(read_key(&jwk, &allowed).map(|key| key.algorithm), expected, "{allowed:?}");
     }
 }

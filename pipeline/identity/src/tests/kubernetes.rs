@@ -9,9 +9,9 @@ const ACCOUNT: &str = "system:serviceaccount:pay:api";
 fn review(changes: &Value) -> Result<Identity, CredentialError> {
     let user = json!({"username": ACCOUNT, "groups": ["system:authenticated"]});
     let status = json!({"authenticated": true, "audiences": ["kms"], "user": user});
-    let answer = json!({"spec": {"audiences": ["kms"]}, "status": with(status, changes)});
+    let response = json!({"spec": {"audiences": ["kms"]}, "status": with(status, changes)});
     let patterns = [("*:api".into(), "servers".into())].into();
-    parse_review_response(answer.to_string().as_bytes(), &rules().audiences, &patterns, NOW)
+    parse_review_response(response.to_string().as_bytes(), &rules().audiences, &patterns, NOW)
 }
 
 #[test]
@@ -40,9 +40,9 @@ fn token_review_is_valid_for_ten_minutes() {
 }
 
 #[test]
-fn a_review_must_vouch_for_a_service_account_and_our_audience() {
+fn review_must_confirm_service_account_and_audience() {
     let named = |name: &str| json!({"user": {"username": name}});
-    for (changes, refused) in [
+    for (changes, expected_error) in [
         (json!({"authenticated": false}), CredentialError::Review),
         (json!({"authenticated": "true"}), CredentialError::Review),
         (json!({"authenticated": null}), CredentialError::Review),
@@ -56,7 +56,7 @@ fn a_review_must_vouch_for_a_service_account_and_our_audience() {
         (named("system:serviceaccount:pay:api:x"), CredentialError::Subject),
         (named("system:serviceaccount:pay:a\nb"), CredentialError::Subject),
     ] {
-        assert_eq!(review(&changes), Err(refused), "{changes}");
+        assert_eq!(review(&changes), Err(expected_error), "{changes}");
     }
 }
 

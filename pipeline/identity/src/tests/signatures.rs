@@ -30,9 +30,9 @@ fn each_algorithm_verifies_with_its_own_key_only() {
 }
 
 #[test]
-fn a_bad_header_is_refused_before_any_key_is_looked_up() {
+fn bad_header_is_rejected_before_key_lookup() {
     let signer = Signer::new(EdDsa);
-    for (header, refused) in [
+    for (header, expected_error) in [
         (json!({"alg": "none"}), Some(CredentialError::Algorithm)),
         (json!({"alg": "HS256"}), Some(CredentialError::Algorithm)),
         (json!({"alg": "eddsa"}), Some(CredentialError::Algorithm)),
@@ -49,7 +49,7 @@ fn a_bad_header_is_refused_before_any_key_is_looked_up() {
         (json!({"typ": "at+jwt", "x5c": ["AA"], "x5t": "AA"}), None),
     ] {
         let text = signer.jwt(&header, &json!({}));
-        assert_eq!(Jwt::parse(text.as_bytes()).err(), refused, "{header}");
+        assert_eq!(Jwt::parse(text.as_bytes()).err(), expected_error, "{header}");
     }
 }
 
@@ -57,20 +57,20 @@ fn a_bad_header_is_refused_before_any_key_is_looked_up() {
 fn public_key_is_never_used_as_hmac_secret() {
     let key = Signer::new(Rs256).key();
     let secret = hmac::Key::new(hmac::HMAC_SHA256, &key.public);
-    for (alg, refused) in
+    for (alg, expected_error) in
         [("HS256", CredentialError::Algorithm), ("RS256", CredentialError::Signature)]
     {
         let header = json!({"alg": alg, "kid": "k"}).to_string();
         let signed = format!("{}.{}", encode(header), encode(good_claims().to_string()));
         for tag in [encode(hmac::sign(&secret, signed.as_bytes())), String::new()] {
             let text = format!("{signed}.{tag}");
-            assert_eq!(signer_of(text, std::slice::from_ref(&key)), Err(refused));
+            assert_eq!(signer_of(text, std::slice::from_ref(&key)), Err(expected_error));
         }
     }
 }
 
 #[test]
-fn only_a_missing_key_asks_for_a_fetch() {
+fn only_a_missing_key_reports_unknown_key() {
     let signer = Signer::new(Es256);
     let (own, unrelated, rsa) = (signer.key(), Signer::new(Es256).key(), Signer::new(Ps256).key());
     let renamed = JwtKey { kid: Some("old".into()), ..own.clone() };
@@ -92,7 +92,7 @@ fn only_a_missing_key_asks_for_a_fetch() {
 }
 
 #[test]
-fn json_that_could_be_read_in_two_ways_is_refused() {
+fn ambiguous_json_is_rejected() {
     let (signer, header) = (Signer::new(EdDsa), r#"{"alg":"EdDSA"}"#);
     let claims = |more: &str| format!("{{{more},{}", &good_claims().to_string()[1..]);
     let good = claims(r#""a":{"b":[1,-1,0.5,null,true]}"#);
@@ -189,22 +189,25 @@ fn rsa_and_ed25519_signatures_are_not_malleable() {
 
 #[test]
 fn malleated_ecdsa_jwt_verifies_and_round_trips() {
-    let twin = |text: &[u8]| Jwt::parse(text).unwrap().malleated();
+    let malleated = |text: &[u8]| Jwt::parse(text).unwrap().malleated();
     for algorithm in [Es256, Es384] {
         let signer = Signer::new(algorithm);
         for _ in 0..50 {
             let text = signer.good().into_bytes();
-            let other = twin(&text).unwrap();
+            let other = malleated(&text).unwrap();
             assert_ne!(other, text);
-            assert_eq!((signer_of(&other, &[signer.key()]), twin(&other)), (Ok(0), Some(text)));
+            assert_eq!(
+                (signer_of(&other, &[signer.key()]), malleated(&other)),
+                (Ok(0), Some(text))
+            );
         }
         let text = signer.good();
         for signature in [&[][..], &[1; 40], &[0; 64], &[0xff; 64], &[0xff; 96]] {
             let text = format!("{}.{}", text.rsplit_once('.').unwrap().0, encode(signature));
-            assert_eq!(twin(text.as_bytes()), None);
+            assert_eq!(malleated(text.as_bytes()), None);
         }
     }
-    assert_eq!(twin(Signer::new(EdDsa).good().as_bytes()), None);
+    assert_eq!(malleated(Signer::new(EdDsa).good().as_bytes()), None);
 }
 
 #[test]
@@ -230,7 +233,7 @@ fn no_jwt_with_a_changed_byte_verifies() {
 }
 
 #[test]
-fn our_own_tokens_have_another_shape() {
+fn native_tokens_are_not_detected_as_jwts() {
     for text in ["sr.id.secret", "eyJ.a", "eyJ.a.b.c.d", ""] {
         assert!(!is_jwt(text.as_bytes()), "{text}");
     }

@@ -86,9 +86,9 @@ fn test_action(expression: &Expr, right: Right) -> Option<bool> {
         (BinaryOp::Eq | BinaryOp::Contains, _, Some(Var::Action)) => arg1,
         _ => return None,
     };
-    elements(literals).iter().try_fold(false, |found, literal| {
+    elements(literals).iter().try_fold(false, |matched, literal| {
         let (_, name) = parts(entity(literal)?);
-        Some(found || name == right.as_str() || (*op == BinaryOp::In && is_in(right, name)))
+        Some(matched || name == right.as_str() || (*op == BinaryOp::In && is_in(right, name)))
     })
 }
 

@@ -57,7 +57,7 @@ pub(super) fn compared(expression: &Expr) -> Vec<(&Expr, &Expr)> {
         return Vec::new();
     };
     let orders = [(&**arg1, &**arg2), (&**arg2, &**arg1)].into_iter();
-    orders.flat_map(|(one, other)| elements(other).iter().map(move |it| (one, it))).collect()
+    orders.flat_map(|(item, other)| elements(other).iter().map(move |it| (item, it))).collect()
 }
 
 /// The elements of a set literal, or the expression itself.

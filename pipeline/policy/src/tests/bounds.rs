@@ -42,7 +42,7 @@ fn text((before, middle, after, _): (&str, &str, &str, &str), levels: usize) -> 
     format!(r#"forbid(principal,action==Action::"encrypt",resource)when{{{condition}}};"#)
 }
 
-fn most_levels(shape: (&str, &str, &str, &str)) -> usize {
+fn max_levels(shape: (&str, &str, &str, &str)) -> usize {
     (POLICY_TEXT_MAX - text(shape, 0).len()) / (shape.0.len() + shape.2.len())
 }
 
@@ -54,22 +54,22 @@ fn on_thread<T: Send>(stack_bytes: usize, work: impl FnOnce() -> T + Send) -> T 
 }
 
 #[test]
-fn the_deepest_texts_are_refused_on_a_small_stack() {
+fn deepest_policies_are_rejected_on_a_small_stack() {
     on_thread(256 << 10, || {
         for shape in SHAPES.iter().filter(|shape| !shape.3.is_empty()) {
-            let text = text(*shape, most_levels(*shape));
-            let faults = check(&scope(ScopeLevel::Key), &text).unwrap_err();
-            assert!(faults[0].message.contains(shape.3), "{shape:?}: {faults:?}");
-            assert!(faults[0].message.len() < 1_000);
+            let text = text(*shape, max_levels(*shape));
+            let diagnostics = check(&scope(ScopeLevel::Key), &text).unwrap_err();
+            assert!(diagnostics[0].message.contains(shape.3), "{shape:?}: {diagnostics:?}");
+            assert!(diagnostics[0].message.len() < 1_000);
             assert!(!policy(ScopeLevel::Key, 0, &text).is_readable());
         }
     });
 }
 
 #[test]
-fn the_deepest_readable_texts_are_decided_alike_on_every_stack() {
+fn decisions_do_not_depend_on_stack_size() {
     for shape in SHAPES {
-        let levels: Vec<_> = (1..=most_levels(*shape)).collect();
+        let levels: Vec<_> = (1..=max_levels(*shape)).collect();
         let is_readable =
             |levels: &usize| policy(ScopeLevel::Key, 0, &text(*shape, *levels)).is_readable();
         let text = text(*shape, levels.partition_point(is_readable));
@@ -77,8 +77,8 @@ fn the_deepest_readable_texts_are_decided_alike_on_every_stack() {
             on_thread(stack_bytes, || {
                 let mut case = Case::new();
                 case.put(ScopeLevel::Key, &[&text]);
-                let kept = VerdictCache::default().decide(&case.query());
-                (case.summary(), format!("{kept:?} {:?}", case.query()))
+                let cached = VerdictCache::default().decide(&case.query());
+                (case.summary(), format!("{cached:?} {:?}", case.query()))
             })
         });
         assert!(small == large && usual == large, "{shape:?}: {} {}", small.0, large.0);
@@ -89,7 +89,7 @@ fn the_deepest_readable_texts_are_decided_alike_on_every_stack() {
 }
 
 #[test]
-fn a_long_chain_is_taken_and_evaluated_to_its_end() {
+fn long_operator_chain_is_fully_evaluated() {
     let text = text(("", "context.version==1", "||context.version==0", ""), 120);
     assert_eq!(check(&scope(ScopeLevel::Key), &text), Ok(()));
     assert_eq!(
@@ -102,8 +102,8 @@ fn a_long_chain_is_taken_and_evaluated_to_its_end() {
 fn only_nested_is_operators_are_limited() {
     let within = ("(if ", "true", " then principal else principal) is User in principal", "");
     assert_eq!(check(&scope(ScopeLevel::Key), &text(within, 3)), Ok(()));
-    let faults = check(&scope(ScopeLevel::Key), &text(within, 30)).unwrap_err();
-    assert!(faults[0].message.contains("`is` nests at most 3"), "{faults:?}");
+    let diagnostics = check(&scope(ScopeLevel::Key), &text(within, 30)).unwrap_err();
+    assert!(diagnostics[0].message.contains("`is` nests at most 3"), "{diagnostics:?}");
     let beside = ("(", "true", " || (principal is User) && principal is User)", "");
     assert_eq!(check(&scope(ScopeLevel::Key), &text(beside, 10)), Ok(()));
 }

@@ -110,12 +110,12 @@ impl Case {
     #[track_caller]
     pub(super) fn summary(&self) -> String {
         let verdict = self.verdict();
-        let name = |sign, one: &PolicyMatch| {
-            format!(" {}{}", if one.erred { '!' } else { sign }, one.policy.audit_name())
+        let name = |sign, item: &PolicyMatch| {
+            format!(" {}{}", if item.erred { '!' } else { sign }, item.policy.audit_name())
         };
         let mut text = String::from(if verdict.is_allowed { "allow" } else { "deny" });
-        text.extend(verdict.permits().map(|one| name('+', one)));
-        text.extend(verdict.forbids().map(|one| name('-', one)));
+        text.extend(verdict.permits().map(|item| name('+', item)));
+        text.extend(verdict.forbids().map(|item| name('-', item)));
         text
     }
 

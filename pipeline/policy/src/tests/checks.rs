@@ -5,14 +5,14 @@ use model_types::ScopeLevel::{self, Cluster, Key, Namespace};
 use super::case::{KEY, TOKEN, scope};
 use crate::{PolicyDiagnostic, check};
 
-fn faults(level: ScopeLevel, text: &str) -> Vec<PolicyDiagnostic> {
+fn validation_errors(level: ScopeLevel, text: &str) -> Vec<PolicyDiagnostic> {
     check(&scope(level), text).err().unwrap_or_default()
 }
 
 #[test]
 fn typical_policies_are_accepted() {
     let uses = r#"action in Action::"use_keys""#;
-    let mut refused = Vec::new();
+    let mut rejected = Vec::new();
     for (level, text) in [
         (Cluster, "permit(principal, action, resource);".into()),
         (Key, format!(r#"permit(principal, action, resource == Key::"{KEY}");"#)),
@@ -78,9 +78,13 @@ fn typical_policies_are_accepted() {
                 .into(),
         ),
     ] {
-        refused.extend(faults(level, &text).into_iter().map(|fault| (fault, text.clone())));
+        rejected.extend(
+            validation_errors(level, &text)
+                .into_iter()
+                .map(|diagnostic| (diagnostic, text.clone())),
+        );
     }
-    assert!(refused.is_empty(), "{refused:#?}");
+    assert!(rejected.is_empty(), "{rejected:#?}");
 }
 
 #[test]
@@ -95,7 +99,7 @@ fn errors_report_position_and_cause() {
         )
     };
     let mut wrong = Vec::new();
-    for (level, text, place, cause) in [
+    for (level, text, marker, cause) in [
         (Cluster, String::new(), "", "at least one"),
         (Cluster, "// nothing".into(), "//", "at least one"),
         (Cluster, format!("{}x", " ".repeat(3_500)), "x", "at most 3500 bytes, got 3501"),
@@ -133,10 +137,10 @@ fn errors_report_position_and_cause() {
             "never applies",
         ),
     ] {
-        let (faults, offset) = (faults(level, &text), text.find(place).unwrap());
-        if !matches!(&faults[..], [one] if one.offset as usize == offset && one.message.contains(cause))
+        let (diagnostics, offset) = (validation_errors(level, &text), text.find(marker).unwrap());
+        if !matches!(&diagnostics[..], [item] if item.offset as usize == offset && item.message.contains(cause))
         {
-            wrong.push((text, offset, faults));
+            wrong.push((text, offset, diagnostics));
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
@@ -145,8 +149,8 @@ fn errors_report_position_and_cause() {
 #[test]
 fn first_sixteen_errors_are_reported_in_order() {
     for statement in ["permit(principal, action, resource in Key::\"a\");", "permit(principal);"] {
-        let faults = faults(Cluster, &statement.repeat(40));
-        assert_eq!(faults.len(), 16);
-        assert!(faults.is_sorted() && (faults[0].offset as usize) < statement.len());
+        let diagnostics = validation_errors(Cluster, &statement.repeat(40));
+        assert_eq!(diagnostics.len(), 16);
+        assert!(diagnostics.is_sorted() && (diagnostics[0].offset as usize) < statement.len());
     }
 }

@@ -80,14 +80,14 @@ fn no_scope_locks_out_the_admins_of_a_wider_one() {
     let (admin, none) = (only(TokenRole::Admin), Roles::default());
     let mut case = Case::new();
     case.put(Cluster, &[FORBID]).put(Namespace, &[FORBID]).put(Key, &[FORBID, "?"]);
-    for (held, is_recovery, right, expected) in [
+    for (direct_roles, is_recovery, right, expected) in [
         ([none, admin], false, Right::WhoCan, "deny -cluster/p0 -p0"),
         ([admin, none], false, Right::WhoCan, "deny -cluster/p0"),
         ([admin, none], true, Right::WhoCan, "allow"),
         ([none, none], true, Right::WhoCan, "deny"),
         ([admin, admin], true, Right::Encrypt, "deny -cluster/p0 -p0 -key/p0 !key/p1"),
     ] {
-        (case.direct_roles, case.is_recovery, case.right) = (held, is_recovery, right);
+        (case.direct_roles, case.is_recovery, case.right) = (direct_roles, is_recovery, right);
         assert_eq!(case.summary(), expected);
     }
     case.rules[0] =
@@ -141,14 +141,14 @@ fn conditions_see_the_caller_the_resource_and_the_context() {
     (case.level, case.right, case.caller) =
         (Namespace, Right::CreateKey, caller(PrincipalKind::Token, TOKEN, &[]));
     case.context.new_key = Some((Algorithm::Ed25519, Purpose::SignVerify, Export::Sealed));
-    let making = r#"[context.algorithm, context.purpose] == ["ed25519", "sign_verify"]
+    let new_key = r#"[context.algorithm, context.purpose] == ["ed25519", "sign_verify"]
         && context.export == "sealed" && resource.getTag("tier") == "gold" && principal.name == "ci""#;
-    assert_eq!((case.holds(making), case.holds("context.version == 1")), (Some(true), None));
+    assert_eq!((case.holds(new_key), case.holds("context.version == 1")), (Some(true), None));
 
     (case.right, case.context.granted_roles) = (Right::CreateToken, only(TokenRole::Admin));
     case.context.now = Time(u64::MAX);
-    let giving = r#"context.roles == ["admin"] && context.now > datetime("9999-01-01")"#;
-    assert_eq!(case.holds(giving), Some(true));
+    let granting = r#"context.roles == ["admin"] && context.now > datetime("9999-01-01")"#;
+    assert_eq!(case.holds(granting), Some(true));
 }
 
 #[test]
@@ -166,7 +166,7 @@ fn every_form_of_an_address_is_read() {
 }
 
 #[test]
-fn an_aad_is_a_text_and_pairs_only_within_the_bounds() {
+fn aad_text_and_pairs_respect_their_limits() {
     let object = |members: usize| {
         let members: Vec<_> = (0..members).map(|name| format!(r#""{name}":"v""#)).collect();
         format!("{{{}}}", members.join(","))

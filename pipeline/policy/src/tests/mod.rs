@@ -5,6 +5,6 @@ mod cache;
 mod case;
 mod checks;
 mod decisions;
-mod law;
+mod differential;
 mod tables;
 mod warnings;

@@ -24,9 +24,9 @@ fn ids<'a>(uids: impl Iterator<Item = &'a EntityUID>) -> BTreeSet<&'a str> {
 fn the_schema_has_exactly_the_rights_with_their_groups_and_levels() {
     let schema = VALIDATOR.schema();
     let rights = Right::ALL.iter().map(|right| right.as_str());
-    let words = rights.chain(RightGroup::ALL.iter().map(|group| group.as_str()));
-    let words = words.chain(EFFECT_GROUPS.map(|(name, _)| name));
-    assert_eq!(ids(schema.action_ids().map(ValidatorActionId::name)), words.collect());
+    let expected = rights.chain(RightGroup::ALL.iter().map(|group| group.as_str()));
+    let expected = expected.chain(EFFECT_GROUPS.map(|(name, _)| name));
+    assert_eq!(ids(schema.action_ids().map(ValidatorActionId::name)), expected.collect());
 
     let actions = schema.action_entities().unwrap();
     for right in Right::ALL {

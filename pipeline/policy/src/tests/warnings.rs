@@ -8,7 +8,7 @@ use crate::{Policy, check, lint};
 
 fn valid(text: &str) -> Policy {
     let scope = scope(ScopeLevel::Namespace);
-    check(&scope, text).unwrap_or_else(|faults| panic!("{text}: {faults:?}"));
+    check(&scope, text).unwrap_or_else(|diagnostics| panic!("{text}: {diagnostics:?}"));
     Policy::parse(scope, Name::new("p").unwrap(), text)
 }
 
@@ -16,10 +16,10 @@ fn valid(text: &str) -> Policy {
 /// is empty.
 fn assert_warnings(cases: impl IntoIterator<Item = (String, &'static str)>) {
     let results =
-        cases.into_iter().map(|(text, words)| (lint(&valid(&text)).warnings, words, text));
-    let wrong = results.filter(|(warnings, words, _)| {
-        warnings.len() != usize::from(!words.is_empty())
-            || warnings.iter().any(|warning| !warning.message.contains(words))
+        cases.into_iter().map(|(text, expected)| (lint(&valid(&text)).warnings, expected, text));
+    let wrong = results.filter(|(warnings, expected, _)| {
+        warnings.len() != usize::from(!expected.is_empty())
+            || warnings.iter().any(|warning| !warning.message.contains(expected))
     });
     let wrong: Vec<_> = wrong.collect();
     assert!(wrong.is_empty(), "{wrong:#?}");
@@ -93,7 +93,7 @@ fn a_condition_that_no_request_satisfies_is_explained() {
         (r#"context.source == ip("10.0.0.1/32")"#, ""),
     ];
     assert_warnings(
-        cases.map(|(it, words)| (forbid("any_encrypt", &format!("when {{ {it} }}")), words)),
+        cases.map(|(it, expected)| (forbid("any_encrypt", &format!("when {{ {it} }}")), expected)),
     );
     assert_warnings([
         (forbid("create_key", r#"when { context.export == "true" }"#), "plaintext"),

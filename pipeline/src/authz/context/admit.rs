@@ -31,21 +31,21 @@ impl AuthorizationContext<'_> {
             .into();
         }
         let is_certain = if self.request.action == Action::DecryptAny {
-            self.may_decrypt_something()?
+            self.may_decrypt_with_any_key()?
         } else {
-            self.permits_an_item(right, aad)?
+            self.permits_any_item(right, aad)?
         };
         if is_certain {
             check_namespace(&self.resource, right)?;
             return read(self);
         }
-        let found = read(self);
-        if self.checks.borrow().last_permitted.is_some() { found } else { Err(Error::Forbidden) }
+        let result = read(self);
+        if self.checks.borrow().last_permitted.is_some() { result } else { Err(Error::Forbidden) }
     }
 
     /// Returns `true` if at least one batch item is allowed, and `false` if that depends on a key
     /// version that is not known yet.
-    fn permits_an_item(&self, right: Right, aad: &[&[u8]]) -> Result<bool, Error> {
+    fn permits_any_item(&self, right: Right, aad: &[&[u8]]) -> Result<bool, Error> {
         let version = self.resource.key.as_ref().map_or(0, |key| key.primary.0);
         let mut mentions = AttributeSet::default();
         for aad in aad.iter().copied().chain(aad.is_empty().then_some(&[][..])) {
@@ -71,15 +71,15 @@ impl AuthorizationContext<'_> {
 
     /// For a decrypt request without a key name: whether a role or policy could allow some key.
     /// Other callers get `Forbidden`, the same as for a namespace that does not exist.
-    fn may_decrypt_something(&self) -> Result<bool, Error> {
+    fn may_decrypt_with_any_key(&self) -> Result<bool, Error> {
         let (caller, namespace) = (&self.caller, &self.request.namespace);
-        let could = |it: &Statement| {
+        let may_permit = |it: &Statement| {
             it.effect() == Effect::Permit
                 && it.matches_action(Right::Decrypt)
                 && it.matches_principal(&caller.subject)
         };
         if self.resource.roles_of(caller).iter().any(|role| role.has(Right::Decrypt))
-            || self.resource.policies().flat_map(|policy| policy.statements()).any(could)
+            || self.resource.policies().flat_map(|policy| policy.statements()).any(may_permit)
         {
             return Ok(true);
         }

@@ -117,34 +117,39 @@ impl World {
                 None => self.records.remove(&record),
             };
         }
-        outcome.map(|answer| answer.receipt)
+        outcome.map(|response| response.receipt)
     }
 
     pub(super) fn fresh_id(&self) -> [u8; 16] {
         u128::from(self.index).to_be_bytes()
     }
 
-    pub(super) fn credential(&self, who: CallerKind) -> Credential {
+    pub(super) fn credential(&self, caller: CallerKind) -> Credential {
         let issuer = view::issuer(&self.records, &name("idp")).unwrap();
-        let Some(issuer) = issuer.filter(|_| who == CallerKind::External) else {
-            return Credential::Bearer { digest: who.digest() };
+        let Some(issuer) = issuer.filter(|_| caller == CallerKind::External) else {
+            return Credential::Bearer { digest: caller.digest() };
         };
-        let began = view::token(&self.records, TokenId([99; 16])).unwrap().unwrap().created_at;
+        let created_at = view::token(&self.records, TokenId([99; 16])).unwrap().unwrap().created_at;
         let identity = Arc::new(Identity {
             subject: "two".into(),
             groups: Vec::new(),
             mfa: false,
-            issued_at: began,
-            valid_from: began,
-            valid_until: began.plus(CREDENTIAL_TTL),
-            session_until: began.plus(CREDENTIAL_TTL),
+            issued_at: created_at,
+            valid_from: created_at,
+            valid_until: created_at.plus(CREDENTIAL_TTL),
+            session_until: created_at.plus(CREDENTIAL_TTL),
         });
         let Issuer { name: issuer, revision, .. } = issuer;
-        Credential::Reviewed { issuer, revision, digests: vec![who.digest()], identity }
+        Credential::Reviewed { issuer, revision, digests: vec![caller.digest()], identity }
     }
 
-    pub(super) fn binding(&self, holder: RoleHolder, role: TokenRole, of: &str) -> Change {
-        let (id, scope) = (BindingId(self.fresh_id()), Scope::Namespace(namespace(of)));
+    pub(super) fn binding(
+        &self,
+        holder: RoleHolder,
+        role: TokenRole,
+        namespace_name: &str,
+    ) -> Change {
+        let (id, scope) = (BindingId(self.fresh_id()), Scope::Namespace(namespace(namespace_name)));
         CreateBinding { id, holder, role, scope }.into()
     }
 
@@ -174,38 +179,39 @@ impl World {
             persons,
             expected: None,
         });
-        let vouched = SessionOrigin {
+        let origin = SessionOrigin {
             issuer: name("idp"),
             configured: view::issuer(&self.records, &name("idp")).unwrap().unwrap().configured,
             key: Some(identity::fingerprint(&issuer_key(1))),
             digests: vec![CallerKind::Session.digest()],
             issued_at: self.now,
         };
-        for who in [CallerKind::Token, CallerKind::Child, CallerKind::Session, CallerKind::Machine]
+        for caller in
+            [CallerKind::Token, CallerKind::Child, CallerKind::Session, CallerKind::Machine]
         {
-            let is_machine = who == CallerKind::Machine;
-            let session = (is_machine || who == CallerKind::Session).then(|| Session {
-                principal: who.principal(),
+            let is_machine = caller == CallerKind::Machine;
+            let session = (is_machine || caller == CallerKind::Session).then(|| Session {
+                principal: caller.principal(),
                 groups: vec!["ops".into()],
                 method: if is_machine { AuthMethod::Machine } else { AuthMethod::Jwt },
                 mfa: false,
-                vouched: (!is_machine).then(|| vouched.clone()),
+                vouched: (!is_machine).then(|| origin.clone()),
                 secret: is_machine.then_some(SECRET),
             });
-            let parents = (who == CallerKind::Child)
+            let parents = (caller == CallerKind::Child)
                 .then_some(CallerKind::Token.token())
                 .into_iter()
                 .collect();
             let (namespace, ttl) = (namespace("team"), Some(CREDENTIAL_TTL));
             let details = TokenDetails { namespace, parents, ttl, session, ..Default::default() };
-            let (id, digest, roles) = (who.token(), who.digest(), BTreeSet::new());
+            let (id, digest, roles) = (caller.token(), caller.digest(), BTreeSet::new());
             self.apply_ok(IssueToken { id, name: "t".into(), digest, details, until: None, roles });
         }
-        for who in CallerKind::ALL {
-            let holder = if who == CallerKind::Session {
+        for caller in CallerKind::ALL {
+            let holder = if caller == CallerKind::Session {
                 RoleHolder::Group(name("idp"), "ops".into())
             } else {
-                RoleHolder::Principal(who.principal())
+                RoleHolder::Principal(caller.principal())
             };
             for role in [TokenRole::User, TokenRole::Officer] {
                 self.apply_ok(self.binding(holder.clone(), role, "team"));

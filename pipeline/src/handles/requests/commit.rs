@@ -51,7 +51,7 @@ impl CallerRequests {
         if change.scope().is_some_and(|changed| !scope.contains(&changed)) {
             return Err(Error::Internal("the change is outside the scope of its permit".into()));
         }
-        let (what, subject) = (change.name(), change.subject());
+        let (change_name, subject) = (change.name(), change.subject());
         let command = Command {
             at: self.local.now(),
             operation: request.operation,
@@ -64,7 +64,7 @@ impl CallerRequests {
             Ok(ChangeResponse { value, revision, replayed, index }) => {
                 let leaf = request.progress.leaf;
                 let (request_id, operation) = (&*request.request_id, request.operation);
-                info!(change = what, subject, %by, request_id, %operation, index, leaf, replayed, "changed");
+                info!(change = change_name, subject, %by, request_id, %operation, index, leaf, replayed, "changed");
                 Ok(Ok(ChangeResponse { value: typed_receipt(value)?, revision, replayed, index }))
             }
             Err(reject) => Ok(Err(reject)),
@@ -122,7 +122,7 @@ impl CallerRequests {
             if request.dry_run {
                 return self.dry_run(&command);
             }
-            if let Err(reject) = self.system.fits_format(&command.change)? {
+            if let Err(reject) = self.system.check_format(&command.change)? {
                 return Ok(Err(reject));
             }
             let (replica, proposal) = (self.local.replica(), command.clone());

@@ -25,7 +25,7 @@ use crate::fatal::FatalSignal;
 use crate::recovery;
 
 #[derive(Default)]
-struct Tally {
+struct CrashStats {
     crashes: BTreeMap<&'static str, u64>,
     starts: u64,
     /// The number of crashes that happened before the replica was fully created.
@@ -38,7 +38,7 @@ struct Tally {
     failures: Vec<String>,
 }
 
-impl Tally {
+impl CrashStats {
     fn add(&mut self, other: Self) {
         for (step, count) in other.crashes {
             *self.crashes.entry(step).or_default() += count;
@@ -71,7 +71,7 @@ fn crash_outcomes(crash: u64) -> [(Unsynced, Unsynced); 6] {
 
 /// Runs a workload until file operation number `crash`, then checks recovery from each possible
 /// disk image.
-async fn crash_at(reference: &ReferenceRun, seed: u64, crash: u64) -> Tally {
+async fn crash_at(reference: &ReferenceRun, seed: u64, crash: u64) -> CrashStats {
     let root = scratch();
     let disk = SimulatedDisk::new(root.path());
     crash_on(reference, (&disk, root.path()), seed, crash).await
@@ -82,8 +82,8 @@ async fn crash_on(
     (disk, root): (&SimulatedDisk, &Path),
     seed: u64,
     crash: u64,
-) -> Tally {
-    let mut tally = Tally::default();
+) -> CrashStats {
+    let mut stats = CrashStats::default();
     disk.files.crash_at(crash);
     let idle = if seed.is_multiple_of(2) { Duration::ZERO } else { Duration::from_hours(1) };
     let mut run = HistoryRunner::new(reference, config(disk, root, idle));
@@ -94,58 +94,61 @@ async fn crash_on(
         node.abandon();
     }
     if !disk.files.has_crashed() {
-        return tally;
+        return stats;
     }
-    *tally.crashes.entry(step.name()).or_default() += 1;
-    let checked = CrashChecker { reference, acknowledged: &acknowledged, requested: &requested };
-    for (ours, sleds) in crash_outcomes(crash) {
-        let replay =
-            format!("SWEEP_SEED={seed} SWEEP_CRASH={crash} ({step:?}, {ours:?}, {sleds:?})");
-        if let Err(why) = start(&checked, &image, (ours, sleds), crash, &mut tally).await {
-            tally.failures.push(format!("{replay}: {why}"));
+    *stats.crashes.entry(step.name()).or_default() += 1;
+    let checker = CrashChecker { reference, acknowledged: &acknowledged, requested: &requested };
+    for (own_files, sled_files) in crash_outcomes(crash) {
+        let replay = format!(
+            "SWEEP_SEED={seed} SWEEP_CRASH={crash} ({step:?}, {own_files:?}, {sled_files:?})"
+        );
+        if let Err(reason) =
+            check_recovery(&checker, &image, (own_files, sled_files), crash, &mut stats).await
+        {
+            stats.failures.push(format!("{replay}: {reason}"));
         }
     }
-    tally
+    stats
 }
 
 /// Checks recovery from one crash image, first uninterrupted and then with a second crash during
 /// recovery.
-async fn start(
-    checked: &CrashChecker<'_>,
+async fn check_recovery(
+    checker: &CrashChecker<'_>,
     image: &CrashImage,
-    (ours, sleds): (Unsynced, Unsynced),
+    (own_files, sled_files): (Unsynced, Unsynced),
     seed: u64,
-    tally: &mut Tally,
+    stats: &mut CrashStats,
 ) -> Result<(), String> {
     let config_of = |disk: &SimulatedDisk, root: &Path| config(disk, root, Duration::from_hours(1));
-    if !checked.acknowledged.created {
+    if !checker.acknowledged.created {
         let root = scratch();
-        let disk = image.after(ours, sleds, root.path());
+        let disk = image.after(own_files, sled_files, root.path());
         if is_absent(&config_of(&disk, root.path()))? {
-            tally.absent += 1;
+            stats.absent += 1;
             return Ok(());
         }
     }
     let root = scratch();
-    let disk = image.after(ours, sleds, root.path());
-    let report = checked.check(&config_of(&disk, root.path())).await?;
-    tally.starts += 1;
-    tally.torn += u64::from(disk.torn);
-    *tally.paths.entry(format!("{:?}", report.path)).or_default() += 1;
-    tally.quarantined += u64::from(report.quarantined.is_some());
-    tally.trimmed += u64::from(report.trimmed_log_bytes > 0);
+    let disk = image.after(own_files, sled_files, root.path());
+    let report = checker.check(&config_of(&disk, root.path())).await?;
+    stats.starts += 1;
+    stats.torn += u64::from(disk.torn);
+    *stats.paths.entry(format!("{:?}", report.path)).or_default() += 1;
+    stats.quarantined += u64::from(report.quarantined.is_some());
+    stats.trimmed += u64::from(report.trimmed_log_bytes > 0);
 
     let root = scratch();
-    let again = image.after(ours, sleds, root.path());
-    again.files.crash_at(Random(seed).below(disk.files.operations()));
-    let stopped = checked.check(&config_of(&again, root.path())).await;
+    let second_attempt = image.after(own_files, sled_files, root.path());
+    second_attempt.files.crash_at(Random(seed).below(disk.files.operations()));
+    let stopped = checker.check(&config_of(&second_attempt, root.path())).await;
     ensure(stopped.is_err(), || "recovery did not hit the injected crash".into())?;
-    let image = again.image();
+    let image = second_attempt.image();
     let root = scratch();
     let disk = image.after(Unsynced::Torn(seed), Unsynced::Kept, root.path());
-    let twice = checked.check(&config_of(&disk, root.path())).await;
-    tally.starts += 1;
-    twice.map(drop).map_err(|why| format!("after a crash in the recovery: {why}"))
+    let twice = checker.check(&config_of(&disk, root.path())).await;
+    stats.starts += 1;
+    twice.map(drop).map_err(|reason| format!("after a crash in the recovery: {reason}"))
 }
 
 /// Whether a crash during creation left no replica. It must leave a complete replica or none, and a
@@ -160,8 +163,8 @@ fn is_absent(config: &Config) -> Result<bool, String> {
         }
     }
     // Creating a new replica here usually fails, because the directory is not empty.
-    if let Ok(made) = recovery::create(config, &FatalSignal::new()) {
-        let node = NodeStorage::new(made, config);
+    if let Ok(created) = recovery::create(config, &FatalSignal::new()) {
+        let node = NodeStorage::new(created, config);
         let fresh = node.store.meta().applied.is_none() && node.wal.state().vote.is_none();
         node.abandon();
         ensure(fresh, || "the new replica inherited old data".into())?;
@@ -189,7 +192,7 @@ fn crash_during_rebuild_is_not_a_second_corruption() {
             .await
             .expect("the storage is closed");
         let image = disk.image();
-        let checked = CrashChecker {
+        let checker = CrashChecker {
             reference: &reference,
             acknowledged: &run.acknowledged,
             requested: &run.requested,
@@ -204,17 +207,19 @@ fn crash_during_rebuild_is_not_a_second_corruption() {
             let root = scratch();
             let disk = damaged(root.path());
             disk.files.crash_at(crash);
-            let stopped = checked.check(&config(&disk, root.path(), hour)).await;
+            let stopped = checker.check(&config(&disk, root.path(), hour)).await;
             if !disk.files.has_crashed() {
                 assert!(stopped.expect("the state is rebuilt").quarantined.is_some());
                 break;
             }
-            let left = disk.image();
-            for (ours, sleds) in crash_outcomes(crash) {
+            let crash_image = disk.image();
+            for (own_files, sled_files) in crash_outcomes(crash) {
                 let root = scratch();
-                let disk = left.after(ours, sleds, root.path());
-                let again = checked.check(&config(&disk, root.path(), hour)).await;
-                again.unwrap_or_else(|why| panic!("crash at {crash}, {ours:?}, {sleds:?}: {why}"));
+                let disk = crash_image.after(own_files, sled_files, root.path());
+                let second_attempt = checker.check(&config(&disk, root.path(), hour)).await;
+                second_attempt.unwrap_or_else(|reason| {
+                    panic!("crash at {crash}, {own_files:?}, {sled_files:?}: {reason}")
+                });
             }
             crash += 1;
         }
@@ -226,55 +231,55 @@ fn crash_during_rebuild_is_not_a_second_corruption() {
 /// Crashes at every file operation while a replica is created from existing records. Each crash
 /// must leave a complete replica or none.
 #[test]
-fn a_crash_while_a_replica_is_seeded_leaves_all_of_it_or_none() {
+fn seeding_a_replica_is_atomic_across_crashes() {
     let records: BTreeMap<Vec<u8>, Vec<u8>> =
         (0..600_u32).map(|n| ([&[5], &n.to_be_bytes()[..]].concat(), vec![7; 300])).collect();
     let changes = [(vec![6], Some(vec![8]))].into();
     let (hour, at) = (Duration::from_hours(1), (9, 1_000));
-    let mut right = None;
-    let (mut crash, mut there) = (0, 0);
+    let mut expected = None;
+    let (mut crash, mut complete) = (0, 0);
     loop {
         let root = scratch();
         let disk = SimulatedDisk::new(root.path());
-        if right.is_some() {
+        if expected.is_some() {
             disk.files.crash_at(crash);
         }
         let seeded = crate::seed_replica(&config(&disk, root.path(), hour), at, &records, &changes);
-        if right.is_none() {
+        if expected.is_none() {
             // The first run is not interrupted. Its result is the expected one.
-            right = Some(seeded.expect("the replica is seeded"));
+            expected = Some(seeded.expect("the replica is seeded"));
             continue;
         }
         if !disk.files.has_crashed() {
-            assert_eq!(seeded.ok(), right);
+            assert_eq!(seeded.ok(), expected);
             break;
         }
         assert!(seeded.is_err(), "seeding succeeded despite a crash at {crash}");
         let image = disk.image();
-        for (ours, sleds) in crash_outcomes(crash) {
+        for (own_files, sled_files) in crash_outcomes(crash) {
             let root = scratch();
-            let disk = image.after(ours, sleds, root.path());
+            let disk = image.after(own_files, sled_files, root.path());
             let config = config(&disk, root.path(), hour);
             match recovery::open(&config, &FatalSignal::new(), &recovery::no_peers) {
                 Err(OpenError::Absent(_)) => {}
-                Err(error) => panic!("crash at {crash}, {ours:?}, {sleds:?}: {error}"),
+                Err(error) => panic!("crash at {crash}, {own_files:?}, {sled_files:?}: {error}"),
                 Ok(opened) => {
                     let node = NodeStorage::new(opened, &config);
                     let state_meta = node.store.meta();
                     assert_eq!(state_meta.index(), at.1);
                     assert_eq!(
                         Some(state_meta.digest.to_hex()),
-                        right.as_ref().map(|r| r.digest.clone())
+                        expected.as_ref().map(|r| r.digest.clone())
                     );
                     node.abandon();
-                    there += 1;
+                    complete += 1;
                 }
             }
         }
         crash += 1;
     }
     println!("FIGURE crash points of a seeding = {crash}");
-    assert!(crash > 20 && there > 0, "{crash}, {there}");
+    assert!(crash > 20 && complete > 0, "{crash}, {complete}");
 }
 
 #[test]
@@ -306,40 +311,40 @@ fn a_crash_at_every_file_operation_loses_nothing_acknowledged() {
     let next = AtomicU64::new(0);
     let worker = || {
         let runtime = runtime();
-        let mut tally = Tally::default();
+        let mut stats = CrashStats::default();
         while let Some((seed, crash)) = points.get(
             usize::try_from(next.fetch_add(1, Ordering::Relaxed)).expect("the count fits in usize"),
         ) {
-            tally.add(runtime.block_on(crash_at(&reference, *seed, *crash)));
+            stats.add(runtime.block_on(crash_at(&reference, *seed, *crash)));
         }
-        tally
+        stats
     };
-    let mut tally = Tally::default();
+    let mut stats = CrashStats::default();
     std::thread::scope(|scope| {
         let workers: Vec<_> = (0..2).map(|_| scope.spawn(worker)).collect();
         for worker in workers {
-            tally.add(worker.join().expect("no panic"));
+            stats.add(worker.join().expect("no panic"));
         }
     });
-    for (step, count) in &tally.crashes {
+    for (step, count) in &stats.crashes {
         println!("{step:>20}: stopped at {count} operations");
     }
-    for (path, count) in &tally.paths {
+    for (path, count) in &stats.paths {
         println!("{path:>20}: {count} starts");
     }
-    let crashes: u64 = tally.crashes.values().sum();
+    let crashes: u64 = stats.crashes.values().sum();
     println!("FIGURE crash points = {crashes}");
-    println!("FIGURE starts after a crash = {}", tally.starts);
-    println!("FIGURE starts that found no replica yet = {}", tally.absent);
-    println!("FIGURE starts on torn files of sled's = {}", tally.torn);
-    println!("FIGURE states rebuilt = {}", tally.quarantined);
-    println!("FIGURE torn tails trimmed = {}", tally.trimmed);
-    println!("FIGURE data losses or failed starts = {}", tally.failures.len());
-    assert!(tally.failures.is_empty(), "{}", tally.failures.join("\n"));
-    let meant = points.len() as u64;
-    assert!(crashes * 10 >= meant * 9, "{crashes} of {meant}");
+    println!("FIGURE starts after a crash = {}", stats.starts);
+    println!("FIGURE starts that found no replica yet = {}", stats.absent);
+    println!("FIGURE starts on torn files of sled's = {}", stats.torn);
+    println!("FIGURE states rebuilt = {}", stats.quarantined);
+    println!("FIGURE torn tails trimmed = {}", stats.trimmed);
+    println!("FIGURE data losses or failed starts = {}", stats.failures.len());
+    assert!(stats.failures.is_empty(), "{}", stats.failures.join("\n"));
+    let planned = points.len() as u64;
+    assert!(crashes * 10 >= planned * 9, "{crashes} of {planned}");
     assert!(
-        only.is_some() || (tally.torn > 0 && tally.absent > 0),
+        only.is_some() || (stats.torn > 0 && stats.absent > 0),
         "no crash left torn files, or none interrupted creation"
     );
 }
@@ -357,20 +362,20 @@ enum SkippedSyncEffect {
 /// the code.
 const SKIPPED_SYNCS: [(SkippedSync, SkippedSyncEffect); 10] = [
     // Skip syncing the log before entries are acknowledged.
-    (SkippedSync::Bytes("log/"), SkippedSyncEffect::Loss),
+    (SkippedSync::FileData("log/"), SkippedSyncEffect::Loss),
     // Skip syncing the tail marker, which holds the vote and the log's durable position.
-    (SkippedSync::Bytes("log/tail"), SkippedSyncEffect::Loss),
+    (SkippedSync::FileData("log/tail"), SkippedSyncEffect::Loss),
     // Skip syncing the log directory after a segment file is renamed.
-    (SkippedSync::Names("log"), SkippedSyncEffect::Loss),
+    (SkippedSync::Directory("log"), SkippedSyncEffect::Loss),
     // Skip syncing a snapshot's contents or directory entry before the log is purged.
-    (SkippedSync::Bytes("snapshots/"), SkippedSyncEffect::Loss),
-    (SkippedSync::Names("snapshots"), SkippedSyncEffect::Loss),
+    (SkippedSync::FileData("snapshots/"), SkippedSyncEffect::Loss),
+    (SkippedSync::Directory("snapshots"), SkippedSyncEffect::Loss),
     // Skip syncing the audit files before the applied index becomes durable.
-    (SkippedSync::Bytes("audit/"), SkippedSyncEffect::Loss),
-    (SkippedSync::Names("audit"), SkippedSyncEffect::Loss),
+    (SkippedSync::FileData("audit/"), SkippedSyncEffect::Loss),
+    (SkippedSync::Directory("audit"), SkippedSyncEffect::Loss),
     // Skip syncing the `CURRENT` file or its directory. The state can be rebuilt without it.
-    (SkippedSync::Bytes("state/"), SkippedSyncEffect::Rebuild),
-    (SkippedSync::Names("state"), SkippedSyncEffect::Rebuild),
+    (SkippedSync::FileData("state/"), SkippedSyncEffect::Rebuild),
+    (SkippedSync::Directory("state"), SkippedSyncEffect::Rebuild),
     // Skip syncing sled's files when the state is flushed.
     (SkippedSync::SledDirs, SkippedSyncEffect::Rebuild),
 ];
@@ -381,28 +386,28 @@ fn skipped_sync_is_detected() {
     let runtime = runtime.expect("a runtime");
     let reference = runtime.block_on(ReferenceRun::make());
     for (skipped, expected) in SKIPPED_SYNCS {
-        let (mut points, mut found) = (0, None);
+        let (mut points, mut actual) = (0, None);
         'search: for seed in 0..8 {
             for crash in (seed..).step_by(11) {
                 let root = scratch();
                 let disk = SimulatedDisk::skipping(root.path(), skipped);
                 let crashed = crash_on(&reference, (&disk, root.path()), seed, crash);
-                let tally = runtime.block_on(crashed);
-                if tally.crashes.is_empty() {
+                let stats = runtime.block_on(crashed);
+                if stats.crashes.is_empty() {
                     break;
                 }
                 points += 1;
-                if let Some(failure) = tally.failures.into_iter().next() {
-                    found = Some((SkippedSyncEffect::Loss, failure));
+                if let Some(failure) = stats.failures.into_iter().next() {
+                    actual = Some((SkippedSyncEffect::Loss, failure));
                     break 'search;
                 }
-                if expected == SkippedSyncEffect::Rebuild && tally.quarantined > 0 {
-                    found = Some((SkippedSyncEffect::Rebuild, String::new()));
+                if expected == SkippedSyncEffect::Rebuild && stats.quarantined > 0 {
+                    actual = Some((SkippedSyncEffect::Rebuild, String::new()));
                     break 'search;
                 }
             }
         }
-        println!("FIGURE {skipped:?} left out = {found:?} at crash {points}");
-        assert_eq!(found.map(|(found, _)| found), Some(expected), "{skipped:?}");
+        println!("FIGURE {skipped:?} left out = {actual:?} at crash {points}");
+        assert_eq!(actual.map(|(actual, _)| actual), Some(expected), "{skipped:?}");
     }
 }

@@ -23,9 +23,9 @@ use super::size;
 struct VerdictCounts {
     intact: u64,
     repaired: u64,
-    refused: u64,
+    rejected: u64,
     wrong: u64,
-    forgot: u64,
+    lost_promise: u64,
     hung: u64,
 }
 
@@ -34,9 +34,9 @@ impl VerdictCounts {
         *match verdict {
             Verdict::Intact => &mut self.intact,
             Verdict::Repaired(_) => &mut self.repaired,
-            Verdict::Refused(_) => &mut self.refused,
+            Verdict::Rejected(_) => &mut self.rejected,
             Verdict::Wrong(_) => &mut self.wrong,
-            Verdict::LostPromise => &mut self.forgot,
+            Verdict::LostPromise => &mut self.lost_promise,
             Verdict::Hung => &mut self.hung,
         } += 1;
     }
@@ -46,9 +46,9 @@ impl AddAssign<&VerdictCounts> for VerdictCounts {
     fn add_assign(&mut self, other: &VerdictCounts) {
         self.intact += other.intact;
         self.repaired += other.repaired;
-        self.refused += other.refused;
+        self.rejected += other.rejected;
         self.wrong += other.wrong;
-        self.forgot += other.forgot;
+        self.lost_promise += other.lost_promise;
         self.hung += other.hung;
     }
 }
@@ -109,7 +109,7 @@ fn corruption_is_repaired_or_rejected() {
     let (stride, clusters) = (size("SWEEP_STRIDE", 30), size("SWEEP_HOUSES", 2));
     let done = AtomicU64::new(0);
     let results: CaseResults = std::thread::scope(|scope| {
-        let shares = (0..clusters).map(|cluster| {
+        let shards = (0..clusters).map(|cluster| {
             let done = &done;
             scope.spawn(move || {
                 let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -119,8 +119,8 @@ fn corruption_is_repaired_or_rejected() {
                 runtime.expect("a runtime").block_on(run_shard(cluster, clusters, stride, done))
             })
         });
-        let shares: Vec<_> = shares.collect();
-        shares.into_iter().flat_map(|share| share.join().expect("no panic")).collect()
+        let shards: Vec<_> = shards.collect();
+        shards.into_iter().flat_map(|shard| shard.join().expect("no panic")).collect()
     });
     report(&results);
     let failures: Vec<_> = results
@@ -144,8 +144,8 @@ async fn rollback_goes_undetected_without_peers() {
         path: PathBuf::new(),
         at: 0,
     };
-    let expected = crate::OpenError::RolledBack { knows: String::new(), what: String::new() };
-    assert_eq!(fixture.run_case(&case).await, Verdict::Refused(fixture::name(&expected)));
+    let expected = crate::OpenError::RolledBack { reporter: String::new(), detail: String::new() };
+    assert_eq!(fixture.run_case(&case).await, Verdict::Rejected(fixture::error_variant(&expected)));
     fixture.cluster.hide_members(true);
     assert_eq!(fixture.run_case(&case).await, Verdict::LostPromise);
 }
@@ -159,12 +159,12 @@ fn report(results: &CaseResults) {
         row.count(verdict);
         all += &row;
         *rows.entry((case.kind, case.damage)).or_default() += &row;
-        if let Verdict::Repaired(how) | Verdict::Refused(how) = verdict {
+        if let Verdict::Repaired(how) | Verdict::Rejected(how) = verdict {
             *sources.entry((case.kind, case.damage)).or_default().entry(how).or_default() += 1;
         }
     }
     for ((kind, damage), row) in &rows {
-        let VerdictCounts { intact, repaired, refused: rejected, .. } = row;
+        let VerdictCounts { intact, repaired, rejected, .. } = row;
         let sources = sources.remove(&(*kind, *damage)).unwrap_or_default();
         let sources: Vec<_> = sources.iter().map(|(how, count)| format!("{how} {count}")).collect();
         println!(
@@ -176,8 +176,8 @@ fn report(results: &CaseResults) {
     println!("FIGURE damages = {}", results.len());
     println!("FIGURE intact = {}", all.intact);
     println!("FIGURE repaired = {}", all.repaired);
-    println!("FIGURE refused = {}", all.refused);
+    println!("FIGURE refused = {}", all.rejected);
     println!("FIGURE silently wrong = {}", all.wrong);
-    println!("FIGURE rejoined after losing a vote or an entry = {}", all.forgot);
+    println!("FIGURE rejoined after losing a vote or an entry = {}", all.lost_promise);
     println!("FIGURE hung = {}", all.hung);
 }

@@ -38,25 +38,25 @@ pub(super) struct SimulatedDisk {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum SkippedSync {
     /// Skips the fsync of files whose path starts with this prefix.
-    Bytes(&'static str),
+    FileData(&'static str),
     /// Skips the fsync of this directory.
-    Names(&'static str),
+    Directory(&'static str),
     /// Skips every fsync of a sled directory except the first.
     SledDirs,
 }
 
 impl SkippedSync {
-    fn skips_bytes(self, inner: &Path) -> bool {
-        matches!(self, Self::Bytes(begin) if within(inner).to_string_lossy().starts_with(begin))
+    fn skips_file(self, inner: &Path) -> bool {
+        matches!(self, Self::FileData(begin) if strip_replica_dir(inner).to_string_lossy().starts_with(begin))
     }
 
-    fn skips_names(self, inner: &Path) -> bool {
-        matches!(self, Self::Names(dir) if within(inner) == Path::new(dir))
+    fn skips_directory(self, inner: &Path) -> bool {
+        matches!(self, Self::Directory(dir) if strip_replica_dir(inner) == Path::new(dir))
     }
 }
 
 /// Strips the replica's own directory from a path relative to the root.
-fn within(inner: &Path) -> &Path {
+fn strip_replica_dir(inner: &Path) -> &Path {
     let mut parts = inner.components();
     parts.next();
     parts.as_path()
@@ -108,7 +108,7 @@ impl SimulatedDisk {
 
     fn live(&self) -> BTreeMap<PathBuf, DirContents> {
         let with_tree = |dir: PathBuf| {
-            let tree = tree(&self.root.join(&dir));
+            let tree = read_tree(&self.root.join(&dir));
             (dir, tree)
         };
         self.sled_dirs().into_iter().map(with_tree).collect()
@@ -126,32 +126,32 @@ impl SimulatedDisk {
     }
 
     fn sled_dirs(&self) -> Vec<PathBuf> {
-        let mut found = Vec::new();
+        let mut entries = Vec::new();
         let mut open = vec![PathBuf::new()];
         while let Some(dir) = open.pop() {
             for entry in fs::read_dir(self.root.join(&dir)).into_iter().flatten().flatten() {
                 let path = dir.join(entry.file_name());
                 if is_sled_path(&path) {
-                    found.push(path);
+                    entries.push(path);
                 } else if entry.path().is_dir() {
                     open.push(path);
                 }
             }
         }
-        found
+        entries
     }
 
     /// Strips the disk's root from `path`, so that the file can be recreated under another root.
-    fn inner(&self, path: &Path) -> PathBuf {
+    fn relative_path(&self, path: &Path) -> PathBuf {
         path.strip_prefix(&self.root).expect("everything is under the root").to_path_buf()
     }
 
-    fn ours(&self, path: &Path) -> PathBuf {
-        Path::new("/").join(self.inner(path))
+    fn memory_path(&self, path: &Path) -> PathBuf {
+        Path::new("/").join(self.relative_path(path))
     }
 
     fn skipping_syncs(&self, path: &Path, file: Arc<dyn DataFile>) -> Arc<dyn DataFile> {
-        if self.skipped.is_some_and(|skipped| skipped.skips_bytes(&self.inner(path))) {
+        if self.skipped.is_some_and(|skipped| skipped.skips_file(&self.relative_path(path))) {
             return Arc::new(NoSyncFile { file, files: self.files.clone() });
         }
         file
@@ -163,16 +163,21 @@ impl SimulatedDisk {
 }
 
 impl CrashImage {
-    /// Builds the disk as seen after a reboot, under a new root. `ours` and `sleds` choose what
+    /// Builds the disk as seen after a reboot, under a new root. `own_files` and `sled_files` choose what
     /// happens to unsynced writes in this crate's files and in sled's.
-    pub(super) fn after(&self, ours: Unsynced, sleds: Unsynced, root: &Path) -> SimulatedDisk {
-        let found = match sleds {
+    pub(super) fn after(
+        &self,
+        own_files: Unsynced,
+        sled_files: Unsynced,
+        root: &Path,
+    ) -> SimulatedDisk {
+        let entries = match sled_files {
             Unsynced::Lost => self.sled.durable.clone(),
             Unsynced::Kept => self.live.clone(),
             Unsynced::Torn(seed) => self.torn(seed),
         };
         fs::create_dir_all(root.join(REPLICA)).expect("a directory");
-        for (dir, files) in &found {
+        for (dir, files) in &entries {
             let dir = root.join(dir);
             fs::create_dir_all(&dir).expect("a directory");
             for (name, bytes) in files {
@@ -182,12 +187,12 @@ impl CrashImage {
                 fs::write(path, bytes).expect("write succeeds");
             }
         }
-        let torn = found != self.sled.durable && found != self.live;
-        let sled = SledDirs { durable: found, unsynced: Vec::new() };
+        let torn = entries != self.sled.durable && entries != self.live;
+        let sled = SledDirs { durable: entries, unsynced: Vec::new() };
         SimulatedDisk {
             skipped: None,
             torn,
-            files: self.files.after_crash(ours),
+            files: self.files.after_crash(own_files),
             root: root.to_path_buf(),
             sled: Arc::new(Mutex::new(sled)),
         }
@@ -196,35 +201,35 @@ impl CrashImage {
     /// Simulates torn writes by randomly keeping or dropping each unsynced page and directory entry
     /// of sled.
     fn torn(&self, seed: u64) -> BTreeMap<PathBuf, DirContents> {
-        let mut coin = Random(seed);
-        let mut found = self.sled.durable.clone();
+        let mut random = Random(seed);
+        let mut entries = self.sled.durable.clone();
         for change in &self.sled.unsynced {
-            if coin.below(2) == 0 {
+            if random.below(2) == 0 {
                 break;
             }
-            change.apply(&mut found);
+            change.apply(&mut entries);
         }
         let empty = DirContents::new();
-        for (dir, before) in &mut found {
+        for (dir, before) in &mut entries {
             for (name, now) in self.live.get(dir).unwrap_or(&empty) {
                 let Some(durable) = before.get_mut(name) else {
-                    if coin.below(2) == 1 {
+                    if random.below(2) == 1 {
                         before.insert(name.clone(), now.clone());
                     }
                     continue;
                 };
-                let grown = coin.below(2) == 1;
+                let grown = random.below(2) == 1;
                 if grown {
                     durable.resize(now.len().max(durable.len()), 0);
                 }
                 for (old, new) in durable.chunks_mut(PAGE).zip(now.chunks(PAGE)) {
-                    if old.len() == new.len() && coin.below(2) == 1 {
+                    if old.len() == new.len() && random.below(2) == 1 {
                         old.copy_from_slice(new);
                     }
                 }
             }
         }
-        found
+        entries
     }
 }
 
@@ -261,64 +266,64 @@ impl Files for SimulatedDisk {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        if is_sled_path(&self.inner(dir)) {
+        if is_sled_path(&self.relative_path(dir)) {
             return wal::RealFiles.list(dir);
         }
-        let mut names = self.files.list(&self.ours(dir))?;
-        let sleds = |name: &String| is_sled_path(Path::new(name));
-        names.extend(wal::RealFiles.list(dir).unwrap_or_default().into_iter().filter(sleds));
+        let mut names = self.files.list(&self.memory_path(dir))?;
+        let sled_files = |name: &String| is_sled_path(Path::new(name));
+        names.extend(wal::RealFiles.list(dir).unwrap_or_default().into_iter().filter(sled_files));
         Ok(names)
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DataFile>> {
-        if is_sled_path(&self.inner(path)) {
+        if is_sled_path(&self.relative_path(path)) {
             let file = wal::RealFiles.open(path)?;
             return Ok(Arc::new(SledFile { file, files: self.files.clone() }));
         }
-        Ok(self.skipping_syncs(path, self.files.open(&self.ours(path))?))
+        Ok(self.skipping_syncs(path, self.files.open(&self.memory_path(path))?))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DataFile>> {
-        Ok(self.skipping_syncs(path, self.files.create(&self.ours(path))?))
+        Ok(self.skipping_syncs(path, self.files.create(&self.memory_path(path))?))
     }
 
     fn rename(&self, source: &Path, target: &Path) -> io::Result<()> {
-        if !is_sled_path(&self.inner(source)) {
-            return self.files.rename(&self.ours(source), &self.ours(target));
+        if !is_sled_path(&self.relative_path(source)) {
+            return self.files.rename(&self.memory_path(source), &self.memory_path(target));
         }
         self.files.run_external(Operation::Rename, || {
             fs::rename(source, target)?;
-            let change = DirChange::Rename(self.inner(source), self.inner(target));
+            let change = DirChange::Rename(self.relative_path(source), self.relative_path(target));
             self.sled().unsynced.push(change);
             Ok(())
         })
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        if is_sled_path(&self.inner(path)) {
+        if is_sled_path(&self.relative_path(path)) {
             return self.files.run_external(Operation::Remove, || fs::remove_file(path));
         }
-        self.files.remove(&self.ours(path))
+        self.files.remove(&self.memory_path(path))
     }
 
     fn remove_dir_all(&self, dir: &Path) -> io::Result<()> {
-        if !is_sled_path(&self.inner(dir)) {
-            return self.files.remove_dir_all(&self.ours(dir));
+        if !is_sled_path(&self.relative_path(dir)) {
+            return self.files.remove_dir_all(&self.memory_path(dir));
         }
         self.files.run_external(Operation::Remove, || {
             fs::remove_dir_all(dir)?;
-            self.sled().unsynced.push(DirChange::Remove(self.inner(dir)));
+            self.sled().unsynced.push(DirChange::Remove(self.relative_path(dir)));
             Ok(())
         })
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        let inner = self.inner(dir);
+        let inner = self.relative_path(dir);
         if !is_sled_path(&inner) {
-            if self.skipped.is_some_and(|skipped| skipped.skips_names(&inner)) {
+            if self.skipped.is_some_and(|skipped| skipped.skips_directory(&inner)) {
                 return self.files.run_external(Operation::SyncDir, || Ok(()));
             }
-            self.files.sync_dir(&self.ours(dir))?;
+            self.files.sync_dir(&self.memory_path(dir))?;
             let mut sled = self.sled();
             let SledDirs { durable, unsynced } = &mut *sled;
             for change in unsynced.extract_if(.., |change| change.is_in(&inner)) {
@@ -327,7 +332,7 @@ impl Files for SimulatedDisk {
             return Ok(());
         }
         self.files.run_external(Operation::SyncDir, || {
-            let tree = tree(dir);
+            let tree = read_tree(dir);
             let mut sled = self.sled();
             match sled.durable.get_mut(&inner) {
                 Some(_) if matches!(self.skipped, Some(SkippedSync::SledDirs)) => {}
@@ -396,8 +401,8 @@ fn is_sled_path(path: &Path) -> bool {
     })
 }
 
-fn tree(dir: &Path) -> DirContents {
-    let mut found = DirContents::new();
+fn read_tree(dir: &Path) -> DirContents {
+    let mut entries = DirContents::new();
     let mut open = vec![dir.to_path_buf()];
     while let Some(at) = open.pop() {
         for entry in fs::read_dir(&at).into_iter().flatten().flatten() {
@@ -407,9 +412,9 @@ fn tree(dir: &Path) -> DirContents {
             } else if let Ok(bytes) = fs::read(&path) {
                 let name =
                     path.strip_prefix(dir).expect("the path is under the directory").to_path_buf();
-                found.insert(name, bytes);
+                entries.insert(name, bytes);
             }
         }
     }
-    found
+    entries
 }

@@ -204,8 +204,8 @@ impl ConnectionShared {
         let mut state = self.state();
         state.open = false;
         state.queue.clear();
-        let untaken = state.waiting.extract_if(|id, call| !call.sent || *id > last);
-        for (_, call) in untaken {
+        let unprocessed = state.waiting.extract_if(|id, call| !call.sent || *id > last);
+        for (_, call) in unprocessed {
             let _ = call.outcome.send(Err(NotSent::Closed.into()));
         }
         self.permits.close();
@@ -297,9 +297,9 @@ pub(crate) fn outcome(kind: FrameKind, payload: Bytes) -> io::Result<CallResult>
     match kind {
         FrameKind::Response => Ok(Ok(payload)),
         FrameKind::Rejection => {
-            let refusal: PeerRejection = postcard::from_bytes(&payload)
+            let rejection: PeerRejection = postcard::from_bytes(&payload)
                 .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-            Ok(Err(refusal.into()))
+            Ok(Err(rejection.into()))
         }
         FrameKind::Failure => Ok(Err(ResponseLost::PeerFailed.into())),
         FrameKind::Welcome

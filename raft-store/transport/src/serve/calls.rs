@@ -47,7 +47,7 @@ impl CallHandler<'_> {
         let mut writing = std::pin::pin!(write_responses(writer, queue));
         tokio::select! {
             ended = self.read_requests(reader, replies) => ended?,
-            broken = &mut writing => return broken,
+            error = &mut writing => return error,
             () = self.session.close.cancelled() => return Ok(()),
         }
         // Reading has stopped. Wait for the responses of the calls that are still running.

@@ -32,9 +32,9 @@ impl InboundConnections {
         entries.last += 1;
         let key = (node, entries.last);
         entries.open.insert(key, close);
-        for (_, older) in entries.open.range((node, 0)..=key).rev().skip(CONNECTIONS_PER_MEMBER_MAX)
+        for (_, stale) in entries.open.range((node, 0)..=key).rev().skip(CONNECTIONS_PER_MEMBER_MAX)
         {
-            older.cancel();
+            stale.cancel();
         }
         InboundGuard { inbound: self, key }
     }

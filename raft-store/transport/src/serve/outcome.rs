@@ -13,11 +13,11 @@ pub(super) async fn outcome(
 ) -> (FrameKind, Bytes) {
     match AssertUnwindSafe(call).catch_unwind().await {
         Ok(Ok(response)) => (FrameKind::Response, response),
-        Ok(Err(refused)) => rejection_frame(&refused),
+        Ok(Err(rejected)) => rejection_frame(&rejected),
         Err(_) => (FrameKind::Failure, Bytes::new()),
     }
 }
 
-pub(super) fn rejection_frame(refusal: &PeerRejection) -> (FrameKind, Bytes) {
-    (FrameKind::Rejection, postcard::to_stdvec(refusal).expect("strings encode").into())
+pub(super) fn rejection_frame(rejection: &PeerRejection) -> (FrameKind, Bytes) {
+    (FrameKind::Rejection, postcard::to_stdvec(rejection).expect("strings encode").into())
 }

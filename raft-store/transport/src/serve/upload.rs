@@ -35,11 +35,11 @@ pub(super) async fn receive(
     if first.kind != FrameKind::Header {
         return Err(invalid(&format!("expected a Header frame, got {:?}", first.kind)));
     }
-    let (back, rest) = oneshot::channel();
+    let (return_sender, rest) = oneshot::channel();
     let body = UploadBody {
         session: Arc::clone(&session),
         reader: Some(reader),
-        return_reader: Some(back),
+        return_reader: Some(return_sender),
         ended: false,
     };
     let (kind, payload) = outcome(async { service.receive(node, first.payload, body).await }).await;

@@ -125,8 +125,8 @@ impl Transport for MemoryTransport {
             let listener = self.network.listeners().get(address).cloned();
             let [near, far] =
                 <[_; 2]>::from(duplex(BUFFER_BYTES)).map(|end| self.network.counted(end));
-            let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
-            listener.ok_or_else(refused)?.send(far).map_err(|_| refused())?;
+            let connection_refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
+            listener.ok_or_else(connection_refused)?.send(far).map_err(|_| connection_refused())?;
             Ok(near)
         })
     }

@@ -30,7 +30,7 @@ async fn peers_authenticate_each_other() {
     }
     let rejected = pair.call(Channel::Raft, "refuse").await;
     assert!(
-        matches!(&rejected, Err(CallError::Rejected(PeerRejection::Denied(why))) if why == "scripted failure"),
+        matches!(&rejected, Err(CallError::Rejected(PeerRejection::Denied(reason))) if reason == "scripted failure"),
         "{rejected:?}"
     );
     let channel = pair.call(Channel::Snapshot, "who").await;
@@ -41,8 +41,9 @@ async fn peers_authenticate_each_other() {
 async fn a_server_with_another_key_gets_no_request() {
     let mut pair = pair(Options::default()).await;
     let impostor = SoftwareIdentity::generate();
-    let liar = MismatchedIdentity { claims: pair.identities[1].clone(), has: impostor.clone() };
-    for identity in [&impostor as &dyn SharedIdentity, &liar] {
+    let forger =
+        MismatchedIdentity { presented: pair.identities[1].clone(), signer: impostor.clone() };
+    for identity in [&impostor as &dyn SharedIdentity, &forger] {
         pair.server = TestServer::start(identity, &pair.roster, Options::default()).await;
         let rejected = pair.call(Channel::Raft, "who").await;
         match rejected {
@@ -71,8 +72,8 @@ async fn client_with_wrong_key_is_rejected() {
         pair.client.send(SERVER, &pair.server.address, "".into(), upload, UPLOAD_TIMEOUTS).await;
     assert!(matches!(upload, Err(CallError::NotSent(NotSent::NotAdmitted(_)))), "{upload:?}");
 
-    let liar = MismatchedIdentity { claims: pair.identities[0].clone(), has: non_member };
-    pair.client = Peers::new(liar.shared(), roster, Options::default()).unwrap();
+    let forger = MismatchedIdentity { presented: pair.identities[0].clone(), signer: non_member };
+    pair.client = Peers::new(forger.shared(), roster, Options::default()).unwrap();
     for channel in [Channel::Raft, Channel::Join] {
         let rejected = pair.call(channel, "who").await;
         assert!(
@@ -130,7 +131,7 @@ async fn a_session_is_never_resumed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_removed_member_stops_at_once() {
+async fn removed_member_loses_access_immediately() {
     let pair = pair(Options::default()).await;
     pair.call(Channel::Raft, "hello").await.unwrap();
     let running = pair.start(Channel::Raft, "wait");
@@ -153,12 +154,12 @@ async fn a_removed_member_stops_at_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn disconnect_closes_inbound_and_outbound() {
     let pair = pair(Options::default()).await;
-    for forgetting in [&pair.client, &pair.server.peers] {
+    for endpoint in [&pair.client, &pair.server.peers] {
         let calls = pair.server.calls();
         let running = pair.start(Channel::Forward, "hang");
         pair.server.wait_for_calls(calls + 1).await;
-        forgetting.disconnect(CLIENT);
-        forgetting.disconnect(SERVER);
+        endpoint.disconnect(CLIENT);
+        endpoint.disconnect(SERVER);
         let running = promptly(running).await.unwrap();
         assert!(matches!(running, Err(CallError::Unknown(_))), "{running:?}");
     }

@@ -18,7 +18,7 @@ use crate::tls::TlsTransport;
 use crate::{CallError, Channel, NotSent, Options, PeerRejection, ResponseLost, Roster};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_killed_server_is_noticed_at_once_and_found_again() {
+async fn client_detects_a_killed_server_and_reconnects() {
     let mut pair = pair(Options::default()).await;
     let running: Vec<_> = (0..8).map(|_| pair.start(Channel::Raft, "hang")).collect();
     pair.server.wait_for_calls(8).await;
@@ -33,13 +33,13 @@ async fn a_killed_server_is_noticed_at_once_and_found_again() {
     let address = pair.server.address.clone();
     let (identity, options) = (&pair.identities[1], Options::default());
     pair.server = TestServer::start_at(&address, identity, &pair.roster, options).await;
-    let answered = async {
+    let reconnected = async {
         while let Err(error) = pair.call(Channel::Raft, "hello").await {
             assert!(matches!(error, CallError::NotSent(_)), "{error:?}");
             sleep(Duration::from_millis(5)).await;
         }
     };
-    promptly(answered).await;
+    promptly(reconnected).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -62,7 +62,7 @@ async fn errors_distinguish_unsent_from_sent_requests() {
 
     // The server reads nothing. The first request fills the socket buffers, so the second is never
     // sent.
-    let (address, _deaf) = stalled_server(tls.server(Channel::Raft), true).await;
+    let (address, _server_task) = stalled_server(tls.server(Channel::Raft), true).await;
     pair.server.address = address;
     pair.call_within(Duration::from_secs(3), Channel::Raft, "hello").map(drop).await;
     let large = vec![0; 15 << 20];
@@ -90,7 +90,7 @@ async fn silent_peer_times_out() {
 
     let roster: Arc<dyn Roster> = Arc::new(pair.roster.clone());
     let tls = TlsTransport::new(pair.identities[1].shared(), &roster).unwrap();
-    let (address, _deaf) = stalled_server(tls.server(Channel::Raft), true).await;
+    let (address, _server_task) = stalled_server(tls.server(Channel::Raft), true).await;
     pair.server.address = address;
     let outcome = promptly(pair.call(Channel::Raft, "hello")).await;
     assert!(matches!(outcome, Err(CallError::Unknown(ResponseLost::Connection(_)))), "{outcome:?}");
@@ -121,9 +121,9 @@ async fn frames_may_be_as_large_as_the_limit() {
     let large: Bytes =
         (0..16_u32 << 20).map(|n| (n >> 8).to_le_bytes()[0]).collect::<Vec<_>>().into();
     let calls = [large.clone(), "small".into(), large.clone(), Bytes::new()];
-    let answers =
+    let responses =
         join_all(calls.iter().map(|call| pair.call(Channel::Forward, call.clone()))).await;
-    for (call, response) in calls.iter().zip(answers) {
+    for (call, response) in calls.iter().zip(responses) {
         assert!(response.unwrap() == *call, "of {} bytes", call.len());
     }
     let larger = pair.call(Channel::Forward, vec![0; (16 << 20) + 1]).await;
@@ -131,7 +131,7 @@ async fn frames_may_be_as_large_as_the_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_panic_is_an_unknown_outcome_and_ends_nothing_else() {
+async fn handler_panic_fails_only_its_own_call() {
     let pair = pair(Options::default()).await;
     let running = pair.start(Channel::Raft, "wait");
     let outcome = pair.call(Channel::Raft, "panic").await;
@@ -157,8 +157,11 @@ async fn calls_beyond_the_limit_wait_or_are_not_sent() {
     // A call that timed out on the client keeps running on the server, and counts against its
     // concurrency limit.
     for _ in 0..2 {
-        let left = pair.call_within(Duration::from_millis(200), Channel::Raft, "hang").await;
-        assert!(matches!(left, Err(CallError::Unknown(ResponseLost::Deadline))), "{left:?}");
+        let timed_out = pair.call_within(Duration::from_millis(200), Channel::Raft, "hang").await;
+        assert!(
+            matches!(timed_out, Err(CallError::Unknown(ResponseLost::Deadline))),
+            "{timed_out:?}"
+        );
     }
     let busy = pair.call(Channel::Raft, "hello").await;
     assert!(matches!(busy, Err(CallError::Rejected(PeerRejection::Busy))), "{busy:?}");

@@ -69,9 +69,9 @@ async fn delegate_key_is_accepted_only_if_known() {
         vec![(CLIENT, client.delegate.spki().to_vec()), (SERVER, server.delegate.spki().to_vec())]
     };
     for is_known in [true, false] {
-        for (client_away, server_away) in [(true, false), (false, true), (true, true)] {
-            client.is_unavailable.store(client_away, SeqCst);
-            server.is_unavailable.store(server_away, SeqCst);
+        for (client_hsm_down, server_hsm_down) in [(true, false), (false, true), (true, true)] {
+            client.is_unavailable.store(client_hsm_down, SeqCst);
+            server.is_unavailable.store(server_hsm_down, SeqCst);
             let roster =
                 || DelegateRoster(members(), if is_known { delegates() } else { Vec::new() });
             let serving = TestServer::start(&server, &roster(), Options::default()).await;
@@ -85,7 +85,7 @@ async fn delegate_key_is_accepted_only_if_known() {
                 Ok(response) if is_known => assert_eq!(response, "Member(1)"),
                 Err(CallError::NotSent(NotSent::WrongKey(_) | NotSent::NotAdmitted(_)))
                     if !is_known => {}
-                response => panic!("{is_known} {client_away} {server_away}: {response:?}"),
+                response => panic!("{is_known} {client_hsm_down} {server_hsm_down}: {response:?}"),
             }
         }
     }

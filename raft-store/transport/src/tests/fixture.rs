@@ -84,13 +84,13 @@ impl Service for ScriptedService {
                 match body.next().await {
                     Ok(Some(chunk)) => bytes += chunk.len(),
                     Ok(None) => break Ok(bytes),
-                    Err(cut) => break Err(cut),
+                    Err(error) => break Err(error),
                 }
             };
             self.uploads.send(outcome.clone()).expect("the test holds the receiver");
             outcome
                 .map(|bytes| bytes.to_string().into())
-                .map_err(|cut| PeerRejection::Unavailable(cut.to_string()))
+                .map_err(|error| PeerRejection::Unavailable(error.to_string()))
         }
         .boxed()
     }
@@ -150,7 +150,7 @@ impl TestServer {
     }
 
     pub(super) async fn wait_for_calls(&self, calls: usize) {
-        until(|| self.calls() >= calls).await;
+        wait_until(|| self.calls() >= calls).await;
     }
 }
 
@@ -175,17 +175,17 @@ impl<I: Identity + Clone> SharedIdentity for I {
 /// An identity that presents one public key but signs with a different key.
 #[derive(Clone)]
 pub(super) struct MismatchedIdentity {
-    pub(super) claims: SoftwareIdentity,
-    pub(super) has: SoftwareIdentity,
+    pub(super) presented: SoftwareIdentity,
+    pub(super) signer: SoftwareIdentity,
 }
 
 impl Identity for MismatchedIdentity {
     fn spki(&self) -> &[u8] {
-        self.claims.spki()
+        self.presented.spki()
     }
 
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, SignError> {
-        self.has.sign(message)
+        self.signer.sign(message)
     }
 }
 
@@ -240,7 +240,7 @@ impl TestPair {
     }
 }
 
-pub(super) async fn until(mut condition: impl FnMut() -> bool) {
+pub(super) async fn wait_until(mut condition: impl FnMut() -> bool) {
     let waiting = async {
         while !condition() {
             sleep(Duration::from_millis(2)).await;
@@ -250,8 +250,8 @@ pub(super) async fn until(mut condition: impl FnMut() -> bool) {
 }
 
 /// Awaits a future that should complete promptly, and fails the test on timeout.
-pub(super) async fn promptly<T>(what: impl Future<Output = T>) -> T {
-    timeout(TEST_TIMEOUT / 4, what).await.expect("the future did not complete promptly")
+pub(super) async fn promptly<T>(future: impl Future<Output = T>) -> T {
+    timeout(TEST_TIMEOUT / 4, future).await.expect("the future did not complete promptly")
 }
 
 /// Starts a server that completes the TLS handshake, optionally sends a `Welcome` frame, and then
@@ -263,7 +263,7 @@ pub(super) async fn stalled_server(
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let task = tokio::spawn(async move {
-        let mut kept = Vec::new();
+        let mut open_connections = Vec::new();
         loop {
             let (tcp, _) = listener.accept().await.unwrap();
             let Ok(tls) = TlsAcceptor::from(Arc::clone(&config)).accept(tcp).await else {
@@ -277,7 +277,7 @@ pub(super) async fn stalled_server(
                 writer.flush().await.unwrap();
             }
             // Keep the connection open without reading from it.
-            kept.push(writer);
+            open_connections.push(writer);
         }
     });
     (address, task)

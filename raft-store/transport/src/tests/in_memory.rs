@@ -8,7 +8,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::fixture::{CLIENT, SERVER, ScriptedService, TEST_TIMEOUT, until};
+use super::fixture::{CLIENT, SERVER, ScriptedService, TEST_TIMEOUT, wait_until};
 use crate::testing::{FixedRoster, MemoryNetwork, SoftwareIdentity};
 use crate::{
     CallError, CancellationToken, Channel, Identity, NotSent, Options, PeerCaller, Peers, Roster,
@@ -26,7 +26,7 @@ fn serve(network: &MemoryNetwork, server: Peers) -> Arc<ScriptedService> {
 }
 
 #[tokio::test]
-async fn the_roster_decides_in_memory_too() {
+async fn in_memory_transport_checks_membership() {
     let [client, server, non_member] = [(); 3].map(|()| SoftwareIdentity::generate());
     let roster = FixedRoster::new([(CLIENT, &client), (SERVER, &server)]);
     let network = MemoryNetwork::default();
@@ -37,19 +37,19 @@ async fn the_roster_decides_in_memory_too() {
     serve(&network, node(&server, &roster));
 
     let deadline = Instant::now() + TEST_TIMEOUT;
-    let who = async |peers: &Peers, address: &str| {
+    let identify = async |peers: &Peers, address: &str| {
         peers.call(SERVER, address, Channel::Raft, "who".into(), deadline).await
     };
-    assert_eq!(who(&node(&client, &roster), ADDRESS).await.unwrap(), "Member(1)");
-    let nowhere = who(&node(&client, &roster), "nowhere").await;
+    assert_eq!(identify(&node(&client, &roster), ADDRESS).await.unwrap(), "Member(1)");
+    let nowhere = identify(&node(&client, &roster), "nowhere").await;
     assert!(matches!(nowhere, Err(CallError::NotSent(NotSent::Connect { .. }))), "{nowhere:?}");
 
     let impostor = FixedRoster::new([(SERVER, &non_member)]);
-    let wrong = who(&node(&client, &impostor), ADDRESS).await;
+    let wrong = identify(&node(&client, &impostor), ADDRESS).await;
     assert!(matches!(wrong, Err(CallError::NotSent(NotSent::WrongKey(_)))), "{wrong:?}");
 
     let unknown = node(&non_member, &roster);
-    let rejected = who(&unknown, ADDRESS).await;
+    let rejected = identify(&unknown, ADDRESS).await;
     assert!(matches!(rejected, Err(CallError::NotSent(NotSent::NotAdmitted(_)))), "{rejected:?}");
     let connection = unknown.connect_for_join(ADDRESS, deadline).await.unwrap();
     assert_eq!(connection.server_spki, server.spki());
@@ -76,7 +76,7 @@ async fn requests_and_responses_are_batched() {
     let on_the_worker = tokio::spawn(async move {
         let before = network.writes();
         let calls: JoinSet<_> = (0..CALLS).map(|_| call("wait")).collect();
-        until(|| service.calls.load(Ordering::SeqCst) > CALLS).await;
+        wait_until(|| service.calls.load(Ordering::SeqCst) > CALLS).await;
         let after_requests = network.writes();
         service.gate.add_permits(CALLS);
         assert!(calls.join_all().await.iter().all(Result::is_ok));

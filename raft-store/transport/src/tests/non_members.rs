@@ -20,7 +20,7 @@ fn endpoint_without_members(identity: Arc<dyn Identity>) -> Peers {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn idle_connections_keep_no_member_out() {
+async fn idle_connections_do_not_block_members() {
     let options =
         Options { handshakes_max: 4, handshake_timeout: TEST_TIMEOUT * 2, ..Options::default() };
     let pair = pair(options).await;
@@ -37,23 +37,23 @@ async fn idle_connections_keep_no_member_out() {
 async fn non_member_connection_expires_even_if_active() {
     let non_member_lifetime = Duration::from_millis(300);
     let pair = pair(Options { non_member_lifetime, ..Options::default() }).await;
-    let (non_member, began) =
+    let (non_member, started_at) =
         (endpoint_without_members(Arc::new(SoftwareIdentity::generate())), Instant::now());
     let server =
-        non_member.connect_for_join(&pair.server.address, began + TEST_TIMEOUT).await.unwrap();
-    while server.call("who".into(), began + TEST_TIMEOUT).await.is_ok() {}
+        non_member.connect_for_join(&pair.server.address, started_at + TEST_TIMEOUT).await.unwrap();
+    while server.call("who".into(), started_at + TEST_TIMEOUT).await.is_ok() {}
     assert!(
-        (non_member_lifetime..TEST_TIMEOUT).contains(&began.elapsed()),
+        (non_member_lifetime..TEST_TIMEOUT).contains(&started_at.elapsed()),
         "{:?}",
-        began.elapsed()
+        started_at.elapsed()
     );
 }
 
 /// Simulates a slow HSM, and records the peak number of concurrent signatures.
 struct SlowHsm {
     key: SoftwareIdentity,
-    now: AtomicUsize,
-    most: AtomicUsize,
+    active: AtomicUsize,
+    peak: AtomicUsize,
 }
 
 impl Identity for SlowHsm {
@@ -62,9 +62,9 @@ impl Identity for SlowHsm {
     }
 
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, SignError> {
-        self.most.fetch_max(self.now.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
+        self.peak.fetch_max(self.active.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
         std::thread::sleep(Duration::from_millis(20));
-        self.now.fetch_sub(1, Ordering::SeqCst);
+        self.active.fetch_sub(1, Ordering::SeqCst);
         self.key.sign(message)
     }
 }
@@ -92,7 +92,7 @@ impl Service for SlowHsm {
 #[tokio::test(flavor = "multi_thread")]
 async fn non_members_get_one_signature_at_a_time() {
     let slot =
-        Arc::new(SlowHsm { key: SoftwareIdentity::generate(), now: 0.into(), most: 0.into() });
+        Arc::new(SlowHsm { key: SoftwareIdentity::generate(), active: 0.into(), peak: 0.into() });
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let (server, service) = (endpoint_without_members(slot.clone()), slot.clone());
@@ -101,10 +101,10 @@ async fn non_members_get_one_signature_at_a_time() {
         endpoint_without_members(Arc::new(SoftwareIdentity::generate())),
         Instant::now() + TEST_TIMEOUT,
     );
-    for introduced in
+    for connected in
         join_all((0..12).map(|_| non_member.connect_for_join(&address, deadline))).await
     {
-        introduced.unwrap();
+        connected.unwrap();
     }
-    assert_eq!(slot.most.load(Ordering::SeqCst), 1);
+    assert_eq!(slot.peak.load(Ordering::SeqCst), 1);
 }

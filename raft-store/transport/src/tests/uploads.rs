@@ -13,7 +13,7 @@ use super::fixture::{CHUNK, CLIENT, SERVER, UPLOAD_TIMEOUTS, pair, promptly};
 use crate::{CallError, Options, PeerRejection, ResponseLost, UploadAborted};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_upload_goes_as_fast_as_it_is_read() {
+async fn upload_applies_backpressure() {
     const CHUNKS: usize = 1000;
     let mut pair = pair(Options { frame_bytes_max: 48 << 10, ..Options::default() }).await;
     let taken = Arc::new(AtomicUsize::new(0));
@@ -31,7 +31,7 @@ async fn an_upload_goes_as_fast_as_it_is_read() {
         })
     };
     // Wait until the upload stalls because the socket buffers are full.
-    let still = async {
+    let stalled = async {
         let mut before = 0;
         loop {
             sleep(Duration::from_millis(300)).await;
@@ -42,7 +42,7 @@ async fn an_upload_goes_as_fast_as_it_is_read() {
             }
         }
     };
-    assert!(promptly(still).await < CHUNKS, "the upload was sent without backpressure");
+    assert!(promptly(stalled).await < CHUNKS, "the upload was sent without backpressure");
 
     pair.server.service.gate.add_permits(CHUNKS * 3);
     assert_eq!(promptly(upload).await.unwrap().unwrap(), (CHUNKS * CHUNK.len()).to_string());
@@ -50,7 +50,7 @@ async fn an_upload_goes_as_fast_as_it_is_read() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_upload_that_breaks_off_never_looks_whole() {
+async fn interrupted_upload_never_appears_complete() {
     let mut pair = pair(Options::default()).await;
     pair.server.service.gate.add_permits(1000);
     let address = pair.server.address.clone();
@@ -59,14 +59,14 @@ async fn an_upload_that_breaks_off_never_looks_whole() {
     let vanishing = stream::iter([first()]).chain(stream::pending());
     let send = pair.client.send(SERVER, &address, "".into(), vanishing, UPLOAD_TIMEOUTS);
     timeout(Duration::from_millis(500), send).await.expect_err("the stalled upload times out");
-    let seen = promptly(pair.server.uploads.recv()).await.unwrap();
-    assert!(matches!(seen, Err(UploadAborted::Disconnected(_))), "{seen:?}");
+    let received = promptly(pair.server.uploads.recv()).await.unwrap();
+    assert!(matches!(received, Err(UploadAborted::Disconnected(_))), "{received:?}");
 
     let failing = stream::iter([first(), Err(io::Error::other("disk"))]);
     let sent = pair.client.send(SERVER, &address, "".into(), failing, UPLOAD_TIMEOUTS).await;
     assert!(matches!(sent, Err(CallError::Unknown(ResponseLost::Source(_)))), "{sent:?}");
-    let seen = promptly(pair.server.uploads.recv()).await.unwrap();
-    assert!(matches!(seen, Err(UploadAborted::Disconnected(_))), "{seen:?}");
+    let received = promptly(pair.server.uploads.recv()).await.unwrap();
+    assert!(matches!(received, Err(UploadAborted::Disconnected(_))), "{received:?}");
 
     let endless = stream::repeat_with(|| Ok(Bytes::from_static(&CHUNK)));
     let sent = pair.client.send(SERVER, &address, "refuse".into(), endless, UPLOAD_TIMEOUTS);
@@ -83,6 +83,6 @@ async fn an_upload_that_breaks_off_never_looks_whole() {
         }
     );
     assert!(matches!(sent, Err(CallError::Unknown(_))), "{sent:?}");
-    let seen = promptly(pair.server.uploads.recv()).await.unwrap();
-    assert!(matches!(seen, Err(UploadAborted::Removed)), "{seen:?}");
+    let received = promptly(pair.server.uploads.recv()).await.unwrap();
+    assert!(matches!(received, Err(UploadAborted::Removed)), "{received:?}");
 }

@@ -26,14 +26,14 @@ fn sample_log() -> (FaultFiles, Log) {
 
 /// Opens the log on a corrupted disk. Returns its contents, or `None` if the corruption was
 /// reported.
-fn try_open(image: &FaultFiles, what: &str) -> Option<LogModel> {
+fn try_open(image: &FaultFiles, description: &str) -> Option<LogModel> {
     match Log::open(&dir(), options(image, HOUR)) {
         Ok((log, _)) => Some(LogModel::of(&log)),
         Err(OpenError::Damaged { advice, .. }) => {
             assert!(!advice.is_empty());
             None
         }
-        Err(error) => panic!("{what}: {error}"),
+        Err(error) => panic!("{description}: {error}"),
     }
 }
 
@@ -44,11 +44,11 @@ fn damage(disk: &FaultFiles, mut check: impl FnMut(&FaultFiles, &str, &Path)) {
     for path in disk.paths() {
         let bytes = disk.bytes(&path).unwrap();
         let name = path.file_name().unwrap().to_str().unwrap().to_owned();
-        let mut try_with = |damaged: Vec<u8>, what: String| {
+        let mut try_with = |damaged: Vec<u8>, description: String| {
             // Opening a log modifies its files, so each check gets its own copy of the disk.
             let image = image.after_restart();
             image.put(&path, damaged);
-            check(&image, &format!("{name}: {what}"), &path);
+            check(&image, &format!("{name}: {description}"), &path);
         };
         for at in 0..bytes.len() {
             if bytes[at] == 0 && at % 16 != 0 {
@@ -74,24 +74,27 @@ fn damage(disk: &FaultFiles, mut check: impl FnMut(&FaultFiles, &str, &Path)) {
 }
 
 #[test]
-fn damage_to_a_log_at_rest_is_refused_or_harmless() {
+fn corruption_of_a_closed_log_is_detected_or_harmless() {
     let (disk, log) = sample_log();
     let whole = LogModel::of(&log);
     log.close().unwrap();
     assert!(disk.paths().len() >= 5, "{:?}", disk.paths());
-    let (mut refused, mut intact) = (0, 0);
-    damage(&disk, |image, what, path| {
+    let (mut rejected, mut intact) = (0, 0);
+    damage(&disk, |image, description, path| {
         let segment = path.to_str().unwrap().contains("segment");
-        match try_open(image, what) {
-            Some(found) => {
-                assert_eq!(found, whole, "{what}");
-                assert!(!(segment && what.contains("cut")), "{what}: truncation went undetected");
+        match try_open(image, description) {
+            Some(actual) => {
+                assert_eq!(actual, whole, "{description}");
+                assert!(
+                    !(segment && description.contains("cut")),
+                    "{description}: truncation went undetected"
+                );
                 intact += 1;
             }
-            None => refused += 1,
+            None => rejected += 1,
         }
     });
-    assert!(refused > 1000 && intact > 100, "{refused} refused, {intact} intact");
+    assert!(rejected > 1000 && intact > 100, "{rejected} refused, {intact} intact");
 }
 
 #[test]
@@ -101,26 +104,29 @@ fn damage_above_the_marker_trims_the_last_batch_at_most() {
     write_and_wait(&log, Change::Append((34..=35).map(|index| entry(index, 3, 40)).collect()));
     let marked = LogModel::of(&log);
     write_and_wait(&log, Change::Append((36..=38).map(|index| entry(index, 3, 40)).collect()));
-    let whole = LogModel::of(&log);
-    let mut expected = vec![whole.clone()];
+    let intact = LogModel::of(&log);
+    let mut expected = vec![intact.clone()];
     for last in (35..38).rev() {
-        let mut shorter = whole.clone();
+        let mut shorter = intact.clone();
         shorter.entries.retain(|index, _| *index <= last);
         expected.push(shorter);
     }
     assert_eq!(expected[3], marked);
     let mut trimmed = 0;
-    damage(&disk, |image, what, _| {
-        if let Some(found) = try_open(image, what) {
-            if what.contains("zeros") {
+    damage(&disk, |image, description, _| {
+        if let Some(actual) = try_open(image, description) {
+            if description.contains("zeros") {
                 // A zeroed range can silently drop both batches after the tail marker, but nothing
                 // before it.
-                assert!(found.entries.len() >= whole.entries.len() - 5, "{what}");
-                assert!(found.vote == whole.vote && found.purged == whole.purged, "{what}");
+                assert!(actual.entries.len() >= intact.entries.len() - 5, "{description}");
+                assert!(
+                    actual.vote == intact.vote && actual.purged == intact.purged,
+                    "{description}"
+                );
             } else {
-                assert!(expected.contains(&found), "{what}: {found:?}");
+                assert!(expected.contains(&actual), "{description}: {actual:?}");
             }
-            trimmed += u64::from(found != whole);
+            trimmed += u64::from(actual != intact);
         }
     });
     assert!(trimmed > 100, "{trimmed}");
@@ -128,7 +134,7 @@ fn damage_above_the_marker_trims_the_last_batch_at_most() {
 }
 
 #[test]
-fn a_foreign_or_mixed_directory_is_refused() {
+fn files_of_another_log_are_rejected() {
     let (disk, log) = sample_log();
     log.close().unwrap();
     let other = Options {
@@ -143,13 +149,13 @@ fn a_foreign_or_mixed_directory_is_refused() {
     for path in disk.paths().iter().filter(|path| path.to_str().unwrap().contains("segment")) {
         let image = disk.after_restart();
         image.put(path, twin.bytes(path).unwrap());
-        let found = try_open(&image, "a twin's segment");
+        let actual = try_open(&image, "a twin's segment");
         // An older segment from the other log can go unnoticed if its metadata matches. The newest
         // cannot, because the tail marker records its salt.
         let newest =
             disk.paths().iter().filter(|path| path.to_str().unwrap().contains("segment")).max()
                 == Some(path);
-        assert!(found.is_none() || !newest, "{}", path.display());
+        assert!(actual.is_none() || !newest, "{}", path.display());
     }
 }
 

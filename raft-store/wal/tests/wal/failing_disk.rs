@@ -104,8 +104,11 @@ impl RunRecord {
         candidates.contains(&committed)
     }
 
-    fn check(&self, found: &LogModel, recovered: &RecoveredLog, replay: &str) {
-        assert!(self.outcomes().contains(found), "{replay}: missing or unexpected data\n{found:?}");
+    fn check(&self, actual: &LogModel, recovered: &RecoveredLog, replay: &str) {
+        assert!(
+            self.outcomes().contains(actual),
+            "{replay}: missing or unexpected data\n{actual:?}"
+        );
         assert!(self.may_be_committed(recovered.committed.as_ref()), "{replay}: committed");
     }
 }
@@ -115,9 +118,9 @@ fn a_crash_at_every_operation_loses_nothing_acknowledged() {
     let mut trimmed = 0;
     for seed in 0..14 {
         let steps = history(seed, 30);
-        let whole = FaultFiles::new();
-        run(&whole, &steps, seed);
-        for crash in 0..whole.operations() {
+        let intact = FaultFiles::new();
+        run(&intact, &steps, seed);
+        for crash in 0..intact.operations() {
             let disk = FaultFiles::new();
             disk.crash_at(crash);
             let run = run(&disk, &steps, seed);
@@ -199,9 +202,9 @@ fn trimmed_records_never_become_valid_again() {
 fn an_error_is_final_and_loses_nothing_acknowledged() {
     for seed in 0..6 {
         let steps: Vec<_> = history(seed, 25);
-        let whole = FaultFiles::new();
-        run(&whole, &steps, seed);
-        for operation in 0..whole.operations() {
+        let intact = FaultFiles::new();
+        run(&intact, &steps, seed);
+        for operation in 0..intact.operations() {
             for failure in [Failure::Io, Failure::Full] {
                 let replay = format!("seed {seed}, {failure:?} at {operation}");
                 let disk = FaultFiles::new();
@@ -216,12 +219,12 @@ fn an_error_is_final_and_loses_nothing_acknowledged() {
                     continue;
                 }
                 let (log, recovered) = opened.unwrap_or_else(|error| panic!("{replay}: {error}"));
-                let found = LogModel::of(&log);
-                run.check(&found, &recovered, &replay);
+                let actual = LogModel::of(&log);
+                run.check(&actual, &recovered, &replay);
                 let lost = restarted.after_crash(Unsynced::Lost);
                 let (log, _) = Log::open(&dir(), options(&lost, HOUR))
                     .unwrap_or_else(|error| panic!("{replay}, power lost: {error}"));
-                assert_eq!(LogModel::of(&log), found, "{replay}, power lost");
+                assert_eq!(LogModel::of(&log), actual, "{replay}, power lost");
             }
         }
     }

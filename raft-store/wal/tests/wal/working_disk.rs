@@ -10,7 +10,7 @@ use wal::{Entry, Log, OpenError, Options, PurgePoint, WriteError};
 use crate::model::{Change, LogModel, Step, history, request, step, write_and_wait};
 use crate::{HOUR, IDENTITY, dir, entry, options};
 
-fn follows_the_model(steps: &[Step], reopen: impl Fn(Option<Log>) -> Log) {
+fn assert_matches_model(steps: &[Step], reopen: impl Fn(Option<Log>) -> Log) {
     let mut log = reopen(None);
     let mut model = LogModel::default();
     let mut committed = None;
@@ -37,7 +37,7 @@ proptest! {
     #[test]
     fn log_matches_the_model(steps in prop::collection::vec(step(), 1..60)) {
         let disk = FaultFiles::new();
-        follows_the_model(&steps, |log| match log {
+        assert_matches_model(&steps, |log| match log {
             None => Log::create(&dir(), options(&disk, Duration::ZERO)).unwrap(),
             Some(log) => {
                 log.close().unwrap();
@@ -54,7 +54,7 @@ fn a_real_directory_holds_a_log() {
         let dir = temporary.path().join("wal");
         let options =
             || Options { segment_bytes: 8192, cache_bytes: 512, ..Options::new(IDENTITY) };
-        follows_the_model(&history(seed, 40), |log| match log {
+        assert_matches_model(&history(seed, 40), |log| match log {
             None => Log::create(&dir, options()).unwrap(),
             Some(log) => {
                 log.close().unwrap();
@@ -85,30 +85,30 @@ fn sixty_four_writers_share_their_syncs() {
 }
 
 #[test]
-fn the_marker_follows_when_the_log_falls_idle() {
+fn tail_marker_is_updated_when_idle() {
     let disk = FaultFiles::new();
     let log = Log::create(&dir(), options(&disk, Duration::from_millis(10))).unwrap();
     write_and_wait(&log, Change::Append(vec![entry(1, 1, 16)]));
-    while !marked(&disk, 1) {
+    while !marker_covers(&disk, 1) {
         std::thread::yield_now();
     }
 }
 
 #[test]
-fn after_a_large_batch_the_marker_waits_longer_for_the_next() {
+fn tail_marker_is_delayed_after_a_large_batch() {
     let (disk, idle) = (FaultFiles::new(), Duration::from_millis(20));
     let options = Options { segment_bytes: 64 << 10, ..options(&disk, idle) };
-    let (log, began) = (Log::create(&dir(), options).unwrap(), Instant::now());
+    let (log, started_at) = (Log::create(&dir(), options).unwrap(), Instant::now());
     write_and_wait(&log, Change::Append(vec![entry(1, 1, 4096)]));
-    while !marked(&disk, 1) {
+    while !marker_covers(&disk, 1) {
         std::thread::yield_now();
     }
-    assert!(began.elapsed() >= 5 * idle);
+    assert!(started_at.elapsed() >= 5 * idle);
 }
 
 /// Whether the tail marker covers this entry, detected by erasing the entry in a copy and seeing if
 /// the log fails to open.
-fn marked(disk: &FaultFiles, index: u64) -> bool {
+fn marker_covers(disk: &FaultFiles, index: u64) -> bool {
     let image = disk.after_restart();
     let path = dir().join("segment-0000000001.wal");
     let mut bytes = image.bytes(&path).unwrap();
@@ -136,8 +136,8 @@ fn segments_are_recycled_and_readers_do_not_notice() {
                 for pair in entries.windows(2) {
                     assert_eq!(pair[0].index + 1, pair[1].index);
                 }
-                for found in &entries {
-                    assert_eq!(*found, entry(found.index, 1, 300));
+                for actual in &entries {
+                    assert_eq!(*actual, entry(actual.index, 1, 300));
                 }
                 if entries.last().is_some_and(|entry| entry.index == 600) {
                     return;
@@ -166,7 +166,7 @@ fn segments_are_recycled_and_readers_do_not_notice() {
 }
 
 #[test]
-fn reading_and_waiting() {
+fn range_reads_and_durability_callbacks_work() {
     let disk = FaultFiles::new();
     let log = Log::create(&dir(), options(&disk, HOUR)).unwrap();
     let (sender, outcomes) = mpsc::channel();
@@ -187,8 +187,8 @@ fn reading_and_waiting() {
 
     let (sender, outcomes) = mpsc::channel();
     request(&log, Change::Append(vec![entry(11, 2, 1)]), 0, &sender);
-    let refused = outcomes.recv().unwrap().1;
-    assert!(matches!(refused, Err(WriteError::OutOfOrder { expected: 10, found: 11 })));
+    let rejected = outcomes.recv().unwrap().1;
+    assert!(matches!(rejected, Err(WriteError::OutOfOrder { expected: 10, found: 11 })));
     write_and_wait(&log, Change::Append(vec![entry(10, 2, 1)]));
     let other = log.clone();
     log.close().unwrap();

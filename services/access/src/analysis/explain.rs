@@ -21,10 +21,10 @@ use crate::{bindings, render};
 /// A hypothetical request whose authorization is evaluated without performing it.
 pub(crate) struct HypotheticalRequest<'a> {
     pub(crate) right: Right,
-    pub(crate) site: ProtectedResource,
+    pub(crate) resource: ProtectedResource,
     pub(crate) context: Context<'a>,
     /// The context attributes that the caller supplied.
-    pub(crate) known: AttributeSet,
+    pub(crate) supplied_attributes: AttributeSet,
     /// Whether the caller may also read cluster-wide policies.
     can_read_cluster_policies: bool,
 }
@@ -69,14 +69,14 @@ impl<'a> HypotheticalRequest<'a> {
             )
         })?;
         check_key_exists(authz)?;
-        let place = match authz.request().attributes.key() {
+        let target = match authz.request().attributes.key() {
             // No key was specified, so use a placeholder key that has no labels or policies.
             None if right.levels() == [ScopeLevel::Key] => RequestTarget::Key(
                 KeyName::new("0".repeat(KeyName::MAX)).expect("digits are a valid key name"),
             ),
             None | Some(_) => authz.request().attributes.place.clone(),
         };
-        let scope = place.scope(right, &authz.request().namespace);
+        let scope = target.scope(right, &authz.request().namespace);
         let required_right = authz.request().action.right().ok_or(Error::Forbidden)?;
         if scope == Scope::Cluster {
             authz.require(required_right, &scope, authz.policy_context())?;
@@ -102,13 +102,13 @@ impl<'a> HypotheticalRequest<'a> {
             )),
             granted_roles: input.roles.iter().flatten().copied().collect(),
         };
-        let sees_cluster = authz.is_allowed(required_right, &Scope::Cluster)?;
+        let can_read_cluster_policies = authz.is_allowed(required_right, &Scope::Cluster)?;
         Ok(Self {
             right,
-            site: authz.load_resource(&scope)?,
+            resource: authz.load_resource(&scope)?,
             context,
-            known: known(input),
-            can_read_cluster_policies: sees_cluster,
+            supplied_attributes: supplied_attributes(input),
+            can_read_cluster_policies,
         })
     }
 
@@ -116,12 +116,12 @@ impl<'a> HypotheticalRequest<'a> {
     /// wider scopes for most actions.
     pub(crate) fn accepts_grants_from(&self, scope: &Scope) -> bool {
         scope.level() == ScopeLevel::Key
-            || !self.site.is_policy_only()
+            || !self.resource.is_policy_only()
             || self.right.is_exempt_from_policy_only()
     }
 
     pub(crate) fn is_frozen(&self) -> bool {
-        self.site.is_frozen() && !self.right.is_allowed_when_frozen()
+        self.resource.is_frozen() && !self.right.is_allowed_when_frozen()
     }
 
     pub(crate) fn visible_text(&self, policy: &Policy) -> Option<String> {
@@ -141,7 +141,7 @@ impl<'a> HypotheticalRequest<'a> {
     }
 }
 
-fn known(input: &CallContext) -> AttributeSet {
+fn supplied_attributes(input: &CallContext) -> AttributeSet {
     let all = [
         (AttributeSet::METHOD, input.method.is_some()),
         (AttributeSet::MFA, input.mfa.is_some()),
@@ -166,16 +166,16 @@ fn resolve_caller(
     params: &messages::Explain,
     context: &CallContext,
 ) -> Result<Arc<Caller>, Error> {
-    let own = authz.caller();
+    let requester = authz.caller();
     if params.principal.is_none()
         && params.groups.is_none()
         && (context.method, context.mfa) == (None, None)
     {
-        return Ok(Arc::clone(own));
+        return Ok(Arc::clone(requester));
     }
     let principal =
         params.principal.as_deref().map(|text| validate::principal(authz, "principal", text));
-    let principal = principal.transpose()?.unwrap_or_else(|| own.principal.clone());
+    let principal = principal.transpose()?.unwrap_or_else(|| requester.principal.clone());
     let groups = match &params.groups {
         Some(input) if input.len() > GROUPS_MAX => {
             return Err(Error::invalid_field(
@@ -188,9 +188,9 @@ fn resolve_caller(
         }
         None => last_groups(authz, &principal)?,
     };
-    let found =
+    let caller =
         authz.simulate_caller(&principal, &groups, context.method, context.mfa.unwrap_or(false))?;
-    found.map(Arc::new).ok_or_else(|| {
+    caller.map(Arc::new).ok_or_else(|| {
         Error::invalid_field(
             "principal",
             "`principal` cannot authenticate: it or its issuer does not exist, has expired or is \
@@ -203,12 +203,14 @@ pub(crate) fn last_groups(
     authz: &AuthorizationContext<'_>,
     principal: &Principal,
 ) -> Result<Vec<String>, Error> {
-    Ok(view::group_observation(authz, principal)?.map(|seen| seen.groups).unwrap_or_default())
+    Ok(view::group_observation(authz, principal)?
+        .map(|observation| observation.groups)
+        .unwrap_or_default())
 }
 
-fn group(of: &Principal, text: &str) -> Result<String, Error> {
+fn group(principal: &Principal, text: &str) -> Result<String, Error> {
     match RoleHolder::parse(text).or_else(|| RoleHolder::parse(&format!("group:{text}"))) {
-        Some(RoleHolder::Group(issuer, name)) if Some(&issuer) == of.issuer() => Ok(name),
+        Some(RoleHolder::Group(issuer, name)) if Some(&issuer) == principal.issuer() => Ok(name),
         Some(_) | None => Err(Error::invalid_field(
             "groups",
             "each entry of `groups` must be group:<issuer>/<name>, with the principal's own \
@@ -222,18 +224,19 @@ fn explain(
     call: &HypotheticalRequest<'_>,
     caller: &Arc<Caller>,
 ) -> Result<messages::Explanation, Error> {
-    let decide = |caller| policy::decide(&call.site.policy_query(caller, call.right, call.context));
+    let decide =
+        |caller| policy::decide(&call.resource.policy_query(caller, call.right, call.context));
     let verdict = decide(caller);
     let forbids: Vec<_> = verdict.forbids().map(|it| call.reason(it)).collect();
     let mut by = forbids.clone();
     if verdict.is_allowed {
-        let mut bound = bindings::caller_bindings(authz, caller)?;
-        bound.retain(|it| {
+        let mut role_bindings = bindings::caller_bindings(authz, caller)?;
+        role_bindings.retain(|it| {
             it.role.has(call.right)
-                && it.scope.contains(&call.site.scope)
+                && it.scope.contains(&call.resource.scope)
                 && call.accepts_grants_from(&it.scope)
         });
-        by.extend(bound.iter().map(|it| Reason {
+        by.extend(role_bindings.iter().map(|it| Reason {
             id: it.id.to_string(),
             scope: it.scope.to_string(),
             effect: "permit".into(),
@@ -254,7 +257,7 @@ fn explain(
     // Do not report attributes as missing that have a known value: the time defaults to now, and a
     // token has a fixed method and no MFA.
     let is_certain = caller.principal.issuer().is_none() || Arc::ptr_eq(caller, authz.caller());
-    let known = call.known | AttributeSet::NOW | AttributeSet::METHOD;
+    let known = call.supplied_attributes | AttributeSet::NOW | AttributeSet::METHOD;
     let known = if is_certain { known | AttributeSet::MFA } else { known };
     Ok(messages::Explanation {
         decision: render::decision(verdict.is_allowed && note.is_none()),

@@ -29,23 +29,23 @@ const EXAMPLES_MAX: usize = 100;
 const STATEMENTS_PER_READ: u32 = 1_000;
 
 impl AccessService {
-    /// Evaluates draft policies against recorded requests. `recorded` must fetch the newest audit
+    /// Evaluates draft policies against recorded requests. `fetch_records` must fetch the newest audit
     /// records in the permit's scope that satisfy [`AccessService::is_replayable`], given a start time and a
     /// limit.
     pub async fn test_policies<F: Future<Output = Result<Vec<AuditEntry>, Error>>>(
         &self,
         request: &mut RequestContext,
         params: &messages::TestPolicy,
-        recorded: impl FnOnce(Permit<ReadAccess>, (Time, usize)) -> F,
+        fetch_records: impl FnOnce(Permit<ReadAccess>, (Time, usize)) -> F,
     ) -> Result<ReadResponse<PolicyTest>, Error> {
         self.flush_observed_groups(request).await;
         let read = |authz: &AuthorizationContext<'_>| {
             let scope = &authz.resource().scope;
-            let present = authz.resource().policies().filter(|it| it.scope() == scope).cloned();
+            let current = authz.resource().policies().filter(|it| it.scope() == scope).cloned();
             require_access_control(authz)
-                .and(Ok((present.collect::<Vec<_>>(), view::group_bindings(authz, scope)?)))
+                .and(Ok((current.collect::<Vec<_>>(), view::group_bindings(authz, scope)?)))
         };
-        let (permit, ReadResponse { value: (present, groups), index }) =
+        let (permit, ReadResponse { value: (current, groups), index }) =
             self.requests.decide::<ReadAccess, _>(request, read).await?;
         let last = params.last.unwrap_or(TESTED_CALLS_DEFAULT);
         if !(1..=TESTED_CALLS_MAX).contains(&last) {
@@ -60,11 +60,11 @@ impl AccessService {
         });
         let draft = Arc::new(Rules::new(
             Revision(0),
-            apply_drafts(request, present, params).await?,
+            apply_drafts(request, current, params).await?,
             groups.collect(),
         ));
         let calls =
-            recorded(permit, (Time(params.since.map_or(0, |it| it.0)), last as usize)).await?;
+            fetch_records(permit, (Time(params.since.map_or(0, |it| it.0)), last as usize)).await?;
         let (mut test, mut calls) = (PolicyTest::default(), calls.iter());
         while calls.len() > 0 {
             check_deadline(request)?;
@@ -142,10 +142,10 @@ fn replay(
     call: &AuditEntry,
     test: &mut PolicyTest,
 ) -> Result<u32, Error> {
-    let found = verdicts(authz, draft, call)?;
+    let comparison = verdicts(authz, draft, call)?;
     let evaluated =
-        found.as_ref().map_or(0, |(before, after, _)| before.evaluated + after.evaluated);
-    let Some((before, after, true)) = found else {
+        comparison.as_ref().map_or(0, |(before, after, _)| before.evaluated + after.evaluated);
+    let Some((before, after, true)) = comparison else {
         test.undecidable += 1;
         return Ok(evaluated);
     };
@@ -189,7 +189,7 @@ fn verdicts(
         return Ok(None);
     };
     let (key, namespace) = (call.keys.first(), Namespace::new(&call.namespace).ok());
-    let place =
+    let target =
         match (key.map(|key| KeyName::new(key.name.clone().unwrap_or_default())), &namespace) {
             (Some(Ok(name)), Some(_)) => RequestTarget::Key(name),
             (None, Some(_)) if right.levels() != [model_types::ScopeLevel::Key] => {
@@ -198,7 +198,7 @@ fn verdicts(
             (_, None) => RequestTarget::Cluster,
             (Some(Err(_)) | None, Some(_)) => return Ok(None),
         };
-    let mut site = authz.load_resource(&place.scope(right, &namespace.unwrap_or_default()))?;
+    let mut resource = authz.load_resource(&target.scope(right, &namespace.unwrap_or_default()))?;
     let version = key.map_or(0, |key| key.version);
     let context = Context {
         source: call.source.parse().ok(),
@@ -214,11 +214,11 @@ fn verdicts(
     if version > 0 {
         known = known | AttributeSet::VERSION;
     }
-    let before = policy::decide(&site.policy_query(&caller, right, context));
-    if authz.resource().scope.contains(&site.scope) {
-        site.rules[authz.resource().scope.level() as usize] = Some(Arc::clone(draft));
+    let before = policy::decide(&resource.policy_query(&caller, right, context));
+    if authz.resource().scope.contains(&resource.scope) {
+        resource.rules[authz.resource().scope.level() as usize] = Some(Arc::clone(draft));
     }
-    let after = policy::decide(&site.policy_query(&caller, right, context));
+    let after = policy::decide(&resource.policy_query(&caller, right, context));
     let is_known = known.contains(before.mentions | after.mentions);
     Ok(Some((before, after, is_known)))
 }

@@ -32,7 +32,7 @@ enum Grantee {
 }
 
 struct SubjectSearch<'a> {
-    sight: &'a AuthorizationContext<'a>,
+    authz: &'a AuthorizationContext<'a>,
     call: &'a HypotheticalRequest<'a>,
     /// The authentication method and MFA status to assume for all principals.
     authentication: (Option<AuthMethod>, bool),
@@ -63,22 +63,22 @@ impl AccessService {
         let context = params.context.clone().unwrap_or_default();
         let read = |authz: &AuthorizationContext<'_>| {
             let call = &HypotheticalRequest::new(authz, &params.action, &context)?;
-            let seen = if params.seen {
+            let observations = if params.seen {
                 view::group_observations(authz, None, SCAN_MAX)?
             } else {
                 Vec::new()
             };
             let authentication = (context.method, context.mfa.unwrap_or(false));
             let mut search = SubjectSearch {
-                sight: authz,
+                authz,
                 call,
                 authentication,
-                members: members(&seen),
+                members: members(&observations),
                 forbids: Vec::new(),
                 steps: Cell::new(0),
                 subjects: Vec::new(),
             };
-            let is_complete = call.is_frozen() || (search.run()? && seen.len() < SCAN_MAX);
+            let is_complete = call.is_frozen() || (search.run()? && observations.len() < SCAN_MAX);
             let is_cut = !is_complete || search.is_exhausted();
             search.subjects.truncate(LISTED_MAX);
             search.subjects.sort_by(|one, other| one.subject.cmp(&other.subject));
@@ -97,8 +97,9 @@ impl<'a> SubjectSearch<'a> {
         // have fixed values for both.
         let is_common =
             |it: &Statement| !it.mentions().intersects(AttributeSet::METHOD | AttributeSet::MFA);
-        let for_all = |it| is_common(it).then(|| self.evaluate_conditions(it, None)).flatten();
-        let forbids = forbids.map(|(policy, forbid)| (policy, forbid, for_all(forbid)));
+        let common_result =
+            |it| is_common(it).then(|| self.evaluate_conditions(it, None)).flatten();
+        let forbids = forbids.map(|(policy, forbid)| (policy, forbid, common_result(forbid)));
         self.forbids = forbids.filter(|(.., holds)| *holds != Some(false)).collect();
         for (policy, permit) in
             self.statements(Effect::Permit).filter(|(it, _)| call.accepts_grants_from(it.scope()))
@@ -119,13 +120,13 @@ impl<'a> SubjectSearch<'a> {
             })?;
         }
         let mut is_complete = true;
-        let scopes = call.site.scope.namespace().cloned().map(Scope::Namespace);
+        let scopes = call.resource.scope.namespace().cloned().map(Scope::Namespace);
         for scope in [Scope::Cluster]
             .into_iter()
             .chain(scopes)
             .filter(|scope| call.accepts_grants_from(scope))
         {
-            let bindings = view::bindings(self.sight, &scope, None, SCAN_MAX)?;
+            let bindings = view::bindings(self.authz, &scope, None, SCAN_MAX)?;
             is_complete &= bindings.len() < SCAN_MAX;
             for binding in bindings.iter().filter(|it| it.role.has(call.right)) {
                 self.add(&Grantee::Holder(binding.holder.clone()), GrantSource::Binding(binding))?;
@@ -135,11 +136,11 @@ impl<'a> SubjectSearch<'a> {
     }
 
     fn add(&mut self, grantee: &Grantee, source: GrantSource<'_>) -> Result<(), Error> {
-        let own = match source {
+        let via = match source {
             GrantSource::Binding(_) => "binding",
             GrantSource::Permit(..) => "policy",
         };
-        self.list(grantee, source, own)?;
+        self.list(grantee, source, via)?;
         if let Grantee::Holder(group @ RoleHolder::Group(..)) = grantee
             && !self.is_exhausted()
         {
@@ -167,20 +168,20 @@ impl<'a> SubjectSearch<'a> {
         }
         self.spend(EVALUATION_STEPS + self.forbids.len());
         let caller = if let Grantee::Holder(RoleHolder::Principal(principal)) = grantee {
-            let groups = last_groups(self.sight, principal)?;
+            let groups = last_groups(self.authz, principal)?;
             let (method, mfa) = self.authentication;
-            let Some(caller) = self.sight.simulate_caller(principal, &groups, method, mfa)? else {
+            let Some(caller) = self.authz.simulate_caller(principal, &groups, method, mfa)? else {
                 return Ok(());
             };
             Some(caller)
         } else {
             None
         };
-        let (mut is_certain, mut admin_of) =
+        let (mut is_certain, mut admin_level) =
             (caller.as_ref().is_none_or(|it| it.parent.is_none()), None);
         let (by, scope, role, text) = match source {
             GrantSource::Binding(it) => {
-                admin_of = (it.role == TokenRole::Admin && self.call.right.is_access_control())
+                admin_level = (it.role == TokenRole::Admin && self.call.right.is_access_control())
                     .then(|| it.scope.level());
                 (it.id.to_string(), &it.scope, Some(it.role.to_string()), None)
             }
@@ -192,13 +193,13 @@ impl<'a> SubjectSearch<'a> {
                 (policy.id().to_string(), policy.scope(), None, self.call.visible_text(policy))
             }
         };
-        for (policy, forbid, for_all) in &self.forbids {
-            let binds = admin_of.is_none_or(|level| level >= policy.scope().level());
-            let Some(is_complete) = covers(forbid, grantee, caller.as_ref()).filter(|_| binds)
+        for (policy, forbid, common_result) in &self.forbids {
+            let applies = admin_level.is_none_or(|level| level >= policy.scope().level());
+            let Some(is_complete) = covers(forbid, grantee, caller.as_ref()).filter(|_| applies)
             else {
                 continue;
             };
-            match for_all.or_else(|| self.evaluate_conditions(forbid, caller.as_ref())) {
+            match common_result.or_else(|| self.evaluate_conditions(forbid, caller.as_ref())) {
                 Some(false) => {}
                 Some(true) if is_complete => return Ok(()),
                 Some(true) | None => is_certain = false,
@@ -221,20 +222,22 @@ impl<'a> SubjectSearch<'a> {
         &self,
         effect: Effect,
     ) -> impl Iterator<Item = (&'a Policy, &'a Statement)> + use<'a> {
-        let HypotheticalRequest { site, right, .. } = self.call;
-        let all =
-            site.policies().flat_map(|policy| policy.statements().iter().map(|it| (&**policy, it)));
+        let HypotheticalRequest { resource, right, .. } = self.call;
+        let all = resource
+            .policies()
+            .flat_map(|policy| policy.statements().iter().map(|it| (&**policy, it)));
         all.filter(move |(_, it)| {
             it.effect() == effect
                 && it.matches_action(*right)
-                && it.matches_resource(&site.policy_resource())
+                && it.matches_resource(&resource.policy_resource())
         })
     }
 
     /// Evaluates a statement's conditions. Returns `None` if they read unknown attributes or the
     /// work budget is exhausted.
     fn evaluate_conditions(&self, statement: &Statement, caller: Option<&Caller>) -> Option<bool> {
-        let HypotheticalRequest { site, right, context, known, .. } = self.call;
+        let HypotheticalRequest { resource, right, context, supplied_attributes: known, .. } =
+            self.call;
         let known = if caller.is_some() { *known | AttributeSet::PRINCIPAL } else { *known };
         let (method, mfa) =
             (self.authentication.0.unwrap_or(AuthMethod::Jwt), self.authentication.1);
@@ -246,18 +249,18 @@ impl<'a> SubjectSearch<'a> {
             method,
             mfa,
         );
-        let mut question = site.policy_query(self.sight.caller(), *right, *context);
-        question.caller = caller.map_or(&placeholder, |caller| &caller.subject);
+        let mut query = resource.policy_query(self.authz.caller(), *right, *context);
+        query.caller = caller.map_or(&placeholder, |caller| &caller.subject);
         (known.contains(statement.mentions()) && !self.is_exhausted()).then(|| {
             self.spend(if statement.is_conditional() { EVALUATION_STEPS } else { 0 });
-            statement.conditions_hold(&question).unwrap_or(statement.effect() == Effect::Forbid)
+            statement.conditions_hold(&query).unwrap_or(statement.effect() == Effect::Forbid)
         })
     }
 }
 
-fn members(seen: &[GroupObservation]) -> HashMap<String, Vec<&Principal>> {
+fn members(observations: &[GroupObservation]) -> HashMap<String, Vec<&Principal>> {
     let mut members = HashMap::<_, Vec<_>>::new();
-    for GroupObservation { principal, groups, .. } in seen {
+    for GroupObservation { principal, groups, .. } in observations {
         for group in render::groups(principal, groups) {
             members.entry(group).or_default().push(principal);
         }
@@ -279,7 +282,9 @@ fn covers(forbid: &Statement, grantee: &Grantee, caller: Option<&Caller>) -> Opt
             Grantee::Holder(_),
         ) => None,
         (PrincipalMatcher::Any, _) => Some(true),
-        (PrincipalMatcher::All(kind), Grantee::All(Some(of))) => (kind == of).then_some(true),
+        (PrincipalMatcher::All(kind), Grantee::All(Some(grantee_kind))) => {
+            (kind == grantee_kind).then_some(true)
+        }
         (PrincipalMatcher::Group(None, id), Grantee::Holder(group)) => {
             Some(group.to_string() == format!("group:{id}"))
         }

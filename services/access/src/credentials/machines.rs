@@ -44,7 +44,7 @@ impl AccessService {
                 persons: EscalationCheck::new(authz)?.inherited_persons(),
             })
         };
-        Ok(self.change(request, decide).await?.map(|machine| show(&machine, &[])))
+        Ok(self.change(request, decide).await?.map(|machine| render_machine(&machine, &[])))
     }
 
     pub async fn list_machines(
@@ -53,14 +53,14 @@ impl AccessService {
         page: &Page,
     ) -> Result<ListPage<messages::Machine>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
-            let found = view::machines(
+            let machines = view::machines(
                 authz,
                 &authz.request().namespace,
                 page.after.as_deref(),
                 page.size + 1,
             )?;
             Ok(paginate(
-                found.iter().map(|it| show(it, &[])).collect(),
+                machines.iter().map(|it| render_machine(it, &[])).collect(),
                 page,
                 |it: &messages::Machine| it.name.clone(),
             ))
@@ -75,7 +75,7 @@ impl AccessService {
     ) -> Result<ReadResponse<messages::Machine>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
             let machine = find_machine(authz, name)?;
-            Ok(show(&machine, &view::secrets(authz, machine.id)?))
+            Ok(render_machine(&machine, &view::secrets(authz, machine.id)?))
         };
         self.read(request, read).await
     }
@@ -149,7 +149,7 @@ fn find_machine(authz: &AuthorizationContext<'_>, name: &Name) -> Result<Machine
         .ok_or_else(|| Error::not_found(EntityKind::Machine, format!("the machine {name}")))
 }
 
-fn show(machine: &Machine, secrets: &[MachineSecret]) -> messages::Machine {
+fn render_machine(machine: &Machine, secrets: &[MachineSecret]) -> messages::Machine {
     let secret = |it: &MachineSecret| messages::MachineSecret {
         id: it.id.to_string(),
         uses_left: it.uses_left,

@@ -22,9 +22,9 @@ pub struct RecoveryParameters {
 impl AccessService {
     /// Returns the parameters of the next access recovery, from this node's local state.
     pub fn next_recovery(&self) -> Result<RecoveryParameters, Error> {
-        let found =
+        let stored =
             self.local.read(|view| Ok::<_, Error>(view::cluster(view)?.zip(view::access(view)?)));
-        let (cluster, access) = found?.ok_or_else(Reject::access_control_unavailable)?;
+        let (cluster, access) = stored?.ok_or_else(Reject::access_control_unavailable)?;
         Ok(RecoveryParameters {
             cluster: cluster.id,
             pinned: (self.operators)(),
@@ -42,12 +42,12 @@ impl AccessService {
     ) -> Result<(TokenId, Zeroizing<String>), Error> {
         self.local.barrier().await?;
         let ttl = validate::span("ttl", None, ttl, TTL_MAX)?;
-        let RecoveryParameters { cluster, pinned, number } = self.next_recovery()?;
+        let RecoveryParameters { cluster, pinned: trust_root, number } = self.next_recovery()?;
         let now = self.local.now().max(self.local.read(|view| view::now(view))?);
         OperatorConsent::check(
             Some(consent),
             &[SafeguardOverride::RecoverAccess { number }],
-            &pinned,
+            &trust_root,
             cluster,
             now,
         )?;

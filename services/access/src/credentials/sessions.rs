@@ -111,22 +111,24 @@ fn new_session(
         secret: None,
     };
     let mut details = TokenDetails::default();
-    let matches_name = |name: &str| login_request.of.as_deref().is_none_or(|of| of == name);
-    let (longest, until) = match (verified, principal, credential) {
+    let matches_name =
+        |name: &str| login_request.of.as_deref().is_none_or(|expected| expected == name);
+    let (ttl_max, until) = match (verified, principal, credential) {
         (Some(verified), ..)
-            if matches_name(&verified.vouched.issuer)
+            if matches_name(&verified.origin.issuer)
                 && verified.identity.session_until > authz.now() =>
         {
             session.groups.clone_from(&verified.identity.groups);
-            session.vouched = Some(verified.vouched.clone());
+            session.vouched = Some(verified.origin.clone());
             details.is_of_cluster = true;
             (SESSION_TTL_MAX, Some(verified.identity.session_until))
         }
         (_, Principal::Machine(machine), Credential::Secret { digest }) => {
-            let found = view::machine(authz, *machine)?.zip(view::secret_by_digest(authz, digest)?);
-            let found =
-                found.filter(|(it, _)| matches_name(&it.name) || matches_name(&it.id.to_string()));
-            let (machine, secret) = found.ok_or(Error::Unauthenticated)?;
+            let stored =
+                view::machine(authz, *machine)?.zip(view::secret_by_digest(authz, digest)?);
+            let stored =
+                stored.filter(|(it, _)| matches_name(&it.name) || matches_name(&it.id.to_string()));
+            let (machine, secret) = stored.ok_or(Error::Unauthenticated)?;
             if authz.load_resource(&Scope::Namespace(machine.namespace.clone()))?.is_frozen() {
                 return Err(Error::Frozen);
             }
@@ -141,7 +143,7 @@ fn new_session(
         return Err(Error::invalid_field("ttl", "`ttl` must be greater than zero"));
     }
     (details.ttl, details.session) =
-        (Some(login_request.ttl.unwrap_or(longest).min(longest)), Some(session));
+        (Some(login_request.ttl.unwrap_or(ttl_max).min(ttl_max)), Some(session));
     Ok(IssueToken {
         id,
         name: principal.to_string(),

@@ -78,13 +78,13 @@ impl AccessService {
                 tokens.sort_by_cached_key(Token::sort_key);
             }
             let (tokens, next) = paginate(tokens, page, Token::sort_key);
-            let (sees_all, mut listed) =
+            let (can_list_all, mut listed) =
                 (authz.is_allowed(Right::ListTokens, &Scope::Cluster)?, Vec::new());
             for token in &tokens {
-                if sees_all
+                if can_list_all
                     || view::token_details(authz, token.id)?.is_none_or(|it| !it.is_of_cluster)
                 {
-                    listed.push(show(authz, token, sees_all)?);
+                    listed.push(render_token(authz, token, can_list_all)?);
                 }
             }
             Ok((listed, next))
@@ -126,16 +126,16 @@ impl AccessService {
             let details = view::token_details(authz, id)?.ok_or_else(|| token_not_found(id))?;
             let original_ttl =
                 details.ttl.filter(|_| details.session.is_none() && !details.is_recovery);
-            let never = || {
+            let not_renewable = || {
                 Error::WrongState(
                     "sessions, recovery tokens and tokens that never expire cannot be renewed"
                         .into(),
                 )
             };
-            let original_ttl = original_ttl.ok_or_else(never)?;
+            let original_ttl = original_ttl.ok_or_else(not_renewable)?;
             Ok(RenewToken { id, ttl: ttl.map_or(original_ttl, |it| Span(it.0)).min(original_ttl) })
         };
-        let done =
+        let result =
             if self.requests.read_authenticated_locally(request, |authz| is_ancestor(authz, id))
                 == Ok(true)
             {
@@ -156,9 +156,13 @@ impl AccessService {
                 };
                 self.change(request, decide).await?
             };
-        done.try_map(|()| {
+        result.try_map(|()| {
             self.local.read(|view| {
-                show(view, &view::token(view, id)?.ok_or_else(|| token_not_found(id))?, false)
+                render_token(
+                    view,
+                    &view::token(view, id)?.ok_or_else(|| token_not_found(id))?,
+                    false,
+                )
             })
         })
     }
@@ -170,24 +174,24 @@ impl AccessService {
         request: &mut RequestContext,
         node: NodeId,
     ) -> Result<ReadResponse<Vec<messages::Token>>, Error> {
-        let seen = self.requests.read::<ReadAccess, _>(request, |view| {
+        let tokens = self.requests.read::<ReadAccess, _>(request, |view| {
             let member = view::member(view, node)?
                 .ok_or_else(|| Error::not_found(EntityKind::Node, format!("node {node}")))?;
-            let (mut seen, mut page) = (Vec::new(), view::tokens_after(view, None)?);
+            let (mut tokens, mut page) = (Vec::new(), view::tokens_after(view, None)?);
             while let Some(last) = page.last().map(|token| token.id) {
                 for token in &page {
                     // Allow one second of slack, because a token's last use is only recorded to the
                     // second.
                     let used = view::token_use(view, token.id)?;
                     if used.is_some_and(|at| at.plus(Span(1_000)) >= member.joined_at) {
-                        seen.push(show(view, token, true)?);
+                        tokens.push(render_token(view, token, true)?);
                     }
                 }
                 page = view::tokens_after(view, Some(last))?;
             }
-            Ok(seen)
+            Ok(tokens)
         });
-        seen.await
+        tokens.await
     }
 }
 
@@ -269,14 +273,14 @@ fn check_child_namespace(
     authz: &AuthorizationContext<'_>,
     child: &TokenDetails,
 ) -> Result<(), Error> {
-    let home = authz.load_resource(&Scope::Namespace(child.namespace.clone()))?;
-    if !home.namespace_exists() {
+    let token_namespace = authz.load_resource(&Scope::Namespace(child.namespace.clone()))?;
+    if !token_namespace.namespace_exists() {
         return Err(Error::not_found(
             EntityKind::Namespace,
             format!("the namespace {}", child.namespace),
         ));
     }
-    if home.is_frozen() && !child.is_of_cluster { Err(Error::Frozen) } else { Ok(()) }
+    if token_namespace.is_frozen() && !child.is_of_cluster { Err(Error::Frozen) } else { Ok(()) }
 }
 
 fn to_legacy_change(token: IssueToken, is_confined: bool) -> Result<CreateToken, Error> {
@@ -319,13 +323,19 @@ fn token_not_found(id: TokenId) -> Error {
     Error::not_found(EntityKind::Token, format!("the token {id}"))
 }
 
-/// Converts a token to its response type. Unless `sees_all` is set, bindings in other namespaces
+/// Converts a token to its response type. Unless `can_list_all` is set, bindings in other namespaces
 /// are hidden.
-fn show(records: &impl Records, token: &Token, sees_all: bool) -> Result<messages::Token, Error> {
+fn render_token(
+    records: &impl Records,
+    token: &Token,
+    can_list_all: bool,
+) -> Result<messages::Token, Error> {
     let (details, own) = (view::token_details(records, token.id)?, Principal::Token(token.id));
     let mut bindings = view::bindings_of(records, &RoleHolder::Principal(own.clone()))?;
-    let home = details.as_ref().map(|it| &it.namespace);
-    bindings.retain(|it| sees_all || it.scope == Scope::Cluster || it.scope.namespace() == home);
+    let token_namespace = details.as_ref().map(|it| &it.namespace);
+    bindings.retain(|it| {
+        can_list_all || it.scope == Scope::Cluster || it.scope.namespace() == token_namespace
+    });
     let roles: BTreeSet<_> = match details {
         Some(_) => bindings.iter().map(|it| it.role).filter(|it| *it != TokenRole::Admin).collect(),
         None => token.roles.clone(),

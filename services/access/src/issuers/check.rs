@@ -24,16 +24,16 @@ impl AccessService {
     /// Runs the checks of a login, but creates no session.
     pub async fn check_credential(
         &self,
-        invocation: &mut RequestContext,
+        request: &mut RequestContext,
         name: &Name,
         params: &CheckCredential,
     ) -> Result<ReadResponse<CredentialCheck>, Error> {
         // The caller is authorized before anything is sent to the issuer.
-        self.read(invocation, |_| Ok(())).await?;
+        self.read(request, |_| Ok(())).await?;
         let (_, body) = self.stored_issuer(name)?;
         let jwt = params.jwt.as_ref().map(|it| it.expose().trim());
         let credential = match (jwt, &params.certificate_pem) {
-            (Some(text), None) => self.check_jwt(invocation, name, text).await?,
+            (Some(text), None) => self.check_jwt(request, name, text).await?,
             (None, Some(pem)) => {
                 check_chain(decode_certificates("certificate_pem", pem)?, &body, self.local.now())
             }
@@ -50,7 +50,7 @@ impl AccessService {
             };
             Ok(CredentialCheck { reason: Some(reason), ..CredentialCheck::default() })
         };
-        self.read(invocation, read).await
+        self.read(request, read).await
     }
 
     async fn check_jwt(
@@ -158,7 +158,7 @@ fn absent_groups(jwt: Option<&str>, body: &IssuerBody) -> Option<String> {
 }
 
 fn accepted(caller: &Caller, name: &Name, warning: Option<String>) -> CredentialCheck {
-    let other = caller.verified.as_ref().map(|it| &it.vouched.issuer).filter(|it| *it != name);
+    let other = caller.verified.as_ref().map(|it| &it.origin.issuer).filter(|it| *it != name);
     let shadowed = other.map(|it| {
         format!("the issuer {it} also accepts it, and is used because its name sorts first")
     });

@@ -52,7 +52,7 @@ pub(super) fn from_request(
     for text in patterns.keys().chain(patterns.values()) {
         check_line("groups.patterns", text, SUBJECT_NAME_MAX)?;
     }
-    let vouches = match params.kind {
+    let rules = match params.kind {
         IssuerKind::Certificate => CredentialRules::Certificates(certificate_rules(params)?),
         IssuerKind::Jwt | IssuerKind::Kubernetes => {
             let issuer = Box::new(jwt_issuer(params)?);
@@ -65,13 +65,13 @@ pub(super) fn from_request(
             }
         }
     };
-    let are_people = params.kind == IssuerKind::Jwt || subject.from == Some(SubjectSource::Email);
-    let default = if are_people { SubjectType::User } else { SubjectType::Service };
+    let are_users = params.kind == IssuerKind::Jwt || subject.from == Some(SubjectSource::Email);
+    let default = if are_users { SubjectType::User } else { SubjectType::Service };
     Ok(IssuerConfig {
         kind: params.kind,
         subject_type: subject.r#type.unwrap_or(default),
         patterns,
-        vouches,
+        vouches: rules,
     })
 }
 
@@ -216,15 +216,17 @@ pub(super) fn inline_keys(
         match identity::read_key(jwk, &issuer.rules.algorithms) {
             Ok(key) => drop(keys.insert(key)),
             Err(
-                why @ (IssuerConfigError::NotForSigning
+                error @ (IssuerConfigError::NotForSigning
                 | IssuerConfigError::KeyType
                 | IssuerConfigError::Algorithm
                 | IssuerConfigError::NotAllowed
                 | IssuerConfigError::RsaBits(_)),
             ) => {
-                skipped.push(format!("`keys[{at}]`: {why}"));
+                skipped.push(format!("`keys[{at}]`: {error}"));
             }
-            Err(why) => return Err(Error::invalid_field("keys", format!("`keys[{at}]`: {why}"))),
+            Err(error) => {
+                return Err(Error::invalid_field("keys", format!("`keys[{at}]`: {error}")));
+            }
         }
     }
     if keys.is_empty()
@@ -255,8 +257,8 @@ fn certificate_rules(params: &PutIssuer) -> Result<CertificateRules, Error> {
         ));
     }
     for (at, root) in (1..).zip(&roots) {
-        identity::check_root(root).map_err(|why| {
-            Error::invalid_field("roots_pem", format!("`roots_pem`, certificate {at}: {why}"))
+        identity::check_root(root).map_err(|error| {
+            Error::invalid_field("roots_pem", format!("`roots_pem`, certificate {at}: {error}"))
         })?;
     }
     let subject_from = params.subject.as_ref().and_then(|it| it.from).unwrap_or(SubjectSource::Uri);
@@ -282,7 +284,7 @@ fn certificate_rules(params: &PutIssuer) -> Result<CertificateRules, Error> {
 fn certificates_pem(field: &str, text: &str) -> Result<String, Error> {
     let pem = files::pem::certificates(text.as_bytes());
     pem.map(|it| it.as_str().to_owned())
-        .map_err(|why| Error::invalid_field(field, format!("`{field}`: {why}")))
+        .map_err(|error| Error::invalid_field(field, format!("`{field}`: {error}")))
 }
 
 fn check_list(field: &str, input: &[String]) -> Result<BTreeSet<String>, Error> {
@@ -292,7 +294,7 @@ fn check_list(field: &str, input: &[String]) -> Result<BTreeSet<String>, Error> 
             format!("`{field}` must have at most {LIST_ENTRIES_MAX} entries"),
         ));
     }
-    input.iter().map(|word| check_line(field, word, SUBJECT_NAME_MAX)).collect()
+    input.iter().map(|entry| check_line(field, entry, SUBJECT_NAME_MAX)).collect()
 }
 
 fn check_line(field: &str, text: &str, max: usize) -> Result<String, Error> {

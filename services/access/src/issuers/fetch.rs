@@ -163,8 +163,8 @@ impl AccessService {
         kind: IssuerKind,
         jwt_issuer: &JwtIssuer,
     ) -> Result<Vec<JwtKey>, FetchError> {
-        let jwks = if let Some(own) = self.own_kubernetes(kind, jwt_issuer).await? {
-            let (url, token) = own.url_and_token("/openid/v1/jwks")?;
+        let jwks = if let Some(local_api) = self.local_kubernetes(kind, jwt_issuer).await? {
+            let (url, token) = local_api.url_and_token("/openid/v1/jwks")?;
             url.get_json(Some(token.trim())).await?
         } else if let Some(url) = jwt_issuer.fetching.as_ref().and_then(|it| it.jwks_url.as_ref()) {
             self.url(jwt_issuer, url, "")?.get_json(None).await?
@@ -193,25 +193,27 @@ impl AccessService {
         let (field, url) = jwks_url.map_or(("url", &jwt_issuer.rules.url), |url| ("jwks_url", url));
         self.url(jwt_issuer, url, "")
             .map(drop)
-            .map_err(|why| Error::invalid_field(field, format!("`{field}`: {why}")))
+            .map_err(|error| Error::invalid_field(field, format!("`{field}`: {error}")))
     }
 
     /// Returns the API server of the Kubernetes cluster that this node runs in, if that server
     /// issues this issuer's tokens.
-    pub(crate) async fn own_kubernetes(
+    pub(crate) async fn local_kubernetes(
         &self,
         kind: IssuerKind,
         jwt_issuer: &JwtIssuer,
     ) -> Result<Option<&KubernetesApi>, FetchError> {
-        let Some(own) = self.candidate_kubernetes(kind, jwt_issuer) else { return Ok(None) };
-        let (url, token) = own.url_and_token(DISCOVERY_PATH)?;
+        let Some(local_api) = self.candidate_kubernetes(kind, jwt_issuer) else { return Ok(None) };
+        let (url, token) = local_api.url_and_token(DISCOVERY_PATH)?;
         match url.get_json(Some(&token)).await {
             Ok(document) => Ok((identity::jwks_uri(&document, &jwt_issuer.rules.url)
                 != Err(identity::IssuerConfigError::IssuerMismatch))
-            .then_some(own)),
+            .then_some(local_api)),
             // The API server may have OIDC discovery disabled. A token review is still safe,
             // because the server only accepts its own tokens.
-            Err(SendError::Refused { status: 403 | 404, .. }) if jwt_issuer.review => Ok(Some(own)),
+            Err(SendError::Refused { status: 403 | 404, .. }) if jwt_issuer.review => {
+                Ok(Some(local_api))
+            }
             Err(error) => Err(error.into()),
         }
     }
@@ -223,10 +225,10 @@ impl AccessService {
         kind: IssuerKind,
         jwt_issuer: &JwtIssuer,
     ) -> Option<&KubernetesApi> {
-        let is_elsewhere = jwt_issuer.ca_pem.is_some()
+        let is_remote = jwt_issuer.ca_pem.is_some()
             || jwt_issuer.fetching.as_ref().is_some_and(|it| it.jwks_url.is_some())
             || self.reviewer_file(jwt_issuer).is_some();
-        self.options.kubernetes.as_ref().filter(|_| kind == IssuerKind::Kubernetes && !is_elsewhere)
+        self.options.kubernetes.as_ref().filter(|_| kind == IssuerKind::Kubernetes && !is_remote)
     }
 
     pub(crate) fn reviewer_file(&self, jwt_issuer: &JwtIssuer) -> Option<&PathBuf> {

@@ -98,15 +98,15 @@ impl AccessService {
     ) -> Result<Credential, ReviewError> {
         let (jwt, jwt_issuer) =
             (Jwt::parse(token.as_bytes())?, config.jwts().ok_or(CredentialError::Issuer)?);
-        let (url, reviewer) = match self.own_kubernetes(issuer.kind, jwt_issuer).await? {
+        let (url, reviewer) = match self.local_kubernetes(issuer.kind, jwt_issuer).await? {
             // Check `iss` here, because the local API server would accept its tokens regardless of
             // which issuer the login names.
             Some(_) if jwt_issuer.rules.url != jwt.issuer() => {
                 return Err(CredentialError::Issuer.into());
             }
-            Some(own) => {
-                own.url_and_token(TOKEN_REVIEW_PATH).map(|(url, reviewer)| (url, Some(reviewer)))?
-            }
+            Some(local_api) => local_api
+                .url_and_token(TOKEN_REVIEW_PATH)
+                .map(|(url, reviewer)| (url, Some(reviewer)))?,
             None => {
                 let reviewer =
                     self.reviewer_file(jwt_issuer).map(|file| files::read_text(file)).transpose();

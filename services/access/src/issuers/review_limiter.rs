@@ -93,11 +93,11 @@ mod tests {
     async fn one_address_cannot_take_all_permits() {
         let (reviews, now) = (ReviewLimiter::default(), Instant::now());
         let address = |number: u8| Some(IpAddr::from([10, 0, 0, number]));
-        let mut held = Vec::new();
+        let mut permits = Vec::new();
         while let Some(permit) = reviews.acquire_for(address(0), now).await {
-            held.push(permit);
+            permits.push(permit);
         }
-        assert_eq!(held.len(), CONCURRENT_PER_ADDRESS_MAX);
+        assert_eq!(permits.len(), CONCURRENT_PER_ADDRESS_MAX);
         let mut others = (1..=u8::MAX).map(address);
         let other = others.find(|it| reviews.queue(*it).available_permits() > 0).unwrap();
         assert!(reviews.acquire_for(other, now).await.is_some());

@@ -126,8 +126,8 @@ impl<'a, R: Records> ReferenceChecker<'a, R> {
     }
 
     fn issuer(&self, name: &str) -> Result<&IssuerConfig, NoMatch> {
-        let found = self.issuers.iter().find(|(own, _)| own == name).map(|(_, config)| config);
-        found.ok_or_else(|| {
+        let stored = self.issuers.iter().find(|(own, _)| own == name).map(|(_, config)| config);
+        stored.ok_or_else(|| {
             NoMatch(format!("no issuer has the name {name:?}, so this matches no caller"))
         })
     }

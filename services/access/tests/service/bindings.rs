@@ -28,8 +28,8 @@ fn a_caller_has_exactly_the_roles_of_its_own_and_its_groups_bindings() {
         for subject in ["user:corp/ann", "group:corp/ops", "user:corp/bob", "group:corp/sales"] {
             let scope = *random.pick(&[Some("a"), Some("b"), None]);
             let role = *random.pick(&[User, Officer, Auditor]);
-            let (binder, place) = binder(scope);
-            bindings.push((scope, role, binder.bind(place, subject, role).unwrap()));
+            let (binder, target) = binder(scope);
+            bindings.push((scope, role, binder.bind(target, subject, role).unwrap()));
         }
         // Only the first two bindings apply to the user Ann. Delete the bindings in order, and
         // check after each deletion that her permissions change immediately.
@@ -46,8 +46,8 @@ fn a_caller_has_exactly_the_roles_of_its_own_and_its_groups_bindings() {
                 ann.rotate("k").assert_code(expected(Officer, "dry_run"));
             }
             let (scope, _, binding) = &bindings[deleted];
-            let (binder, place) = binder(*scope);
-            binder.unbind(place, binding).unwrap();
+            let (binder, target) = binder(*scope);
+            binder.unbind(target, binding).unwrap();
         }
     });
 }
@@ -98,10 +98,12 @@ fn lists_are_filtered_by_subject_and_role_and_paged_by_id() {
     for (subject, role) in [(None, None), (ann, None), (None, Some(User)), (ann, Some(User))] {
         let (mut listed, mut page) = (Vec::new(), first_page(2));
         loop {
-            let (place, subject) = (RequestTarget::Namespace, subject.map(String::from));
-            let (found, after) =
-                root.send(&requests::ListBindings { place, subject, role, page }).unwrap().value;
-            listed.extend(found.into_iter().map(|binding| binding.id));
+            let (target, subject) = (RequestTarget::Namespace, subject.map(String::from));
+            let (bindings, after) = root
+                .send(&requests::ListBindings { place: target, subject, role, page })
+                .unwrap()
+                .value;
+            listed.extend(bindings.into_iter().map(|binding| binding.id));
             if after.is_none() {
                 break;
             }

@@ -148,7 +148,7 @@ fn a_machine_secret_needs_every_permission_of_the_machine() {
     for_each_minting(&|setup @ Setup { root, ann, .. }| {
         let other_admin = root.cluster_token(&[Admin]);
         // In cases without a role, the machine gets a policy that permits key export instead.
-        for (allowed, machine, namespace, place, role) in [
+        for (allowed, machine, namespace, target, role) in [
             (Always, "admin-of-a", "a", RequestTarget::Namespace, Some(Admin)),
             (Always, "user-of-b", "b", RequestTarget::Namespace, Some(User)),
             (IfMintingIsOpen, "user-of-a", "a", RequestTarget::Namespace, Some(User)),
@@ -161,9 +161,9 @@ fn a_machine_secret_needs_every_permission_of_the_machine() {
             let subject = root.create_machine(machine).unwrap().principal;
             let admin = other_admin.in_namespace(namespace);
             match role {
-                Some(role) => admin.bind(place, &subject, role).map(drop),
+                Some(role) => admin.bind(target, &subject, role).map(drop),
                 None => {
-                    admin.put_policy(place, machine, &permit(&subject, "export_keys")).map(drop)
+                    admin.put_policy(target, machine, &permit(&subject, "export_keys")).map(drop)
                 }
             }
             .unwrap();
@@ -198,12 +198,12 @@ fn a_new_token_cannot_be_used_to_escape_a_forbid() {
     let node = TestNode::start();
     let root = node.root().namespace_with_key("a");
     let admin = root.create_token(&[Admin, User]).unwrap();
-    for place in [RequestTarget::Cluster, RequestTarget::Namespace, on_key("k")] {
-        root.put_policy(place.clone(), "stop", &forbid(&admin.principal, "encrypt")).unwrap();
+    for target in [RequestTarget::Cluster, RequestTarget::Namespace, on_key("k")] {
+        root.put_policy(target.clone(), "stop", &forbid(&admin.principal, "encrypt")).unwrap();
         admin.create_token(&[User]).assert_error("forbidden", "a forbid in");
         admin.create_token(&[Admin]).unwrap();
         admin.create_child(&[User]).unwrap().encrypt("k").assert_code("forbidden");
-        root.delete_policy(place, "stop").unwrap();
+        root.delete_policy(target, "stop").unwrap();
         admin.create_token(&[User]).unwrap().encrypt("k").unwrap();
     }
 }

@@ -31,7 +31,7 @@ fn explain_predicts_the_decision_for_random_policies() {
     let node = TestNode::start();
     let ([ann, bob], root) = (users(&node), node.root().namespace_with_key("default"));
     for_each_seed(6, &|random| {
-        for place in [RequestTarget::Cluster, RequestTarget::Namespace, on_key("k")] {
+        for target in [RequestTarget::Cluster, RequestTarget::Namespace, on_key("k")] {
             let subject = random.pick(&[ANN, BOB, STAFF]);
             let action = random.pick(&["encrypt", "use_keys", "sign"]);
             let text = match random.below(4) {
@@ -39,7 +39,7 @@ fn explain_predicts_the_decision_for_random_policies() {
                 1 => permit_when(subject, action, "context.mfa"),
                 _ => permit(subject, action),
             };
-            root.put_policy(place, "p", &text).unwrap();
+            root.put_policy(target, "p", &text).unwrap();
         }
         for (user, groups, mfa) in [(&ann, json!([STAFF]), false), (&bob, json!([]), true)] {
             let call =
@@ -72,8 +72,8 @@ fn explain_names_its_reasons_and_hides_policies_that_the_auditor_cannot_read() {
     }
     assert_eq!(explain(&auditor, json!({"principal": BOB})).missing_context, ["mfa"]);
 
-    for place in [RequestTarget::Cluster, RequestTarget::Namespace, on_key("k")] {
-        root.put_policy(place, "stop", &forbid(ANN, "encrypt")).unwrap();
+    for target in [RequestTarget::Cluster, RequestTarget::Namespace, on_key("k")] {
+        root.put_policy(target, "stop", &forbid(ANN, "encrypt")).unwrap();
     }
     let forbids = explain(&auditor, json!({"principal": ANN})).forbids;
     let mut has_text: Vec<_> = forbids.iter().map(|it| (&*it.scope, it.text.is_some())).collect();
@@ -93,12 +93,16 @@ fn who_can_lists_subjects_and_marks_those_that_depend_on_a_condition() {
     root.put_policy(RequestTarget::Namespace, "mfa", &permit_when(BOB, "encrypt", "context.mfa"))
         .unwrap();
     let check = |context: Value, expected: &[(&str, bool)]| {
-        let asked = parse(json!({"action": "encrypt", "key": "k", "context": context}));
-        let found =
-            root.send(&requests::WhoCan { place: on_key("k"), asked }).unwrap().value.subjects;
-        let mut found: Vec<_> = found.iter().map(|it| (&*it.subject, it.conditional)).collect();
-        found.sort_unstable();
-        assert_eq!(found, expected);
+        let params = parse(json!({"action": "encrypt", "key": "k", "context": context}));
+        let subjects = root
+            .send(&requests::WhoCan { place: on_key("k"), asked: params })
+            .unwrap()
+            .value
+            .subjects;
+        let mut subjects: Vec<_> =
+            subjects.iter().map(|it| (&*it.subject, it.conditional)).collect();
+        subjects.sort_unstable();
+        assert_eq!(subjects, expected);
     };
     check(Value::Null, &[(STAFF, false), (&root.principal, false), (BOB, true)]);
     check(json!({"mfa": false}), &[(STAFF, false), (&root.principal, false)]);
@@ -126,9 +130,9 @@ fn a_policy_test_reports_the_recorded_calls_that_a_draft_would_change() {
         (permit(BOB, "encrypt"), Some((denied, "allow")), 0),
         (on_aad, None, 1),
     ] {
-        let asked = parse(json!({"put": [{"id": "draft", "text": draft}]}));
+        let params = parse(json!({"put": [{"id": "draft", "text": draft}]}));
         let report = root
-            .send(&requests::TestPolicy { place: RequestTarget::Namespace, asked })
+            .send(&requests::TestPolicy { place: RequestTarget::Namespace, asked: params })
             .unwrap()
             .value;
         let examples: Vec<_> = report.examples.iter().map(|it| (it.position, &*it.after)).collect();

@@ -40,11 +40,11 @@ impl<'n> TestIssuer<'n> {
         let mut body = merged(body, changes.clone());
         let options =
             body.as_object_mut().unwrap().remove("options").map(parse).unwrap_or_default();
-        let asked = parse(body);
+        let params = parse(body);
         Ok(self
             .node
             .root()
-            .send(&requests::PutIssuer { name: name("corp"), asked, options })?
+            .send(&requests::PutIssuer { name: name("corp"), asked: params, options })?
             .value
             .0)
     }

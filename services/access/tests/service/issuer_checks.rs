@@ -56,10 +56,10 @@ fn a_check_names_the_cause_of_a_rejection() {
         .send(&requests::RevokePrincipal { asked: parse(json!({"principal": "user:corp/ann"})) })
         .unwrap();
     assert_rejected(&node, &ann, "principal revoke");
-    let asked = parse(
+    let params = parse(
         json!({"sha256": hex::encode(crypto::sha256(bob.as_bytes())), "until": "2099-01-01T00:00:00Z"}),
     );
-    node.root().send(&requests::RefuseCredential { asked }).unwrap();
+    node.root().send(&requests::RefuseCredential { asked: params }).unwrap();
     assert_rejected(&node, &bob, "credential refuse");
 }
 

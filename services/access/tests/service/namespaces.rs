@@ -104,9 +104,9 @@ fn concurrent_requests_fill_each_quota_exactly() {
             create(quota, 7).assert_code("quota_exceeded");
         }
     }
-    let shown = root.send(&requests::ShowNamespace {}).unwrap().value;
+    let response = root.send(&requests::ShowNamespace {}).unwrap().value;
     let full = json!({"keys": 3, "tokens": 3, "machines": 3, "policies": 3, "bindings": 3});
-    assert_eq!((json!(shown.counts), json!(shown.quotas)), (full, quotas));
+    assert_eq!((json!(response.counts), json!(response.quotas)), (full, quotas));
     // Replacing a policy succeeds even though the policy quota is full.
     root.put_policy(RequestTarget::Namespace, "n6", &forbid(&subjects[0], "decrypt")).unwrap();
 
@@ -119,7 +119,7 @@ fn concurrent_requests_fill_each_quota_exactly() {
 }
 
 #[test]
-fn rate_quotas_limit_uses_and_changes_but_not_revocations() {
+fn rate_quotas_limit_operations_and_changes_but_not_revocations() {
     let node = TestNode::start();
     let [slow, free] = ["slow", "free"].map(|name| node.root().namespace_with_key(name));
     let tokens = [(); 10].map(|()| slow.create_token(&[]).unwrap());
@@ -143,7 +143,7 @@ fn rate_quotas_limit_uses_and_changes_but_not_revocations() {
 }
 
 #[test]
-fn a_frozen_namespace_allows_revocations_but_no_uses_or_other_changes() {
+fn a_frozen_namespace_allows_revocations_but_no_operations_or_other_changes() {
     let node = TestNode::start();
     let [root, other] = ["a", "b"].map(|name| node.root().namespace_with_key(name));
     let (tenant, roleless) = (root.create_token(&TENANT).unwrap(), root.create_token(&[]).unwrap());

@@ -211,11 +211,12 @@ fn a_policy_only_key_ignores_roles_and_wider_permits_but_not_wider_forbids() {
     let node = TestNode::start();
     let (root, caller) = setup(&node);
     let set_policy_only = |caller: &Caller<'_>, value| {
-        let life = LifecyclePatch { policy_only: Edit::Set(value), ..LifecyclePatch::default() };
+        let lifecycle =
+            LifecyclePatch { policy_only: Edit::Set(value), ..LifecyclePatch::default() };
         caller.send(&requests::UpdateKey {
             name: key_name("k"),
             patch: KeyPatch::default(),
-            life,
+            life: lifecycle,
             accept_exposure: None,
         })
     };
@@ -285,9 +286,9 @@ fn policy_writes_honour_revisions_idempotency_keys_and_dry_runs() {
     let node = TestNode::start();
     let (root, caller) = setup(&node);
     let [old, new] = ["sign", "verify"].map(|action| forbid(&caller.principal, action));
-    for place in [RequestTarget::Cluster, RequestTarget::Namespace, on_key("k")] {
-        let put = |caller: Caller<'_>, text| caller.put_policy(place.clone(), "p", text);
-        let once = |text| put(root.with_idempotency_key(&format!("{place:?}"), text), text);
+    for target in [RequestTarget::Cluster, RequestTarget::Namespace, on_key("k")] {
+        let put = |caller: Caller<'_>, text| caller.put_policy(target.clone(), "p", text);
+        let once = |text| put(root.with_idempotency_key(&format!("{target:?}"), text), text);
         let first = once(&old).unwrap();
         assert_eq!(once(&old).as_ref(), Ok(&first));
         once(&new).assert_code("idempotency_key_reused");
@@ -295,14 +296,14 @@ fn policy_writes_honour_revisions_idempotency_keys_and_dry_runs() {
         let second = put(root.if_match(first.revision), &new).unwrap();
         put(root.if_match(first.revision), &old).assert_code("revision_mismatch");
         root.if_match(first.revision)
-            .delete_policy(place.clone(), "p")
+            .delete_policy(target.clone(), "p")
             .assert_code("revision_mismatch");
         put(root.dry_run(), &old).assert_code("dry_run");
-        let shown = root.send(&requests::ShowPolicy { place: place.clone(), id: name("p") });
-        assert_eq!(shown.unwrap().value, second);
+        let response = root.send(&requests::ShowPolicy { place: target.clone(), id: name("p") });
+        assert_eq!(response.unwrap().value, second);
 
         // A caller who read the deleted policy must not overwrite a new one with the same id.
-        root.if_match(second.revision).delete_policy(place.clone(), "p").unwrap();
+        root.if_match(second.revision).delete_policy(target.clone(), "p").unwrap();
         put(root.clone(), &old).unwrap();
         put(root.if_match(first.revision), &new).assert_code("revision_mismatch");
     }
@@ -344,9 +345,9 @@ fn names_that_match_nothing_cause_a_warning_at_put_and_at_show() {
         let warnings = root.put_policy(RequestTarget::Namespace, "p", &text).unwrap().warnings;
         assert_eq!(warnings.len(), expected.iter().len(), "{text}: {warnings:?}");
         assert!(expected.is_none_or(|it| warnings[0].message.contains(it)), "{text}: {warnings:?}");
-        let shown =
+        let response =
             root.send(&requests::ShowPolicy { place: RequestTarget::Namespace, id: name("p") });
-        assert_eq!(shown.unwrap().value.warnings, warnings);
+        assert_eq!(response.unwrap().value.warnings, warnings);
     }
     for (namespace, count) in [("default", 0), ("shop", 1)] {
         let text = when(&format!(r#"resource in Namespace::"{namespace}""#));

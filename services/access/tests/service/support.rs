@@ -19,12 +19,12 @@ pub(crate) trait AccessRequests: Sized {
     fn show_self(&self) -> Result<messages::Caller, Error>;
     fn bind(
         &self,
-        place: RequestTarget,
+        target: RequestTarget,
         subject: &str,
         role: TokenRole,
     ) -> Result<messages::Binding, Error>;
-    fn unbind(&self, place: RequestTarget, binding: &messages::Binding) -> Result<(), Error>;
-    fn delete_policy(&self, place: RequestTarget, id: &str) -> Result<(), Error>;
+    fn unbind(&self, target: RequestTarget, binding: &messages::Binding) -> Result<(), Error>;
+    fn delete_policy(&self, target: RequestTarget, id: &str) -> Result<(), Error>;
     fn create_machine(&self, machine: &str) -> Result<messages::Machine, Error>;
     fn revoke_machine(&self, machine: &str) -> Result<(), Error>;
     /// Returns the id and the text of the secret.
@@ -58,26 +58,26 @@ impl AccessRequests for Caller<'_> {
     }
 
     fn show_self(&self) -> Result<messages::Caller, Error> {
-        self.send(&requests::ShowSelf {}).map(|seen| seen.value)
+        self.send(&requests::ShowSelf {}).map(|response| response.value)
     }
 
     fn bind(
         &self,
-        place: RequestTarget,
+        target: RequestTarget,
         subject: &str,
         role: TokenRole,
     ) -> Result<messages::Binding, Error> {
         let new = messages::CreateBinding { subject: subject.into(), role };
-        self.send(&requests::CreateBinding { place, new }).map(|created| created.value)
+        self.send(&requests::CreateBinding { place: target, new }).map(|created| created.value)
     }
 
-    fn unbind(&self, place: RequestTarget, binding: &messages::Binding) -> Result<(), Error> {
+    fn unbind(&self, target: RequestTarget, binding: &messages::Binding) -> Result<(), Error> {
         let id = BindingId::parse(&binding.id).unwrap();
-        self.send(&requests::DeleteBinding { place, id }).map(drop)
+        self.send(&requests::DeleteBinding { place: target, id }).map(drop)
     }
 
-    fn delete_policy(&self, place: RequestTarget, id: &str) -> Result<(), Error> {
-        self.send(&requests::DeletePolicy { place, id: name(id) }).map(drop)
+    fn delete_policy(&self, target: RequestTarget, id: &str) -> Result<(), Error> {
+        self.send(&requests::DeletePolicy { place: target, id: name(id) }).map(drop)
     }
 
     fn create_machine(&self, machine: &str) -> Result<messages::Machine, Error> {

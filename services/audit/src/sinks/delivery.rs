@@ -37,13 +37,13 @@ struct SinkDelivery {
     client: Option<(SinkClient, SinkSecrets)>,
 }
 
-/// Delivers audit records to the sink until the future is dropped. Calls `moved` with each new
+/// Delivers audit records to the sink until the future is dropped. Calls `on_progress` with each new
 /// position.
 pub(super) async fn deliver(
     service: AuditService,
     mut sink: Sink,
     position: u64,
-    moved: impl Fn(u64),
+    on_progress: impl Fn(u64),
 ) {
     // Version 0.2 stored a principal that contains commas as several entries.
     sink.filter.principals =
@@ -61,14 +61,14 @@ pub(super) async fn deliver(
         match delivery.deliver_batch().await {
             Ok(is_behind) => {
                 attempts.succeeded();
-                moved(delivery.position);
+                on_progress(delivery.position);
                 if !is_behind {
                     sleep(POLL_INTERVAL).await;
                 }
             }
-            Err(why) => {
-                delivery.bytes_max = batch_size_after(&why, delivery.bytes_max);
-                attempts.failed(why).await;
+            Err(error) => {
+                delivery.bytes_max = batch_size_after(&error, delivery.bytes_max);
+                attempts.failed(error).await;
             }
         }
     }
@@ -128,17 +128,17 @@ impl SinkDelivery {
 
     async fn read(&mut self, size: u64) -> Result<(Vec<SinkRecord>, u64), Error> {
         let (first, filter, bytes_max) = (self.position, self.sink.filter.clone(), self.bytes_max);
-        self.fetched.retain(|stretch| stretch.end() > first);
+        self.fetched.retain(|batch| batch.end() > first);
         if self.fetched.is_empty()
             && first < self.service.floor()
             && !self.service.has_leaf(first).await?
         {
             self.fetched = self.service.fetch_without_storing(first).await?;
         }
-        let borrowed = self.fetched.front().cloned();
+        let peer_batch = self.fetched.front().cloned();
         self.service
-            .with_files(move |files| match borrowed {
-                Some(stretch) => build_batch([Ok(stretch)], first, &filter, bytes_max),
+            .with_files(move |files| match peer_batch {
+                Some(batch) => build_batch([Ok(batch)], first, &filter, bytes_max),
                 None => build_batch(
                     files.batches(first..size.min(first + SCAN_MAX)),
                     first,
@@ -176,17 +176,17 @@ impl SinkDelivery {
 
 /// Builds one batch of records starting at index `first`, and returns it with the next position.
 fn build_batch(
-    stretches: impl IntoIterator<Item = Result<LeafBatch, LeafError>>,
+    batches: impl IntoIterator<Item = Result<LeafBatch, LeafError>>,
     first: u64,
     filter: &SinkFilter,
     bytes_max: usize,
 ) -> Result<(Vec<SinkRecord>, u64), LeafError> {
     let (mut records, mut bytes, mut end) = (Vec::new(), 0, first);
-    for stretch in stretches {
-        if stretch.is_err() && end > first {
+    for batch in batches {
+        if batch.is_err() && end > first {
             break;
         }
-        for (index, encoded) in stretch?.leaves().filter(|(index, _)| *index >= first) {
+        for (index, encoded) in batch?.leaves().filter(|(index, _)| *index >= first) {
             let leaf = Leaf::parse(encoded).map_err(|_| LeafError::HashMismatch(index))?;
             if filter::passes(filter, &leaf) {
                 bytes += records

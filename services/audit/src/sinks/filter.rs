@@ -10,7 +10,7 @@ use values::Patch;
 use crate::messages;
 
 pub(super) fn passes(filter: &SinkFilter, leaf: &Leaf) -> bool {
-    let has = |words: &[String], word: &str| words.is_empty() || words.iter().any(|it| it == word);
+    let has = |terms: &[String], term: &str| terms.is_empty() || terms.iter().any(|it| it == term);
     // Audit leaves that involve many keys omit the names. Treat those keys as matching, because an
     // extra record is better than a missing one.
     let is_wanted = |key: &merkle_log::KeyUse| {
@@ -41,7 +41,7 @@ pub(super) fn apply_patch(
         actions: patch_list("action", old.actions, &patch.action)?,
         outcomes: patch_list("outcome", old.outcomes, &patch.outcome)?,
     };
-    if filter.outcomes.iter().any(|word| !Outcome::NAMES.contains(&word.as_str())) {
+    if filter.outcomes.iter().any(|term| !Outcome::NAMES.contains(&term.as_str())) {
         return Err(Error::invalid_field(
             "filter.outcome",
             format!("`filter.outcome`: expected some of {}", Outcome::NAMES.join(", ")),
@@ -52,10 +52,10 @@ pub(super) fn apply_patch(
 
 fn patch_list(field: &str, old: Vec<String>, patch: &Patch<String>) -> Result<Vec<String>, Error> {
     let Patch::Set(text) = patch else { return Ok(if patch.is_keep() { old } else { Vec::new() }) };
-    let words: Vec<String> = text.split(',').map(|word| word.trim().into()).collect();
+    let terms: Vec<String> = text.split(',').map(|term| term.trim().into()).collect();
     let is_word =
-        |word: &String| !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_graphic());
-    if text.len() > SINK_TEXT_MAX || !words.iter().all(is_word) {
+        |term: &String| !term.is_empty() && term.bytes().all(|byte| byte.is_ascii_graphic());
+    if text.len() > SINK_TEXT_MAX || !terms.iter().all(is_word) {
         return Err(Error::invalid_field(
             &format!("filter.{field}"),
             format!(
@@ -64,7 +64,7 @@ fn patch_list(field: &str, old: Vec<String>, patch: &Patch<String>) -> Result<Ve
             ),
         ));
     }
-    Ok(words)
+    Ok(terms)
 }
 
 fn principals(old: Vec<String>, patch: &Patch<String>) -> Result<Vec<String>, Error> {
@@ -106,7 +106,7 @@ pub(super) fn join_principals<'a>(pieces: impl Iterator<Item = &'a str>) -> Vec<
 }
 
 pub(super) fn render(filter: &SinkFilter) -> Option<messages::SinkFilter> {
-    let text = |words: &[String]| (!words.is_empty()).then(|| words.join(",")).into();
+    let text = |terms: &[String]| (!terms.is_empty()).then(|| terms.join(",")).into();
     (*filter != SinkFilter::default()).then(|| messages::SinkFilter {
         key: text(&filter.keys),
         principal: text(&filter.principals),

@@ -77,7 +77,7 @@ impl AuditService {
             put.secret.take_if(|_| !secret.is_keep());
             let has_secret = put.secret.is_some() || secret.value().is_some();
             options::build_client(&self.options, &put.destination, has_secret, Revision::default())
-                .map_err(|why| options::invalid(options::names(kind)[0], why))?;
+                .map_err(|error| options::invalid(options::names(kind)[0], error))?;
             if let Some(secret) = secret.value() {
                 (put.secret, put.key) =
                     Some(self.encrypt_sink_secret(&put.id, secret).await?).unzip();
@@ -87,8 +87,9 @@ impl AuditService {
                     "the KEK changed at the same time, try again".into(),
                 ))),
                 // Report no delivery failure, because the new configuration has not been tried yet.
-                done => {
-                    Ok(done?.map(|sink| messages::Sink { failure: None, ..self.render_sink(sink) }))
+                result => {
+                    Ok(result?
+                        .map(|sink| messages::Sink { failure: None, ..self.render_sink(sink) }))
                 }
             }
         })

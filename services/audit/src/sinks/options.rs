@@ -29,8 +29,8 @@ pub(super) fn names(kind: SinkKind) -> &'static [&'static str] {
     }
 }
 
-pub(super) fn invalid(option: &str, why: impl std::fmt::Display) -> Error {
-    Error::invalid_field(&format!("options.{option}"), format!("`options.{option}` {why}"))
+pub(super) fn invalid(option: &str, reason: impl std::fmt::Display) -> Error {
+    Error::invalid_field(&format!("options.{option}"), format!("`options.{option}` {reason}"))
 }
 
 pub(super) fn apply_patch(
@@ -43,7 +43,7 @@ pub(super) fn apply_patch(
     let old_transport = sink.map(|it| render_transport(&it.destination)).unwrap_or_default();
     let SinkOptionsPatch { url, address, tls, ca, path, rotate_bytes, keep, secret, authorization } =
         patch;
-    let kept = [
+    let unchanged = [
         ("url", url.is_keep()),
         ("address", address.is_keep()),
         ("tls", tls.is_keep()),
@@ -54,18 +54,18 @@ pub(super) fn apply_patch(
         ("secret", secret.is_keep()),
         ("authorization", authorization.is_keep()),
     ];
-    let own = names(kind);
+    let supported = names(kind);
     if let Some((unsupported, _)) =
-        kept.iter().find(|(name, is_kept)| !is_kept && !own.contains(name))
+        unchanged.iter().find(|(name, is_kept)| !is_kept && !supported.contains(name))
     {
         return Err(invalid(
             unsupported,
-            format_args!("is not for the kind {kind}, which takes {}", own.join(", ")),
+            format_args!("is not for the kind {kind}, which takes {}", supported.join(", ")),
         ));
     }
     let location =
         url.over(old.url).or(address.over(old.address)).or(path.over(old.path)).unwrap_or_default();
-    check_length(own[0], &location)?;
+    check_length(supported[0], &location)?;
     let (ca, tls) = (ca.over(old.ca), tls.over(old.tls).unwrap_or(false));
     if ca.is_some() && !tls && !location.to_ascii_lowercase().starts_with("https:") {
         return Err(invalid("ca", "requires TLS, which this sink does not use"));
@@ -211,7 +211,7 @@ pub(super) fn build_client(
     };
     match destination {
         Destination::File { path, rotate_bytes, keep } => {
-            LogFile::new(&node.folder, path, (*rotate_bytes, *keep), positioned.0)
+            LogFile::new(&node.sink_directory, path, (*rotate_bytes, *keep), positioned.0)
                 .map(SinkClient::File)
         }
         Destination::Syslog { address, tls, ca }

@@ -60,17 +60,17 @@ impl AuditService {
         }
         // Decrypt the old secrets only if one is kept, so that secrets destroyed by a restore can
         // still be replaced.
-        let kept = match old.filter(|_| keeps_key || keeps_header) {
+        let retained = match old.filter(|_| keeps_key || keeps_header) {
             Some(old) => self.sink_secrets(old).await?,
             None => SinkSecrets::default(),
         };
-        let apply = |patch: &Patch<SecretText>, kept| match patch {
-            Patch::Keep => kept,
+        let apply = |patch: &Patch<SecretText>, retained| match patch {
+            Patch::Keep => retained,
             Patch::Clear => None,
             Patch::Set(text) => Some(secret(text.expose().as_bytes().to_vec())),
         };
-        let header = apply(&patch.authorization, kept.header.map(|(_, value)| value));
-        Ok(match (header, apply(&patch.secret, kept.hmac_key)) {
+        let header = apply(&patch.authorization, retained.header.map(|(_, value)| value));
+        Ok(match (header, apply(&patch.secret, retained.hmac_key)) {
             (Some(header), Some(key)) => Patch::Set(
                 header.expose(|header| key.expose(|key| secret([header, key].join(&b'\n')))),
             ),

@@ -20,11 +20,11 @@ fn parse_request<T: serde::de::DeserializeOwned>(mut body: Value) -> (T, message
 
 impl Fixture {
     fn create_sink(&self, body: Value) -> Result<messages::Sink, Error> {
-        let mut invocation =
+        let mut context =
             self.node.root().request_context(Action::CreateSink, RequestAttributes::default());
         let (request, transport) = parse_request(body);
         self.node
-            .block_on(self.service.create_sink(&mut invocation, &request, &transport))
+            .block_on(self.service.create_sink(&mut context, &request, &transport))
             .map(|created| created.value)
     }
 
@@ -37,15 +37,11 @@ impl Fixture {
     }
 
     fn update_sink(&self, body: Value) -> Result<messages::Sink, Error> {
-        let mut invocation =
+        let mut context =
             self.node.root().request_context(Action::UpdateSink, RequestAttributes::default());
         let (request, transport) = parse_request(body);
-        let updated = self.node.block_on(self.service.update_sink(
-            &mut invocation,
-            "s",
-            &request,
-            &transport,
-        ));
+        let updated =
+            self.node.block_on(self.service.update_sink(&mut context, "s", &request, &transport));
         updated.map(|updated| updated.value)
     }
 
@@ -66,7 +62,7 @@ impl Fixture {
         self.node.block_on(async {
             tokio::select! {
                 () = self.service.run_sinks(&sink_positions) => unreachable!("`run_sinks` never returns"),
-                done = tokio::time::timeout(Duration::from_mins(1), caught_up) => done.unwrap(),
+                result = tokio::time::timeout(Duration::from_mins(1), caught_up) => result.unwrap(),
             }
         });
         let file = std::fs::read_to_string(self.node.sink_folder().base.join("s")).unwrap();

@@ -28,10 +28,10 @@ impl AuditService {
         let mut workers = WorkerSet::new();
         loop {
             let all = self.read(|view| view::witnesses(view)).unwrap_or_default().into_iter();
-            let own = all
+            let tasks = all
                 .filter(|_| self.local.is_leader())
                 .map(|(it, _)| (it.clone(), self.clone().run_witness(it)));
-            workers.reconcile(own.collect()).await;
+            workers.reconcile(tasks.collect()).await;
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -41,7 +41,7 @@ impl AuditService {
         loop {
             match self.update_witness(&witness).await {
                 Ok(()) => attempts.succeeded(),
-                Err(why) => attempts.failed(why).await,
+                Err(error) => attempts.failed(error).await,
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -63,13 +63,13 @@ impl AuditService {
         drop(self.save_proof_start(witness, &last).await);
         if is_due && last.size < cosigned.head.size {
             let signature = self.request_cosignature(witness, &last, &cosigned.head).await?;
-            let keep = KeepCosignature {
+            let change = KeepCosignature {
                 vkey: witness.vkey.clone(),
                 size: cosigned.head.size,
                 signature,
                 proof_start: Vec::new(),
             };
-            self.system.commit(keep, commit_deadline()).await?;
+            self.system.commit(change, commit_deadline()).await?;
         }
         Ok(())
     }
@@ -89,11 +89,12 @@ impl AuditService {
         // witness's own state may have been lost.
         for _ in 0..2 {
             let path = consistency_path(old, head.size);
-            let known =
+            let saved_hashes =
                 if head.size >= self.replica.audit().segment_of(old).end { start } else { &[] };
-            let rest = path.into_iter().skip(known.len()).collect();
+            let rest = path.into_iter().skip(saved_hashes.len()).collect();
             let proof =
-                [known, &self.with_files(move |files| proofs::hashes(files, rest)).await?].concat();
+                [saved_hashes, &self.with_files(move |files| proofs::hashes(files, rest)).await?]
+                    .concat();
             match add_checkpoint(&url, old, &proof, &format!("{text}\n{}", head.line)).await? {
                 WitnessResponse::Cosigned(lines) => {
                     let key = Verifier::parse_witness(&witness.vkey);
@@ -125,13 +126,13 @@ impl AuditService {
         let mut path = consistency_path(last.size, segment.end);
         path.retain(|leaves| segment.contains(&leaves.start));
         let proof_start = self.with_files(move |files| proofs::hashes(files, path)).await?;
-        let keep = KeepCosignature {
+        let change = KeepCosignature {
             vkey: witness.vkey.clone(),
             size: last.size,
             signature: last.signature.clone(),
             proof_start,
         };
-        self.system.commit(keep, commit_deadline()).await
+        self.system.commit(change, commit_deadline()).await
     }
 
     pub(crate) fn request_witness_update(&self) -> Result<(), Error> {

@@ -113,16 +113,16 @@ impl AutoAdmission {
             }
             let digest = pinned.operators.digest();
             let links = view::operators_links(view)?;
-            let before = links.iter().filter_map(|link| {
+            let earlier_digests = links.iter().filter_map(|link| {
                 let statement: Option<trust::OperatorsStatement> =
                     trust::decode(&link.statement).ok();
                 statement.map(|statement| statement.before.digest())
             });
-            let named = |digest: &[u8; 32]| {
-                let shown = auto_bootstrap.presented_token(pinned.lineage, digest);
-                crypto::digest::equal(&crypto::sha256(shown.as_bytes()), &token.digest)
+            let matches_token = |digest: &[u8; 32]| {
+                let presented = auto_bootstrap.presented_token(pinned.lineage, digest);
+                crypto::digest::equal(&crypto::sha256(presented.as_bytes()), &token.digest)
             };
-            Ok(std::iter::once(digest).chain(before).find(named))
+            Ok(std::iter::once(digest).chain(earlier_digests).find(matches_token))
         })
     }
 
@@ -153,14 +153,14 @@ impl AutoAdmission {
     pub(crate) fn status(&self) -> Result<Option<AutoBootstrapStatus>, Error> {
         let id = self.token();
         let pinned = self.roster.pinned();
-        let made = self.config().is_some_and(|auto_bootstrap| {
+        let is_derived = self.config().is_some_and(|auto_bootstrap| {
             auto_bootstrap.is_derived_operator(pinned.lineage, &pinned.operators)
         });
         let admits = self.active_operators_digest()?.is_some();
         self.handles.local.read(|view| {
-            let founding = view::bootstrap_record(view)?;
+            let bootstrap_record = view::bootstrap_record(view)?;
             let token = view::join_token(view, id)?.filter(|_| admits);
-            if founding.is_none() && token.is_none() {
+            if bootstrap_record.is_none() && token.is_none() {
                 return Ok(None);
             }
             let signed = view::grant(view, id)?
@@ -170,21 +170,22 @@ impl AutoAdmission {
                 uses: signed.uses.saturating_sub(token.uses_left),
             });
             Ok(Some(AutoBootstrapStatus {
-                operator_made: made,
+                operator_made: is_derived,
                 grant,
-                first_token_waits: founding.is_some_and(|founding| !founding.used),
+                first_token_waits: bootstrap_record
+                    .is_some_and(|bootstrap_record| !bootstrap_record.used),
             }))
         })
     }
 
     /// Ends automatic admission by revoking the auto-bootstrap join token. Returns whether the
     /// token existed.
-    pub(crate) async fn revoke_grant(&self, until: Instant) -> Result<bool, Error> {
+    pub(crate) async fn revoke_grant(&self, deadline: Instant) -> Result<bool, Error> {
         let id = self.token();
         if self.handles.local.read(|view| view::join_token(view, id))?.is_none() {
             return Ok(false);
         }
-        match self.handles.system.propose(RevokeJoinToken { id }, until).await? {
+        match self.handles.system.propose(RevokeJoinToken { id }, deadline).await? {
             Ok(()) => Ok(true),
             Err(Reject::NotFound(_)) => Ok(false),
             Err(reject) => Err(reject.into()),

@@ -30,7 +30,7 @@ pub struct AutoBootstrap {
     /// The expected members. The list is reloaded while the node runs.
     expected: watch::Receiver<ExpectedMembers>,
     authorized: Option<OperatorAuthorization>,
-    seams: Environment,
+    environment: Environment,
 }
 
 /// The admission grant and certificate names that operators signed before deployment.
@@ -79,13 +79,13 @@ impl AutoBootstrap {
         secret: SharedSecret,
         expected: watch::Receiver<ExpectedMembers>,
         authorized: Option<OperatorAuthorization>,
-        seams: Environment,
+        environment: Environment,
     ) -> Self {
-        Self { secret, expected, authorized, seams }
+        Self { secret, expected, authorized, environment }
     }
 
-    pub(crate) fn seams(&self) -> &Environment {
-        &self.seams
+    pub(crate) fn environment(&self) -> &Environment {
+        &self.environment
     }
 
     pub(crate) fn expected(&self) -> ExpectedMembers {
@@ -130,9 +130,9 @@ impl AutoBootstrap {
 
     /// Returns the join token with the admission grant's private key appended.
     pub(crate) fn full_token(&self, lineage: Lineage, operators: &[u8; 32]) -> Zeroizing<String> {
-        let shown = self.presented_token(lineage, operators);
+        let presented = self.presented_token(lineage, operators);
         let seed = self.secret.grant_key_seed(&lineage.0);
-        Zeroizing::new(format!("{}.{}", shown.as_str(), hex::encode(seed.as_slice())))
+        Zeroizing::new(format!("{}.{}", presented.as_str(), hex::encode(seed.as_slice())))
     }
 
     /// Verifies and returns the certificate names that operators signed, if any.
@@ -157,7 +157,7 @@ impl AutoBootstrap {
                 operators.check()?;
                 (TrustRoot::initial(statement.lineage, operators.clone()), grant.clone())
             } else {
-                self.self_signed_grant(Lineage(self.seams.random_id()?))
+                self.self_signed_grant(Lineage(self.environment.random_id()?))
             };
         let statement = pinned.verify_grant(&grant).map_err(BootstrapConfigError::Grant)?;
         self.signed_names(&pinned).map_err(BootstrapConfigError::Names)?;
@@ -167,7 +167,7 @@ impl AutoBootstrap {
         {
             return Err(BootstrapConfigError::OtherSecret);
         }
-        if statement.expires_at <= self.seams.now() {
+        if statement.expires_at <= self.environment.now() {
             return Err(BootstrapConfigError::Expired);
         }
         Ok(BootstrapParameters { pinned, grant, statement })
@@ -213,16 +213,16 @@ impl AutoBootstrap {
         grant: &AdmissionGrant,
         statement: &GrantStatement,
     ) -> (CreateJoinToken, GrantJoins) {
-        let shown = self.presented_token(pinned.lineage, &pinned.operators.digest());
+        let presented = self.presented_token(pinned.lineage, &pinned.operators.digest());
         let token = CreateJoinToken {
             id: statement.token,
-            digest: crypto::sha256(shown.as_bytes()),
+            digest: crypto::sha256(presented.as_bytes()),
             name: statement.name.clone(),
             name_pattern: statement.name_pattern.clone(),
             zone: statement.zone.clone(),
             role: statement.role,
             uses: statement.uses,
-            ttl: Span(statement.expires_at.0.saturating_sub(self.seams.now().0)),
+            ttl: Span(statement.expires_at.0.saturating_sub(self.environment.now().0)),
         };
         let grant = GrantJoins { token: statement.token, grant: grant.clone() };
         (token, grant)

@@ -38,7 +38,7 @@ pub enum BootstrapStep {
         addresses: Vec<String>,
     },
     Wait {
-        why: String,
+        reason: String,
         /// Whether a peer already belongs to a cluster.
         cluster_exists: bool,
     },
@@ -69,7 +69,7 @@ pub async fn next_bootstrap_step(
             let deadline = Instant::now() + RPC_TIMEOUT;
             let reported = match greet(&peers, &spki, &auto_bootstrap, &address, deadline).await {
                 Ok(stage) => PeerReport::Responded(stage),
-                Err(why) => PeerReport::Unknown(why.to_string()),
+                Err(reason) => PeerReport::Unknown(reason.to_string()),
             };
             (other, reported)
         });
@@ -80,9 +80,7 @@ pub async fn next_bootstrap_step(
         Decision::Join { lineage, operators, addresses } => {
             BootstrapStep::Join { token: auto_bootstrap.full_token(lineage, &operators), addresses }
         }
-        Decision::Wait { why, cluster_exists: elsewhere } => {
-            BootstrapStep::Wait { why, cluster_exists: elsewhere }
-        }
+        Decision::Wait { reason, cluster_exists } => BootstrapStep::Wait { reason, cluster_exists },
     }
 }
 
@@ -90,17 +88,17 @@ pub async fn next_bootstrap_step(
 enum Decision {
     Bootstrap,
     Join { lineage: Lineage, operators: [u8; 32], addresses: Vec<String> },
-    Wait { why: String, cluster_exists: bool },
+    Wait { reason: String, cluster_exists: bool },
 }
 
 fn decide(
     name: &str,
     volume: VolumeState,
-    expects: [u8; 32],
+    config_digest: [u8; 32],
     expected: &BTreeMap<String, String>,
     reported: &BTreeMap<String, PeerReport>,
 ) -> Decision {
-    let wait = |why: String| Decision::Wait { why, cluster_exists: false };
+    let wait = |reason: String| Decision::Wait { reason, cluster_exists: false };
     // Join an existing cluster even if some peers are unreachable.
     let mut closed = None;
     let (mut open, mut addresses) = (None, Vec::new());
@@ -111,8 +109,8 @@ fn decide(
                 admits: Some(operators),
                 ..
             }) => {
-                let of = *open.get_or_insert((*lineage, *operators));
-                if of.0 == *lineage {
+                let target = *open.get_or_insert((*lineage, *operators));
+                if target.0 == *lineage {
                     addresses.extend(expected.get(other).cloned());
                 }
             }
@@ -127,12 +125,12 @@ fn decide(
         return Decision::Join { lineage, operators, addresses };
     }
     if let Some(other) = closed {
-        let why = format!(
+        let reason = format!(
             "{other} is a member of a cluster that no longer admits nodes automatically (a \
              member was removed manually, its operators changed, or it was restored): join by \
              hand, or have an operator run `strongroom init --renew-grant` there"
         );
-        return Decision::Wait { why, cluster_exists: true };
+        return Decision::Wait { reason, cluster_exists: true };
     }
     if !expected.contains_key(name) {
         return wait(format!("{name} is not among the members that its own configuration expects"));
@@ -149,7 +147,7 @@ fn decide(
                 ));
             }
             Some(PeerReport::Responded(BootstrapStage::Empty { expects: theirs, .. }))
-                if *theirs == expects => {}
+                if *theirs == config_digest => {}
             Some(PeerReport::Responded(BootstrapStage::Empty { .. })) => {
                 return wait(format!(
                     "{other} is configured for other members than this node, or for other operators"
@@ -164,8 +162,8 @@ fn decide(
             Some(PeerReport::Responded(BootstrapStage::Member { .. })) => {
                 unreachable!("cluster members were handled above")
             }
-            Some(PeerReport::Unknown(why)) => {
-                return wait(format!("{other} has not confirmed yet that it is empty: {why}"));
+            Some(PeerReport::Unknown(reason)) => {
+                return wait(format!("{other} has not confirmed yet that it is empty: {reason}"));
             }
             None => return wait(format!("{other} was not asked")),
         }
@@ -181,7 +179,7 @@ fn decide(
 mod tests {
     use super::*;
 
-    const EXPECTS: [u8; 32] = [1; 32];
+    const CONFIG_DIGEST: [u8; 32] = [1; 32];
     const LINEAGE: Lineage = Lineage([2; 16]);
 
     /// Runs the decision for one of the nodes `n1` to `n3`. `others` has one character per peer:
@@ -192,7 +190,7 @@ mod tests {
     /// - `r`: the volume once belonged to a cluster
     /// - `m`, `c`: member of a cluster with (`m`) or without (`c`) automatic admission
     /// - `-`: unreachable
-    fn decided(name: &str, volume: VolumeState, others: &str) -> Decision {
+    fn decide_for(name: &str, volume: VolumeState, others: &str) -> Decision {
         let names = ["n1", "n2", "n3"];
         let expected: BTreeMap<_, _> =
             names.iter().map(|name| ((*name).to_owned(), format!("{name}:8444"))).collect();
@@ -200,11 +198,14 @@ mod tests {
         let reported = others.map(|(other, mark)| {
             let member =
                 |admits| BootstrapStage::Member { lineage: LINEAGE, admits, removed_you: false };
-            let empty = |name: &str, expects| BootstrapStage::Empty { name: name.into(), expects };
+            let empty = |name: &str, config_digest| BootstrapStage::Empty {
+                name: name.into(),
+                expects: config_digest,
+            };
             let reported = match mark {
-                'e' => PeerReport::Responded(empty(other, EXPECTS)),
+                'e' => PeerReport::Responded(empty(other, CONFIG_DIGEST)),
                 'x' => PeerReport::Responded(empty(other, [9; 32])),
-                '1' => PeerReport::Responded(empty("n1", EXPECTS)),
+                '1' => PeerReport::Responded(empty("n1", CONFIG_DIGEST)),
                 'r' => PeerReport::Responded(BootstrapStage::Returning),
                 'm' => PeerReport::Responded(member(Some([3; 32]))),
                 'c' => PeerReport::Responded(member(None)),
@@ -212,13 +213,13 @@ mod tests {
             };
             ((*other).to_owned(), reported)
         });
-        decide(name, volume, EXPECTS, &expected, &reported.collect())
+        decide(name, volume, CONFIG_DIGEST, &expected, &reported.collect())
     }
 
     #[test]
     fn lowest_name_bootstraps_when_all_others_are_empty() {
         use VolumeState::{Empty, Returning};
-        for (name, volume, others, founds) in [
+        for (name, volume, others, bootstraps) in [
             ("n1", Empty, "ee", true),
             ("n2", Empty, "ee", false),
             ("n3", Empty, "ee", false),
@@ -230,29 +231,33 @@ mod tests {
             ("n1", Empty, "ec", false),
             ("n1", Returning, "ee", false),
         ] {
-            let decision = decided(name, volume, others);
+            let decision = decide_for(name, volume, others);
             assert_eq!(
                 decision == Decision::Bootstrap,
-                founds,
+                bootstraps,
                 "{name} {volume:?} {others}: {decision:?}"
             );
         }
     }
 
     #[test]
-    fn a_cluster_that_admits_is_joined_whatever_the_others_say() {
-        let addresses = |of: &[&str]| of.iter().map(|name| format!("{name}:8444")).collect();
-        for (name, volume, others, of) in [
+    fn admitting_cluster_is_joined_regardless_of_other_peers() {
+        let addresses =
+            |target: &[&str]| target.iter().map(|name| format!("{name}:8444")).collect();
+        for (name, volume, others, target) in [
             ("n1", VolumeState::Empty, "m-", &["n2"][..]),
             ("n1", VolumeState::Empty, "me", &["n2"]),
             ("n2", VolumeState::Returning, "mm", &["n1", "n3"]),
             ("n3", VolumeState::Empty, "cm", &["n2"]),
         ] {
-            let join =
-                Decision::Join { lineage: LINEAGE, operators: [3; 32], addresses: addresses(of) };
-            assert_eq!(decided(name, volume, others), join, "{name} {others}");
+            let join = Decision::Join {
+                lineage: LINEAGE,
+                operators: [3; 32],
+                addresses: addresses(target),
+            };
+            assert_eq!(decide_for(name, volume, others), join, "{name} {others}");
         }
-        let closed = decided("n1", VolumeState::Empty, "ce");
+        let closed = decide_for("n1", VolumeState::Empty, "ce");
         assert!(matches!(closed, Decision::Wait { cluster_exists: true, .. }), "{closed:?}");
     }
 }

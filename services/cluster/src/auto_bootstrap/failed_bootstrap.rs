@@ -14,7 +14,8 @@ pub(crate) fn is_untouched(records: &impl Records) -> Result<bool, StateReadErro
     if view::cluster(records)?.is_none() {
         return Ok(true);
     }
-    let unused = view::bootstrap_record(records)?.is_some_and(|founding| !founding.used);
+    let unused =
+        view::bootstrap_record(records)?.is_some_and(|bootstrap_record| !bootstrap_record.used);
     // System keys, which the cluster creates for itself, do not count as user data.
     let own = view::keys(records, &Namespace::system(), None, usize::MAX)?.len();
     Ok(unused && view::count_keys(records, None, own + 1)?.0 == own)
@@ -24,16 +25,18 @@ pub(crate) fn is_untouched(records: &impl Records) -> Result<bool, StateReadErro
 /// set also counts, because the leader was then lost before it replicated the membership to this
 /// node.
 pub(crate) fn is_quorum_lost(
-    halves: &[BTreeSet<NodeId>],
+    voter_sets: &[BTreeSet<NodeId>],
     expected: usize,
     empty: &BTreeSet<NodeId>,
 ) -> bool {
-    let voters: BTreeSet<&NodeId> = halves.iter().flatten().collect();
+    let voters: BTreeSet<&NodeId> = voter_sets.iter().flatten().collect();
     let lost = |half: &BTreeSet<NodeId>| {
         let left = half.iter().filter(|voter| !empty.contains(voter)).count();
         left <= half.len() / 2
     };
-    !empty.is_empty() && voters.len() < expected && (voters.is_empty() || halves.iter().any(lost))
+    !empty.is_empty()
+        && voters.len() < expected
+        && (voters.is_empty() || voter_sets.iter().any(lost))
 }
 
 #[cfg(test)]
@@ -43,7 +46,7 @@ mod tests {
     #[test]
     fn bootstrap_is_abandoned_if_quorum_is_lost_before_all_members_join() {
         let nodes = |ids: &[u64]| ids.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
-        for (halves, empty, lost) in [
+        for (voter_sets, empty, lost) in [
             (vec![nodes(&[1])], &[1][..], true),
             (vec![nodes(&[1])], &[2], false),
             (vec![nodes(&[1, 2])], &[1], true),
@@ -57,7 +60,11 @@ mod tests {
             (vec![nodes(&[1, 2, 3])], &[1, 2], false),
         ] {
             let empty = nodes(empty);
-            assert_eq!(is_quorum_lost(&halves, 3, &empty), lost, "{halves:?} without {empty:?}");
+            assert_eq!(
+                is_quorum_lost(&voter_sets, 3, &empty),
+                lost,
+                "{voter_sets:?} without {empty:?}"
+            );
         }
     }
 }

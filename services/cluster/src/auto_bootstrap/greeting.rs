@@ -29,7 +29,7 @@ pub(crate) enum GreetingError {
     #[error("it has another shared secret")]
     OtherSecret,
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     #[error("it sent an unexpected response")]
     Unexpected,
 }
@@ -43,20 +43,20 @@ pub(crate) async fn greet(
     deadline: Instant,
 ) -> Result<BootstrapStage, GreetingError> {
     let server = peers.connect_for_join(address, deadline).await?;
-    let nonce = auto_bootstrap.seams().random_id()?;
-    let theirs = &server.server_spki;
-    let tag = auto_bootstrap.tag(&[b"greeting", own_spki, theirs, &nonce]);
+    let nonce = auto_bootstrap.environment().random_id()?;
+    let server_spki = &server.server_spki;
+    let tag = auto_bootstrap.tag(&[b"greeting", own_spki, server_spki, &nonce]);
     let request = JoinRequest::Greet(Box::new(Greeting { nonce, tag }));
-    let answer = server.call(Bytes::from(trust::encode(&request)), deadline).await?;
-    match trust::decode(&answer)? {
+    let response = server.call(Bytes::from(trust::encode(&request)), deadline).await?;
+    match trust::decode(&response)? {
         JoinResponse::Greeted(greeted) => {
             let GreetingResponse { stage, tag } = *greeted;
-            let expected = response_tag(auto_bootstrap, theirs, own_spki, &nonce, &stage);
+            let expected = response_tag(auto_bootstrap, server_spki, own_spki, &nonce, &stage);
             let same = crypto::digest::equal(&tag, &expected);
             if same { Ok(stage) } else { Err(GreetingError::OtherSecret) }
         }
-        JoinResponse::Unavailable(why) | JoinResponse::Refused(why) => {
-            Err(GreetingError::Refused(why))
+        JoinResponse::Unavailable(reason) | JoinResponse::Refused(reason) => {
+            Err(GreetingError::Rejected(reason))
         }
         JoinResponse::Identity { .. }
         | JoinResponse::Pending { .. }
@@ -72,7 +72,7 @@ pub(crate) async fn greet(
 }
 
 /// Verifies the greeting's MAC and returns `stage` in an authenticated response.
-fn answer(
+fn build_response(
     auto_bootstrap: &AutoBootstrap,
     own_spki: &[u8],
     client_spki: &[u8],
@@ -102,7 +102,7 @@ fn response_tag(
 #[derive(Debug)]
 pub struct GreetingServer {
     name: String,
-    installation: Arc<AutoBootstrap>,
+    auto_bootstrap: Arc<AutoBootstrap>,
     own_spki: Vec<u8>,
     /// Whether this node's volume once belonged to a cluster.
     returning: bool,
@@ -115,16 +115,16 @@ impl GreetingServer {
         own_spki: Vec<u8>,
         returning: bool,
     ) -> Self {
-        Self { name, installation: auto_bootstrap, own_spki, returning }
+        Self { name, auto_bootstrap, own_spki, returning }
     }
 
     fn handle_greeting(
         &self,
         from: PeerCaller,
-        lane: Channel,
+        channel: Channel,
         request: &[u8],
     ) -> Result<Bytes, PeerRejection> {
-        let (Channel::Join, PeerCaller::NonMember { spki }) = (lane, from) else {
+        let (Channel::Join, PeerCaller::NonMember { spki }) = (channel, from) else {
             return Err(PeerRejection::Unavailable("it belongs to no cluster yet".into()));
         };
         let request: JoinRequest =
@@ -137,11 +137,12 @@ impl GreetingServer {
         } else {
             BootstrapStage::Empty {
                 name: self.name.clone(),
-                expects: self.installation.config_digest(),
+                expects: self.auto_bootstrap.config_digest(),
             }
         };
-        let answer = answer(&self.installation, &self.own_spki, &spki, &greeting, stage)?;
-        Ok(Bytes::from(trust::encode(&answer)))
+        let response =
+            build_response(&self.auto_bootstrap, &self.own_spki, &spki, &greeting, stage)?;
+        Ok(Bytes::from(trust::encode(&response)))
     }
 }
 
@@ -149,10 +150,10 @@ impl Service for GreetingServer {
     fn call(
         &self,
         from: PeerCaller,
-        lane: Channel,
+        channel: Channel,
         request: Bytes,
     ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
-        Box::pin(async move { self.handle_greeting(from, lane, &request) })
+        Box::pin(async move { self.handle_greeting(from, channel, &request) })
     }
 
     fn receive(
@@ -182,5 +183,5 @@ pub(crate) fn handle_greeting(
         PeerRejection::Unavailable("it has not loaded its own member record yet".into())
     })?;
     let stage = BootstrapStage::Member { lineage: auto_admission.lineage(), admits, removed_you };
-    answer(auto_bootstrap, &own, client_spki, greeting, stage)
+    build_response(auto_bootstrap, &own, client_spki, greeting, stage)
 }

@@ -64,8 +64,8 @@ impl RemovalDetector {
     pub async fn wait(&self) -> RejoinReason {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            if let Some(outcast) = self.check().await {
-                return outcast;
+            if let Some(reason) = self.check().await {
+                return reason;
             }
         }
     }
@@ -101,8 +101,8 @@ impl RemovalDetector {
             greet(&self.peers, &spki, auto_bootstrap, &peer.peer_address, deadline)
         });
         let (mut confirmations, mut admits, mut empty) = (0, false, BTreeSet::new());
-        for ((node, peer), heard) in others.iter().zip(join_all(greeted).await) {
-            match heard {
+        for ((node, peer), response) in others.iter().zip(join_all(greeted).await) {
+            match response {
                 Ok(BootstrapStage::Member { removed_you: true, admits: by, .. }) => {
                     confirmations += 1;
                     admits |= by.is_some();
@@ -127,15 +127,15 @@ impl RemovalDetector {
         if !self.unwrapper.is_healthy() {
             return 0;
         }
-        let until = Instant::now() + RPC_TIMEOUT;
+        let deadline = Instant::now() + RPC_TIMEOUT;
         let calls = others.iter().map(|(node, peer)| {
-            self.peers.call(node.0, &peer.peer_address, Channel::Forward, Bytes::new(), until)
+            self.peers.call(node.0, &peer.peer_address, Channel::Forward, Bytes::new(), deadline)
         });
-        let answers = join_all(calls).await;
-        let no = |answer: &&Result<_, _>| {
-            matches!(answer, Err(CallError::NotSent(NotSent::NotAdmitted(_))))
+        let responses = join_all(calls).await;
+        let is_rejection = |response: &&Result<_, _>| {
+            matches!(response, Err(CallError::NotSent(NotSent::NotAdmitted(_))))
         };
-        answers.iter().filter(no).count()
+        responses.iter().filter(is_rejection).count()
     }
 
     async fn own_spki(&self) -> Option<Vec<u8>> {
@@ -148,8 +148,8 @@ impl RemovalDetector {
     fn has_bootstrap_failed(&self, empty: &BTreeSet<NodeId>) -> Result<bool, Error> {
         let Some(expected) = self.auto_admission.expected_names() else { return Ok(false) };
         let replica = &self.handles.replica;
-        let halves = replica.status().voters;
+        let voter_sets = replica.status().voters;
         Ok(replica.read(|view| is_untouched(view))?
-            && is_quorum_lost(&halves, expected.len(), empty))
+            && is_quorum_lost(&voter_sets, expected.len(), empty))
     }
 }

@@ -68,7 +68,7 @@ impl ScaleDown {
 
     async fn remove_unexpected(&self) -> Result<(), Error> {
         for (absence, Member { node, name, .. }) in self.removable().await? {
-            match removal_risk(&self.status_poller.survey().await?.halves, node) {
+            match removal_risk(&self.status_poller.survey().await?.voter_sets, node) {
                 // The member is stopping anyway, so keeping it as a voter would not preserve any
                 // fault tolerance.
                 None | Some(RemovalRisk::FaultTolerance) => {}
@@ -109,16 +109,17 @@ impl ScaleDown {
         if leaving.is_empty() {
             return Ok(leaving);
         }
-        let ask = || PeerRpc::Scaling(ScalingRpc::Expected);
-        let mut files: Vec<(NodeId, Vec<String>)> =
-            self.peer_client.broadcast_rpc(ask, BROADCAST_TIMEOUT).await;
-        files.push((self.handles.local.node_id(), expected));
+        let request = || PeerRpc::Scaling(ScalingRpc::Expected);
+        let mut configurations: Vec<(NodeId, Vec<String>)> =
+            self.peer_client.broadcast_rpc(request, BROADCAST_TIMEOUT).await;
+        configurations.push((self.handles.local.node_id(), expected));
         // Ignore the configuration of departing members: Kubernetes does not update the files of a
         // terminating pod.
-        files.retain(|(node, _)| leaving.iter().all(|(_, member)| member.node != *node));
+        configurations.retain(|(node, _)| leaving.iter().all(|(_, member)| member.node != *node));
         let remaining = total - leaving.len();
         leaving.retain(|(_, member)| {
-            files.iter().filter(|(_, names)| !names.contains(&member.name)).count() > remaining / 2
+            configurations.iter().filter(|(_, names)| !names.contains(&member.name)).count()
+                > remaining / 2
         });
         leaving.sort_by_key(|(absence, _)| *absence);
         Ok(leaving)

@@ -147,14 +147,15 @@ impl OperatorTakeover {
         renew: bool,
     ) -> Result<TakeoverStatements, Error> {
         after.check().map_err(|error| Error::Invalid(error.to_string().into()))?;
-        let none = || Error::WrongState("this cluster was bootstrapped manually".into());
-        let TakeoverStatus { has_derived_operator: made, operators, admits, .. } =
-            self.status().await?.ok_or_else(none)?;
-        let auto_bootstrap = self.auto_admission.config().ok_or_else(none)?;
-        let changes = made && operators != after;
+        let manual_bootstrap_error =
+            || Error::WrongState("this cluster was bootstrapped manually".into());
+        let TakeoverStatus { has_derived_operator: derived_operator, operators, admits, .. } =
+            self.status().await?.ok_or_else(manual_bootstrap_error)?;
+        let auto_bootstrap = self.auto_admission.config().ok_or_else(manual_bootstrap_error)?;
+        let changes = derived_operator && operators != after;
         if !changes && !after.keys.iter().all(|key| operators.keys.contains(key)) {
-            let why = "that operator key does not belong to any of this cluster's operators";
-            return Err(Error::Invalid(why.into()));
+            let reason = "that operator key does not belong to any of this cluster's operators";
+            return Err(Error::Invalid(reason.into()));
         }
         let statement = self.handles.local.read(|view| {
             let members = view::present_members(view)?.into_iter();
@@ -193,24 +194,25 @@ impl OperatorTakeover {
         unsigned: TakeoverStatements,
         signed: &TakeoverSignatures,
     ) -> Result<(), Error> {
-        let none = || Error::WrongState("this cluster was bootstrapped manually".into());
-        let auto_bootstrap = self.auto_admission.config().ok_or_else(none)?;
+        let manual_bootstrap_error =
+            || Error::WrongState("this cluster was bootstrapped manually".into());
+        let auto_bootstrap = self.auto_admission.config().ok_or_else(manual_bootstrap_error)?;
         let mut operators = self.roster.pinned().operators.clone();
         let link = match unsigned.operators {
             None => None,
             Some(statement) => {
-                let read: OperatorsStatement = trust::decode(&statement)
+                let decoded: OperatorsStatement = trust::decode(&statement)
                     .map_err(|error| Error::Invalid(format!("the statement: {error}").into()))?;
-                let made = auto_bootstrap.operator(self.handles.local.lineage());
-                let by_made = Signature {
-                    by: made.public().0,
-                    bytes: made.sign(OPERATORS, &statement).to_vec(),
+                let derived_operator = auto_bootstrap.operator(self.handles.local.lineage());
+                let derived_signature = Signature {
+                    by: derived_operator.public().0,
+                    bytes: derived_operator.sign(OPERATORS, &statement).to_vec(),
                 };
-                operators = read.after;
+                operators = decoded.after;
                 let keys = &operators.keys;
                 let mut signatures =
                     trust::identify_signers(keys, OPERATORS, &statement, &signed.operators);
-                signatures.push(by_made);
+                signatures.push(derived_signature);
                 Some(OperatorsLink { statement, signatures })
             }
         };
@@ -242,28 +244,28 @@ impl OperatorTakeover {
     }
 
     async fn execute(&self, rpc: TakeoverRpc) -> Result<(), Error> {
-        let until = Instant::now() + COMMIT_TIMEOUT;
+        let deadline = Instant::now() + COMMIT_TIMEOUT;
         match rpc {
             TakeoverRpc::FirstToken { id, digest } => {
-                self.handles.system.commit(ReplaceFirstToken { id, digest }, until).await?;
+                self.handles.system.commit(ReplaceFirstToken { id, digest }, deadline).await?;
             }
             TakeoverRpc::TakeOver { link, grant } => {
-                self.handles.replica.barrier(until).await?;
+                self.handles.replica.barrier(deadline).await?;
                 let mut pinned = self.roster.pinned().as_ref().clone();
                 let applied = self.handles.local.read(|view| view::operators_links(view))?;
                 if let Some(link) = link.filter(|link| applied.last() != Some(link)) {
                     let TrustRoot { lineage, number, operators, .. } = &pinned;
                     trust::verify_link(*lineage, *number, operators, &link)
-                        .map_err(|refused| Error::Invalid(refused.to_string().into()))?;
+                        .map_err(|error| Error::Invalid(error.to_string().into()))?;
                     (pinned, _) = pinned.follow_links(std::slice::from_ref(&link));
                     let change = RotateOperators { link };
-                    self.handles.system.commit(change, until).await?;
+                    self.handles.system.commit(change, deadline).await?;
                     tracing::info!(
                         "operators took over from the key derived from the shared secret"
                     );
                 }
                 if let Some(grant) = grant {
-                    self.renew_grant(&pinned, &grant, until).await?;
+                    self.renew_grant(&pinned, &grant, deadline).await?;
                 }
             }
         }
@@ -274,23 +276,23 @@ impl OperatorTakeover {
         &self,
         pinned: &TrustRoot,
         grant: &AdmissionGrant,
-        until: Instant,
+        deadline: Instant,
     ) -> Result<(), Error> {
         let auto_bootstrap = self.auto_admission.config().ok_or_else(|| {
             Error::Internal("the leader has no [bootstrap] in its configuration".into())
         })?;
         let statement = pinned
             .verify_grant(grant)
-            .map_err(|refused| Error::Invalid(format!("the grant: {refused}").into()))?;
+            .map_err(|error| Error::Invalid(format!("the grant: {error}").into()))?;
         if statement != auto_bootstrap.statement(pinned.lineage) {
             return Err(Error::Invalid(
                 "the grant does not match the [bootstrap] configuration".into(),
             ));
         }
-        self.auto_admission.revoke_grant(until).await?;
+        self.auto_admission.revoke_grant(deadline).await?;
         let (token, grant) = auto_bootstrap.grant_changes(pinned, grant, &statement);
-        self.handles.system.commit(token, until).await?;
-        self.handles.system.commit(grant, until).await?;
+        self.handles.system.commit(token, deadline).await?;
+        self.handles.system.commit(grant, deadline).await?;
         Ok(())
     }
 
@@ -299,9 +301,9 @@ impl OperatorTakeover {
     pub(crate) async fn claim_first_token(self) {
         loop {
             self.handles.system.first_token_used().await;
-            let until = Instant::now() + COMMIT_TIMEOUT;
+            let deadline = Instant::now() + COMMIT_TIMEOUT;
             // If this fails, the next use of the token triggers a retry.
-            if let Err(error) = self.handles.system.commit(ClaimFirstToken, until).await {
+            if let Err(error) = self.handles.system.commit(ClaimFirstToken, deadline).await {
                 tracing::debug!(%error, "the first token is not marked as used yet");
             }
         }

@@ -41,8 +41,8 @@ impl AuditArchive {
 
     /// Parses an audit archive's file name. Returns `None` for any other file.
     pub fn parse(name: &str) -> Option<Self> {
-        let (first, ending) = name.strip_prefix("audit-")?.split_once('.')?;
-        Some(Self { first: first.parse().ok()?, is_complete: ending == "age" })
+        let (first, extension) = name.strip_prefix("audit-")?.split_once('.')?;
+        Some(Self { first: first.parse().ok()?, is_complete: extension == "age" })
             .filter(|it| it.name() == name)
     }
 }

@@ -26,7 +26,7 @@ impl BackupFolder<'_> {
     /// all but the newest `keep` backups.
     pub(crate) fn add(
         &self,
-        seams: &Environment,
+        environment: &Environment,
         index: u64,
         node: NodeId,
         keep: usize,
@@ -36,15 +36,15 @@ impl BackupFolder<'_> {
         let bytes = self.write(&temp_path, fill).inspect_err(|_| {
             let _ = self.files.remove(&temp_path);
         })?;
-        let made = VerifiedBackup { at: seams.now(), index, bytes };
-        publish(self.files, &temp_path, &self.path.join(name(self.lineage, &made)))?;
+        let backup = VerifiedBackup { at: environment.now(), index, bytes };
+        publish(self.files, &temp_path, &self.path.join(name(self.lineage, &backup)))?;
         let mut all = self.list_backups()?;
         all.sort();
         let too_many = all.len().saturating_sub(keep.max(1));
         for (_, path) in all.drain(..too_many) {
             self.files.remove(&path)?;
         }
-        Ok(made)
+        Ok(backup)
     }
 
     pub(super) fn write(
@@ -70,12 +70,12 @@ impl BackupFolder<'_> {
         let (mut file, mut hash) = (FileReader::new(self.files.open(path)?)?, Sha256::new());
         let mut bytes = 0;
         loop {
-            let piece = file.read_chunk()?;
-            if piece.is_empty() {
+            let chunk = file.read_chunk()?;
+            if chunk.is_empty() {
                 return Ok((hash.finalize().into(), bytes));
             }
-            hash.update(&piece);
-            bytes += piece.len() as u64;
+            hash.update(&chunk);
+            bytes += chunk.len() as u64;
         }
     }
 
@@ -114,10 +114,10 @@ impl Write for HashingWriter {
 }
 
 /// Returns the file name `strongroom-<lineage>-<time>-<index>.age`, which sorts chronologically.
-fn name(lineage: Lineage, made: &VerifiedBackup) -> String {
-    let time = UNIX_EPOCH + Duration::from_millis(made.at.0);
+fn name(lineage: Lineage, backup: &VerifiedBackup) -> String {
+    let time = UNIX_EPOCH + Duration::from_millis(backup.at.0);
     let time = humantime::format_rfc3339_seconds(time).to_string().replace(['-', ':'], "");
-    format!("{}{time}-{:020}.age", prefix(lineage), made.index)
+    format!("{}{time}-{:020}.age", prefix(lineage), backup.index)
 }
 
 fn prefix(lineage: Lineage) -> String {
@@ -149,10 +149,10 @@ mod tests {
 
     #[test]
     fn file_name_encodes_lineage_time_and_index() {
-        let made = VerifiedBackup { at: Time(1_700_000_000_000), index: 42, bytes: 0 };
-        let name = name(LINEAGE, &made);
+        let backup = VerifiedBackup { at: Time(1_700_000_000_000), index: 42, bytes: 0 };
+        let name = name(LINEAGE, &backup);
         assert_eq!(name, "strongroom-abababab-20231114T221320Z-00000000000000000042.age");
-        assert_eq!(parse(LINEAGE, &name), Some((made.at, 42)));
+        assert_eq!(parse(LINEAGE, &name), Some((backup.at, 42)));
         assert_eq!(parse(Lineage([1; 16]), &name), None);
         for other in ["x.age", "strongroom-abababab-.age", "strongroom-abababab-1-2.age"] {
             assert_eq!(parse(LINEAGE, other), None, "{other}");
@@ -169,32 +169,32 @@ mod tests {
     }
 
     fn add(files: &FaultFiles, index: u64, content: &[u8]) -> io::Result<VerifiedBackup> {
-        let seams = Environment::system();
-        folder(files).add(&seams, index, NodeId(1), KEEP, |target| target.write_all(content))
+        let environment = Environment::system();
+        folder(files).add(&environment, index, NodeId(1), KEEP, |target| target.write_all(content))
     }
 
     /// Writes backups until one fails, and returns the index of the last successful one.
-    fn make(files: &FaultFiles, contents: &[Vec<u8>]) -> u64 {
-        let made = (1..)
-            .zip(contents)
-            .map_while(|(index, content)| add(files, index, content).ok().map(|made| made.index));
-        made.last().unwrap_or(0)
+    fn write_backups(files: &FaultFiles, contents: &[Vec<u8>]) -> u64 {
+        let backup = (1..).zip(contents).map_while(|(index, content)| {
+            add(files, index, content).ok().map(|backup| backup.index)
+        });
+        backup.last().unwrap_or(0)
     }
 
     /// Asserts that every backup in the folder is complete, and returns their indexes.
     fn verify_backups(files: &FaultFiles, contents: &[Vec<u8>]) -> Vec<u64> {
-        let mut found = Vec::new();
-        for (made, path) in folder(files).list_backups().expect("list the backups") {
+        let mut indexes = Vec::new();
+        for (backup, path) in folder(files).list_backups().expect("list the backups") {
             let mut bytes = Vec::new();
             let file = files.open(&path).expect("open the backup");
             FileReader::new(file).unwrap().read_to_end(&mut bytes).expect("read the backup");
             let written =
-                &contents[usize::try_from(made.index).expect("the index fits in usize") - 1];
+                &contents[usize::try_from(backup.index).expect("the index fits in usize") - 1];
             assert!(bytes == *written, "{} is incomplete", path.display());
-            found.push(made.index);
+            indexes.push(backup.index);
         }
-        found.sort_unstable();
-        found
+        indexes.sort_unstable();
+        indexes
     }
 
     fn empty() -> FaultFiles {
@@ -209,7 +209,7 @@ mod tests {
         let contents: Vec<_> = (1..=BACKUP_COUNT).map(content).collect();
         let files = empty();
         let before = files.operations();
-        assert_eq!(make(&files, &contents), BACKUP_COUNT);
+        assert_eq!(write_backups(&files, &contents), BACKUP_COUNT);
         assert_eq!(
             verify_backups(&files, &contents),
             [BACKUP_COUNT - 1, BACKUP_COUNT],
@@ -222,14 +222,14 @@ mod tests {
             for unsynced in [Unsynced::Lost, Unsynced::Kept].into_iter().chain(torn) {
                 let files = empty();
                 files.crash_at(crash);
-                let acknowledged = make(&files, &contents);
+                let acknowledged = write_backups(&files, &contents);
                 assert!(acknowledged < BACKUP_COUNT);
                 let files = files.after_crash(unsynced);
-                let found = verify_backups(&files, &contents);
+                let indexes = verify_backups(&files, &contents);
                 let context =
-                    format!("crash at {crash}, {unsynced:?}: {found:?} of {acknowledged}");
-                assert!(found.contains(&acknowledged) || acknowledged == 0, "{context}");
-                assert!(found.len() as u64 >= acknowledged.min(KEEP as u64), "{context}");
+                    format!("crash at {crash}, {unsynced:?}: {indexes:?} of {acknowledged}");
+                assert!(indexes.contains(&acknowledged) || acknowledged == 0, "{context}");
+                assert!(indexes.len() as u64 >= acknowledged.min(KEEP as u64), "{context}");
                 // A temporary file left by the crash must not block the next backup.
                 add(&files, BACKUP_COUNT, &contents[3]).expect("the next backup must succeed");
                 assert!(verify_backups(&files, &contents).contains(&BACKUP_COUNT), "{context}");

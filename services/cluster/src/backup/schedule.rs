@@ -100,7 +100,7 @@ impl ScheduledBackups {
             status.interval_ms = u64::try_from(schedule.interval.as_millis()).ok();
             status.last = last;
         }
-        publish(last);
+        publish_metric(last);
         BACKUP_INTERVAL.set(schedule.interval.as_secs_f64());
         let _ = self.0.schedule.set(schedule);
     }
@@ -123,9 +123,10 @@ impl ScheduledBackups {
         };
         loop {
             // Read asynchronously, so that a hung network share does not block other tasks.
-            let looked = tokio::fs::read_dir(&folder).await;
-            let found = looked.map(drop).map_err(|error| format!("{}: {error}", folder.display()));
-            self.0.condition.warnings().report(WarningKind::BackupFolder, found);
+            let listing = tokio::fs::read_dir(&folder).await;
+            let result =
+                listing.map(drop).map_err(|error| format!("{}: {error}", folder.display()));
+            self.0.condition.warnings().report(WarningKind::BackupFolder, result);
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
@@ -157,7 +158,7 @@ impl ScheduledBackups {
         let Some(node) = select_backup_node(self.0.handles.local.now(), me, &statuses) else {
             return;
         };
-        let begun = if node == me {
+        let started = if node == me {
             self.begin()
         } else {
             self.0
@@ -166,7 +167,7 @@ impl ScheduledBackups {
                 .await
                 .map(drop)
         };
-        if let Err(error) = begun {
+        if let Err(error) = started {
             tracing::warn!(%node, %error, "failed to start a scheduled backup");
         }
     }
@@ -182,19 +183,19 @@ impl ScheduledBackups {
         }
         let backups = self.clone();
         tokio::spawn(async move {
-            let made = backups.make(schedule).await;
+            let backup = backups.write_backup(schedule).await;
             let mut status = lock(&backups.0.status);
             status.running = false;
-            match made {
-                Ok(made) => {
+            match backup {
+                Ok(backup) => {
                     tracing::info!(
-                        index = made.index,
-                        bytes = made.bytes,
+                        index = backup.index,
+                        bytes = backup.bytes,
                         "a scheduled backup finished"
                     );
-                    status.last = Some(made);
+                    status.last = Some(backup);
                     status.failed = None;
-                    publish(status.last);
+                    publish_metric(status.last);
                 }
                 Err(error) => {
                     tracing::error!(%error, "a scheduled backup failed");
@@ -206,11 +207,11 @@ impl ScheduledBackups {
         Ok(())
     }
 
-    async fn make(&self, schedule: BackupSchedule) -> Result<VerifiedBackup, Error> {
+    async fn write_backup(&self, schedule: BackupSchedule) -> Result<VerifiedBackup, Error> {
         let _running = self.0.backups.begin()?;
-        let began = Instant::now();
-        self.0.peer_client.catch_up(began + CATCH_UP_TIMEOUT).await?;
-        let export = self.0.handles.replica.export(began + SNAPSHOT_TIMEOUT).await;
+        let started_at = Instant::now();
+        self.0.peer_client.catch_up(started_at + CATCH_UP_TIMEOUT).await?;
+        let export = self.0.handles.replica.export(started_at + SNAPSHOT_TIMEOUT).await;
         let export = export.map_err(|error| export_error(&error))?;
         let (handles, condition) = (self.0.handles.clone(), self.0.condition.clone());
         let path = schedule.folder.clone();
@@ -250,13 +251,13 @@ impl ScheduledBackups {
             });
             added.unwrap_or_else(|panicked| Err(io::Error::other(panicked)))
         });
-        let made = written.await.map_err(|error| Error::Internal(error.to_string()))?;
-        BACKUP_SECONDS.record(began.elapsed());
-        made.map_err(|error| Error::Internal(format!("{}: {error}", path.display())))
+        let backup = written.await.map_err(|error| Error::Internal(error.to_string()))?;
+        BACKUP_SECONDS.record(started_at.elapsed());
+        backup.map_err(|error| Error::Internal(format!("{}: {error}", path.display())))
     }
 }
 
-fn publish(last: Option<VerifiedBackup>) {
+fn publish_metric(last: Option<VerifiedBackup>) {
     #[expect(clippy::cast_precision_loss, reason = "gauges are floats")]
     let seconds = last.map_or(0.0, |last| last.at.0 as f64 / 1000.0);
     BACKUP_LAST_VERIFIED.set(seconds);
@@ -266,13 +267,13 @@ fn view(statuses: &[(NodeId, BackupStatus)]) -> BackupView {
     let last = statuses.iter().filter_map(|(node, status)| Some((*node, status.last?)));
     let last = last.max_by_key(|(_, last)| *last);
     let failed = statuses.iter().filter_map(|(node, status)| {
-        let (at, why) = status.failed.as_ref()?;
-        (last.is_none_or(|(_, last)| last.at < *at)).then_some((*at, *node, why))
+        let (at, reason) = status.failed.as_ref()?;
+        (last.is_none_or(|(_, last)| last.at < *at)).then_some((*at, *node, reason))
     });
     BackupView {
         last,
         running: statuses.iter().find(|(_, status)| status.running).map(|(node, _)| *node),
-        failed: failed.max().map(|(_, node, why)| (node, why.clone())),
+        failed: failed.max().map(|(_, node, reason)| (node, reason.clone())),
     }
 }
 
@@ -290,8 +291,8 @@ fn select_backup_node(
     let due = |(node, status): &(NodeId, BackupStatus)| {
         let interval = status.interval_ms?;
         let retry = (interval / 10).min(u64::try_from(MAX_RETRY_DELAY.as_millis()).ok()?);
-        let waits = |since: Option<Time>, ms: u64| since.is_some_and(|at| now.0 < at.0 + ms);
-        if waits(last.map(|last| last.at), interval) || waits(failed, retry) {
+        let is_within = |since: Option<Time>, ms: u64| since.is_some_and(|at| now.0 < at.0 + ms);
+        if is_within(last.map(|last| last.at), interval) || is_within(failed, retry) {
             return None;
         }
         // Prefer a node whose last attempt did not fail, then a follower, then the node with the

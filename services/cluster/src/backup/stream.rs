@@ -73,20 +73,20 @@ impl BackupService {
     /// in base64.
     pub async fn stream(
         &self,
-        invocation: &RequestContext,
+        context: &RequestContext,
         recipients: &[String],
     ) -> Result<BackupStream, Error> {
         // Catch up with the leader first, so that this node can authorize the request against its
         // local state.
-        self.peer_client.catch_up(invocation.deadline).await?;
+        self.peer_client.catch_up(context.deadline).await?;
         let by = self
             .handles
             .requests
-            .authorize_locally::<MakeBackup>(invocation)?
+            .authorize_locally::<MakeBackup>(context)?
             .spend()
             .principal
             .clone();
-        let request_id = invocation.request_id.clone();
+        let request_id = context.request_id.clone();
         let recipients = parse_recipients(recipients)?;
         let running_permit = self.begin()?;
         let export = self
@@ -96,9 +96,9 @@ impl BackupService {
             .await
             .map_err(|error| export_error(&error))?;
 
-        let (sender, pieces) = mpsc::channel(MAX_QUEUED_CHUNKS);
+        let (sender, chunks) = mpsc::channel(MAX_QUEUED_CHUNKS);
         let pipe = ChunkWriter {
-            piece: Vec::with_capacity(CHUNK_BYTES),
+            chunk: Vec::with_capacity(CHUNK_BYTES),
             sender,
             condition: self.condition.clone(),
         };
@@ -106,7 +106,7 @@ impl BackupService {
             .map_err(|error| Error::Internal(error.to_string()))?;
         let (index, bytes) = (export.index(), encrypting.length(export.bytes()));
         tokio::task::spawn_blocking(move || {
-            let _place = running_permit;
+            let _permit = running_permit;
             let sent = panics::contain(|| {
                 let summary = export.copy_to(&mut encrypting)?;
                 encrypting.finish()?.end()?;
@@ -126,7 +126,7 @@ impl BackupService {
             };
             BACKUP_STREAMS[outcome].inc();
         });
-        Ok(BackupStream { index, bytes, chunks: pieces })
+        Ok(BackupStream { index, bytes, chunks })
     }
 
     /// Reserves capacity for one backup until the returned permit is dropped.
@@ -168,7 +168,7 @@ fn parse_recipients(recipients: &[String]) -> Result<Vec<Recipient>, Error> {
 
 /// A writer that sends its data over a channel in chunks, blocking while the receiver is behind.
 struct ChunkWriter {
-    piece: Vec<u8>,
+    chunk: Vec<u8>,
     sender: mpsc::Sender<io::Result<Bytes>>,
     condition: NodeCondition,
 }
@@ -179,11 +179,11 @@ impl ChunkWriter {
     }
 
     fn send_chunk(&mut self) -> io::Result<()> {
-        let piece = std::mem::replace(&mut self.piece, Vec::with_capacity(CHUNK_BYTES));
-        let mut piece = Ok(Bytes::from(piece));
-        let began = std::time::Instant::now();
+        let chunk = std::mem::replace(&mut self.chunk, Vec::with_capacity(CHUNK_BYTES));
+        let mut chunk = Ok(Bytes::from(chunk));
+        let started_at = std::time::Instant::now();
         loop {
-            match self.sender.try_send(piece) {
+            match self.sender.try_send(chunk) {
                 Ok(()) => return Ok(()),
                 Err(TrySendError::Closed(_)) => {
                     return Err(io::Error::new(
@@ -191,7 +191,7 @@ impl ChunkWriter {
                         "the caller disconnected",
                     ));
                 }
-                Err(TrySendError::Full(_)) if began.elapsed() > STALL_TIMEOUT => {
+                Err(TrySendError::Full(_)) if started_at.elapsed() > STALL_TIMEOUT => {
                     return Err(io::Error::new(
                         io::ErrorKind::TimedOut,
                         "the caller stopped reading",
@@ -200,7 +200,7 @@ impl ChunkWriter {
                 Err(TrySendError::Full(_)) if self.condition.is_draining() => {
                     return Err(io::Error::other("this node is shutting down"));
                 }
-                Err(TrySendError::Full(back)) => piece = back,
+                Err(TrySendError::Full(unsent)) => chunk = unsent,
             }
             // Poll, because the channel has no blocking send with a timeout. This runs on a
             // blocking thread, so sleeping is safe.
@@ -211,8 +211,8 @@ impl ChunkWriter {
 
 impl Write for ChunkWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.piece.extend_from_slice(bytes);
-        if self.piece.len() >= CHUNK_BYTES {
+        self.chunk.extend_from_slice(bytes);
+        if self.chunk.len() >= CHUNK_BYTES {
             self.send_chunk()?;
         }
         Ok(bytes.len())
@@ -233,10 +233,10 @@ mod tests {
         assert_eq!(parse_recipients(std::slice::from_ref(&good)).unwrap()[0].to_string(), good);
         let secret =
             "AGE-SECRET-KEY-1QQPQYQSZQGPQYQSZQGPQYQSZQGPQYQSZQGPQYQSZQGPQYQSZQGP".to_owned();
-        let Err(Error::Invalid(why)) = parse_recipients(&[good.clone(), secret]) else {
+        let Err(Error::Invalid(reason)) = parse_recipients(&[good.clone(), secret]) else {
             panic!("a secret key must be rejected as a recipient")
         };
-        assert!(why.contains("recipients[1]") && !why.contains("QQPQ"), "{why}");
+        assert!(reason.contains("recipients[1]") && !reason.contains("QQPQ"), "{reason}");
         assert!(parse_recipients(&[]).is_err());
         assert!(parse_recipients(&vec![good; BACKUP_RECIPIENTS_MAX + 1]).is_err());
     }

@@ -55,14 +55,14 @@ pub enum CaError {
 
 /// Generates a replacement CA. Its subject and key name get a random suffix to distinguish it from
 /// earlier CAs.
-pub(crate) fn generate_next_ca(seams: &Environment) -> Result<GeneratedCa, CaError> {
-    let mark = hex::encode(&seams.random_id()?[..4]);
+pub(crate) fn generate_next_ca(environment: &Environment) -> Result<GeneratedCa, CaError> {
+    let suffix = hex::encode(&environment.random_id()?[..4]);
     let description = "A CA of the cluster for client-facing certificates";
     generate_named_ca(
-        &format!("{COMMON_NAME} {mark}"),
-        &format!("{KEY_NAME}-{mark}"),
+        &format!("{COMMON_NAME} {suffix}"),
+        &format!("{KEY_NAME}-{suffix}"),
         description,
-        seams.now(),
+        environment.now(),
     )
 }
 
@@ -99,7 +99,7 @@ impl GeneratedCa {
         epoch: &KekEpoch,
         key: KeyId,
     ) -> Result<(Authority, CreateKey), pipeline::Error> {
-        let bound = KeyBinding {
+        let binding = KeyBinding {
             lineage,
             key,
             version: Version::FIRST,
@@ -107,17 +107,17 @@ impl GeneratedCa {
             purpose: Purpose::SignVerify,
             traits: KeyTraits::default(),
         };
-        let wrapped = wrapping::wrap(slot, epoch, &bound, self.key).await?;
+        let wrapped = wrapping::wrap(slot, epoch, &binding, self.key).await?;
         let key = CreateKey {
             namespace: Namespace::system(),
             name: self.name.clone(),
-            id: bound.key,
-            algorithm: bound.algorithm,
-            purpose: bound.purpose,
+            id: binding.key,
+            algorithm: binding.algorithm,
+            purpose: binding.purpose,
             description: self.description.into(),
             labels: BTreeMap::new(),
             rotation_period: None,
-            traits: bound.traits,
+            traits: binding.traits,
             deletion_protection: true,
             wrapped,
         };
@@ -183,8 +183,9 @@ mod tests {
         let (leaf, root) = (parsed[0].parse_x509().unwrap(), parsed[1].parse_x509().unwrap());
         assert_eq!(leaf.public_key().raw, spki);
         assert_eq!(leaf.issuer(), root.subject());
-        let found = leaf.subject_alternative_name().unwrap().unwrap().value.general_names.len();
-        assert_eq!(found, names.len());
+        let name_count =
+            leaf.subject_alternative_name().unwrap().unwrap().value.general_names.len();
+        assert_eq!(name_count, names.len());
         assert!(!leaf.is_ca());
         assert!(root.is_ca());
         assert_eq!(ca.key.len(), 138, "earlier releases can only unwrap a CA key of this length");

@@ -105,9 +105,11 @@ impl CertificateManager {
         let (mut allowed, mut retry_at, mut pause) = (None, Instant::now(), POLL_INTERVAL);
         loop {
             let time = self.handles.local.now().0 / 1000;
-            let is_lacking = issued.as_deref().is_some_and(|pem| self.warn_of_missing_names(pem));
+            let has_missing_names =
+                issued.as_deref().is_some_and(|pem| self.warn_of_missing_names(pem));
             let allowed_now = self.allowed();
-            let may_get_more = is_lacking && (allowed != allowed_now || retry_at <= Instant::now());
+            let may_get_more =
+                has_missing_names && (allowed != allowed_now || retry_at <= Instant::now());
             if time < due && !may_get_more && !self.has_outdated_issuer(issued.as_deref()) {
                 tokio::time::sleep(POLL_INTERVAL.min(Duration::from_secs(due - time))).await;
                 continue;
@@ -149,18 +151,19 @@ impl CertificateManager {
 
     /// Raises a warning and returns `true` if the certificate lacks any of this node's host names.
     fn warn_of_missing_names(&self, chain_pem: &str) -> bool {
-        let (node, has) = (self.handles.local.node(), names_in(chain_pem).unwrap_or_default());
+        let (node, certified_names) =
+            (self.handles.local.node(), names_in(chain_pem).unwrap_or_default());
         let mut missing =
             requested_names(&node.name, &node.api_address, &self.name_validator.naming.configured);
-        missing.retain(|name| !has.contains(name));
-        let why = format!(
+        missing.retain(|name| !certified_names.contains(name));
+        let reason = format!(
             "its certificate lacks {}: allow a name with `strongroom cluster settings \
              --allow-name HOST`",
             missing.join(", ")
         );
         self.condition
             .warnings()
-            .report(WarningKind::Names, if missing.is_empty() { Ok(()) } else { Err(why) });
+            .report(WarningKind::Names, if missing.is_empty() { Ok(()) } else { Err(reason) });
         !missing.is_empty()
     }
 
@@ -209,7 +212,7 @@ impl CertificateManager {
         // removed node.
         self.handles.replica.barrier(Instant::now() + RETRY_DELAY).await?;
         let names = self.name_validator.names_for(node, requested).await?;
-        let found = self.handles.local.read(|view| {
+        let records = self.handles.local.read(|view| {
             let Some(authority) = view::authority(view)? else { return Ok(None) };
             let key = view::key(view, &Namespace::system(), &authority.key)?;
             let Some(key) = key else { return Ok(None) };
@@ -217,10 +220,10 @@ impl CertificateManager {
             Ok::<_, Error>(Some((authority, key, version)))
         })?;
         let missing = || Error::Internal("the cluster has no CA".into());
-        let (authority, key, version) = found.ok_or_else(missing)?;
-        let bound = KeyBinding::for_version(self.handles.local.lineage(), &key, version.version);
+        let (authority, key, version) = records.ok_or_else(missing)?;
+        let binding = KeyBinding::for_version(self.handles.local.lineage(), &key, version.version);
         let wrapped = version.wrapped.as_ref().ok_or_else(missing)?;
-        let secret = self.unwrapper.unwrap(&bound, wrapped).await?;
+        let secret = self.unwrapper.unwrap(&binding, wrapped).await?;
         authority::issue(
             &authority.certificate_pem,
             &secret,

@@ -55,19 +55,19 @@ impl NameValidator {
         let member = member.ok_or_else(|| Error::NotFound(format!("node {node}").into()))?;
         let mut names = requested_names(&member.name, &member.api_address, requested);
         let Some(allowed) = self.load_or_init_allowlist().await? else {
-            let has = |other: &Member, name: &str| {
+            let is_named = |other: &Member, name: &str| {
                 other.node != node && other.name.eq_ignore_ascii_case(name)
             };
-            names.retain(|name| !members.iter().any(|other| has(other, name)));
+            names.retain(|name| !members.iter().any(|other| is_named(other, name)));
             return Ok(names);
         };
-        let mut given = Vec::new();
+        let mut granted = Vec::new();
         for name in names {
             if is_allowed(&name, member, &allowed) || self.is_reached_at(&name, member).await? {
-                given.push(name);
+                granted.push(name);
             }
         }
-        Ok(given)
+        Ok(granted)
     }
 
     /// Checks that the member is reachable at `host`. Members report their own addresses, so the
@@ -94,10 +94,10 @@ impl NameValidator {
                 .then_some(true)
                 .ok_or_else(not_yet);
         }
-        let found =
+        let probed_node =
             timeout(CHECK_INTERVAL, self.naming.probe.node_at(host, names::port(api_address)))
                 .await;
-        Ok(found == Ok(Some(*node)))
+        Ok(probed_node == Ok(Some(*node)))
     }
 
     /// Waits until the replicated state contains the allowlist of certificate names.
@@ -112,12 +112,12 @@ impl NameValidator {
     pub(crate) async fn load_or_init_allowlist(&self) -> Result<Option<CertificateNames>, Error> {
         let replica = &self.handles.replica;
         let format = self.handles.local.state_format()?;
-        let written = replica.read(|view| view::certificate_names(view))?;
-        if written.is_some() || format < SAFEGUARDS_FORMAT {
-            return Ok(written);
+        let stored = replica.read(|view| view::certificate_names(view))?;
+        if stored.is_some() || format < SAFEGUARDS_FORMAT {
+            return Ok(stored);
         }
         let signed = self.auto_admission.config().map(|it| it.signed_names(&self.roster.pinned()));
-        let given = match signed {
+        let granted = match signed {
             Some(Ok(Some(signed))) => signed,
             // Ignore names that this cluster's operators did not sign, and use the configured names
             // instead.
@@ -126,7 +126,7 @@ impl NameValidator {
             }
         };
         let first =
-            names::initial_names(&given, &replica.read(|view| view::present_members(view))?);
+            names::initial_names(&granted, &replica.read(|view| view::present_members(view))?);
         self.handles
             .system
             .commit(BeginCertificateNames(first), Instant::now() + LEADER_RPC_TIMEOUT)

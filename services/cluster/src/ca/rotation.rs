@@ -45,11 +45,11 @@ impl CaRotation {
     /// Returns the trusted CA certificates and the progress of any CA rotation.
     pub async fn show(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
     ) -> Result<ReadResponse<AuthorityView>, Error> {
         self.handles
             .requests
-            .read::<ReadCluster, _>(invocation, |view| {
+            .read::<ReadCluster, _>(context, |view| {
                 Ok(AuthorityView {
                     trusted: view::trusted_authorities(view)?,
                     next_issues_from: view::next_authority(view)?.map(|next| next.issues_from),
@@ -62,23 +62,23 @@ impl CaRotation {
     /// Creates a new CA that is trusted immediately and starts issuing after the delay `after`.
     pub async fn rotate(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
         after: Span,
     ) -> Result<ChangeResponse<()>, Error> {
-        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
-        let made = generate_next_ca(self.handles.local.environment())
+        let permit = self.handles.requests.authorize::<ChangeCluster>(context).await?;
+        let next_ca = generate_next_ca(self.handles.local.environment())
             .map_err(|error| Error::Internal(error.to_string()))?;
         let epoch = self.handles.local.read(|view| pipeline::active_epoch(view))?;
         let id = KeyId(self.handles.local.environment().random_id()?);
-        let (authority, key) = made
+        let (authority, key) = next_ca
             .into_records(self.unwrapper.slot(), self.handles.local.lineage(), &epoch, id)
             .await?;
         let change = RotateAuthority { authority, key, after };
-        match self.handles.requests.propose(invocation, permit, change).await? {
+        match self.handles.requests.propose(context, permit, change).await? {
             Ok(done) => Ok(done),
             // The KEK was rotated after the CA key was wrapped, so retry.
             Err(Reject::StaleEpoch { .. }) => {
-                Err(invocation.retry_or(Error::NotLeader { leader: None }))
+                Err(context.retry_or(Error::NotLeader { leader: None }))
             }
             Err(reject) => Err(reject.into()),
         }
@@ -87,10 +87,10 @@ impl CaRotation {
     /// Removes the previous CA from the trust bundle immediately.
     pub async fn drop_former(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
     ) -> Result<ChangeResponse<()>, Error> {
-        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
-        self.handles.requests.commit(invocation, permit, DropFormerAuthority).await
+        let permit = self.handles.requests.authorize::<ChangeCluster>(context).await?;
+        self.handles.requests.commit(context, permit, DropFormerAuthority).await
     }
 
     /// Background task that advances a CA rotation on schedule while this node is the leader.
@@ -98,8 +98,8 @@ impl CaRotation {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             if self.handles.local.is_leader() && self.is_due() {
-                let until = Instant::now() + COMMIT_TIMEOUT;
-                match self.handles.system.commit(AdvanceAuthority, until).await {
+                let deadline = Instant::now() + COMMIT_TIMEOUT;
+                match self.handles.system.commit(AdvanceAuthority, deadline).await {
                     Ok(()) => tracing::info!("the CA rotation advanced to its next stage"),
                     Err(error) => {
                         tracing::debug!(%error, "failed to advance the CA rotation; will retry")

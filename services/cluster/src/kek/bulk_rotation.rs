@@ -58,11 +58,11 @@ impl BulkRotator {
         epoch: &KekEpoch,
         rate: u32,
     ) -> Result<Vec<NextVersion>, Error> {
-        let rotates = |key: &Key| {
-            let callers = key.namespace != Namespace::system();
-            callers && key.may_protect_again() && !key.is_left_to_owner()
+        let is_eligible = |key: &Key| {
+            let is_user_key = key.namespace != Namespace::system();
+            is_user_key && key.may_protect_again() && !key.is_left_to_owner()
         };
-        let keys: Vec<Key> = keys.into_iter().filter(rotates).collect();
+        let keys: Vec<Key> = keys.into_iter().filter(is_eligible).collect();
         self.rate_limiter.acquire(rate, keys.len()).await;
         let mut items = Vec::with_capacity(keys.len());
         for key in keys {
@@ -79,9 +79,9 @@ impl BulkRotator {
     pub(crate) async fn commit_versions<C: SystemChange>(
         &self,
         change: C,
-        until: Instant,
+        deadline: Instant,
     ) -> Result<bool, Error> {
-        match self.handles.system.propose_once(change, until).await? {
+        match self.handles.system.propose_once(change, deadline).await? {
             Ok(_) => Ok(true),
             Err(Reject::StaleEpoch { .. }) => Ok(false),
             Err(reject) => Err(reject.into()),

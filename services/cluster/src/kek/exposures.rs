@@ -12,7 +12,7 @@ use super::bulk_rotation::{BulkRotator, next_keys};
 pub(crate) async fn rotate(
     rotator: &BulkRotator,
     node: NodeId,
-    until: Instant,
+    deadline: Instant,
 ) -> Result<(), Error> {
     let rate = rotator.rate_limiter.rate()?;
     let (exposure, keys, epoch) = rotator.handles.local.read(|view| {
@@ -21,11 +21,11 @@ pub(crate) async fn rotate(
         let after = exposure.as_ref().and_then(|exposure| exposure.rotation.upto);
         let mut keys = Vec::new();
         for key in next_keys(view, after, rate)? {
-            let held = view::version(view, key.id, key.primary)?;
-            let since = match (&exposure, held) {
-                (Some(exposure), Some(held)) => {
+            let primary = view::version(view, key.id, key.primary)?;
+            let since = match (&exposure, primary) {
+                (Some(exposure), Some(primary)) => {
                     let only = std::slice::from_ref(exposure);
-                    view::exposed_at(view, only, key.id, &held)?
+                    view::exposed_at(view, only, key.id, &primary)?
                 }
                 _ => None,
             };
@@ -39,7 +39,7 @@ pub(crate) async fn rotate(
     let exposed = keys.into_iter().filter_map(|(key, exposed)| exposed.then_some(key));
     let items = rotator.next_versions(exposed.collect(), &epoch, rate).await?;
     let change = RotateExposed { node, upto, passed, items };
-    if !rotator.commit_versions(change, until).await? {
+    if !rotator.commit_versions(change, deadline).await? {
         return Ok(());
     }
     if upto.is_none() {

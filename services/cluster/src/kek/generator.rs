@@ -29,42 +29,43 @@ impl EpochGenerator {
     /// as one change. Like every other node, this one imports its copy only after the commit.
     pub(crate) async fn generate(
         &self,
-        facts: &ObservedState,
+        observed: &ObservedState,
     ) -> Result<(NewEpoch, Escrow), Error> {
-        let (nodes, mut keys): (Vec<NodeId>, Vec<Vec<u8>>) = facts.recipients().into_iter().unzip();
-        keys.extend(facts.verified_kits.values().map(|kit| kit.public.clone()));
+        let (nodes, mut keys): (Vec<NodeId>, Vec<Vec<u8>>) =
+            observed.recipients().into_iter().unzip();
+        keys.extend(observed.verified_kits.values().map(|kit| kit.public.clone()));
         let (expected, kek) = (keys.len(), KekId(self.handles.local.environment().random_id()?));
-        let made =
+        let generated =
             self.unwrapper.slot().generate_kek(hsm::KekId(kek.0), keys).await.map_err(hsm_error)?;
-        if made.shares.len() != expected {
+        if generated.shares.len() != expected {
             return Err(Error::Internal(
                 "the HSM returned the wrong number of wrapped KEKs".into(),
             ));
         }
-        let mut shares = made.shares.into_iter();
+        let mut shares = generated.shares.into_iter();
         let epoch = NewEpoch {
-            epoch: Epoch(facts.cluster.latest_epoch.0 + 1),
+            epoch: Epoch(observed.cluster.latest_epoch.0 + 1),
             kek,
             shares: nodes.into_iter().zip(shares.by_ref()).collect(),
-            canary: made.canary,
+            canary: generated.canary,
             made_by: self.handles.local.node_id(),
         };
-        let escrow: BTreeMap<_, _> = facts.verified_kits.keys().copied().zip(shares).collect();
+        let escrow: BTreeMap<_, _> = observed.verified_kits.keys().copied().zip(shares).collect();
         Ok((epoch, escrow))
     }
 
     pub(crate) async fn propose(
         &self,
-        facts: &ObservedState,
-        until: Instant,
+        observed: &ObservedState,
+        deadline: Instant,
     ) -> Result<KekEpoch, Error> {
-        let (epoch, escrow) = self.generate(facts).await?;
+        let (epoch, escrow) = self.generate(observed).await?;
         let epoch = if escrow.is_empty() {
-            self.handles.system.commit(ProposeEpoch(epoch), until).await?
+            self.handles.system.commit(ProposeEpoch(epoch), deadline).await?
         } else {
-            self.handles.system.commit(ProposeEscrowedEpoch { epoch, escrow }, until).await?
+            self.handles.system.commit(ProposeEscrowedEpoch { epoch, escrow }, deadline).await?
         };
-        let (members, kits) = (facts.recipients().len(), facts.verified_kits.len());
+        let (members, kits) = (observed.recipients().len(), observed.verified_kits.len());
         tracing::info!(epoch = epoch.epoch.0, members, kits, "a new KEK is distributed");
         Ok(epoch)
     }

@@ -91,9 +91,9 @@ impl ObservedState {
 
     /// Returns a newer state format if every member, including learners, supports it.
     pub(crate) fn next_format(&self) -> Option<u16> {
-        let most = |member: &Member| self.formats.get(&member.node).copied().unwrap_or(0);
-        let most = self.verified_members().map(most).min()?;
-        (most > self.cluster.format).then_some(most)
+        let format_max = |member: &Member| self.formats.get(&member.node).copied().unwrap_or(0);
+        let format_max = self.verified_members().map(format_max).min()?;
+        (format_max > self.cluster.format).then_some(format_max)
     }
 
     /// Returns whether a new KEK is needed: members or recovery kits have changed, or the latest
@@ -102,18 +102,24 @@ impl ObservedState {
         let Some(latest) = self.epoch(self.cluster.latest_epoch) else { return false };
         // After a restore or recovery, replace any KEK that the previous cluster's HSMs also held.
         let succession = self.succession.as_ref();
-        let known = succession.is_some_and(|before| latest.epoch <= before.latest_epoch);
-        let left_out =
+        let is_inherited = succession.is_some_and(|before| latest.epoch <= before.latest_epoch);
+        let has_new_member =
             self.verified_members().any(|member| !latest.shares.contains_key(&member.node));
-        let gone = self.members.iter().any(|member| {
+        let has_removed_member = self.members.iter().any(|member| {
             member.standing == MembershipState::Removed && latest.shares.contains_key(&member.node)
         });
-        let unescrowed = self.verified_kits.keys().any(|kit| !self.escrowed.contains(kit));
-        let dropped = self.escrowed.iter().any(|kit| !self.kits.contains(kit));
+        let has_new_kit = self.verified_kits.keys().any(|kit| !self.escrowed.contains(kit));
+        let has_removed_kit = self.escrowed.iter().any(|kit| !self.kits.contains(kit));
         // A KEK that was in a lost HSM is compromised.
         let exposed = self.exposures.iter().any(|lost| lost.epochs.contains(&latest.epoch));
         let due = self.rotation_due().is_some();
-        known || left_out || gone || unescrowed || dropped || exposed || due
+        is_inherited
+            || has_new_member
+            || has_removed_member
+            || has_new_kit
+            || has_removed_kit
+            || exposed
+            || due
     }
 
     /// Returns a reason to rotate if the active KEK has reached its age or wrap limit and the
@@ -123,13 +129,13 @@ impl ObservedState {
     /// below the number of stored keys would cause endless rotation.
     pub(crate) fn rotation_due(&self) -> Option<RotationReason> {
         let active = self.epoch(self.cluster.active_epoch)?;
-        let counted = self.cluster.format >= KEK_POLICY_FORMAT;
+        let has_policy = self.cluster.format >= KEK_POLICY_FORMAT;
         let latest = self.cluster.latest_epoch == active.epoch;
-        let moving = self.epochs.iter().any(|epoch| {
-            let under = self.version_counts(epoch.epoch);
-            epoch.state == EpochState::Draining && under.all > under.damaged
+        let is_rewrapping = self.epochs.iter().any(|epoch| {
+            let counts = self.version_counts(epoch.epoch);
+            epoch.state == EpochState::Draining && counts.all > counts.damaged
         });
-        if !counted || !latest || moving {
+        if !has_policy || !latest || is_rewrapping {
             return None;
         }
         let KekPolicy { rotation_period, wraps_max, .. } = self.policy;
@@ -163,9 +169,9 @@ impl ObservedState {
     /// wrap keys.
     pub(crate) fn required_epochs(&self) -> impl Iterator<Item = &KekEpoch> {
         self.epochs.iter().filter(|epoch| {
-            let under = self.version_counts(epoch.epoch);
+            let counts = self.version_counts(epoch.epoch);
             epoch.epoch == self.cluster.active_epoch
-                || (epoch.state == EpochState::Draining && under.all > under.damaged)
+                || (epoch.state == EpochState::Draining && counts.all > counts.damaged)
         })
     }
 
@@ -185,7 +191,7 @@ impl ObservedState {
     }
 
     pub(crate) fn epoch(&self, epoch: Epoch) -> Option<&KekEpoch> {
-        self.epochs.iter().find(|known| known.epoch == epoch)
+        self.epochs.iter().find(|is_inherited| is_inherited.epoch == epoch)
     }
 
     pub(crate) fn version_counts(&self, epoch: Epoch) -> VersionCounts {

@@ -43,7 +43,7 @@ struct Inner {
 struct StoredState {
     cluster: Cluster,
     epochs: Vec<KekEpoch>,
-    under: BTreeMap<Epoch, VersionCounts>,
+    version_counts: BTreeMap<Epoch, VersionCounts>,
     members: Vec<Member>,
     kits: Vec<Kit>,
     escrowed: BTreeSet<KitId>,
@@ -64,14 +64,14 @@ impl StateObserver {
         formats: FormatPoller,
         damaged: DamagedVersions,
     ) -> Self {
-        let (held, canary, kits) = (Mutex::default(), Mutex::default(), Mutex::default());
+        let (present, canary, kits) = (Mutex::default(), Mutex::default(), Mutex::default());
         Self(Arc::new(Inner {
             handles,
             unwrapper,
             roster,
             formats,
             damaged,
-            keks_in_slot: held,
+            keks_in_slot: present,
             canary,
             kits,
         }))
@@ -82,7 +82,7 @@ impl StateObserver {
         let Some(stored) = self.0.read_state()? else { return Ok(None) };
         let Inner { handles, unwrapper, roster, .. } = &*self.0;
         let slot_healthy = unwrapper.is_healthy();
-        let held = self.0.keks_in_slot(&stored.epochs, slot_healthy).await;
+        let present = self.0.keks_in_slot(&stored.epochs, slot_healthy).await;
         let pinned = roster.pinned();
         let statements = stored
             .members
@@ -100,18 +100,18 @@ impl StateObserver {
             matched: status.replication.unwrap_or_default(),
             committed: status.commit_index,
         };
-        let facts = ObservedState {
+        let observed = ObservedState {
             me: handles.local.node_id(),
             is_leader: handles.local.is_leader(),
             slot_healthy,
             cluster: stored.cluster,
             epochs: stored.epochs,
-            version_counts: stored.under,
+            version_counts: stored.version_counts,
             moved: is_confirmed
                 && stored.members.iter().any(|member| has_moved(handles.local.node(), member)),
             members: stored.members,
             statements,
-            keks_in_slot: held,
+            keks_in_slot: present,
             raft,
             kits: stored.kits.iter().filter_map(verified_kits::kit_id).collect(),
             verified_kits: lock(&self.0.kits).get(&pinned, &stored.kits),
@@ -123,14 +123,14 @@ impl StateObserver {
             now: stored.now,
             exposures: stored.exposures,
         };
-        self.0.publish_slot_state(&facts);
-        outgoing::publish_metrics(&facts, stored.exposed);
-        Ok(Some(facts))
+        self.0.publish_slot_state(&observed);
+        outgoing::publish_metrics(&observed, stored.exposed);
+        Ok(Some(observed))
     }
 
     /// Updates the cache after a KEK was imported or destroyed, to avoid querying the HSM again.
-    pub(crate) fn set_kek_present(&self, kek: KekId, held: bool) {
-        lock(&self.0.keks_in_slot).insert(kek, held);
+    pub(crate) fn set_kek_present(&self, kek: KekId, present: bool) {
+        lock(&self.0.keks_in_slot).insert(kek, present);
     }
 
     /// Waits up to one second for `done` to hold, since the leader's changes reach this node with a
@@ -139,9 +139,9 @@ impl StateObserver {
         &self,
         done: impl Fn(&ObservedState) -> bool,
     ) -> Result<(), Error> {
-        let until = Instant::now() + Duration::from_secs(1);
-        while Instant::now() < until {
-            if self.gather().await?.is_none_or(|facts| done(&facts)) {
+        let deadline = Instant::now() + Duration::from_secs(1);
+        while Instant::now() < deadline {
+            if self.gather().await?.is_none_or(|observed| done(&observed)) {
                 return Ok(());
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -157,9 +157,10 @@ impl Inner {
         self.handles.local.read(|view| {
             let Some(cluster) = view::cluster(view)? else { return Ok(None) };
             let epochs = view::epochs(view)?;
-            let mut under = BTreeMap::new();
+            let mut version_counts = BTreeMap::new();
             for epoch in epochs.iter().filter(|epoch| epoch.state == EpochState::Draining) {
-                under.insert(epoch.epoch, outgoing::under(view, epoch.epoch, &damaged)?);
+                version_counts
+                    .insert(epoch.epoch, outgoing::count_versions(view, epoch.epoch, &damaged)?);
             }
             let exposures = view::exposures(view)?;
             let mut exposed = 0;
@@ -167,7 +168,7 @@ impl Inner {
                 exposed += view::count_exposed(view, exposure)?;
             }
             Ok(Some(StoredState {
-                under,
+                version_counts,
                 members: view::members(view)?,
                 kits: view::kits(view)?,
                 escrowed: view::escrow(view, cluster.latest_epoch)?.into_keys().collect(),
@@ -192,22 +193,26 @@ impl Inner {
             let known = lock(&self.keks_in_slot).contains_key(&epoch.kek);
             if !known && healthy {
                 match self.unwrapper.slot().has_kek(hsm::KekId(epoch.kek.0)).await {
-                    Ok(held) => drop(lock(&self.keks_in_slot).insert(epoch.kek, held)),
+                    Ok(present) => drop(lock(&self.keks_in_slot).insert(epoch.kek, present)),
                     Err(error) => {
                         tracing::debug!(%error, "cannot check whether the HSM slot holds a KEK")
                     }
                 }
             }
         }
-        lock(&self.keks_in_slot).iter().filter(|(_, held)| **held).map(|(kek, _)| *kek).collect()
+        lock(&self.keks_in_slot)
+            .iter()
+            .filter(|(_, present)| **present)
+            .map(|(kek, _)| *kek)
+            .collect()
     }
 
     /// Publishes whether the HSM slot has the required KEKs, and points the HSM health check at the
     /// active KEK.
-    fn publish_slot_state(&self, facts: &ObservedState) {
-        self.unwrapper.report_keks(facts.holds_active(), facts.holds_required_keks());
-        if let Some(active) = facts.epoch(facts.cluster.active_epoch)
-            && facts.keks_in_slot.contains(&active.kek)
+    fn publish_slot_state(&self, observed: &ObservedState) {
+        self.unwrapper.report_keks(observed.holds_active(), observed.holds_required_keks());
+        if let Some(active) = observed.epoch(observed.cluster.active_epoch)
+            && observed.keks_in_slot.contains(&active.kek)
         {
             let mut watched = lock(&self.canary);
             if *watched != Some(active.kek) {

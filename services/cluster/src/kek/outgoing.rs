@@ -37,49 +37,49 @@ pub struct OutgoingEpoch {
 #[derive(Clone, Debug)]
 pub(crate) struct OldEpoch {
     epoch: KekEpoch,
-    under: VersionCounts,
+    counts: VersionCounts,
     retired_at: Option<Revision>,
 }
 
 /// Counts the key versions wrapped under a KEK epoch, and how many of them are damaged.
-pub(crate) fn under(
+pub(crate) fn count_versions(
     records: &impl Records,
     epoch: Epoch,
     damaged: &BTreeSet<(KeyId, Version)>,
 ) -> Result<VersionCounts, StateReadError> {
-    let mut stuck = 0;
+    let mut damaged_count = 0;
     for (key, version) in damaged {
-        let held = view::version(records, *key, *version)?;
-        let wrapped = held.as_ref().and_then(|held| held.wrapped.as_ref());
-        stuck += u64::from(wrapped.is_some_and(|blob| blob.epoch == epoch));
+        let record = view::version(records, *key, *version)?;
+        let wrapped = record.as_ref().and_then(|record| record.wrapped.as_ref());
+        damaged_count += u64::from(wrapped.is_some_and(|blob| blob.epoch == epoch));
     }
-    Ok(VersionCounts { all: view::count_under_epoch(records, epoch)?, damaged: stuck })
+    Ok(VersionCounts { all: view::count_under_epoch(records, epoch)?, damaged: damaged_count })
 }
 
 /// Returns the draining and retired KEK epochs.
-pub(crate) fn departing(
+pub(crate) fn old_epochs(
     records: &impl Records,
     epochs: &[KekEpoch],
     damaged: &BTreeSet<(KeyId, Version)>,
 ) -> Result<Vec<OldEpoch>, StateReadError> {
-    let mut found = Vec::new();
-    let goes = |state| matches!(state, EpochState::Draining | EpochState::Retired);
-    for epoch in epochs.iter().filter(|epoch| goes(epoch.state)) {
-        found.push(OldEpoch {
+    let mut old = Vec::new();
+    let is_old = |state| matches!(state, EpochState::Draining | EpochState::Retired);
+    for epoch in epochs.iter().filter(|epoch| is_old(epoch.state)) {
+        old.push(OldEpoch {
             epoch: epoch.clone(),
-            under: under(records, epoch.epoch, damaged)?,
+            counts: count_versions(records, epoch.epoch, damaged)?,
             retired_at: view::retired_at(records, epoch.epoch)?,
         });
     }
-    Ok(found)
+    Ok(old)
 }
 
 /// Determines what still depends on each old KEK epoch, and omits the epochs that nothing depends
 /// on.
 pub(crate) fn outgoing(
-    departing: Vec<OldEpoch>,
+    old: Vec<OldEpoch>,
     members: &[Member],
-    keeps: &BTreeMap<NodeId, u64>,
+    log_starts: &BTreeMap<NodeId, u64>,
     last_backup: Option<u64>,
 ) -> Vec<OutgoingEpoch> {
     // Ignore removed nodes, which can no longer be asked to destroy a KEK.
@@ -88,7 +88,7 @@ pub(crate) fn outgoing(
             .iter()
             .any(|member| member.node == *node && member.standing != MembershipState::Removed)
     };
-    let outgoing = departing.into_iter().map(|OldEpoch { epoch, under, retired_at }| {
+    let outgoing = old.into_iter().map(|OldEpoch { epoch, counts, retired_at }| {
         let holds = |index: u64| match (epoch.state, retired_at) {
             (EpochState::Retired, Some(Revision(retired_at))) => index < retired_at,
             // Older releases did not record when an epoch was retired, so its dependents are
@@ -97,12 +97,12 @@ pub(crate) fn outgoing(
             _ => true,
         };
         let held_by = epoch.acknowledged.difference(&epoch.forgotten).copied();
-        let kept_by = keeps.iter().filter(|(_, from)| holds(**from)).map(|(node, _)| *node);
+        let kept_by = log_starts.iter().filter(|(_, from)| holds(**from)).map(|(node, _)| *node);
         OutgoingEpoch {
             epoch: epoch.epoch,
             state: epoch.state,
-            versions: under.all,
-            damaged: under.damaged,
+            versions: counts.all,
+            damaged: counts.damaged,
             slots: u32::try_from(epoch.acknowledged.iter().filter(|node| is_member(node)).count())
                 .unwrap_or(u32::MAX),
             held_by: held_by.filter(is_member).collect(),
@@ -110,22 +110,26 @@ pub(crate) fn outgoing(
             in_backup: last_backup.is_some_and(holds),
         }
     });
-    let needed = |one: &OutgoingEpoch| {
-        one.versions > 0 || !one.held_by.is_empty() || !one.kept_by.is_empty() || one.in_backup
+    let needed = |entry: &OutgoingEpoch| {
+        entry.versions > 0
+            || !entry.held_by.is_empty()
+            || !entry.kept_by.is_empty()
+            || entry.in_backup
     };
     outgoing.filter(needed).collect()
 }
 
 /// Updates the KEK metrics.
-pub(crate) fn publish_metrics(facts: &ObservedState, exposed: u64) {
-    KEK_EPOCH.set(facts.cluster.active_epoch.0);
-    KEK_WRAPS.set(facts.wraps.all);
-    let made_at = facts.epoch(facts.cluster.active_epoch).map_or(Time(0), |epoch| epoch.made_at);
-    KEK_AGE_SECONDS.set(facts.now.0.saturating_sub(made_at.0) / 1000);
-    let (left, damaged) = facts
+pub(crate) fn publish_metrics(observed: &ObservedState, exposed: u64) {
+    KEK_EPOCH.set(observed.cluster.active_epoch.0);
+    KEK_WRAPS.set(observed.wraps.all);
+    let made_at =
+        observed.epoch(observed.cluster.active_epoch).map_or(Time(0), |epoch| epoch.made_at);
+    KEK_AGE_SECONDS.set(observed.now.0.saturating_sub(made_at.0) / 1000);
+    let (left, damaged) = observed
         .version_counts
         .values()
-        .fold((0, 0), |(left, damaged), under| (left + under.all, damaged + under.damaged));
+        .fold((0, 0), |(left, damaged), counts| (left + counts.all, damaged + counts.damaged));
     KEK_OUTGOING_VERSIONS.set(left);
     KEK_DAMAGED_VERSIONS.set(damaged);
     EXPOSED_VERSIONS.set(exposed);
@@ -138,7 +142,7 @@ mod tests {
     use super::*;
     use crate::test_members::{member, statement};
 
-    fn departing(state: EpochState, forgotten: &[u64], retired_at: Option<u64>) -> OldEpoch {
+    fn old_epochs(state: EpochState, forgotten: &[u64], retired_at: Option<u64>) -> OldEpoch {
         let nodes = |list: &[u64]| list.iter().copied().map(NodeId).collect();
         let epoch = KekEpoch {
             epoch: Epoch(1),
@@ -151,26 +155,26 @@ mod tests {
             made_by: NodeId(1),
             made_at: Time(0),
         };
-        OldEpoch { epoch, under: VersionCounts::default(), retired_at: retired_at.map(Revision) }
+        OldEpoch { epoch, counts: VersionCounts::default(), retired_at: retired_at.map(Revision) }
     }
 
     #[test]
     fn an_epoch_is_shown_while_something_needs_it() {
         let mut members: Vec<_> = (1..=3).map(|node| member(&statement(node), &[])).collect();
-        let keeps = BTreeMap::from([(NodeId(1), 90), (NodeId(2), 110)]);
-        let shown = |one: &OldEpoch, members: &[Member], at: u64| {
-            outgoing(vec![one.clone()], members, &keeps, Some(at)).pop()
+        let log_starts = BTreeMap::from([(NodeId(1), 90), (NodeId(2), 110)]);
+        let report = |entry: &OldEpoch, members: &[Member], at: u64| {
+            outgoing(vec![entry.clone()], members, &log_starts, Some(at)).pop()
         };
-        let under = VersionCounts { all: 4, damaged: 0 };
-        let moving = OldEpoch { under, ..departing(EpochState::Draining, &[], None) };
-        let seen = shown(&moving, &members, 200).expect("the KEK still wraps key versions");
-        assert_eq!((seen.slots, seen.kept_by.len(), seen.in_backup), (3, 2, true));
+        let counts = VersionCounts { all: 4, damaged: 0 };
+        let moving = OldEpoch { counts, ..old_epochs(EpochState::Draining, &[], None) };
+        let reported = report(&moving, &members, 200).expect("the KEK still wraps key versions");
+        assert_eq!((reported.slots, reported.kept_by.len(), reported.in_backup), (3, 2, true));
 
-        let retired = departing(EpochState::Retired, &[1, 2], Some(100));
-        let seen = shown(&retired, &members, 99).expect("an HSM still holds the KEK");
-        assert_eq!((seen.held_by, seen.kept_by), (vec![NodeId(3)], vec![NodeId(1)]));
-        assert!(seen.in_backup);
-        assert!(!shown(&retired, &members, 100).expect("an HSM still holds the KEK").in_backup);
+        let retired = old_epochs(EpochState::Retired, &[1, 2], Some(100));
+        let reported = report(&retired, &members, 99).expect("an HSM still holds the KEK");
+        assert_eq!((reported.held_by, reported.kept_by), (vec![NodeId(3)], vec![NodeId(1)]));
+        assert!(reported.in_backup);
+        assert!(!report(&retired, &members, 100).expect("an HSM still holds the KEK").in_backup);
 
         // Once node 3 is removed and node 1 has purged its log, nothing depends on the old KEK.
         members[2].standing = MembershipState::Removed;

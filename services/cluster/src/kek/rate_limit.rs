@@ -35,13 +35,14 @@ impl WrapRateLimiter {
         Ok(self.handles.local.read(|view| view::kek_policy(view))?.rewrap_rate)
     }
 
-    /// Waits until the rate limit allows another batch, and charges `blobs` keys against it.
-    pub(crate) async fn acquire(&self, rate: u32, blobs: usize) {
+    /// Waits until the rate limit allows another batch, and charges `key_count` keys against it.
+    pub(crate) async fn acquire(&self, rate: u32, key_count: usize) {
         if rate == 0 {
             return;
         }
-        let cost =
-            Duration::from_secs(1).saturating_mul(u32::try_from(blobs).unwrap_or(u32::MAX)) / rate;
+        let cost = Duration::from_secs(1)
+            .saturating_mul(u32::try_from(key_count).unwrap_or(u32::MAX))
+            / rate;
         let due = {
             let mut next = lock(&self.next);
             let due = next.map_or_else(Instant::now, |next| next.max(Instant::now()));

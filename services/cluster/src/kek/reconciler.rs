@@ -50,7 +50,7 @@ struct StepBackoff(BTreeMap<ReconcileStep, (Instant, Duration)>);
 
 impl StepBackoff {
     fn is_backing_off(&self, step: ReconcileStep) -> bool {
-        self.0.get(&step).is_some_and(|(until, _)| *until > Instant::now())
+        self.0.get(&step).is_some_and(|(deadline, _)| *deadline > Instant::now())
     }
 
     fn record_failure(&mut self, step: ReconcileStep) {
@@ -70,9 +70,9 @@ impl Reconciler {
         let mut known = BTreeSet::new();
         loop {
             let worked = match self.observer.gather().await {
-                Ok(Some(facts)) => {
-                    known = self.disconnect_removed(&facts, &known);
-                    self.run_next_step(&facts, &mut failures).await
+                Ok(Some(observed)) => {
+                    known = self.disconnect_removed(&observed, &known);
+                    self.run_next_step(&observed, &mut failures).await
                 }
                 Ok(None) => false,
                 Err(error) => {
@@ -93,12 +93,12 @@ impl Reconciler {
     }
 
     /// Tries the pending steps in order until one succeeds. Returns whether any did.
-    async fn run_next_step(&self, facts: &ObservedState, failures: &mut StepBackoff) -> bool {
-        for step in next_steps(facts) {
+    async fn run_next_step(&self, observed: &ObservedState, failures: &mut StepBackoff) -> bool {
+        for step in next_steps(observed) {
             if failures.is_backing_off(step) {
                 continue;
             }
-            match self.perform(facts, step).await {
+            match self.perform(observed, step).await {
                 Ok(()) => {
                     failures.clear(step);
                     return true;
@@ -116,10 +116,10 @@ impl Reconciler {
     /// rejected.
     fn disconnect_removed(
         &self,
-        facts: &ObservedState,
+        observed: &ObservedState,
         known: &BTreeSet<NodeId>,
     ) -> BTreeSet<NodeId> {
-        let removed: BTreeSet<NodeId> = facts
+        let removed: BTreeSet<NodeId> = observed
             .members
             .iter()
             .filter(|member| member.standing == MembershipState::Removed)
@@ -131,10 +131,10 @@ impl Reconciler {
         removed
     }
 
-    async fn perform(&self, facts: &ObservedState, step: ReconcileStep) -> Result<(), Error> {
-        let (replica, until) = (&self.handles.replica, Instant::now() + STEP_TIMEOUT);
+    async fn perform(&self, observed: &ObservedState, step: ReconcileStep) -> Result<(), Error> {
+        let (replica, deadline) = (&self.handles.replica, Instant::now() + STEP_TIMEOUT);
         let epoch = |number: Epoch| {
-            facts.epoch(number).ok_or_else(|| Error::Internal(format!("no epoch {number}")))
+            observed.epoch(number).ok_or_else(|| Error::Internal(format!("no epoch {number}")))
         };
         match step {
             ReconcileStep::ReportAddress => self.report_address().await,
@@ -142,55 +142,59 @@ impl Reconciler {
             ReconcileStep::Acknowledge(number) => self.acknowledge(number).await,
             ReconcileStep::Destroy(number) => self.destroy(epoch(number)?).await,
             ReconcileStep::HandOver => match self.leadership.fit_successor().await {
-                Some(node) => self.leadership.yield_to(node, until).await,
+                Some(node) => self.leadership.transfer_to(node, deadline).await,
                 None => Err(Error::WrongState("no other voter is fit to lead".into())),
             },
             ReconcileStep::RemoveFromRaft(node) => {
-                let removed = replica.remove(node, until).await;
+                let removed = replica.remove(node, deadline).await;
                 self.peers.disconnect(node.0);
                 if removed.is_ok() {
                     tracing::info!(node = node.0, "removed from the cluster");
                 }
-                changed(removed)
+                map_membership_result(removed)
             }
             ReconcileStep::SwitchFormat(to) => {
-                self.handles.system.commit(SwitchFormat { to }, until).await?;
+                self.handles.system.commit(SwitchFormat { to }, deadline).await?;
                 tracing::info!(format = to, "switched to a newer state format");
                 Ok(())
             }
             ReconcileStep::AddLearner(node) => {
-                let added = replica.add_learner(node, until).await;
+                let added = replica.add_learner(node, deadline).await;
                 if added.is_ok() {
                     tracing::info!(node = node.0, "added a new member as a learner");
                 }
-                changed(added)
+                map_membership_result(added)
             }
             ReconcileStep::MakeEpoch => {
-                let made = self.generator.propose(facts, until).await?;
-                if let Some(due) = facts.rotation_due() {
-                    tracing::info!(epoch = made.epoch.0, ?due, "started an automatic KEK rotation");
+                let generated = self.generator.propose(observed, deadline).await?;
+                if let Some(due) = observed.rotation_due() {
+                    tracing::info!(
+                        epoch = generated.epoch.0,
+                        ?due,
+                        "started an automatic KEK rotation"
+                    );
                 }
                 Ok(())
             }
             ReconcileStep::Promote(node) => {
-                let promoted = replica.promote(node, until).await;
+                let promoted = replica.promote(node, deadline).await;
                 tracing::info!(node = node.0, "promoting a learner to voter");
-                changed(promoted)
+                map_membership_result(promoted)
             }
             ReconcileStep::Rewrap(number) => {
-                self.rewrapper.run_time_slice(epoch(number)?, until).await
+                self.rewrapper.run_time_slice(epoch(number)?, deadline).await
             }
             ReconcileStep::Retire(number) => {
-                self.handles.system.commit(RetireEpoch { epoch: number }, until).await?;
+                self.handles.system.commit(RetireEpoch { epoch: number }, deadline).await?;
                 tracing::info!(
                     epoch = number.0,
                     "retired a KEK epoch that no longer wraps any key"
                 );
                 Ok(())
             }
-            ReconcileStep::RotateInherited => succession::rotate(&self.rotator, until).await,
+            ReconcileStep::RotateInherited => succession::rotate(&self.rotator, deadline).await,
             ReconcileStep::RotateExposed(node) => {
-                exposures::rotate(&self.rotator, node, until).await
+                exposures::rotate(&self.rotator, node, deadline).await
             }
         }
     }
@@ -198,7 +202,7 @@ impl Reconciler {
     async fn report_address(&self) -> Result<(), Error> {
         let NodeInfo { api_address, peer_address, zone, .. } = self.handles.local.node().clone();
         self.reporter.send(MemberReport::Moved { api_address, peer_address, zone }).await?;
-        self.observer.wait_until(|facts| !facts.moved).await
+        self.observer.wait_until(|observed| !observed.moved).await
     }
 
     async fn accept(&self, epoch: &KekEpoch) -> Result<(), Error> {
@@ -219,20 +223,20 @@ impl Reconciler {
         self.reporter.send(MemberReport::Acknowledged(epoch)).await?;
         let me = self.handles.local.node_id();
         let acknowledged = |epoch: &KekEpoch| epoch.acknowledged.contains(&me);
-        self.observer.wait_until(|facts| facts.epoch(epoch).is_none_or(acknowledged)).await
+        self.observer.wait_until(|observed| observed.epoch(epoch).is_none_or(acknowledged)).await
     }
 
     async fn destroy(&self, epoch: &KekEpoch) -> Result<(), Error> {
         self.unwrapper.slot().destroy_kek(hsm::KekId(epoch.kek.0)).await.map_err(hsm_error)?;
         self.observer.set_kek_present(epoch.kek, false);
         tracing::info!(epoch = epoch.epoch.0, "the slot destroyed the KEK");
-        self.reporter.send(MemberReport::Forgot(epoch.epoch)).await?;
+        self.reporter.send(MemberReport::Destroyed(epoch.epoch)).await?;
         let (me, number) = (self.handles.local.node_id(), epoch.epoch);
         let forgotten = |epoch: &KekEpoch| epoch.forgotten.contains(&me);
-        self.observer.wait_until(|facts| facts.epoch(number).is_none_or(forgotten)).await
+        self.observer.wait_until(|observed| observed.epoch(number).is_none_or(forgotten)).await
     }
 }
 
-fn changed<T>(done: Result<T, impl Display>) -> Result<(), Error> {
+fn map_membership_result<T>(done: Result<T, impl Display>) -> Result<(), Error> {
     done.map(drop).map_err(|error| Error::Internal(error.to_string()))
 }

@@ -56,27 +56,27 @@ impl Rewrapper {
     pub(crate) async fn run_time_slice(
         &self,
         from: &KekEpoch,
-        until: Instant,
+        deadline: Instant,
     ) -> Result<(), Error> {
-        let (ends, mut after) = (Instant::now() + TIME_SLICE, None);
+        let (slice_end, mut after) = (Instant::now() + TIME_SLICE, None);
         let mut committing = JoinSet::new();
-        while Instant::now() < ends {
+        while Instant::now() < slice_end {
             let rate = self.rate_limiter.rate()?;
-            let (active, found, last) = self.next_batch(from, after, batch_size(rate))?;
+            let (active, batch, last) = self.next_batch(from, after, batch_size(rate))?;
             let Some(last) = last else { break };
             after = Some(last);
-            self.rate_limiter.acquire(rate, found.len()).await;
-            let items = self.rewrap_batch(from, &active, found).await?;
+            self.rate_limiter.acquire(rate, batch.len()).await;
+            let items = self.rewrap_batch(from, &active, batch).await?;
             if committing.len() >= MAX_PENDING_COMMITS
                 && let Some(committed) = committing.join_next().await
             {
-                joined(committed)?;
+                flatten_join_result(committed)?;
             }
             let (rewrapper, from) = (self.clone(), from.epoch);
-            committing.spawn(async move { rewrapper.commit_batch(from, items, until).await });
+            committing.spawn(async move { rewrapper.commit_batch(from, items, deadline).await });
         }
         while let Some(committed) = committing.join_next().await {
-            joined(committed)?;
+            flatten_join_result(committed)?;
         }
         Ok(())
     }
@@ -94,7 +94,7 @@ impl Rewrapper {
             let active = pipeline::active_epoch(view)?;
             let listed = view::versions_under_epoch(view, from.epoch, after, limit)?;
             let last = listed.last().copied();
-            let mut found = Vec::with_capacity(listed.len());
+            let mut batch = Vec::with_capacity(listed.len());
             for (id, version) in listed {
                 if damaged.contains(&(id, version)) {
                     continue;
@@ -104,13 +104,13 @@ impl Rewrapper {
                 if let (Some(key), Some(record)) = (key, record)
                     && let Some(wrapped) = &record.wrapped
                 {
-                    found.push((
+                    batch.push((
                         KeyBinding::for_version(self.handles.local.lineage(), &key, version),
                         wrapped.clone(),
                     ));
                 }
             }
-            Ok((active, found, last))
+            Ok((active, batch, last))
         })
     }
 
@@ -120,24 +120,24 @@ impl Rewrapper {
         &self,
         from: &KekEpoch,
         active: &KekEpoch,
-        found: Vec<RewrapItem>,
+        batch: Vec<RewrapItem>,
     ) -> Result<Vec<RewrappedVersion>, Error> {
         let keks = (wrapping::kek(from), wrapping::kek(active));
         let mut chunks =
-            found.chunks(KEYS_PER_CALL).map(<[RewrapItem]>::to_vec).collect::<Vec<_>>().into_iter();
-        let (mut calls, mut items) = (JoinSet::new(), Vec::with_capacity(found.len()));
+            batch.chunks(KEYS_PER_CALL).map(<[RewrapItem]>::to_vec).collect::<Vec<_>>().into_iter();
+        let (mut calls, mut items) = (JoinSet::new(), Vec::with_capacity(batch.len()));
         loop {
             for chunk in chunks.by_ref().take(MAX_CONCURRENT_CALLS - calls.len()) {
                 let slot = self.unwrapper.slot().clone();
                 calls.spawn(async move {
-                    let moved = wrapping::rewrap(&slot, keks, &chunk).await;
-                    moved.map(|moved| (chunk, moved))
+                    let rewrapped = wrapping::rewrap(&slot, keks, &chunk).await;
+                    rewrapped.map(|rewrapped| (chunk, rewrapped))
                 });
             }
-            let Some(moved) = calls.join_next().await else { return Ok(items) };
-            let (chunk, moved) = joined(moved)?;
-            for ((bound, _), wrapped) in chunk.into_iter().zip(moved) {
-                let (key, version) = (bound.key, bound.version);
+            let Some(rewrapped) = calls.join_next().await else { return Ok(items) };
+            let (chunk, rewrapped) = flatten_join_result(rewrapped)?;
+            for ((binding, _), wrapped) in chunk.into_iter().zip(rewrapped) {
+                let (key, version) = (binding.key, binding.version);
                 match wrapped {
                     Some(wrapped) => items.push(RewrappedVersion { key, version, wrapped }),
                     None => self.damaged.add(key, version),
@@ -150,14 +150,14 @@ impl Rewrapper {
         &self,
         from: Epoch,
         items: Vec<RewrappedVersion>,
-        until: Instant,
+        deadline: Instant,
     ) -> Result<(), Error> {
         if items.is_empty() {
             return Ok(());
         }
-        match self.handles.system.propose(Rewrap { from, items }, until).await? {
-            Ok(moved) => {
-                KEK_REWRAPPED.add(moved.into());
+        match self.handles.system.propose(Rewrap { from, items }, deadline).await? {
+            Ok(rewrapped) => {
+                KEK_REWRAPPED.add(rewrapped.into());
                 Ok(())
             }
             // A newer KEK became active. The next pass rewraps these versions under that one.
@@ -167,6 +167,8 @@ impl Rewrapper {
     }
 }
 
-fn joined<T>(ended: Result<Result<T, Error>, tokio::task::JoinError>) -> Result<T, Error> {
-    ended.map_err(|error| Error::Internal(error.to_string()))?
+fn flatten_join_result<T>(
+    result: Result<Result<T, Error>, tokio::task::JoinError>,
+) -> Result<T, Error> {
+    result.map_err(|error| Error::Internal(error.to_string()))?
 }

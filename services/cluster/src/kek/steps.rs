@@ -37,35 +37,35 @@ pub(crate) enum ReconcileStep {
 }
 
 /// Returns the pending steps, most urgent first.
-pub(crate) fn next_steps(facts: &ObservedState) -> Vec<ReconcileStep> {
-    let mut steps = own_steps(facts);
-    if facts.is_leader {
-        steps.extend(leader_steps(facts));
+pub(crate) fn next_steps(observed: &ObservedState) -> Vec<ReconcileStep> {
+    let mut steps = own_steps(observed);
+    if observed.is_leader {
+        steps.extend(leader_steps(observed));
     }
     steps
 }
 
-fn own_steps(facts: &ObservedState) -> Vec<ReconcileStep> {
+fn own_steps(observed: &ObservedState) -> Vec<ReconcileStep> {
     let mut steps = Vec::new();
-    if facts.moved {
+    if observed.moved {
         steps.push(ReconcileStep::ReportAddress);
     }
-    for epoch in &facts.epochs {
-        let held = facts.keks_in_slot.contains(&epoch.kek);
-        let acknowledged = epoch.acknowledged.contains(&facts.me);
+    for epoch in &observed.epochs {
+        let is_present = observed.keks_in_slot.contains(&epoch.kek);
+        let acknowledged = epoch.acknowledged.contains(&observed.me);
         match epoch.state {
             EpochState::Distributing | EpochState::Active | EpochState::Draining => {
                 // Import a KEK only if the member that generated it has valid operator signatures.
-                let offered = epoch.shares.contains_key(&facts.me)
-                    && facts.statements.contains_key(&epoch.made_by);
-                if offered && !held {
+                let offered = epoch.shares.contains_key(&observed.me)
+                    && observed.statements.contains_key(&epoch.made_by);
+                if offered && !is_present {
                     steps.push(ReconcileStep::Accept(epoch.epoch));
                 } else if offered && !acknowledged {
                     steps.push(ReconcileStep::Acknowledge(epoch.epoch));
                 }
             }
             EpochState::Retired | EpochState::Abandoned => {
-                if held || (acknowledged && !epoch.forgotten.contains(&facts.me)) {
+                if is_present || (acknowledged && !epoch.forgotten.contains(&observed.me)) {
                     steps.push(ReconcileStep::Destroy(epoch.epoch));
                 }
             }
@@ -74,49 +74,51 @@ fn own_steps(facts: &ObservedState) -> Vec<ReconcileStep> {
     steps
 }
 
-fn leader_steps(facts: &ObservedState) -> Vec<ReconcileStep> {
+fn leader_steps(observed: &ObservedState) -> Vec<ReconcileStep> {
     let mut steps = Vec::new();
-    let in_raft =
-        |node: &NodeId| facts.raft.voters.contains(node) || facts.raft.learners.contains(node);
-    for member in facts.members.iter().filter(|member| in_raft(&member.node)) {
+    let in_raft = |node: &NodeId| {
+        observed.raft.voters.contains(node) || observed.raft.learners.contains(node)
+    };
+    for member in observed.members.iter().filter(|member| in_raft(&member.node)) {
         if member.standing == MembershipState::Removed {
-            let out = member.node == facts.me;
-            steps.push(if out {
+            let is_self = member.node == observed.me;
+            steps.push(if is_self {
                 ReconcileStep::HandOver
             } else {
                 ReconcileStep::RemoveFromRaft(member.node)
             });
         }
     }
-    steps.extend(facts.next_format().map(ReconcileStep::SwitchFormat));
-    for member in facts.verified_members().filter(|member| !in_raft(&member.node)) {
+    steps.extend(observed.next_format().map(ReconcileStep::SwitchFormat));
+    for member in observed.verified_members().filter(|member| !in_raft(&member.node)) {
         steps.push(ReconcileStep::AddLearner(member.node));
     }
-    if facts.slot_healthy && facts.needs_epoch() {
+    if observed.slot_healthy && observed.needs_epoch() {
         steps.push(ReconcileStep::MakeEpoch);
     }
-    if !facts.raft.joint {
+    if !observed.raft.joint {
         steps.extend(
-            facts
+            observed
                 .verified_members()
-                .filter(|member| member.role == MemberRole::Voter && facts.may_vote(member.node))
+                .filter(|member| member.role == MemberRole::Voter && observed.may_vote(member.node))
                 .map(|member| ReconcileStep::Promote(member.node)),
         );
     }
-    for epoch in facts.epochs.iter().filter(|epoch| epoch.state == EpochState::Draining) {
-        let under = facts.version_counts(epoch.epoch);
-        if under.all == 0 {
+    for epoch in observed.epochs.iter().filter(|epoch| epoch.state == EpochState::Draining) {
+        let counts = observed.version_counts(epoch.epoch);
+        if counts.all == 0 {
             steps.push(ReconcileStep::Retire(epoch.epoch));
-        } else if under.all > under.damaged && facts.slot_healthy && facts.can_rewrap(epoch) {
+        } else if counts.all > counts.damaged && observed.slot_healthy && observed.can_rewrap(epoch)
+        {
             steps.push(ReconcileStep::Rewrap(epoch.epoch));
         }
     }
-    if facts.slot_healthy && facts.should_rotate_inherited_keys() {
+    if observed.slot_healthy && observed.should_rotate_inherited_keys() {
         steps.push(ReconcileStep::RotateInherited);
     }
-    if facts.slot_healthy && facts.holds_active() {
-        let active = facts.cluster.active_epoch;
-        let next = facts.exposures.iter().find(|exposure| {
+    if observed.slot_healthy && observed.holds_active() {
+        let active = observed.cluster.active_epoch;
+        let next = observed.exposures.iter().find(|exposure| {
             exposure.rotation.finished_at.is_none() && !exposure.epochs.contains(&active)
         });
         steps.extend(next.map(|exposure| ReconcileStep::RotateExposed(exposure.node)));

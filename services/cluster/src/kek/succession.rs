@@ -13,7 +13,7 @@ use crate::metrics::{SUCCESSION_KEYS, SUCCESSION_KEYS_ROTATED};
 
 /// Rotates the next batch of keys inherited from the old cluster. System keys are only rewrapped
 /// under the new KEK, so that their signatures stay valid.
-pub(crate) async fn rotate(rotator: &BulkRotator, until: Instant) -> Result<(), Error> {
+pub(crate) async fn rotate(rotator: &BulkRotator, deadline: Instant) -> Result<(), Error> {
     let rate = rotator.rate_limiter.rate()?;
     let (last, keys, epoch) = rotator.handles.local.read(|view| {
         let last = view::successions(view)?.pop();
@@ -26,7 +26,7 @@ pub(crate) async fn rotate(rotator: &BulkRotator, until: Instant) -> Result<(), 
     let passed = keys.len() as u64;
     let items = rotator.next_versions(keys, &epoch, rate).await?;
     let change = RotateSucceeded { upto, passed, items };
-    if !rotator.commit_versions(change, until).await? {
+    if !rotator.commit_versions(change, deadline).await? {
         return Ok(());
     }
     publish_metrics(&last, passed);

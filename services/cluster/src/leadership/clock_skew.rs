@@ -26,9 +26,9 @@ impl SkewDetector {
     /// Compares simultaneous clock readings. Returns each skewed member's offset from the median in
     /// milliseconds, positive if ahead.
     pub(crate) fn compare(&self, readings: &BTreeMap<NodeId, Time>) -> BTreeMap<NodeId, i64> {
-        let wrong = find_skewed(readings);
-        *lock(&self.0) = wrong.keys().copied().collect();
-        wrong
+        let skewed = find_skewed(readings);
+        *lock(&self.0) = skewed.keys().copied().collect();
+        skewed
     }
 
     pub(crate) fn clear(&self) {
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_clock_that_differs_from_the_others_is_wrong() {
+    fn clock_far_from_the_median_is_skewed() {
         for (readings, expected) in [
             (&[1_000_000, 1_000_900, 1_300_000][..], &[(3, 299_100)][..]),
             (&[700_000, 1_000_000, 1_000_900], &[(1, -300_000)]),
@@ -63,12 +63,12 @@ mod tests {
         ] {
             let readings = (1..).map(NodeId).zip(readings.iter().copied().map(Time)).collect();
             let clocks = SkewDetector::default();
-            let found = clocks.compare(&readings);
+            let skewed = clocks.compare(&readings);
             let expected: BTreeMap<_, _> =
                 expected.iter().map(|(node, ahead)| (NodeId(*node), *ahead)).collect();
-            assert_eq!(found, expected);
+            assert_eq!(skewed, expected);
             assert!(
-                readings.keys().all(|node| clocks.is_skewed(*node) == found.contains_key(node))
+                readings.keys().all(|node| clocks.is_skewed(*node) == skewed.contains_key(node))
             );
         }
     }

@@ -52,12 +52,12 @@ struct Decision {
     hand_over: bool,
 }
 
-fn decide(vitals: &FitnessInputs) -> Decision {
-    let Some(unfit_for) = vitals.unfit_for else {
+fn decide(inputs: &FitnessInputs) -> Decision {
+    let Some(unfit_for) = inputs.unfit_for else {
         return Decision { may_campaign: true, hand_over: false };
     };
-    let abandoned = vitals.leaderless_for.is_some_and(|span| span >= vitals.caretaker_after);
-    Decision { may_campaign: abandoned, hand_over: vitals.leads && unfit_for >= UNFIT_GRACE_PERIOD }
+    let abandoned = inputs.leaderless_for.is_some_and(|span| span >= inputs.caretaker_after);
+    Decision { may_campaign: abandoned, hand_over: inputs.leads && unfit_for >= UNFIT_GRACE_PERIOD }
 }
 
 /// The state that the monitoring loop carries between checks.
@@ -170,8 +170,8 @@ mod tests {
             ("unfit, leaderless for long", ms(600), false, ms(1_500), true, false),
         ] {
             let caretaker_after = Duration::from_millis(1_500);
-            let vitals = FitnessInputs { unfit_for, leads, leaderless_for, caretaker_after };
-            assert_eq!(decide(&vitals), Decision { may_campaign, hand_over }, "{case}");
+            let inputs = FitnessInputs { unfit_for, leads, leaderless_for, caretaker_after };
+            assert_eq!(decide(&inputs), Decision { may_campaign, hand_over }, "{case}");
         }
     }
 }

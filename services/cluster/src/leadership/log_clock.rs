@@ -61,7 +61,7 @@ impl LogClock {
                 let fresh = ticked
                     .is_some_and(|(in_term, at)| in_term == term && at.elapsed() < TICK_INTERVAL);
                 let due = self.destructions_due();
-                let is_due = !due.is_empty() || self.has_dates_due();
+                let is_due = !due.is_empty() || self.has_transitions_due();
                 if !fresh || is_due {
                     match self.tick(Instant::now() + COMMIT_TIMEOUT).await {
                         Ok(_) => {
@@ -75,7 +75,7 @@ impl LogClock {
                     }
                 }
                 if self.leadership.clocks.is_skewed(self.handles.local.node_id()) {
-                    self.leadership.hand_over_to_right_clock().await;
+                    self.leadership.hand_over_for_clock_skew().await;
                 }
             } else {
                 self.leadership.clocks.clear();
@@ -94,13 +94,13 @@ impl LogClock {
     }
 
     /// Advances the replicated clock to the median of the voters' clocks.
-    async fn tick(&self, until: Instant) -> Result<ClockUpdate, Error> {
+    async fn tick(&self, deadline: Instant) -> Result<ClockUpdate, Error> {
         let readings = self.readings().await?;
         self.check_skew(&readings);
-        match self.handles.system.propose_once(Tick { readings }, until).await? {
+        match self.handles.system.propose_once(Tick { readings }, deadline).await? {
             // An uninitialized cluster has no replicated clock to advance.
             Ok(()) | Err(Reject::Uninitialised) => Ok(ClockUpdate::Current),
-            Err(Reject::ClockUnwitnessed) => self.advance_with_noop(until).await,
+            Err(Reject::ClockUnwitnessed) => self.advance_with_noop(deadline).await,
             Err(reject) => Err(reject.into()),
         }
     }
@@ -108,10 +108,10 @@ impl LogClock {
     /// Commits a no-op when too few voters report their clocks. Any log entry advances the
     /// replicated clock by up to a minute, which keeps it from lagging so far that proposals are
     /// rejected.
-    async fn advance_with_noop(&self, until: Instant) -> Result<ClockUpdate, Error> {
+    async fn advance_with_noop(&self, deadline: Instant) -> Result<ClockUpdate, Error> {
         let epoch = self.handles.local.read(|view| pipeline::active_epoch(view))?.epoch;
         let change = AcknowledgeEpoch { epoch, node: self.handles.local.node_id() };
-        match self.handles.system.propose_once(change, until).await? {
+        match self.handles.system.propose_once(change, deadline).await? {
             Ok(_) => Ok(ClockUpdate::Current),
             Err(Reject::ClockAhead { .. }) => Ok(ClockUpdate::Behind),
             Err(reject) => Err(reject.into()),
@@ -137,8 +137,8 @@ impl LogClock {
         }
         let mut readings =
             BTreeMap::from([(self.handles.local.node_id(), self.handles.local.now())]);
-        while let Some(answer) = requests.join_next().await {
-            if let Ok((node, Ok(MemberResponse::Clock(time)))) = answer {
+        while let Some(response) = requests.join_next().await {
+            if let Ok((node, Ok(MemberResponse::Clock(time)))) = response {
                 readings.insert(node, time);
             }
         }
@@ -146,22 +146,22 @@ impl LogClock {
     }
 
     fn check_skew(&self, readings: &BTreeMap<NodeId, Time>) {
-        let wrong = self.leadership.clocks.compare(readings);
+        let skewed = self.leadership.clocks.compare(readings);
         let name = |node: &NodeId| {
             let member = self.handles.local.read(|view| view::member(view, *node)).ok().flatten();
             member.map_or_else(|| format!("node {node}"), |member| member.name)
         };
-        let warning = wrong.iter().map(|(node, ahead)| {
-            let (seconds, way) =
+        let warning = skewed.iter().map(|(node, ahead)| {
+            let (seconds, direction) =
                 (ahead.unsigned_abs() / 1000, if *ahead > 0 { "ahead of" } else { "behind" });
-            format!("the clock of {} is {seconds} s {way} the others", name(node))
+            format!("the clock of {} is {seconds} s {direction} the others", name(node))
         });
         let warning = warning.collect::<Vec<_>>().join(", ");
         let warning = if warning.is_empty() { Ok(()) } else { Err(warning + ": synchronise it") };
         self.warnings.report(WarningKind::Clock, warning);
     }
 
-    fn has_dates_due(&self) -> bool {
+    fn has_transitions_due(&self) -> bool {
         let now = self.handles.local.now();
         self.handles.local.read(|view| view::has_transitions_due(view, now)).unwrap_or_default()
     }
@@ -177,10 +177,10 @@ impl LogClock {
 
     /// Logs the scheduled key destructions that the last clock tick carried out.
     fn log_destroyed(&self, due: Vec<(KeyId, Option<Version>)>) {
-        let left = self.destructions_due();
-        for (key, version) in due.into_iter().filter(|due| !left.contains(due)) {
-            let found = self.handles.local.read(|view| view::key_by_id(view, key)).ok().flatten();
-            let name = found.map(|key| key.name.to_string());
+        let remaining = self.destructions_due();
+        for (key, version) in due.into_iter().filter(|due| !remaining.contains(due)) {
+            let record = self.handles.local.read(|view| view::key_by_id(view, key)).ok().flatten();
+            let name = record.map(|key| key.name.to_string());
             let version = version.map(|version| version.0);
             tracing::info!(%key, name, version, "destroyed key material as scheduled");
         }

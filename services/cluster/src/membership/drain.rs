@@ -77,11 +77,11 @@ impl DrainCoordinator {
         {
             self.leadership.hand_over_to(successor).await;
         }
-        let answer = match self.request_from_leader().await {
+        let response = match self.request_from_leader().await {
             Err(Error::NotLeader { .. } | Error::Internal(_)) => self.decide_locally().await,
-            answered => answered,
+            result => result,
         };
-        let blockers = match answer {
+        let blockers = match response {
             Ok(DrainResponse::Granted { by }) if drain.accept_grant_from(by) => {
                 tracing::info!(%by, "this node may now stop");
                 return Ok(());
@@ -145,7 +145,7 @@ impl DrainCoordinator {
             return Err(Error::NotLeader { leader: self.handles.local.leader() });
         }
         let voters = self.poll_voters(&mut tracker).await?;
-        match decide_drain(&voters.halves, &voters.pending_voters, requester) {
+        match decide_drain(&voters.voter_sets, &voters.pending_voters, requester) {
             DrainDecision::AllStopping => {}
             DrainDecision::Allowed => {
                 if let Some(blockers) = self.hold_for_scale_down(&voters, requester).await? {
@@ -178,7 +178,7 @@ impl DrainCoordinator {
         if !self.scaling.is_configured() {
             return Ok(None);
         }
-        if let Some(blockers) = voters.wait_for_released(node) {
+        if let Some(blockers) = voters.blocked_by_stopping_voter(node) {
             return Ok(Some(blockers));
         }
         let is_removed = self.scaling.will_remove(node).await?;
@@ -192,9 +192,9 @@ impl DrainCoordinator {
         let me = self.handles.local.node_id();
         let mut voters = self.poll_voters(&mut tracker).await?;
         // Without a leader to order concurrent drains, the lowest node ID goes first.
-        for seat in voters.halves.iter_mut().flatten() {
-            if seat.intent == DrainPhase::Requested && seat.node < me {
-                seat.intent = DrainPhase::Stopping;
+        for voter in voters.voter_sets.iter_mut().flatten() {
+            if voter.intent == DrainPhase::Requested && voter.node < me {
+                voter.intent = DrainPhase::Stopping;
             }
         }
         let has_legacy_leader = self
@@ -202,7 +202,7 @@ impl DrainCoordinator {
             .local
             .leader()
             .is_some_and(|leader| voters.legacy_members.contains(&leader));
-        match decide_drain(&voters.halves, &voters.pending_voters, me) {
+        match decide_drain(&voters.voter_sets, &voters.pending_voters, me) {
             DrainDecision::AllStopping => Ok(DrainResponse::Granted { by: me }),
             DrainDecision::Allowed if has_legacy_leader => Ok(DrainResponse::Granted { by: me }),
             DrainDecision::Blocked(missing) if has_legacy_leader => {
@@ -236,7 +236,7 @@ impl DrainCoordinator {
     async fn poll_statuses(&self, rpc: fn() -> PeerRpc) -> BTreeMap<NodeId, DrainStatus> {
         let reported = self.peer_client.broadcast_rpc(rpc, BROADCAST_TIMEOUT).await.into_iter();
         reported
-            .filter_map(|(node, answer)| match answer {
+            .filter_map(|(node, response)| match response {
                 DrainResponse::Status(reported) => Some((node, reported)),
                 DrainResponse::Granted { .. } | DrainResponse::Wait(_) => None,
             })
@@ -244,6 +244,6 @@ impl DrainCoordinator {
     }
 }
 
-fn blocked_by(why: &str) -> DrainBlockers {
-    DrainBlockers { nodes: Vec::new(), why: Some(why.to_owned()) }
+fn blocked_by(reason: &str) -> DrainBlockers {
+    DrainBlockers { nodes: Vec::new(), why: Some(reason.to_owned()) }
 }

@@ -50,25 +50,25 @@ impl MemberService {
     /// KEK.
     pub async fn remove(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
         node: NodeId,
         force: bool,
     ) -> Result<ChangeResponse<Member>, Error> {
         let change = SetStanding { node, standing: MembershipState::Removed };
-        self.remove_member(invocation, node, RemovalKind::Removed { force }, change).await
+        self.remove_member(context, node, RemovalKind::Removed { force }, change).await
     }
 
     /// Removes a node whose HSM was lost or stolen.
     pub async fn evict_lost(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
         node: NodeId,
         force: bool,
     ) -> Result<ChangeResponse<Member>, Error> {
         // Authorize first, so that an unauthorized caller cannot trigger a scan of all keys.
-        self.handles.requests.authorize::<ChangeCluster>(invocation).await?.spend();
+        self.handles.requests.authorize::<ChangeCluster>(context).await?.spend();
         let keys = self.count_keys().await?;
-        self.remove_member(invocation, node, RemovalKind::Lost { force }, EvictLost { node, keys })
+        self.remove_member(context, node, RemovalKind::Lost { force }, EvictLost { node, keys })
             .await
     }
 
@@ -90,52 +90,53 @@ impl MemberService {
     /// even if its node was already removed.
     async fn remove_member<C>(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
         node: NodeId,
-        departure: RemovalKind,
+        kind: RemovalKind,
         change: C,
     ) -> Result<ChangeResponse<Member>, Error>
     where
         C: TypedChange<Receipt = Member> + Into<Change>,
         ChangeCluster: Permits<C::Group>,
     {
-        let (RemovalKind::Removed { force } | RemovalKind::Lost { force }) = departure;
-        let gone = || Error::NotFound(format!("node {node}").into());
-        let find = |view: &AuthorizationContext<'_>| view::member(view, node)?.ok_or_else(gone);
-        let (permit, seen) =
-            self.handles.requests.decide::<ChangeCluster, _>(invocation, find).await?;
-        let lost = matches!(departure, RemovalKind::Lost { .. });
-        if seen.value.standing == MembershipState::Removed {
+        let (RemovalKind::Removed { force } | RemovalKind::Lost { force }) = kind;
+        let not_found = || Error::NotFound(format!("node {node}").into());
+        let find =
+            |view: &AuthorizationContext<'_>| view::member(view, node)?.ok_or_else(not_found);
+        let (permit, member) =
+            self.handles.requests.decide::<ChangeCluster, _>(context, find).await?;
+        let lost = matches!(kind, RemovalKind::Lost { .. });
+        if member.value.standing == MembershipState::Removed {
             // Propose anyway: if this is a retry of the request that removed the node, the state
             // machine replays the original result.
-            let done = self.handles.requests.propose(invocation, permit, change).await?;
+            let done = self.handles.requests.propose(context, permit, change).await?;
             if lost {
                 return Ok(done?);
             }
-            return done.map_err(|_| gone());
+            return done.map_err(|_| not_found());
         }
         let survey = self.status_poller.survey().await?;
-        if let Some(why) = removal_risk(&survey.halves, node)
-            && (why == RemovalRisk::LastVoter
-                || !(force || lost && why == RemovalRisk::FaultTolerance))
+        if let Some(risk) = removal_risk(&survey.voter_sets, node)
+            && (risk == RemovalRisk::LastVoter
+                || !(force || lost && risk == RemovalRisk::FaultTolerance))
         {
-            let though = if why == RemovalRisk::LastVoter {
+            let hint = if risk == RemovalRisk::LastVoter {
                 ""
             } else {
                 "; use `force` to remove it anyway"
             };
-            return Err(Error::WrongState(format!("{why}{though}").into()));
+            return Err(Error::WrongState(format!("{risk}{hint}").into()));
         }
-        if !invocation.dry_run {
-            self.prepare_removal(&survey.halves, node, force).await?;
+        if !context.dry_run {
+            self.prepare_removal(&survey.voter_sets, node, force).await?;
         }
-        self.handles.requests.commit(invocation, permit, change).await
+        self.handles.requests.commit(context, permit, change).await
     }
 
     /// Performs the removal steps that must happen while the node is still a member.
     async fn prepare_removal(
         &self,
-        halves: &[Vec<Voter>],
+        voter_sets: &[Vec<Voter>],
         node: NodeId,
         force: bool,
     ) -> Result<(), Error> {
@@ -143,7 +144,7 @@ impl MemberService {
         // its successor remove it.
         if node == self.handles.local.node_id() {
             if let Some(successor) = self.leadership.fit_successor().await {
-                self.leadership.yield_to(successor, Instant::now() + TRANSFER_TIMEOUT).await?;
+                self.leadership.transfer_to(successor, Instant::now() + TRANSFER_TIMEOUT).await?;
                 return Err(Error::NotLeader { leader: Some(successor) });
             }
             if !force {
@@ -163,9 +164,9 @@ impl MemberService {
         }
         // If the Raft membership change needs this node for its quorum, make the change now, before
         // removal disconnects the node.
-        if is_needed_for_quorum(halves, node) {
-            let left = self.handles.replica.remove(node, Instant::now() + REMOVAL_TIMEOUT).await;
-            left.map_err(|error| {
+        if is_needed_for_quorum(voter_sets, node) {
+            let removed = self.handles.replica.remove(node, Instant::now() + REMOVAL_TIMEOUT).await;
+            removed.map_err(|error| {
                 Error::WrongState(format!("cannot change the voters: {error}").into())
             })?;
         }
@@ -175,28 +176,28 @@ impl MemberService {
     /// Cordons a node: it keeps voting and serving, but avoids becoming the leader.
     pub async fn cordon(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
         node: NodeId,
     ) -> Result<ChangeResponse<Member>, Error> {
-        self.set_standing(invocation, node, MembershipState::Cordoned).await
+        self.set_standing(context, node, MembershipState::Cordoned).await
     }
 
     /// Uncordons a node, so that it may become the leader again.
     pub async fn uncordon(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
         node: NodeId,
     ) -> Result<ChangeResponse<Member>, Error> {
-        self.set_standing(invocation, node, MembershipState::Admitted).await
+        self.set_standing(context, node, MembershipState::Admitted).await
     }
 
     async fn set_standing(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
         node: NodeId,
         standing: MembershipState,
     ) -> Result<ChangeResponse<Member>, Error> {
-        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
-        self.handles.requests.commit(invocation, permit, SetStanding { node, standing }).await
+        let permit = self.handles.requests.authorize::<ChangeCluster>(context).await?;
+        self.handles.requests.commit(context, permit, SetStanding { node, standing }).await
     }
 }

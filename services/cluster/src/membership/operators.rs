@@ -43,11 +43,11 @@ impl OperatorRotation {
     /// Returns the current operator keys and the statements that new operators must endorse.
     pub async fn show(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
     ) -> Result<ReadResponse<OperatorsView>, Error> {
         self.handles
             .requests
-            .read::<ReadCluster, _>(invocation, |view| {
+            .read::<ReadCluster, _>(context, |view| {
                 let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
                 let members = view::present_members(view)?.into_iter();
                 let links = view::operators_links(view)?.len();
@@ -66,15 +66,15 @@ impl OperatorRotation {
     /// enough current operators and from every new one.
     pub async fn rotate(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
         statement: Vec<u8>,
         signatures: &[u8],
     ) -> Result<ChangeResponse<()>, Error> {
-        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
-        let read: OperatorsStatement = trust::decode(&statement)
+        let permit = self.handles.requests.authorize::<ChangeCluster>(context).await?;
+        let decoded: OperatorsStatement = trust::decode(&statement)
             .map_err(|error| Error::Invalid(format!("the statement: {error}").into()))?;
         let signatures =
-            trust::identify_signers(&signers(&read), OPERATORS, &statement, signatures);
+            trust::identify_signers(&signers(&decoded), OPERATORS, &statement, signatures);
         let link = OperatorsLink { statement, signatures };
         let pinned = self.roster.pinned();
         let verified = trust::verify_link(pinned.lineage, pinned.number, &pinned.operators, &link);
@@ -87,20 +87,20 @@ impl OperatorRotation {
                 return Err(signature_error(&refused));
             }
             // Every new operator must sign, to prove possession of their key.
-            let new = &read.after.keys;
+            let new = &decoded.after.keys;
             let signed = |key: &&[u8; 32]| link.signatures.iter().any(|it| it.by == **key);
             return Err(Error::TooFewSigners {
                 expected: u16::try_from(new.len()).unwrap_or(u16::MAX),
                 found: new.iter().filter(signed).count(),
             });
         }
-        self.handles.requests.commit(invocation, permit, RotateOperators { link }).await
+        self.handles.requests.commit(context, permit, RotateOperators { link }).await
     }
 }
 
 /// Returns the keys that may sign an operator change: those of the old and the new operators.
-fn signers(read: &OperatorsStatement) -> Vec<[u8; 32]> {
-    let mut keys: Vec<[u8; 32]> = [&read.before.keys[..], &read.after.keys[..]].concat();
+fn signers(decoded: &OperatorsStatement) -> Vec<[u8; 32]> {
+    let mut keys: Vec<[u8; 32]> = [&decoded.before.keys[..], &decoded.after.keys[..]].concat();
     keys.sort_unstable();
     keys.dedup();
     keys.truncate(2 * Operators::MAX);

@@ -33,7 +33,7 @@ use crate::protocol::{AddressAnnouncement, SignedDelegation};
 #[derive(Debug)]
 pub struct Roster {
     state: OnceLock<StateReader>,
-    known: RwLock<Arc<RosterSnapshot>>,
+    snapshot: RwLock<Arc<RosterSnapshot>>,
     /// The applied log index at which the cached members were last refreshed.
     refreshed_index: AtomicU64,
     /// Configured peer addresses, by member name, that override those in the replicated state.
@@ -46,12 +46,12 @@ impl Roster {
     /// Creates a roster. `seeds` are the members that this node last knew or was given when it
     /// joined. Their operator signatures are verified like any others.
     pub fn new(me: NodeId, pinned: TrustRoot, seeds: Vec<Member>) -> Self {
-        let (pinned, introduced, written) =
+        let (pinned, introduced, stored) =
             (Arc::new(pinned), BTreeMap::new(), StoredMembers::default());
         Self {
             state: OnceLock::new(),
-            known: RwLock::new(Arc::new(
-                RosterSources { me, pinned, seeds, introduced, stored: written }.into(),
+            snapshot: RwLock::new(Arc::new(
+                RosterSources { me, pinned, seeds, introduced, stored }.into(),
             )),
             refreshed_index: AtomicU64::new(u64::MAX),
             address_overrides: BTreeMap::new(),
@@ -66,9 +66,10 @@ impl Roster {
 
     /// Records a member's announced address after it has been verified.
     pub(crate) fn record_address(&self, node: NodeId, announcement: AddressAnnouncement) {
-        let written = self.known(|known| Some(known.peers.get(&node)?.peer_address.clone()));
-        if let Some(written) = written {
-            self.locations.record(node, announcement, written);
+        let stored =
+            self.snapshot(|snapshot| Some(snapshot.peers.get(&node)?.peer_address.clone()));
+        if let Some(stored) = stored {
+            self.locations.record(node, announcement, stored);
         }
     }
 
@@ -85,25 +86,25 @@ impl Roster {
         let node = signed.delegation.node;
         let peer = self.peer(node).ok_or_else(|| Error::NotFound(format!("node {node}").into()))?;
         let accepted = self.delegates.accept(signed, &peer.statement.identity, self.lineage(), now);
-        accepted.map_err(|why| {
-            Error::Invalid(format!("invalid delegate key for node {node}: {why}").into())
+        accepted.map_err(|reason| {
+            Error::Invalid(format!("invalid delegate key for node {node}: {reason}").into())
         })
     }
 
     /// Overrides the peer addresses of members, by name. This is needed when all members move at
     /// once, because no quorum is left at the old addresses to commit the new ones.
     #[must_use]
-    pub fn with_address_overrides(self, moved: BTreeMap<String, String>) -> Self {
-        Self { address_overrides: moved, ..self }
+    pub fn with_address_overrides(self, address_overrides: BTreeMap<String, String>) -> Self {
+        Self { address_overrides, ..self }
     }
 
     /// Returns a member's address. A discovered address takes precedence, then a configured
     /// override, then the replicated state.
     fn address(&self, peer: &Peer) -> String {
-        let Peer { statement, peer_address: written } = peer;
-        let found = self.locations.address(statement.node, written);
-        found.unwrap_or_else(|| {
-            self.address_overrides.get(&*statement.name).unwrap_or(written).clone()
+        let Peer { statement, peer_address: stored } = peer;
+        let discovered = self.locations.address(statement.node, stored);
+        discovered.unwrap_or_else(|| {
+            self.address_overrides.get(&*statement.name).unwrap_or(stored).clone()
         })
     }
 
@@ -115,27 +116,27 @@ impl Roster {
 
     /// Returns the operator keys that this node currently trusts.
     pub fn pinned(&self) -> Arc<TrustRoot> {
-        self.known(|known| Arc::clone(&known.sources.pinned))
+        self.snapshot(|snapshot| Arc::clone(&snapshot.sources.pinned))
     }
 
     /// Returns the cluster's lineage ID. It never changes, so this does not read the replicated
     /// state.
     pub fn lineage(&self) -> Lineage {
-        self.published().sources.pinned.lineage
+        self.cached_snapshot().sources.pinned.lineage
     }
 
     /// Adds members that are not in the local state yet. Records without valid operator signatures
     /// are ignored.
     pub fn introduce(&self, members: &[Member]) {
         self.update(|sources| {
-            let is_news = |member: &&Member| {
+            let is_new = |member: &&Member| {
                 member.standing != MembershipState::Removed
                     && sources.stored.standing(member.node).is_none()
                     && sources.introduced.get(&member.node) != Some(member)
                     && member.verified(&sources.pinned).is_ok()
             };
             let mut introduced = sources.introduced.clone();
-            introduced.extend(members.iter().filter(is_news).map(|new| (new.node, new.clone())));
+            introduced.extend(members.iter().filter(is_new).map(|new| (new.node, new.clone())));
             (introduced != sources.introduced)
                 .then(|| RosterSources { introduced, ..sources.clone() })
         });
@@ -154,7 +155,7 @@ impl Roster {
 
     /// Returns all trusted members, including this node.
     pub fn peers(&self) -> BTreeMap<NodeId, Peer> {
-        let mut peers = self.known(|known| known.peers.clone());
+        let mut peers = self.snapshot(|snapshot| snapshot.peers.clone());
         for peer in peers.values_mut() {
             peer.peer_address = self.address(peer);
         }
@@ -163,7 +164,7 @@ impl Roster {
 
     /// Returns a trusted member and its current address, or `None` if the node is not trusted.
     pub fn peer(&self, node: NodeId) -> Option<Peer> {
-        let peer = self.known(|known| known.peers.get(&node).cloned())?;
+        let peer = self.snapshot(|snapshot| snapshot.peers.get(&node).cloned())?;
         Some(Peer { peer_address: self.address(&peer), ..peer })
     }
 
@@ -179,18 +180,20 @@ impl Roster {
     /// Returns `false` if the node ID belongs to an earlier cluster that this one was restored or
     /// recovered from.
     pub(crate) fn may_belong_to_cluster(&self, node: NodeId) -> bool {
-        self.known(|known| node >= known.sources.first_node_id())
+        self.snapshot(|snapshot| node >= snapshot.sources.first_node_id())
     }
 
     pub(crate) fn was_removed(&self, node: NodeId) -> bool {
-        self.known(|known| known.sources.stored.standing(node) == Some(MembershipState::Removed))
+        self.snapshot(|snapshot| {
+            snapshot.sources.stored.standing(node) == Some(MembershipState::Removed)
+        })
     }
 
-    fn known<T>(&self, see: impl FnOnce(&RosterSnapshot) -> T) -> T {
+    fn snapshot<T>(&self, read: impl FnOnce(&RosterSnapshot) -> T) -> T {
         if let Some(state) = self.state.get() {
             self.refresh(state);
         }
-        see(&self.published())
+        read(&self.cached_snapshot())
     }
 
     /// Reloads the members from the replicated state. Signatures are re-verified only if the
@@ -206,9 +209,9 @@ impl Roster {
         }
         self.update(|sources| {
             // Keep the previous roster on a read error. The error stops the replica anyway.
-            let written =
+            let stored =
                 state.read(|view| StoredMembers::load_if_changed(sources.stored.revision, view));
-            Some(RosterSources { stored: written.ok()??, ..sources.clone() })
+            Some(RosterSources { stored: stored.ok()??, ..sources.clone() })
         });
         self.refreshed_index.store(index, Ordering::Release);
     }
@@ -217,48 +220,48 @@ impl Roster {
     /// and no concurrent update is lost.
     fn update(&self, change: impl Fn(&RosterSources) -> Option<RosterSources>) {
         loop {
-            let before = self.published();
+            let before = self.cached_snapshot();
             let Some(after) = change(&before.sources).map(RosterSnapshot::from) else { return };
-            let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
-            if Arc::ptr_eq(&known, &before) {
-                *known = Arc::new(after);
+            let mut snapshot = self.snapshot.write().unwrap_or_else(PoisonError::into_inner);
+            if Arc::ptr_eq(&snapshot, &before) {
+                *snapshot = Arc::new(after);
                 return;
             }
         }
     }
 
-    fn published(&self) -> Arc<RosterSnapshot> {
-        Arc::clone(&self.known.read().unwrap_or_else(PoisonError::into_inner))
+    fn cached_snapshot(&self) -> Arc<RosterSnapshot> {
+        Arc::clone(&self.snapshot.read().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
 impl transport::Roster for Roster {
     fn node(&self, spki: &[u8]) -> Option<transport::NodeId> {
-        self.known(|known| {
+        self.snapshot(|snapshot| {
             let delegate =
-                || self.delegates.node(spki).filter(|node| known.peers.contains_key(node));
-            known.by_identity.get(spki).copied().or_else(delegate).map(|node| node.0)
+                || self.delegates.node(spki).filter(|node| snapshot.peers.contains_key(node));
+            snapshot.by_identity.get(spki).copied().or_else(delegate).map(|node| node.0)
         })
     }
 
     fn addresses(&self) -> Vec<String> {
-        self.known(|known| known.peers.values().map(|peer| self.address(peer)).collect())
+        self.snapshot(|snapshot| snapshot.peers.values().map(|peer| self.address(peer)).collect())
     }
 
     fn spki(&self, node: transport::NodeId) -> Option<Vec<u8>> {
-        self.known(|known| {
-            known.peers.get(&NodeId(node)).map(|peer| peer.statement.identity.clone())
+        self.snapshot(|snapshot| {
+            snapshot.peers.get(&NodeId(node)).map(|peer| peer.statement.identity.clone())
         })
     }
 }
 
 impl raft_store::AddressBook for Roster {
     fn peer_address(&self, node: NodeId) -> Option<String> {
-        self.known(|known| known.peers.get(&node).map(|peer| self.address(peer)))
+        self.snapshot(|snapshot| snapshot.peers.get(&node).map(|peer| self.address(peer)))
     }
 
     fn members(&self) -> Vec<NodeId> {
-        self.known(|known| known.peers.keys().copied().collect())
+        self.snapshot(|snapshot| snapshot.peers.keys().copied().collect())
     }
 }
 

@@ -5,8 +5,8 @@ use trust::StatementError;
 
 /// Reports a shortage of signatures in detail, because the caller must collect more. All other
 /// failures map to one generic error.
-pub(crate) fn signature_error(refused: &StatementError) -> Error {
-    match refused {
+pub(crate) fn signature_error(error: &StatementError) -> Error {
+    match error {
         StatementError::TooFewSigners { expected, found } => {
             Error::TooFewSigners { expected: *expected, found: *found }
         }

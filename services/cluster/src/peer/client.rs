@@ -51,14 +51,14 @@ impl PeerClient {
 
     /// Waits until this node has applied every write acknowledged before the call. Local reads are
     /// then as fresh as reads on the leader.
-    pub(crate) async fn catch_up(&self, until: Instant) -> Result<(), Error> {
+    pub(crate) async fn catch_up(&self, deadline: Instant) -> Result<(), Error> {
         const RETRY_DELAY: Duration = Duration::from_millis(20);
         loop {
             // A failed read barrier has no side effects, so any error can be retried.
             if let Ok(index) = self.barrier().await {
-                return Ok(self.handles.local.wait_applied(index, until).await?);
+                return Ok(self.handles.local.wait_applied(index, deadline).await?);
             }
-            if Instant::now() >= until {
+            if Instant::now() >= deadline {
                 return Err(Error::NotLeader { leader: None });
             }
             tokio::time::sleep(RETRY_DELAY).await;
@@ -88,7 +88,7 @@ impl PeerClient {
     ) -> Result<MemberResponse, Error> {
         match self.call(node, &message, limit).await {
             Ok(MemberResponse::NotLeader { leader }) => Err(Error::NotLeader { leader }),
-            Ok(MemberResponse::Failed(why)) => Err(Error::Internal(why)),
+            Ok(MemberResponse::Failed(reason)) => Err(Error::Internal(reason)),
             Ok(
                 reply @ (MemberResponse::Done
                 | MemberResponse::Status(_)
@@ -125,9 +125,9 @@ impl PeerClient {
         for node in self.others() {
             let peer_client = self.clone();
             requests.spawn(async move {
-                let began = Instant::now();
-                let answer = peer_client.call(node, &MemberRequest::Clock, limit).await;
-                answer.is_ok().then(|| (node, began.elapsed()))
+                let started_at = Instant::now();
+                let response = peer_client.call(node, &MemberRequest::Clock, limit).await;
+                response.is_ok().then(|| (node, started_at.elapsed()))
             });
         }
         requests.join_all().await.into_iter().flatten().collect()
@@ -150,8 +150,8 @@ impl PeerClient {
         node: NodeId,
         rpc: &PeerRpc,
     ) -> Result<T, Error> {
-        let answer = self.send(node, RPC_PREFIX, trust::encode(rpc), LEADER_RPC_TIMEOUT).await;
-        protocol::decode_response(&answer.map_err(|error| call_error(node, &error))?)
+        let response = self.send(node, RPC_PREFIX, trust::encode(rpc), LEADER_RPC_TIMEOUT).await;
+        protocol::decode_response(&response.map_err(|error| call_error(node, &error))?)
     }
 
     /// Sends an RPC with a custom timeout and returns the transport error, for callers that need to
@@ -162,8 +162,8 @@ impl PeerClient {
         rpc: &PeerRpc,
         limit: Duration,
     ) -> Result<T, CallError> {
-        let answer = self.send(node, RPC_PREFIX, trust::encode(rpc), limit).await?;
-        protocol::decode_response(&answer)
+        let response = self.send(node, RPC_PREFIX, trust::encode(rpc), limit).await?;
+        protocol::decode_response(&response)
             .map_err(|error| PeerRejection::Unavailable(error.to_string()).into())
     }
 
@@ -182,9 +182,10 @@ impl PeerClient {
                 (node, peer_client.send(node, RPC_PREFIX, rpc, limit).await)
             });
         }
-        let answers = requests.join_all().await.into_iter();
-        let read = |answer: Result<Bytes, CallError>| protocol::decode_response(&answer.ok()?).ok();
-        answers.filter_map(|(node, answer)| Some((node, read(answer)?))).collect()
+        let responses = requests.join_all().await.into_iter();
+        let read =
+            |response: Result<Bytes, CallError>| protocol::decode_response(&response.ok()?).ok();
+        responses.filter_map(|(node, response)| Some((node, read(response)?))).collect()
     }
 
     /// Returns when this node last received anything from the member.

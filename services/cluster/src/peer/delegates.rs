@@ -47,7 +47,7 @@ pub(crate) enum DelegationError {
     #[error("the delegation has expired or is valid for too long: compare the clocks")]
     Time,
     #[error("a newer delegation exists")]
-    Older,
+    Superseded,
     #[error("the member's identity key did not sign it")]
     Signature,
 }
@@ -100,8 +100,8 @@ impl DelegateKeys {
         if delegation.lineage != lineage {
             return Err(DelegationError::Lineage);
         }
-        let left = Duration::from_millis(delegation.until.0.saturating_sub(now.0));
-        if left.is_zero() || left > DELEGATION_TTL + MAX_CLOCK_SKEW {
+        let remaining = Duration::from_millis(delegation.until.0.saturating_sub(now.0));
+        if remaining.is_zero() || remaining > DELEGATION_TTL + MAX_CLOCK_SKEW {
             return Err(DelegationError::Time);
         }
         let known = |others: &BTreeMap<NodeId, VerifiedDelegation>| {
@@ -109,8 +109,10 @@ impl DelegateKeys {
             Some((known.signed_until, known.key == delegation.key))
         };
         match known(&lock(&self.others)) {
-            Some((until, true)) if until == delegation.until => return Ok(()),
-            Some((until, _)) if until > delegation.until => return Err(DelegationError::Older),
+            Some((valid_until, true)) if valid_until == delegation.until => return Ok(()),
+            Some((valid_until, _)) if valid_until > delegation.until => {
+                return Err(DelegationError::Superseded);
+            }
             Some(_) | None => {}
         }
         if !transport::is_valid_signature(identity, &delegation.to_sign(), signature) {
@@ -119,7 +121,7 @@ impl DelegateKeys {
         let verified = VerifiedDelegation {
             key: delegation.key.clone(),
             signed_until: delegation.until,
-            until: Instant::now() + left,
+            until: Instant::now() + remaining,
         };
         lock(&self.others).insert(delegation.node, verified);
         Ok(())
@@ -145,7 +147,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn delegate_key_authenticates_one_member_until_it_expires() {
-        let [identity, stranger, key, newer] = [(); 4].map(|()| MemoryKey::generate().unwrap());
+        let [identity, untrusted_key, key, newer] =
+            [(); 4].map(|()| MemoryKey::generate().unwrap());
         let good = Delegation {
             lineage: LINEAGE,
             node: NodeId(2),
@@ -153,8 +156,8 @@ mod tests {
             until: after(DELEGATION_TTL),
         };
         let delegates = DelegateKeys::default();
-        let believe = |signed| delegates.accept(&signed, identity.spki(), LINEAGE, NOW);
-        for (why, refused) in [
+        let accept = |signed| delegates.accept(&signed, identity.spki(), LINEAGE, NOW);
+        for (expected, invalid) in [
             (
                 DelegationError::Lineage,
                 signed(&identity, Delegation { lineage: Lineage([8; 16]), ..good.clone() }),
@@ -164,7 +167,7 @@ mod tests {
                 DelegationError::Time,
                 signed(&identity, Delegation { until: after(2 * DELEGATION_TTL), ..good.clone() }),
             ),
-            (DelegationError::Signature, signed(&stranger, good.clone())),
+            (DelegationError::Signature, signed(&untrusted_key, good.clone())),
             (
                 DelegationError::Signature,
                 SignedDelegation {
@@ -173,18 +176,18 @@ mod tests {
                 },
             ),
         ] {
-            assert_eq!(believe(refused), Err(why));
-            assert_eq!(delegates.node(key.spki()), None, "{why}");
+            assert_eq!(accept(invalid), Err(expected));
+            assert_eq!(delegates.node(key.spki()), None, "{expected}");
         }
 
-        believe(signed(&identity, good.clone())).unwrap();
+        accept(signed(&identity, good.clone())).unwrap();
         assert_eq!(delegates.node(key.spki()), Some(NodeId(2)));
         assert_eq!(delegates.node(newer.spki()), None);
         // The member restarts and presents a new delegate key.
         let later = after(DELEGATION_TTL + Duration::from_mins(1));
         let next = Delegation { key: newer.spki().to_vec(), until: later, ..good.clone() };
-        believe(signed(&identity, next)).unwrap();
-        assert_eq!(believe(signed(&identity, good)), Err(DelegationError::Older));
+        accept(signed(&identity, next)).unwrap();
+        assert_eq!(accept(signed(&identity, good)), Err(DelegationError::Superseded));
         assert_eq!(delegates.node(key.spki()), None, "the previous delegate key must be rejected");
         tokio::time::advance(DELEGATION_TTL).await;
         assert_eq!(delegates.node(newer.spki()), Some(NodeId(2)));

@@ -135,11 +135,11 @@ impl AddressDiscovery {
         process: Option<ProcessId>,
         address: &str,
     ) -> Result<AddressCheck, Error> {
-        let gone = || Error::NotFound(format!("node {node}").into());
-        let known = self.roster.peer(node).ok_or_else(gone)?.peer_address;
+        let not_found = || Error::NotFound(format!("node {node}").into());
+        let known = self.roster.peer(node).ok_or_else(not_found)?.peer_address;
         let (at_known, at_announced) = if known == address {
-            let found = self.probe(node, address).await;
-            (found, found)
+            let probed = self.probe(node, address).await;
+            (probed, probed)
         } else {
             tokio::join!(self.probe(node, &known), self.probe(node, address))
         };
@@ -161,7 +161,7 @@ impl AddressDiscovery {
             return ProbeResult::Unreachable;
         }
         let request = Bytes::from(trust::encode(&JoinRequest::Process));
-        match server.call(request, deadline).await.map(|answer| trust::decode(&answer)) {
+        match server.call(request, deadline).await.map(|response| trust::decode(&response)) {
             Ok(Ok(JoinResponse::Process(Some(process)))) => ProbeResult::Process(process),
             Err(CallError::Rejected(PeerRejection::Invalid(_))) => ProbeResult::Legacy,
             // The process has withdrawn as a duplicate, or is shutting down.

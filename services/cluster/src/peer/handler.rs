@@ -71,7 +71,7 @@ impl PeerHandler {
                 self.reporter.commit(from, MemberReport::Acknowledged(epoch)).await.map(done)
             }
             MemberRequest::ForgotEpoch { epoch } => {
-                self.reporter.commit(from, MemberReport::Forgot(epoch)).await.map(done)
+                self.reporter.commit(from, MemberReport::Destroyed(epoch)).await.map(done)
             }
             MemberRequest::MoveMember { api_address, peer_address, zone } => {
                 self.discovery.check(from, &peer_address).await?;
@@ -84,8 +84,8 @@ impl PeerHandler {
             MemberRequest::JoinRelay { spki, request } => {
                 let request = trust::decode(&request)
                     .map_err(|error| Error::Invalid(error.to_string().into()))?;
-                let answer = self.admissions.handle(&spki, request).await;
-                Ok(MemberResponse::Join(trust::encode(&answer)))
+                let response = self.admissions.handle(&spki, request).await;
+                Ok(MemberResponse::Join(trust::encode(&response)))
             }
             MemberRequest::Barrier => {
                 Ok(MemberResponse::Barrier(self.handles.local.barrier().await?))
@@ -114,8 +114,8 @@ impl PeerHandler {
             PeerRpc::Condition(ConditionRpc::Settled) => {
                 encode_response(Ok(self.condition.is_settled()))
             }
-            PeerRpc::Locate(here) => {
-                encode_response(self.discovery.handle_announcement(from, here).await)
+            PeerRpc::Locate(announcement) => {
+                encode_response(self.discovery.handle_announcement(from, announcement).await)
             }
             PeerRpc::TakeOver(rpc) => encode_response(self.takeover.handle(rpc).await),
         })

@@ -40,7 +40,7 @@ impl transport::Identity for SlotIdentity {
     }
 
     fn delegate(&self) -> Option<Arc<dyn transport::Identity>> {
-        let is_away = !self.slot.health().borrow().is_healthy();
-        self.roster.as_ref().filter(|_| is_away)?.delegates().identity()
+        let is_hsm_down = !self.slot.health().borrow().is_healthy();
+        self.roster.as_ref().filter(|_| is_hsm_down)?.delegates().identity()
     }
 }

@@ -98,7 +98,7 @@ impl Introducer {
     async fn renew_delegation(&self) -> Result<(), Error> {
         let delegates = self.roster.delegates();
         let key = delegates.own_key().map_err(|error| Error::Internal(error.to_string()))?;
-        let until = Time(
+        let valid_until = Time(
             self.handles.local.now().0
                 + u64::try_from(DELEGATION_TTL.as_millis()).unwrap_or(u64::MAX),
         );
@@ -106,7 +106,7 @@ impl Introducer {
             lineage: self.roster.lineage(),
             node: self.handles.local.node_id(),
             key: transport::Identity::spki(&key).to_vec(),
-            until,
+            until: valid_until,
         };
         let signature =
             self.unwrapper.slot().sign(delegation.to_sign()).await.map_err(hsm_error)?;
@@ -141,9 +141,9 @@ impl Introducer {
     /// delegation is useless without its private key.
     async fn exchange_delegates(&self, address: &str) -> Result<(), Error> {
         let own = self.roster.delegates().signed().map(Box::new);
-        let answer = self.call(address, &JoinRequest::Delegate(own)).await?;
-        let JoinResponse::Delegate(theirs) = &answer else {
-            return Err(Error::Internal(format!("{answer:?}")));
+        let response = self.call(address, &JoinRequest::Delegate(own)).await?;
+        let JoinResponse::Delegate(theirs) = &response else {
+            return Err(Error::Internal(format!("{response:?}")));
         };
         theirs.as_ref().map_or(Ok(()), |theirs| {
             self.roster.accept_delegation(theirs, self.handles.local.now())
@@ -155,8 +155,8 @@ impl Introducer {
         let failed = |error: CallError| Error::Internal(error.to_string());
         let server = self.peers.connect_for_join(address, deadline).await.map_err(failed)?;
         let request = Bytes::from(trust::encode(request));
-        let answer = server.call(request, deadline).await.map_err(failed)?;
-        trust::decode(&answer).map_err(|error| Error::Internal(error.to_string()))
+        let response = server.call(request, deadline).await.map_err(failed)?;
+        trust::decode(&response).map_err(|error| Error::Internal(error.to_string()))
     }
 
     /// Returns whether this node's identity key previously belonged to a member that has been
@@ -175,8 +175,8 @@ impl Introducer {
     /// Returns whether the member is behind the commit index, or its progress is unknown.
     fn lags(&self, node: NodeId) -> bool {
         let status = self.handles.replica.status();
-        let has = status.replication.and_then(|matched| matched.get(&node).copied());
-        has.is_none_or(|has| has < status.commit_index)
+        let matched_index = status.replication.and_then(|matched| matched.get(&node).copied());
+        matched_index.is_none_or(|matched_index| matched_index < status.commit_index)
     }
 
     async fn introduce(&self, node: NodeId, identity: &[u8], address: &str) -> Result<(), Error> {
@@ -194,8 +194,8 @@ impl Introducer {
             server.call(request, deadline).await.map_err(failed)?;
         }
         let request = Bytes::from(trust::encode(&JoinRequest::Introduce(members)));
-        let answer = server.call(request, deadline).await.map_err(failed)?;
-        match trust::decode(&answer) {
+        let response = server.call(request, deadline).await.map_err(failed)?;
+        match trust::decode(&response) {
             Ok(JoinResponse::Introduced) => {
                 tracing::info!(
                     node = node.0,

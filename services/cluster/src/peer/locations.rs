@@ -52,7 +52,7 @@ pub(crate) fn classify_announcement(
     };
     match at_announced {
         _ if is_another => AddressCheck::Duplicate,
-        ProbeResult::Process(found) if announced.is_some_and(|announced| announced != found) => {
+        ProbeResult::Process(probed) if announced.is_some_and(|announced| announced != probed) => {
             AddressCheck::NotReached
         }
         ProbeResult::Unreachable => AddressCheck::NotReached,
@@ -63,20 +63,25 @@ pub(crate) fn classify_announcement(
 impl DiscoveredAddresses {
     /// Returns the member's discovered address, unless its address in the replicated state has
     /// changed since the discovery.
-    pub(crate) fn address(&self, node: NodeId, written: &str) -> Option<String> {
+    pub(crate) fn address(&self, node: NodeId, recorded_address: &str) -> Option<String> {
         let others = lock(&self.others);
-        let seen = others.get(&node).filter(|seen| seen.recorded_address == written)?;
-        Some(seen.announcement.peer_address.clone())
+        let verified =
+            others.get(&node).filter(|verified| verified.recorded_address == recorded_address)?;
+        Some(verified.announcement.peer_address.clone())
     }
 
     /// Returns whether this process and address have already been verified.
     pub(crate) fn knows(&self, node: NodeId, announcement: &AddressAnnouncement) -> bool {
-        lock(&self.others).get(&node).is_some_and(|seen| seen.announcement == *announcement)
+        lock(&self.others).get(&node).is_some_and(|verified| verified.announcement == *announcement)
     }
 
-    pub(crate) fn record(&self, node: NodeId, announcement: AddressAnnouncement, written: String) {
-        lock(&self.others)
-            .insert(node, VerifiedAddress { announcement, recorded_address: written });
+    pub(crate) fn record(
+        &self,
+        node: NodeId,
+        announcement: AddressAnnouncement,
+        recorded_address: String,
+    ) {
+        lock(&self.others).insert(node, VerifiedAddress { announcement, recorded_address });
     }
 
     pub(crate) fn confirm_own(&self) {

@@ -19,7 +19,7 @@ pub(crate) struct MemberReporter {
 #[derive(Clone, Debug)]
 pub(crate) enum MemberReport {
     Acknowledged(Epoch),
-    Forgot(Epoch),
+    Destroyed(Epoch),
     Moved { api_address: String, peer_address: String, zone: Option<String> },
 }
 
@@ -40,17 +40,17 @@ impl MemberReporter {
 
     /// Commits a member's report to the Raft log. Runs on the leader.
     pub(crate) async fn commit(&self, node: NodeId, report: MemberReport) -> Result<(), Error> {
-        let until = Instant::now() + LEADER_RPC_TIMEOUT;
+        let deadline = Instant::now() + LEADER_RPC_TIMEOUT;
         match report {
             MemberReport::Acknowledged(epoch) => {
-                self.handles.system.commit(AcknowledgeEpoch { epoch, node }, until).await?;
+                self.handles.system.commit(AcknowledgeEpoch { epoch, node }, deadline).await?;
             }
-            MemberReport::Forgot(epoch) => {
-                self.handles.system.commit(ForgetEpoch { epoch, node }, until).await?;
+            MemberReport::Destroyed(epoch) => {
+                self.handles.system.commit(ForgetEpoch { epoch, node }, deadline).await?;
             }
             MemberReport::Moved { api_address, peer_address, zone } => {
                 let change = MoveMember { node, api_address, peer_address, zone };
-                self.handles.system.commit(change, until).await?;
+                self.handles.system.commit(change, deadline).await?;
             }
         }
         Ok(())
@@ -61,7 +61,7 @@ impl From<MemberReport> for MemberRequest {
     fn from(report: MemberReport) -> Self {
         match report {
             MemberReport::Acknowledged(epoch) => Self::AcknowledgeEpoch { epoch },
-            MemberReport::Forgot(epoch) => Self::ForgotEpoch { epoch },
+            MemberReport::Destroyed(epoch) => Self::ForgotEpoch { epoch },
             MemberReport::Moved { api_address, peer_address, zone } => {
                 Self::MoveMember { api_address, peer_address, zone }
             }

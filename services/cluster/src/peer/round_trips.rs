@@ -37,32 +37,32 @@ impl RoundTripMonitor {
     }
 
     pub(crate) async fn measure(&mut self, members: &[NodeView]) {
-        for (node, took) in self.peer_client.round_trips(RPC_TIMEOUT).await {
+        for (node, elapsed) in self.peer_client.round_trips(RPC_TIMEOUT).await {
             let measured = self.measured.entry(node).or_default();
-            measured.push_back(took);
+            measured.push_back(elapsed);
             if measured.len() > SAMPLE_COUNT {
                 measured.pop_front();
             }
         }
         self.measured.retain(|node, _| members.iter().any(|member| member.node == *node));
-        let least = members.iter().filter_map(|member| {
+        let minimum = members.iter().filter_map(|member| {
             let measured = self.measured.get(&member.node)?;
             // Warn only with a full set of samples, since the first few may include connection
             // setup.
             Some((&member.name, *measured.iter().min()?, measured.len() == SAMPLE_COUNT))
         });
         let mut slowest = None;
-        for (name, least, is_sure) in least {
-            MEMBER_ROUND_TRIP.of(&[name]).set(least.as_secs_f64());
-            if is_sure && least > self.max_round_trip {
-                slowest = slowest.max(Some((least, name)));
+        for (name, minimum, has_all_samples) in minimum {
+            MEMBER_ROUND_TRIP.of(&[name]).set(minimum.as_secs_f64());
+            if has_all_samples && minimum > self.max_round_trip {
+                slowest = slowest.max(Some((minimum, name)));
             }
         }
-        let result = slowest.map_or(Ok(()), |(least, name)| {
+        let result = slowest.map_or(Ok(()), |(minimum, name)| {
             Err(format!(
                 "a round trip to {name} takes about {} ms: increase heartbeat, election_min and \
                  election_max on every node",
-                least.as_millis() / 10 * 10
+                minimum.as_millis() / 10 * 10
             ))
         });
         self.warnings.report(WarningKind::Raft, result);

@@ -15,14 +15,14 @@ pub(crate) enum JoinRequest {
     /// Requests the server's signed member record. The joining node verifies it before it sends its
     /// token.
     Identify,
-    Ask(Box<Ask>),
+    Ask(Box<JoinDetails>),
     /// Signed member records, sent by a member that the server does not know yet.
     Introduce(Vec<Member>),
     /// Requests the cluster's state format. Releases before state format 2 reject this request.
     Format,
     /// Starts a join in state format 3 and later. The first attempt is answered with an HSM
     /// challenge.
-    Apply(Box<Apply>),
+    Apply(Box<ApplyRequest>),
     Prove(Box<ChallengeResponse>),
     /// The joining node's member statement, signed with the key of its token's admission grant.
     Vouch(Box<GrantSignature>),
@@ -78,7 +78,7 @@ pub(crate) enum JoinResponse {
 }
 
 #[derive(Deserialize, Serialize)]
-pub(crate) struct Ask {
+pub(crate) struct JoinDetails {
     /// The join token, without the admission grant's private key, which never leaves the joining
     /// node.
     pub(crate) token: String,
@@ -91,22 +91,22 @@ pub(crate) struct Ask {
 }
 
 #[derive(Deserialize, Serialize)]
-pub(crate) struct Apply {
-    pub(crate) ask: Ask,
+pub(crate) struct ApplyRequest {
+    pub(crate) ask: JoinDetails,
     /// Whether to replace the existing member with the same name, whose HSM was lost.
     pub(crate) replace: bool,
 }
 
 #[derive(Deserialize, Serialize)]
 pub(crate) struct ChallengeResponse {
-    pub(crate) apply: Apply,
+    pub(crate) apply: ApplyRequest,
     pub(crate) challenge: [u8; 16],
     pub(crate) sealed: Vec<u8>,
 }
 
 #[derive(Deserialize, Serialize)]
 pub(crate) struct GrantSignature {
-    pub(crate) apply: Apply,
+    pub(crate) apply: ApplyRequest,
     pub(crate) signature: Vec<u8>,
 }
 

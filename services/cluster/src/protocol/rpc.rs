@@ -66,10 +66,10 @@ pub(crate) fn encode_response<T: Serialize>(outcome: Result<T, Error>) -> Vec<u8
     })
 }
 
-pub(crate) fn decode_response<T: DeserializeOwned>(answer: &[u8]) -> Result<T, Error> {
-    match trust::decode(answer).map_err(|error| Error::Internal(error.to_string()))? {
+pub(crate) fn decode_response<T: DeserializeOwned>(response: &[u8]) -> Result<T, Error> {
+    match trust::decode(response).map_err(|error| Error::Internal(error.to_string()))? {
         RpcResponse::Done(value) => Ok(value),
         RpcResponse::NotLeader { leader } => Err(Error::NotLeader { leader }),
-        RpcResponse::Failed(why) => Err(Error::Internal(why)),
+        RpcResponse::Failed(reason) => Err(Error::Internal(reason)),
     }
 }

@@ -70,14 +70,15 @@ pub struct NodeHealth {
 impl NodeCondition {
     pub(crate) fn new(handles: Handles, unwrapper: Unwrapper, warnings: Warnings) -> Self {
         let (draining, certified) = (AtomicBool::new(false), AtomicBool::new(true));
-        let (notice, steering) = (DrainState::new(handles.local.now()), ReadinessProbes::default());
+        let (drain_state, readiness_probes) =
+            (DrainState::new(handles.local.now()), ReadinessProbes::default());
         Self(Arc::new(Inner {
             handles,
             unwrapper,
             draining,
             certified,
-            drain_state: notice,
-            readiness_probes: steering,
+            drain_state,
+            readiness_probes,
             warnings,
             removed: watch::Sender::default(),
             outage: watch::Sender::default(),
@@ -135,10 +136,10 @@ impl NodeCondition {
     pub async fn wait_until_removed_for(&self, span: Duration) -> &'static str {
         let mut removed = self.0.removed.subscribe();
         loop {
-            let why = removed.wait_for(Option::is_some).await.ok().and_then(|why| *why);
+            let reason = removed.wait_for(Option::is_some).await.ok().and_then(|reason| *reason);
             let stayed = timeout(span, removed.wait_for(Option::is_none)).await.is_err();
-            if let Some(why) = why.filter(|_| stayed) {
-                return why;
+            if let Some(reason) = reason.filter(|_| stayed) {
+                return reason;
             }
         }
     }
@@ -151,27 +152,27 @@ impl NodeCondition {
 
     /// Background task that raises a warning in the status and metrics while this node is fenced.
     pub(crate) async fn warn_while_fenced(self) {
-        let mut doubts = self.0.handles.replica.watch_fence();
-        doubts.mark_changed();
-        while doubts.changed().await.is_ok() {
+        let mut fence = self.0.handles.replica.watch_fence();
+        fence.mark_changed();
+        while fence.changed().await.is_ok() {
             self.0.warnings.report(WarningKind::Fenced, self.fence_reason().map_or(Ok(()), Err));
         }
     }
 
-    pub(crate) fn set_removal_reason(&self, why: Option<&'static str>) {
-        if self.0.removed.send_replace(why) != why
-            && let Some(why) = why
+    pub(crate) fn set_removal_reason(&self, reason: Option<&'static str>) {
+        if self.0.removed.send_replace(reason) != reason
+            && let Some(reason) = reason
         {
-            tracing::warn!("{why}");
+            tracing::warn!("{reason}");
         }
     }
 
-    pub(crate) fn set_outage_reason(&self, why: Option<String>) {
-        self.0.outage.send_replace(why);
+    pub(crate) fn set_outage_reason(&self, reason: Option<String>) {
+        self.0.outage.send_replace(reason);
     }
 
     /// Explains why this node is not ready. Returns `None` if it is ready or merely draining.
-    pub fn why_not_ready(&self) -> Option<String> {
+    pub fn not_ready_reason(&self) -> Option<String> {
         let replica = &self.0.handles.replica;
         if !replica.had_leader_within(LEADERLESS_GRACE_PERIOD) {
             let outage = self.0.outage.borrow().clone();
@@ -287,14 +288,14 @@ impl NodeCondition {
             && !self.is_draining()
             && !self.0.drain_state.is_requested()
             && handles.replica.storage().state == StorageState::Ok;
-        let found = handles.local.read(|view| {
+        let records = handles.local.read(|view| {
             let cluster = view::cluster(view)?;
             Ok::<_, StateReadError>((
                 cluster.is_some(),
                 view::member(view, handles.local.node_id())?,
             ))
         });
-        match found {
+        match records {
             // The cluster is not initialized yet, so there is no KEK to check for.
             Ok((false, _)) => healthy,
             Ok((true, member)) => {

@@ -78,16 +78,16 @@ impl FollowUps {
     /// that the state machine is not blocked.
     fn scan(&self) -> Result<Vec<(KeyId, FollowUp)>, Error> {
         let unchecked = FollowUp { needs_rotation: true, is_exposed: true };
-        let (mut found, mut after) = (Vec::new(), None);
+        let (mut results, mut after) = (Vec::new(), None);
         loop {
             let mut page =
                 self.handles.local.read(|view| view::all_keys(view, after.as_ref(), SCAN_PAGE))?;
-            found.extend(
+            results.extend(
                 page.iter().filter(|key| key.is_left_to_owner()).map(|key| (key.id, unchecked)),
             );
             after = page.pop();
             if after.is_none() {
-                return Ok(found);
+                return Ok(results);
             }
         }
     }

@@ -4,7 +4,7 @@
 /// milliseconds.
 pub(crate) const MAX_LAG_ENTRIES: u64 = 1024;
 
-/// Returns whether a member at log index `has` is close enough to the commit index to lead or vote.
-pub(crate) fn is_caught_up(has: u64, committed: u64) -> bool {
-    has + MAX_LAG_ENTRIES >= committed
+/// Returns whether a member at log index `log_index` is close enough to the commit index to lead or vote.
+pub(crate) fn is_caught_up(log_index: u64, committed: u64) -> bool {
+    log_index + MAX_LAG_ENTRIES >= committed
 }

@@ -88,15 +88,15 @@ fn publish_metrics(
             None => MEMBER_LAG.remove(&[&node.name]),
         }
     }
-    let Some(MemberSurvey { halves, .. }) = survey else {
+    let Some(MemberSurvey { voter_sets, .. }) = survey else {
         for gauge in [&SURVIVES_NODES, &SURVIVES_ZONES, &VOTERS] {
             gauge.remove(&[]);
         }
         return now;
     };
-    let ToleratedFailures { nodes, zones } = model::tolerated_failures(halves);
+    let ToleratedFailures { nodes, zones } = model::tolerated_failures(voter_sets);
     SURVIVES_NODES.of(&[]).set(nodes);
     SURVIVES_ZONES.of(&[]).set(zones);
-    VOTERS.of(&[]).set(halves.iter().map(Vec::len).min().unwrap_or(0));
+    VOTERS.of(&[]).set(voter_sets.iter().map(Vec::len).min().unwrap_or(0));
     now
 }

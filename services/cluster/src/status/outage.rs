@@ -52,24 +52,24 @@ impl OutageReporter {
     }
 
     async fn report_until_over(&self) {
-        let began = Instant::now();
-        let (mut logged, mut log_again) = (None, began + LOG_INTERVAL);
+        let started_at = Instant::now();
+        let (mut logged, mut log_again) = (None, started_at + LOG_INTERVAL);
         while self.is_leaderless() {
             let lost_quorum = self.lost_quorum().await;
             // Log a lost quorum immediately. If a quorum is reachable, the cause is usually an
             // election or a stale DNS cache, and resolves itself.
             let is_new_loss = lost_quorum.is_some() && lost_quorum != logged;
-            let why = lost_quorum.unwrap_or_else(|| NO_LEADER.to_owned());
+            let reason = lost_quorum.unwrap_or_else(|| NO_LEADER.to_owned());
             if is_new_loss || Instant::now() >= log_again {
-                tracing::warn!("{why}");
-                (logged, log_again) = (Some(why.clone()), Instant::now() + LOG_INTERVAL);
+                tracing::warn!("{reason}");
+                (logged, log_again) = (Some(reason.clone()), Instant::now() + LOG_INTERVAL);
             }
-            self.condition.set_outage_reason(Some(why));
+            self.condition.set_outage_reason(Some(reason));
             sleep(POLL_INTERVAL).await;
         }
         self.condition.set_outage_reason(None);
         if let Some(leader) = logged.and(self.condition.health().leader) {
-            tracing::info!(%leader, seconds = began.elapsed().as_secs(), "this node has a leader again");
+            tracing::info!(%leader, seconds = started_at.elapsed().as_secs(), "this node has a leader again");
         }
     }
 
@@ -77,22 +77,22 @@ impl OutageReporter {
     /// majority in both voter sets.
     async fn lost_quorum(&self) -> Option<String> {
         let statuses = self.status_poller.statuses().await;
-        let is_silent = |node: &&NodeId| !statuses.get(node).is_some_and(Result::is_ok);
+        let is_unreachable = |node: &&NodeId| !statuses.get(node).is_some_and(Result::is_ok);
         let name = |node: &NodeId| {
             self.roster
                 .peer(*node)
                 .map_or_else(|| format!("node {node}"), |peer| peer.statement.name)
         };
         self.handles.replica.status().voters.iter().find_map(|voters| {
-            let silent: Vec<_> = voters.iter().filter(is_silent).map(name).collect();
+            let unresponsive: Vec<_> = voters.iter().filter(is_unreachable).map(name).collect();
             let (total, needed) = (voters.len(), voters.len() / 2 + 1);
-            let responding = total - silent.len();
+            let responding = total - unresponsive.len();
             (responding < needed).then(|| {
                 format!(
                     "no quorum: this node reaches {responding} of {total} voters and needs {needed}; no \
                      response from {}. Start those nodes or repair the network. If they are lost for good, \
                      see `strongroom recover --help`",
-                    silent.join(", ")
+                    unresponsive.join(", ")
                 )
             })
         })

@@ -19,7 +19,7 @@ use crate::exposures::ExposureView;
 use crate::formats::{FormatPoller, FormatSwitch, pending_switch};
 use crate::handles::Handles;
 use crate::kek::{
-    DamagedVersions, KitSummary, OldEpoch, OutgoingEpoch, departing, kit_summaries, outgoing,
+    DamagedVersions, KitSummary, OldEpoch, OutgoingEpoch, kit_summaries, old_epochs, outgoing,
 };
 use crate::membership::drain::DrainCoordinator;
 use crate::membership::roster::Roster;
@@ -121,7 +121,7 @@ struct StoredStatus {
     succession: Option<Succession>,
     exposures: Vec<ExposureView>,
     active: KekEpoch,
-    departing: Vec<OldEpoch>,
+    old_epochs: Vec<OldEpoch>,
     /// The number of key versions wrapped under the active KEK, out of `total`.
     rewrapped: u64,
     total: u64,
@@ -135,12 +135,12 @@ impl StatusService {
     /// Polls all members and returns the status of the whole cluster.
     pub async fn show(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
     ) -> Result<ReadResponse<ClusterStatus>, Error> {
         let damaged = self.damaged.all();
         let stored = |view: &AuthorizationContext<'_>| read_state(view, &damaged);
         let ReadResponse { value: stored, index } =
-            self.handles.requests.read::<ReadCluster, _>(invocation, stored).await?;
+            self.handles.requests.read::<ReadCluster, _>(context, stored).await?;
         let (survey, backups, formats, recoveries, leaving, warnings, log_starts) = tokio::join!(
             self.status_poller.survey(),
             self.backups.view(),
@@ -169,7 +169,7 @@ impl StatusService {
             recoveries,
             leaving,
             warnings,
-            survives: model::tolerated_failures(&survey.halves),
+            survives: model::tolerated_failures(&survey.voter_sets),
             nodes: survey.nodes,
             kits,
             backups,
@@ -177,9 +177,9 @@ impl StatusService {
             audit: None,
             left_out: follow_ups.to_rotate,
             exposed_keys: follow_ups.exposed,
-            destroyed: stored
-                .deletion
-                .map(|last| (last.at, self.remains_of(last.revision, &log_starts, last_backup))),
+            destroyed: stored.deletion.map(|last| {
+                (last.at, self.locate_residual_copies(last.revision, &log_starts, last_backup))
+            }),
             succession: stored.succession.clone(),
             exposures: stored.exposures.clone(),
             kek: stored.kek(&log_starts, last_backup),
@@ -189,24 +189,24 @@ impl StatusService {
 
     /// Returns the logs and backups that still contain a destroyed key's material, or `None` if the
     /// key is not destroyed.
-    pub async fn remains(&self, key: &Key) -> Option<ResidualCopies> {
+    pub async fn residual_copies(&self, key: &Key) -> Option<ResidualCopies> {
         key.state.destroyed_at()?;
-        let asked =
+        let polls =
             async { tokio::join!(self.status_poller.log_start_indexes(), self.backups.view()) };
-        let (log_starts, backups) = Box::pin(asked).await;
+        let (log_starts, backups) = Box::pin(polls).await;
         let last_backup = backups.and_then(|backups| backups.last).map(|(_, last)| last.index);
-        Some(self.remains_of(key.revision, &log_starts, last_backup))
+        Some(self.locate_residual_copies(key.revision, &log_starts, last_backup))
     }
 
-    fn remains_of(
+    fn locate_residual_copies(
         &self,
-        left: Revision,
+        destroyed_at: Revision,
         log_starts: &BTreeMap<NodeId, u64>,
         last_backup: Option<u64>,
     ) -> ResidualCopies {
         let members = self.roster.peers().into_keys();
         ResidualCopies::locate(
-            left,
+            destroyed_at,
             members.map(|node| (node, log_starts.get(&node).copied())),
             last_backup,
         )
@@ -223,7 +223,7 @@ fn read_state(
     for epoch in &epochs {
         total += view::count_under_epoch(view, epoch.epoch)?;
     }
-    let departing = departing(view, &epochs, damaged)?;
+    let departing = old_epochs(view, &epochs, damaged)?;
     let active = epochs.into_iter().find(|epoch| epoch.epoch == cluster.active_epoch);
     let active = active.ok_or_else(|| Error::Internal("the active epoch is missing".into()))?;
     let mut exposures = Vec::new();
@@ -238,7 +238,7 @@ fn read_state(
         succession: view::successions(view)?.pop(),
         exposures,
         active,
-        departing,
+        old_epochs: departing,
         rewrapped: view::count_under_epoch(view, cluster.active_epoch)?,
         total,
         wraps: view::wraps(view, cluster.active_epoch)?.all,
@@ -269,7 +269,7 @@ impl StoredStatus {
             age: Span(self.now.0.saturating_sub(active.made_at.0)),
             policy: self.policy,
             absent: absent.iter().map(|member| member.node).collect(),
-            outgoing: outgoing(self.departing, &members, log_starts, last_backup),
+            outgoing: outgoing(self.old_epochs, &members, log_starts, last_backup),
         }
     }
 }

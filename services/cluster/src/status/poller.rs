@@ -33,7 +33,7 @@ pub(crate) struct StatusPoller {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PollError {
     #[error(transparent)]
-    NoAnswer(#[from] CallError),
+    NoResponse(#[from] CallError),
     #[error(transparent)]
     NoStatus(#[from] Error),
 }
@@ -41,7 +41,7 @@ pub(crate) enum PollError {
 pub(crate) struct MemberSurvey {
     pub(crate) nodes: Vec<NodeView>,
     /// One set of voters, or the two halves of a joint configuration.
-    pub(crate) halves: Vec<Vec<Voter>>,
+    pub(crate) voter_sets: Vec<Vec<Voter>>,
 }
 
 /// A member's record from the replicated state, combined with its reported status.
@@ -86,22 +86,23 @@ impl StatusPoller {
             .read(|view| Ok::<_, Error>((view::members(view)?, pipeline::active_epoch(view)?)))?;
         let status = self.handles.replica.status();
         let matched = status.replication.unwrap_or_default();
-        let lag = |node: NodeId, seen: Option<&NodeStatus>| {
-            let has = matched.get(&node).copied().or(seen.map(|seen| seen.applied_index));
-            has.map(|has| status.commit_index.saturating_sub(has))
+        let lag = |node: NodeId, reported: Option<&NodeStatus>| {
+            let log_index =
+                matched.get(&node).copied().or(reported.map(|reported| reported.applied_index));
+            log_index.map(|log_index| status.commit_index.saturating_sub(log_index))
         };
         let storage = |node: NodeId| {
-            let here = (node == self.handles.local.node_id()).then_some(status.storage);
-            here.or_else(|| status.storage_of.get(&node).copied())
+            let own = (node == self.handles.local.node_id()).then_some(status.storage);
+            own.or_else(|| status.storage_of.get(&node).copied())
         };
         let nodes: Vec<NodeView> = members
             .into_iter()
             .filter(|member| member.standing != MembershipState::Removed)
             .map(|member| {
                 let polled = statuses.remove(&member.node);
-                let (seen, silence) = match polled {
+                let (reported, silence) = match polled {
                     Some(Ok(status)) => (Some(status), None),
-                    Some(Err(why)) => (None, Some(why.to_string())),
+                    Some(Err(reason)) => (None, Some(reason.to_string())),
                     None => (None, None),
                 };
                 NodeView {
@@ -114,13 +115,13 @@ impl StatusPoller {
                     role: member.role,
                     votes: status.voters.iter().any(|half| half.contains(&member.node)),
                     acknowledged: active.acknowledged.contains(&member.node),
-                    lag: lag(member.node, seen.as_ref()),
+                    lag: lag(member.node, reported.as_ref()),
                     storage: storage(member.node),
-                    heard_at: match seen {
+                    heard_at: match reported {
                         Some(_) => Some(self.handles.local.now()),
                         None => self.peer_client.last_heard(member.node),
                     },
-                    status: seen,
+                    status: reported,
                     silence,
                 }
             })
@@ -133,20 +134,21 @@ impl StatusPoller {
                 is_healthy: view.is_some_and(NodeView::is_dependable),
             }
         };
-        let halves = status.voters.iter().map(|half| half.iter().map(voter).collect()).collect();
-        Ok(MemberSurvey { nodes, halves })
+        let voter_sets =
+            status.voters.iter().map(|half| half.iter().map(voter).collect()).collect();
+        Ok(MemberSurvey { nodes, voter_sets })
     }
 
     /// Returns each member's status, or the error from polling it.
     pub(crate) async fn statuses(&self) -> BTreeMap<NodeId, Result<NodeStatus, PollError>> {
-        let here = (self.handles.local.node_id(), Ok(self.condition.status()));
+        let own = (self.handles.local.node_id(), Ok(self.condition.status()));
         let others = self.peer_client.broadcast(|| MemberRequest::Status, BROADCAST_TIMEOUT).await;
         let others = others.into_iter().map(|(node, reply)| match reply {
             Ok(MemberResponse::Status(status)) => (node, Ok(*status)),
             Ok(other) => (node, Err(unexpected_response(&other).into())),
             Err(error) => (node, Err(error.into())),
         });
-        others.chain([here]).collect()
+        others.chain([own]).collect()
     }
 
     /// Returns each member's active warnings. Members on older releases are omitted.
@@ -162,30 +164,31 @@ impl StatusPoller {
     /// Returns how each member recovered its state at its last startup. Members on older releases
     /// are omitted.
     pub(crate) async fn recoveries(&self) -> BTreeMap<NodeId, NodeRecovery> {
-        let mut found = BTreeMap::from([(self.handles.local.node_id(), self.condition.recovery())]);
+        let mut results =
+            BTreeMap::from([(self.handles.local.node_id(), self.condition.recovery())]);
         for (node, reply) in
             self.peer_client.broadcast(|| MemberRequest::Recovery, BROADCAST_TIMEOUT).await
         {
             if let Ok(MemberResponse::Recovery(recovery)) = reply {
-                found.insert(node, recovery);
+                results.insert(node, recovery);
             }
         }
-        found
+        results
     }
 
     /// Returns the index up to which each member has purged its Raft log. Members on older releases
     /// are omitted.
     pub(crate) async fn log_start_indexes(&self) -> BTreeMap<NodeId, u64> {
-        let mut found =
+        let mut results =
             BTreeMap::from([(self.handles.local.node_id(), self.condition.log_start_index())]);
         for (node, reply) in
             self.peer_client.broadcast(|| MemberRequest::LogStart, BROADCAST_TIMEOUT).await
         {
             if let Ok(MemberResponse::LogStart { from }) = reply {
-                found.insert(node, from);
+                results.insert(node, from);
             }
         }
-        found
+        results
     }
 }
 

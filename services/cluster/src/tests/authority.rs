@@ -38,7 +38,7 @@ async fn a_node_is_ready_once_callers_can_verify_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn another_ca_is_trusted_before_it_issues_and_the_old_one_after() {
+async fn ca_rotation_overlaps_trust_in_both_cas() {
     let mut cluster = TestCluster::single_node().await;
     cluster.admit("n2").await;
     cluster.wait_until("both vote and hold one epoch", |cluster| cluster.is_steady(2)).await;
@@ -101,16 +101,16 @@ async fn a_member_gets_no_certificate_for_the_names_of_others() {
     let cluster = TestCluster::three_nodes().await;
     let [leader, member, other] = cluster.leader_first();
     let (own, others) = (format!("n{member}.test"), format!("n{other}.test"));
-    let asked = [others.clone(), format!("N{other}"), "kms.test".into(), "bank.test".into()];
+    let requested = [others.clone(), format!("N{other}"), "kms.test".into(), "bank.test".into()];
     let spki = rcgen::KeyPair::generate().unwrap().subject_public_key_info();
     let leader = &cluster.nodes[&leader.0];
-    let given = async || {
-        let chain = leader.certificates.sign(member, &spki, &asked).await.unwrap();
+    let issued_names = async || {
+        let chain = leader.certificates.sign(member, &spki, &requested).await.unwrap();
         let names = ca::names_in(&chain).unwrap();
         // Skip the node's own name at the start and the three loopback names at the end.
         names[1..names.len() - 3].to_vec()
     };
-    assert_eq!(given().await, [own.as_str()]);
+    assert_eq!(issued_names().await, [own.as_str()]);
 
     let mut patch = ClusterSettingsPatch::default();
     patch.safeguards.certificate_names = Some(["kms.test".into()].into());
@@ -119,7 +119,7 @@ async fn a_member_gets_no_certificate_for_the_names_of_others() {
         .patch(&mut cluster.request_context(Action::UpdateSettings), patch)
         .await
         .unwrap();
-    assert_eq!(given().await, [own.as_str(), "kms.test"]);
+    assert_eq!(issued_names().await, [own.as_str(), "kms.test"]);
 
     // The member claims another member's host. Stop its background tasks first, so that they do not
     // correct the address.
@@ -132,6 +132,6 @@ async fn a_member_gets_no_certificate_for_the_names_of_others() {
         zone: None,
     };
     leader.handles.system.commit(moved, Instant::now() + TEST_TIMEOUT).await.unwrap();
-    assert_eq!(given().await, ["kms.test"]);
+    assert_eq!(issued_names().await, ["kms.test"]);
     cluster.stop().await;
 }

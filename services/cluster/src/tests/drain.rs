@@ -30,19 +30,19 @@ impl TestCluster {
 async fn a_caretaker_leads_after_the_last_healthy_leader_died() {
     let mut cluster = TestCluster::three_nodes().await;
     cluster.create_key("k").await;
-    let left = cluster.followers();
-    for node in left {
+    let followers = cluster.followers();
+    for node in followers {
         cluster.unplug_hsm(NodeId(node));
     }
     cluster
         .wait_until("both HSMs are unhealthy", |cluster| {
-            left.iter().all(|node| !cluster.health(*node).hsm_healthy)
+            followers.iter().all(|node| !cluster.health(*node).hsm_healthy)
         })
         .await;
     cluster.stop_abruptly(cluster.leader().node_id().0).await;
     cluster
         .wait_until("a caretaker leads", |cluster| {
-            left.iter().any(|node| cluster.health(*node).role == Role::Caretaker)
+            followers.iter().any(|node| cluster.health(*node).role == Role::Caretaker)
                 && cluster.nodes.values().any(TestNode::is_leader)
         })
         .await;
@@ -50,7 +50,7 @@ async fn a_caretaker_leads_after_the_last_healthy_leader_died() {
         .keys()
         .transition_key(
             &mut cluster.key_context(Action::DisableKey, "k"),
-            &named("k"),
+            &key_name("k"),
             model::LifecycleStep::Disable,
         )
         .await
@@ -64,25 +64,25 @@ async fn a_caretaker_leads_after_the_last_healthy_leader_died() {
 async fn followers_hold_a_connection_before_they_need_it() {
     let mut cluster = TestCluster::three_nodes().await;
     cluster.create_key("k").await;
-    let left = cluster.followers();
-    let pairs = [(left[0], left[1]), (left[1], left[0])];
-    let forgotten = Instant::now();
+    let followers = cluster.followers();
+    let pairs = [(followers[0], followers[1]), (followers[1], followers[0])];
+    let disconnected_at = Instant::now();
     for (one, other) in pairs {
         cluster.node(one).peers.disconnect(other);
     }
     cluster
         .wait_until("the followers have reconnected", |cluster| {
             pairs.iter().all(|(one, other)| {
-                cluster.node(*one).peers.last_seen(*other).is_some_and(|at| at > forgotten)
+                cluster.node(*one).peers.last_seen(*other).is_some_and(|at| at > disconnected_at)
             })
         })
         .await;
-    for node in left {
+    for node in followers {
         cluster.unplug_hsm(NodeId(node));
     }
     cluster
         .wait_until("both HSMs are unhealthy", |cluster| {
-            left.iter().all(|node| !cluster.health(*node).hsm_healthy)
+            followers.iter().all(|node| !cluster.health(*node).hsm_healthy)
         })
         .await;
     cluster.stop_abruptly(cluster.leader().node_id().0).await;
@@ -93,7 +93,7 @@ async fn followers_hold_a_connection_before_they_need_it() {
         .keys()
         .transition_key(
             &mut cluster.key_context(Action::DisableKey, "k"),
-            &named("k"),
+            &key_name("k"),
             model::LifecycleStep::Disable,
         )
         .await
@@ -115,7 +115,7 @@ async fn a_revocation_does_not_wait_for_clocks() {
         .keys()
         .transition_key(
             &mut cluster.key_context(Action::DisableKey, "k"),
-            &named("k"),
+            &key_name("k"),
             model::LifecycleStep::Disable,
         )
         .await
@@ -124,7 +124,7 @@ async fn a_revocation_does_not_wait_for_clocks() {
         .keys()
         .transition_key(
             &mut cluster.key_context(Action::EnableKey, "k"),
-            &named("k"),
+            &key_name("k"),
             model::LifecycleStep::Enable,
         )
         .await
@@ -136,7 +136,7 @@ async fn a_revocation_does_not_wait_for_clocks() {
 async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
     let cluster = TestCluster::three_nodes().await;
     cluster.create_key("k").await;
-    let wrong = cluster.leader().node_id();
+    let skewed = cluster.leader().node_id();
     let others = cluster.followers().map(NodeId);
     for node in others {
         cluster
@@ -150,17 +150,17 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
         others.iter().all(|node| !cluster.node(node.0).condition.is_fit_to_lead())
     };
     cluster.wait_until("no follower is fit to lead", are_unfit).await;
-    cluster.nodes[&wrong.0].clock.0.store(300_000, Ordering::Relaxed);
+    cluster.nodes[&skewed.0].clock.0.store(300_000, Ordering::Relaxed);
     cluster
         .keys()
         .transition_key(
             &mut cluster.key_context(Action::DisableKey, "k"),
-            &named("k"),
+            &key_name("k"),
             model::LifecycleStep::Disable,
         )
         .await
         .unwrap();
-    assert_eq!(cluster.leader().node_id(), wrong);
+    assert_eq!(cluster.leader().node_id(), skewed);
     let warnings = cluster.leader().condition.warnings().lines().join("\n");
     assert!(warnings.contains("s ahead of the others"), "{warnings}");
 
@@ -174,14 +174,14 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
         .unwrap();
     cluster
         .wait_until("a node whose clock is right leads", |cluster| {
-            cluster.nodes.values().any(|node| node.is_leader() && node.node_id() != wrong)
+            cluster.nodes.values().any(|node| node.is_leader() && node.node_id() != skewed)
         })
         .await;
     cluster
         .keys()
         .transition_key(
             &mut cluster.key_context(Action::EnableKey, "k"),
-            &named("k"),
+            &key_name("k"),
             model::LifecycleStep::Enable,
         )
         .await
@@ -196,25 +196,31 @@ async fn only_one_of_two_concurrent_drains_is_granted() {
     let (one, other) =
         tokio::join!(cluster.node(a).drain.request_drain(), cluster.node(b).drain.request_drain());
     assert!(one.is_ok() != other.is_ok(), "{one:?}, {other:?}");
-    let gone = if one.is_ok() { a } else { b };
-    let why = blocked_reason(one.and(other));
-    assert!(why.contains(&format!("n{gone} was allowed to stop")), "{why}");
-    assert!(!cluster.node(gone).condition.is_ready() && cluster.node(gone).condition.can_serve());
-    assert_eq!(cluster.node(gone).drain.request_drain().await, Ok(()), "the request is idempotent");
+    let granted = if one.is_ok() { a } else { b };
+    let reason = blocked_reason(one.and(other));
+    assert!(reason.contains(&format!("n{granted} was allowed to stop")), "{reason}");
+    assert!(
+        !cluster.node(granted).condition.is_ready() && cluster.node(granted).condition.can_serve()
+    );
+    assert_eq!(
+        cluster.node(granted).drain.request_drain().await,
+        Ok(()),
+        "the request is idempotent"
+    );
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn drain_grant_survives_a_leader_change() {
     let cluster = TestCluster::three_nodes().await;
-    let ([gone, last], first) = (cluster.followers(), cluster.leader().node_id().0);
-    assert_eq!(cluster.node(gone).drain.request_drain().await, Ok(()));
+    let ([granted, last], first) = (cluster.followers(), cluster.leader().node_id().0);
+    assert_eq!(cluster.node(granted).drain.request_drain().await, Ok(()));
     // The leader hands over before it requests its own drain, so the decision falls to a new leader
     // that did not grant the first drain.
-    let why = blocked_reason(cluster.node(first).drain.request_drain().await);
-    assert!(why.contains(&format!("n{gone} was allowed to stop")), "{why}");
+    let reason = blocked_reason(cluster.node(first).drain.request_drain().await);
+    assert!(reason.contains(&format!("n{granted} was allowed to stop")), "{reason}");
     assert!(cluster.node(last).is_leader());
-    let shown = cluster
+    let draining = cluster
         .node(last)
         .overview
         .show(&mut cluster.request_context(Action::ShowCluster))
@@ -222,9 +228,12 @@ async fn drain_grant_survives_a_leader_change() {
         .unwrap()
         .value
         .leaving;
-    assert_eq!(shown[&NodeId(gone)], DrainBlockers::default());
-    assert_eq!(shown[&NodeId(first)], DrainBlockers { nodes: vec![NodeId(gone)], why: Some(why) });
-    assert_eq!(shown.len(), 2, "{shown:?}");
+    assert_eq!(draining[&NodeId(granted)], DrainBlockers::default());
+    assert_eq!(
+        draining[&NodeId(first)],
+        DrainBlockers { nodes: vec![NodeId(granted)], why: Some(reason) }
+    );
+    assert_eq!(draining.len(), 2, "{draining:?}");
 
     assert_eq!(
         cluster.node(last).drain.request_drain().await,
@@ -241,8 +250,8 @@ async fn draining_leader_waits_for_a_member_that_is_down() {
     let [down, other] = cluster.followers();
     let leader = cluster.leader().node_id().0;
     cluster.stop_abruptly(down).await;
-    let why = blocked_reason(cluster.node(leader).drain.request_drain().await);
-    assert!(why.contains(&format!("delete the pod of n{down}")), "{why}");
+    let reason = blocked_reason(cluster.node(leader).drain.request_drain().await);
+    assert!(reason.contains(&format!("delete the pod of n{down}")), "{reason}");
     cluster.wait_until("the other leads", |cluster| cluster.node(other).is_leader()).await;
     cluster.create_key("k").await;
     assert!(

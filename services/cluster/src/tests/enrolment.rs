@@ -6,7 +6,9 @@ use trust::GrantStatement;
 
 use super::*;
 use crate::membership::joining::challenge;
-use crate::protocol::{Apply, Ask, ChallengeResponse, JoinRequest, JoinResponse, MemberRequest};
+use crate::protocol::{
+    ApplyRequest, ChallengeResponse, JoinDetails, JoinRequest, JoinResponse, MemberRequest,
+};
 
 impl TestCluster {
     /// Returns whether every node is a voter and holds the active KEK, and no key is wrapped under
@@ -17,19 +19,20 @@ impl TestCluster {
                 let status = node.replica().status();
                 let voters: BTreeSet<u64> =
                     status.voters.iter().flatten().map(|node| node.0).collect();
-                let rested = node.replica().read(|view| {
+                let has_converged = node.replica().read(|view| {
                     let cluster = view::cluster(view).unwrap()?;
                     let mut epochs = view::epochs(view).unwrap().into_iter();
                     let active = epochs.find(|epoch| epoch.epoch == cluster.active_epoch)?;
-                    let held = voters.iter().all(|v| active.acknowledged.contains(&NodeId(*v)));
+                    let all_imported =
+                        voters.iter().all(|v| active.acknowledged.contains(&NodeId(*v)));
                     let others = epochs.filter(|epoch| epoch.state == EpochState::Draining);
                     let moved =
                         others.map(|epoch| view::count_under_epoch(view, epoch.epoch).unwrap());
-                    Some(held && moved.sum::<u64>() == 0)
+                    Some(all_imported && moved.sum::<u64>() == 0)
                 });
                 status.voters.len() == 1
                     && voters == self.nodes.keys().copied().collect()
-                    && rested == Some(true)
+                    && has_converged == Some(true)
             })
     }
 
@@ -103,11 +106,13 @@ impl TestCluster {
             expires_at: token.expires_at,
         };
         let bytes = statement.to_bytes();
-        let (leader, mut invocation) = (self.leader(), self.request_context(Action::GrantJoins));
-        let stranger = OperatorKey::generate().unwrap().sign(GRANT, &bytes);
-        let refused =
-            leader.join_tokens.grant(&mut invocation, token.id, bytes.clone(), &stranger).await;
-        assert_eq!(refused.unwrap_err(), Error::TooFewSigners { expected: 1, found: 0 });
+        let (leader, mut context) = (self.leader(), self.request_context(Action::GrantJoins));
+        let untrusted_signature = OperatorKey::generate().unwrap().sign(GRANT, &bytes);
+        let rejected = leader
+            .join_tokens
+            .grant(&mut context, token.id, bytes.clone(), &untrusted_signature)
+            .await;
+        assert_eq!(rejected.unwrap_err(), Error::TooFewSigners { expected: 1, found: 0 });
         let signature = self.operator.sign(GRANT, &bytes);
         leader
             .join_tokens
@@ -127,8 +132,8 @@ async fn a_lost_volume_joins_as_a_new_node_and_retires_the_old_one() {
     // A member cannot be replaced while it is still running, even by a node with the same HSM.
     let token = cluster.join_token().await;
     let slot = cluster.nodes[&3].slot.clone();
-    let refused = cluster.try_join_with(&slot, "n3", &token, false).await.unwrap_err();
-    assert!(refused.to_string().contains("node 3 is still running"), "{refused}");
+    let rejected = cluster.try_join_with(&slot, "n3", &token, false).await.unwrap_err();
+    assert!(rejected.to_string().contains("node 3 is still running"), "{rejected}");
     drop(slot);
 
     for lost in [3, 4] {
@@ -153,8 +158,8 @@ async fn new_hsm_replaces_a_lost_one_only_with_the_replace_flag() {
     std::fs::remove_file(cluster.dir.path().join("n2.token")).unwrap();
 
     let token = cluster.join_token().await;
-    let refused = cluster.try_join("n2", &token, false).await.unwrap_err();
-    assert!(refused.to_string().contains("`--replace`"), "{refused}");
+    let rejected = cluster.try_join("n2", &token, false).await.unwrap_err();
+    assert!(rejected.to_string().contains("`--replace`"), "{rejected}");
     assert_eq!(
         cluster.standing(2),
         Some(MembershipState::Admitted),
@@ -188,8 +193,8 @@ async fn join_is_not_listed_until_the_challenge_is_answered() {
     let keys = mine.node_keys("n2").await.unwrap();
     other.node_keys("n2").await.unwrap();
     let (name, token) = ("n2".to_owned(), cluster.join_token().await);
-    let apply = || Apply {
-        ask: Ask {
+    let apply = || ApplyRequest {
+        ask: JoinDetails {
             token: token.clone(),
             name: name.clone(),
             enrolment: keys.enrolment_spki.clone(),
@@ -203,19 +208,20 @@ async fn join_is_not_listed_until_the_challenge_is_answered() {
     let leader = cluster.leader();
     let send = async |request: &JoinRequest| -> JoinResponse {
         let from = PeerCaller::NonMember { spki: keys.identity_spki.clone() };
-        let answer = leader.peer_handler.handle_join(from, &trust::encode(request)).await.unwrap();
-        trust::decode(&answer).unwrap()
+        let response =
+            leader.peer_handler.handle_join(from, &trust::encode(request)).await.unwrap();
+        trust::decode(&response).unwrap()
     };
     let challenged = async || {
-        let answer = send(&JoinRequest::Apply(Box::new(apply()))).await;
-        let JoinResponse::Challenge(challenge) = answer else { panic!("{answer:?}") };
+        let response = send(&JoinRequest::Apply(Box::new(apply()))).await;
+        let JoinResponse::Challenge(challenge) = response else { panic!("{response:?}") };
         challenge
     };
     let prove = async |challenge: [u8; 16], sealed: Vec<u8>| {
         send(&JoinRequest::Prove(Box::new(ChallengeResponse { apply: apply(), challenge, sealed })))
             .await
     };
-    let asker = challenge::JoinerIdentity {
+    let joiner = challenge::JoinerIdentity {
         lineage: leader.handles.local.lineage(),
         name: &name,
         enrolment: &keys.enrolment_spki,
@@ -224,22 +230,22 @@ async fn join_is_not_listed_until_the_challenge_is_answered() {
 
     let first = challenged().await;
     assert!(
-        challenge::answer(&other, &first, &asker).await.is_err(),
+        challenge::respond(&other, &first, &joiner).await.is_err(),
         "another HSM must fail the challenge"
     );
     let unanswered = prove(first.id, vec![7; 60]).await;
     assert!(format!("{unanswered:?}").contains("does not unwrap"), "{unanswered:?}");
     let second = challenged().await;
-    let another = challenge::JoinerIdentity { name: "n3", ..asker };
-    let misled = challenge::answer(&mine, &second, &another).await.unwrap();
+    let another = challenge::JoinerIdentity { name: "n3", ..joiner };
+    let misled = challenge::respond(&mine, &second, &another).await.unwrap();
     let misled = prove(second.id, misled).await;
     assert!(
         format!("{misled:?}").contains("does not unwrap"),
         "response for another node: {misled:?}"
     );
     let third = challenged().await;
-    let asker = challenge::JoinerIdentity { name: &name, ..another };
-    let sealed = challenge::answer(&mine, &third, &asker).await.unwrap();
+    let joiner = challenge::JoinerIdentity { name: &name, ..another };
+    let sealed = challenge::respond(&mine, &third, &joiner).await.unwrap();
     let late = prove(second.id, sealed.clone()).await;
     assert!(matches!(late, JoinResponse::Unavailable(_)), "a challenge is tried once: {late:?}");
     assert!(
@@ -278,12 +284,12 @@ async fn a_granted_token_admits_within_its_bounds() {
     let cluster = TestCluster::single_node().await;
     cluster.wait_until("the first can serve", |cluster| cluster.is_steady(1)).await;
     let (id, token) = cluster.granted_token("kms-*", 2).await;
-    let refused = |outcome: Result<AdmittedNode, JoinError>, why: &str| {
-        let said = outcome.unwrap_err().to_string();
-        assert!(said.contains(why), "{said}");
+    let rejected = |outcome: Result<AdmittedNode, JoinError>, reason: &str| {
+        let message = outcome.unwrap_err().to_string();
+        assert!(message.contains(reason), "{message}");
     };
-    let not_for_it = "unknown, expired, used up or not for this node";
-    refused(cluster.try_join("n2", &token, false).await, not_for_it);
+    let unusable_token = "unknown, expired, used up or not for this node";
+    rejected(cluster.try_join("n2", &token, false).await, unusable_token);
     let admitted = cluster.try_join("kms-0", &token, false).await.unwrap();
     assert_eq!(admitted.node, NodeId(2));
     let own = admitted.members.iter().find(|member| member.node == admitted.node).unwrap();
@@ -292,12 +298,12 @@ async fn a_granted_token_admits_within_its_bounds() {
 
     // Without the grant's private key, the token needs operator approval. With the wrong key, it is
     // rejected.
-    let shown = token.rsplit_once('.').unwrap().0;
-    refused(cluster.try_join("kms-1", shown, false).await, "awaits an operator's signature");
-    let forged = format!("{shown}.{}", hex::encode([9; 32]));
-    refused(cluster.try_join("kms-1", &forged, false).await, "the grant's key did not sign");
+    let presented = token.rsplit_once('.').unwrap().0;
+    rejected(cluster.try_join("kms-1", presented, false).await, "awaits an operator's signature");
+    let forged = format!("{presented}.{}", hex::encode([9; 32]));
+    rejected(cluster.try_join("kms-1", &forged, false).await, "the grant's key did not sign");
     assert_eq!(cluster.try_join("kms-1", &token, false).await.unwrap().node, NodeId(3));
-    refused(cluster.try_join("kms-2", &token, false).await, not_for_it);
+    rejected(cluster.try_join("kms-2", &token, false).await, unusable_token);
 
     // A grant's key can sign only member statements. It cannot stand in for an operator signature.
     let statement = GrantStatement {
@@ -331,24 +337,24 @@ async fn a_granted_token_admits_within_its_bounds() {
         .revoke(&mut cluster.request_context(Action::RevokeJoinToken), id)
         .await
         .unwrap();
-    refused(cluster.try_join("kms-2", &token, false).await, not_for_it);
+    rejected(cluster.try_join("kms-2", &token, false).await, unusable_token);
     cluster.stop().await;
 }
 
 /// Peers must reject a removed node even though it is still running with its key and its open
 /// connections.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_removed_member_is_refused_by_every_other_at_once() {
+async fn removed_member_is_rejected_immediately() {
     let cluster = TestCluster::three_nodes().await;
     let follows = |(_, node): &(&u64, &TestNode)| !node.is_leader();
     let (gone, removed) = cluster.nodes.iter().find(follows).unwrap();
     let others: Vec<_> = cluster.nodes.keys().copied().filter(|node| node != gone).collect();
-    let ask = async |other: u64| {
-        let asked = MemberRequest::Status;
-        removed.peer_client().call(NodeId(other), &asked, Duration::from_secs(1)).await
+    let request_status = async |other: u64| {
+        let requested = MemberRequest::Status;
+        removed.peer_client().call(NodeId(other), &requested, Duration::from_secs(1)).await
     };
     for other in &others {
-        assert!(ask(*other).await.is_ok(), "a member's request must succeed");
+        assert!(request_status(*other).await.is_ok(), "a member's request must succeed");
     }
     cluster
         .wait_until("the node has a delegate key", |_| {
@@ -356,7 +362,7 @@ async fn a_removed_member_is_refused_by_every_other_at_once() {
         })
         .await;
     let delegate = removed.roster.delegates().signed().unwrap();
-    let whose = |other: &u64| {
+    let delegate_owner = |other: &u64| {
         transport::Roster::node(&*cluster.nodes[other].roster, &delegate.delegation.key)
     };
     for other in &others {
@@ -364,7 +370,7 @@ async fn a_removed_member_is_refused_by_every_other_at_once() {
             .roster
             .accept_delegation(&delegate, removed.handles.local.now())
             .unwrap();
-        assert_eq!(whose(other), Some(*gone));
+        assert_eq!(delegate_owner(other), Some(*gone));
     }
     let member = removed.replica().read(|view| view::member(view, NodeId(*gone))).unwrap().unwrap();
     let done = cluster
@@ -376,10 +382,10 @@ async fn a_removed_member_is_refused_by_every_other_at_once() {
     for other in &others {
         let replica = cluster.nodes[other].replica();
         replica.wait_applied(done.index, Instant::now() + TEST_TIMEOUT).await.unwrap();
-        assert!(ask(*other).await.is_err(), "node {other} responded to a removed node");
-        let asked = cluster.nodes[other].roster.peer(NodeId(*gone));
-        assert_eq!(asked, None);
-        assert_eq!(whose(other), None, "the delegate key must be rejected too");
+        assert!(request_status(*other).await.is_err(), "node {other} responded to a removed node");
+        let requested = cluster.nodes[other].roster.peer(NodeId(*gone));
+        assert_eq!(requested, None);
+        assert_eq!(delegate_owner(other), None, "the delegate key must be rejected too");
         // Concurrent introductions must not make the removed member trusted again, even briefly.
         let roster = &cluster.nodes[other].roster;
         std::thread::scope(|scope| {

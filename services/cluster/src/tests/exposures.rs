@@ -60,16 +60,12 @@ async fn keys_exposed_by_a_lost_hsm_are_rotated_and_listed() {
     let rotation = &exposure.exposure.rotation;
     assert_eq!((rotation.keys, rotation.passed), (72, 72));
 
-    let mut invocation = cluster.request_context(Action::ListExposedVersions);
+    let mut context = cluster.request_context(Action::ListExposedVersions);
     let (mut listed, mut after) = (BTreeSet::new(), None);
     loop {
-        let found = cluster
-            .leader()
-            .exposures
-            .versions(&mut invocation, lost, page(20, after))
-            .await
-            .unwrap();
-        let (versions, next) = found.value;
+        let result =
+            cluster.leader().exposures.versions(&mut context, lost, page(20, after)).await.unwrap();
+        let (versions, next) = result.value;
         listed.extend(versions.iter().map(|one| (one.key.name.to_string(), one.version.0)));
         after = next;
         if after.is_none() {
@@ -78,10 +74,10 @@ async fn keys_exposed_by_a_lost_hsm_are_rotated_and_listed() {
     }
     assert_eq!(listed.len(), 72);
     assert!(listed.contains(&("k0".into(), 1)) && !listed.contains(&("k0".into(), 2)));
-    let mut invocation = cluster.key_context(Action::ListVersions, "k0");
+    let mut context = cluster.key_context(Action::ListVersions, "k0");
     let versions = cluster
         .keys()
-        .list_versions(&mut invocation, &named("k0"), &page(10, None))
+        .list_versions(&mut context, &key_name("k0"), &page(10, None))
         .await
         .unwrap()
         .value
@@ -93,7 +89,7 @@ async fn keys_exposed_by_a_lost_hsm_are_rotated_and_listed() {
 
 /// An HSM can be reported lost after its node was removed normally.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_slot_of_a_node_that_left_is_lost_later() {
+async fn hsm_can_be_reported_lost_after_node_removal() {
     let cluster = TestCluster::three_nodes().await;
     cluster.create_key("k").await;
     let gone = NodeId(if cluster.leader().node_id() == NodeId(3) { 2 } else { 3 });
@@ -159,7 +155,7 @@ async fn kek_is_rotated_at_its_wrap_limit() {
     for _ in 0..100 {
         // A key rotation that races with the KEK rotation is retried under the new KEK.
         let rotate =
-            async |it: &mut RequestContext| cluster.keys().rotate_key(it, &named("k")).await;
+            async |it: &mut RequestContext| cluster.keys().rotate_key(it, &key_name("k")).await;
         cluster
             .leader()
             .with_retries(cluster.key_context(Action::RotateKey, "k"), rotate)

@@ -8,7 +8,7 @@ use super::*;
 async fn forged_member_in_the_state_is_rejected_by_every_node() {
     let cluster = TestCluster::three_nodes().await;
     let dir = tempfile::tempdir().unwrap();
-    let mut planted = Vec::new();
+    let mut forged = Vec::new();
     for (name, forgery) in [
         ("unsigned", Forgery::Unsigned),
         ("foreign", Forgery::ForeignKey),
@@ -18,17 +18,17 @@ async fn forged_member_in_the_state_is_rejected_by_every_node() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (me, slot) = (joining_node(name, &listener), open_slot(dir.path(), name));
         let node = cluster.forge_member(&slot, &me, forgery).await;
-        for one in cluster.nodes.values() {
-            let knows = |one: &TestNode| {
-                one.replica().read(|view| view::member(view, node).unwrap()).is_some()
+        for peer in cluster.nodes.values() {
+            let knows = |peer: &TestNode| {
+                peer.replica().read(|view| view::member(view, node).unwrap()).is_some()
             };
             let deadline = Instant::now() + TEST_TIMEOUT;
-            while !knows(one) {
+            while !knows(peer) {
                 assert!(Instant::now() < deadline, "{name} is not in every state");
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         }
-        planted.push((name, node, slot, me, listener));
+        forged.push((name, node, slot, me, listener));
     }
     // A new KEK must be wrapped only to members with valid operator signatures.
     let epoch = cluster
@@ -44,10 +44,10 @@ async fn forged_member_in_the_state_is_rejected_by_every_node() {
     let three = BTreeSet::from([NodeId(1), NodeId(2), NodeId(3)]);
     let distributed = |cluster: &TestCluster| {
         cluster.nodes.values().all(|node| {
-            let made = node.replica().read(|view| view::epoch(view, epoch).unwrap());
-            made.is_some_and(|made| {
-                made.acknowledged == three
-                    && made.shares.into_keys().collect::<BTreeSet<_>>() == three
+            let created = node.replica().read(|view| view::epoch(view, epoch).unwrap());
+            created.is_some_and(|created| {
+                created.acknowledged == three
+                    && created.shares.into_keys().collect::<BTreeSet<_>>() == three
             })
         })
     };
@@ -59,32 +59,32 @@ async fn forged_member_in_the_state_is_rejected_by_every_node() {
         cluster.leader().replica().read(|view| view::members(view).unwrap()),
     );
     let trusting = Arc::new(trusting);
-    for (name, node, slot, me, listener) in planted {
+    for (name, node, slot, me, listener) in forged {
         let spki = slot.node_keys(&me.name).await.unwrap().identity_spki;
         let identity = Arc::new(SlotIdentity::new(slot.clone(), spki.clone()));
         let peers = Peers::new(identity, trusting.clone(), transport::Options::default()).unwrap();
-        for (id, one) in &cluster.nodes {
-            let roster = &one.roster;
+        for (id, peer) in &cluster.nodes {
+            let roster = &peer.roster;
             assert!(roster.peer(node).is_none(), "{name}: node {id} lists the forged member");
             assert!(
                 transport::Roster::node(&**roster, &spki).is_none(),
                 "{name}: node {id} accepts the forged member's key"
             );
-            let status = one.replica().status();
+            let status = peer.replica().status();
             let voters = status.voters.iter().flatten();
             assert!(!voters.chain(&status.learners).any(|it| *it == node), "{name}: {status:?}");
-            let epochs = one.replica().read(|view| view::epochs(view).unwrap());
+            let epochs = peer.replica().read(|view| view::epochs(view).unwrap());
             let shared = epochs.iter().any(|epoch| epoch.shares.contains_key(&node));
             assert!(!shared, "{name}: node {id} has a KEK wrapped to the forged member");
 
-            let address = &one.handles.local.node().peer_address;
-            for lane in [Channel::Raft, Channel::Forward] {
+            let address = &peer.handles.local.node().peer_address;
+            for channel in [Channel::Raft, Channel::Forward] {
                 let deadline = Instant::now() + Duration::from_secs(5);
-                let called = peers.call(*id, address, lane, Bytes::from_static(b"x"), deadline);
-                let refused = called.await.unwrap_err();
+                let called = peers.call(*id, address, channel, Bytes::from_static(b"x"), deadline);
+                let rejected = called.await.unwrap_err();
                 let expected =
                     transport::CallError::NotSent(transport::NotSent::NotAdmitted(address.clone()));
-                assert_eq!(format!("{refused:?}"), format!("{expected:?}"), "{name}: node {id}");
+                assert_eq!(format!("{rejected:?}"), format!("{expected:?}"), "{name}: node {id}");
             }
         }
         let called = tokio::time::timeout(Duration::from_millis(100), listener.accept()).await;
@@ -106,11 +106,11 @@ enum Forgery {
 impl TestCluster {
     /// Commits a forged member record directly, bypassing the leader's signature checks.
     async fn forge_member(&self, slot: &Slot, me: &JoiningNode, forgery: Forgery) -> NodeId {
-        let until = Instant::now() + TEST_TIMEOUT;
+        let deadline = Instant::now() + TEST_TIMEOUT;
         let text = self.join_token().await;
         let id = text.split('.').nth(1).and_then(model_types::TokenId::parse).unwrap();
         let keys = slot.node_keys(&me.name).await.unwrap();
-        let asks = RequestJoin {
+        let request = RequestJoin {
             token: id,
             digest: crypto::sha256(text.as_bytes()),
             name: format!("n-{}", me.name),
@@ -124,7 +124,7 @@ impl TestCluster {
             .leader()
             .handles
             .system
-            .commit(asks, until)
+            .commit(request, deadline)
             .await
             .expect("commit the join request");
         let statement = join.statement.to_bytes();
@@ -146,8 +146,8 @@ impl TestCluster {
                 vec![sign(&self.operator, &signed.to_bytes())]
             }
         };
-        let approves = ApproveJoin { node: join.node, statement, signatures };
-        self.leader().handles.system.commit(UncheckedChange(approves), until).await.unwrap();
+        let approval = ApproveJoin { node: join.node, statement, signatures };
+        self.leader().handles.system.commit(UncheckedChange(approval), deadline).await.unwrap();
         join.node
     }
 }

@@ -9,8 +9,8 @@ use super::*;
 
 impl TestCluster {
     fn format(&self, node: u64) -> u16 {
-        let found = self.nodes[&node].replica().read(|view| view::cluster(view));
-        found.unwrap().map_or(0, |cluster| cluster.format)
+        let result = self.nodes[&node].replica().read(|view| view::cluster(view));
+        result.unwrap().map_or(0, |cluster| cluster.format)
     }
 
     /// Restarts a node on its existing data, supporting state formats up to `format_max`.
@@ -35,27 +35,30 @@ impl TestCluster {
         let slot = open_slot(self.dir.path(), &name);
         let roster = Roster::new(NodeId(id), pinned, members);
         let home = self.dir.path().join(&name);
-        let back =
+        let restarted =
             assemble(home, slot, &me, NodeId(id), cluster, roster, Network::Loopback(listener))
                 .await
                 .unwrap();
-        self.nodes.insert(id, back);
+        self.nodes.insert(id, restarted);
     }
 
     /// Waits until all nodes are at the same log index, and asserts that their state digests match.
-    async fn digests_agree(&self) {
+    async fn assert_digests_match(&self) {
         let digests = || -> Vec<_> {
             let statuses = self.nodes.values().map(|node| node.replica().status());
             statuses.map(|status| status.state_digest).collect()
         };
         let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
-            let seen = digests();
-            if seen.iter().all(|digest| digest.index == seen[0].index) {
-                assert!(seen.iter().all(|digest| digest == &seen[0]), "{seen:?}");
+            let current = digests();
+            if current.iter().all(|digest| digest.index == current[0].index) {
+                assert!(current.iter().all(|digest| digest == &current[0]), "{current:?}");
                 return;
             }
-            assert!(Instant::now() < deadline, "the nodes never reached the same index: {seen:?}");
+            assert!(
+                Instant::now() < deadline,
+                "the nodes never reached the same index: {current:?}"
+            );
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
@@ -77,20 +80,16 @@ impl TestCluster {
                     operation[..8].copy_from_slice(&u64::to_be_bytes(number));
                     let deadline = Instant::now() + Duration::from_secs(2);
                     let operation = OperationId(operation);
-                    let new = plain(&format!("load-{number}"));
-                    let about = RequestAttributes::from(&new.name);
-                    let mut invocation = RequestContext {
-                        attributes: about,
-                        operation,
-                        deadline,
-                        ..credential.clone()
-                    };
+                    let new = default_key(&format!("load-{number}"));
+                    let attributes = RequestAttributes::from(&new.name);
+                    let mut context =
+                        RequestContext { attributes, operation, deadline, ..credential.clone() };
                     let leader = services.iter().find(|(handles, _)| handles.local.is_leader());
-                    let made = match leader {
-                        Some((_, keys)) => keys.create_key(&mut invocation, &new).await,
+                    let created = match leader {
+                        Some((_, keys)) => keys.create_key(&mut context, &new).await,
                         None => Err(Error::NotLeader { leader: None }),
                     };
-                    match made {
+                    match created {
                         Ok(_) => drop(done.fetch_add(1, Ordering::Relaxed)),
                         Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
                     }
@@ -108,7 +107,7 @@ struct Load {
 }
 
 impl Load {
-    async fn more(&self, count: u64) {
+    async fn wait_for_more(&self, count: u64) {
         let from = self.done.load(Ordering::Relaxed);
         let deadline = Instant::now() + TEST_TIMEOUT;
         while self.done.load(Ordering::Relaxed) < from + count {
@@ -140,41 +139,42 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
     // Two members support the newer state format and one does not. The cluster must keep working on
     // the old format.
     let load = cluster.load(&[2, 3]);
-    load.more(20).await;
+    load.wait_for_more(20).await;
     let kit = DropKit { id: model_types::KitId([1; 16]) };
-    let until = Instant::now() + TEST_TIMEOUT;
+    let deadline = Instant::now() + TEST_TIMEOUT;
     let early =
-        cluster.leader().handles.system.commit(UncheckedChange(kit), until).await.unwrap_err();
+        cluster.leader().handles.system.commit(UncheckedChange(kit), deadline).await.unwrap_err();
     assert!(early.to_string().contains("needs format 2"), "{early}");
     // Wait longer than the leader's interval for polling the supported formats.
     tokio::time::sleep(Duration::from_millis(1_200)).await;
     assert_eq!([1, 2, 3].map(|node| cluster.format(node)), [1, 1, 1]);
     load.end().await;
-    cluster.digests_agree().await;
+    cluster.assert_digests_match().await;
 
     let load = cluster.load(&[2, 3]);
-    load.more(10).await;
+    load.wait_for_more(10).await;
     cluster.restart(1, model::FORMAT).await;
     cluster
         .wait_until("all nodes use the newer format", |cluster| {
             [1, 2, 3].iter().all(|node| cluster.format(*node) == model::FORMAT)
         })
         .await;
-    load.more(20).await;
+    load.wait_for_more(20).await;
     load.end().await;
     cluster.wait_until("node 1 has rejoined", |cluster| cluster.is_steady(3)).await;
-    cluster.digests_agree().await;
+    cluster.assert_digests_match().await;
 
     // After the switch, a node limited to the old state format can neither join nor restart.
     let old = JoiningNode { format_max: 1, ..joining_node("n4", &listener().await) };
     let slot = open_slot(cluster.dir.path(), "n4");
     let addresses = [cluster.leader().handles.local.node().peer_address.clone()];
     let text = cluster.join_token().await;
-    let refused = join(&slot, &text, &addresses, &old, Instant::now() + TEST_TIMEOUT, |_| ()).await;
-    let Err(JoinError::Refused(why)) = refused else { panic!("{refused:?}") };
+    let rejected =
+        join(&slot, &text, &addresses, &old, Instant::now() + TEST_TIMEOUT, |_| ()).await;
+    let Err(JoinError::Rejected(reason)) = rejected else { panic!("{rejected:?}") };
     let newest = model::FORMAT;
     let expected = format!("format {newest} is in force, this node reads up to format 1");
-    assert!(why.starts_with(&expected), "{why}");
+    assert!(reason.starts_with(&expected), "{reason}");
     slot.close().await;
 
     let node = cluster.nodes.remove(&1).unwrap();
@@ -185,10 +185,10 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
     let config = raft_store::Config::new(home, NodeId(1), id, pinned.lineage);
     let config = raft_store::Config { segment_bytes: 1 << 20, format_max: 1, ..config };
     let roster = Arc::new(Roster::new(NodeId(1), pinned, vec![]));
-    let refused = Replica::open(config, peers, roster).await.map(drop).unwrap_err();
+    let rejected = Replica::open(config, peers, roster).await.map(drop).unwrap_err();
     // The node detects the newer format in its state, or in its log if the state has not applied
     // the switch.
-    assert!(refused.to_string().contains("reads up to format 1"), "{refused}");
+    assert!(rejected.to_string().contains("reads up to format 1"), "{rejected}");
     cluster.stop().await;
 }
 

@@ -41,15 +41,15 @@ impl TestCluster {
     }
 
     async fn escrow(&self, kit: &KitPrivateKey) -> Vec<EscrowedKek> {
-        let seen = self
+        let views = self
             .leader()
             .kits
             .list(&mut self.request_context(Action::ListRecoveryKits))
             .await
             .unwrap()
             .value;
-        let found = seen.into_iter().find(|view| view.statement.id.0 == kit.id());
-        found.map(|view| view.escrow).unwrap_or_default()
+        let result = views.into_iter().find(|view| view.statement.id.0 == kit.id());
+        result.map(|view| view.escrow).unwrap_or_default()
     }
 }
 
@@ -82,10 +82,10 @@ async fn kit_recovers_the_kek_into_a_new_hsm() {
     slot.import_kek(kek, share, escrowed.canary.clone()).await.unwrap();
     let key = cluster.leader().replica().read(|view| {
         let key = view::key(view, &Namespace::default(), "k").unwrap().unwrap();
-        let held = view::version(view, key.id, key.primary).unwrap().unwrap();
+        let primary = view::version(view, key.id, key.primary).unwrap().unwrap();
         (
             KeyBinding::for_version(cluster.leader().handles.local.lineage(), &key, key.primary),
-            held.wrapped,
+            primary.wrapped,
         )
     });
     let wrapped = key.1.expect("the version has key material");
@@ -135,29 +135,29 @@ async fn nothing_is_wrapped_to_a_kit_that_no_operator_signed_for() {
     cluster.wait_until("it can serve", |cluster| cluster.is_steady(1)).await;
     let kit = KitPrivateKey::generate().unwrap();
     let bytes = statement(&cluster, &kit, "forged");
-    let stranger = OperatorKey::generate().unwrap().sign(crypto::sign::KIT, &bytes);
+    let untrusted_signature = OperatorKey::generate().unwrap().sign(crypto::sign::KIT, &bytes);
     let as_member = cluster.operator.sign(MEMBER, &bytes);
-    for signature in [stranger, as_member] {
-        let pinned = cluster
+    for signature in [untrusted_signature, as_member] {
+        let result = cluster
             .leader()
             .kits
             .pin(&mut cluster.request_context(Action::PinRecoveryKit), bytes.clone(), &signature)
             .await;
-        assert_eq!(pinned.map(drop), Err(Error::TooFewSigners { expected: 1, found: 0 }));
+        assert_eq!(result.map(drop), Err(Error::TooFewSigners { expected: 1, found: 0 }));
     }
     let odd =
         KitStatement { public: vec![1; 91], ..trust::decode(&bytes).expect("valid kit statement") };
     let signature = cluster.operator.sign(crypto::sign::KIT, &odd.to_bytes());
-    let pinned = cluster
+    let result = cluster
         .leader()
         .kits
         .pin(&mut cluster.request_context(Action::PinRecoveryKit), odd.to_bytes(), &signature)
         .await;
-    assert!(matches!(pinned, Err(Error::Invalid(_))), "{pinned:?}");
+    assert!(matches!(result, Err(Error::Invalid(_))), "{result:?}");
 
     // Write two invalid kits directly to the Raft log: one unsigned, and one signed but without a
     // valid RSA key.
-    let until = Instant::now() + TEST_TIMEOUT;
+    let deadline = Instant::now() + TEST_TIMEOUT;
     let signed = |key: &OperatorKey, bytes: &[u8]| trust::Signature {
         by: key.public().0,
         bytes: key.sign(crypto::sign::KIT, bytes).to_vec(),
@@ -172,7 +172,7 @@ async fn nothing_is_wrapped_to_a_kit_that_no_operator_signed_for() {
             .leader()
             .handles
             .system
-            .commit(UncheckedChange(PinKit { kit }), until)
+            .commit(UncheckedChange(PinKit { kit }), deadline)
             .await
             .unwrap();
     }

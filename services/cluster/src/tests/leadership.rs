@@ -52,7 +52,7 @@ async fn leader_with_a_failed_hsm_hands_over_or_becomes_caretaker() {
         .keys()
         .transition_key(
             &mut cluster.key_context(Action::DisableKey, "k"),
-            &named("k"),
+            &key_name("k"),
             model::LifecycleStep::Disable,
         )
         .await
@@ -71,7 +71,7 @@ async fn leader_with_a_failed_hsm_hands_over_or_becomes_caretaker() {
         .keys()
         .transition_key(
             &mut cluster.key_context(Action::EnableKey, "k"),
-            &named("k"),
+            &key_name("k"),
             model::LifecycleStep::Enable,
         )
         .await
@@ -111,7 +111,7 @@ async fn members_without_hsms_connect_and_elect_a_caretaker() {
         .keys()
         .transition_key(
             &mut cluster.key_context(Action::DisableKey, "k"),
-            &named("k"),
+            &key_name("k"),
             model::LifecycleStep::Disable,
         )
         .await

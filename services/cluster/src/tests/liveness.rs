@@ -34,40 +34,43 @@ impl FaultSet {
     fn draw(nodes: &[NodeId], rng: &mut SeededRng) -> Self {
         let pairs = nodes.iter().flat_map(|one| nodes.iter().map(move |other| (*one, *other)));
         let cut = pairs.filter(|(one, other)| one < other && rng.one_in(3)).collect();
-        let away = nodes.iter().copied().filter(|_| rng.one_in(2)).collect();
-        Self { cut, is_silent: rng.one_in(2), unplugged: away }
+        let unplugged = nodes.iter().copied().filter(|_| rng.one_in(2)).collect();
+        Self { cut, is_silent: rng.one_in(2), unplugged }
     }
 
     /// Returns whether some majority of the nodes is still fully connected.
     fn leaves_a_majority(&self, nodes: &[NodeId]) -> bool {
         (0..1_u32 << nodes.len()).any(|set| {
             let set: Vec<_> = (0..nodes.len()).filter(|at| set & (1 << at) != 0).collect();
-            let talk = |one: usize, other: usize| !self.cut.contains(&(nodes[one], nodes[other]));
+            let is_connected =
+                |one: usize, other: usize| !self.cut.contains(&(nodes[one], nodes[other]));
             set.len() > nodes.len() / 2
-                && set.iter().all(|one| set.iter().all(|other| one >= other || talk(*one, *other)))
+                && set
+                    .iter()
+                    .all(|one| set.iter().all(|other| one >= other || is_connected(*one, *other)))
         })
     }
 }
 
 impl TestCluster {
-    fn apply_faults(&self, trouble: &FaultSet, before: &FaultSet) {
+    fn apply_faults(&self, faults: &FaultSet, before: &FaultSet) {
         for (id, node) in &self.nodes {
-            let of_this = |(one, other): &(NodeId, NodeId)| match NodeId(*id) {
+            let other_end = |(one, other): &(NodeId, NodeId)| match NodeId(*id) {
                 it if it == *one => Some(*other),
                 it if it == *other => Some(*one),
                 _ => None,
             };
-            let unheard: Vec<NodeId> = trouble.cut.iter().filter_map(of_this).collect();
-            let keys = unheard.iter().map(|node| self.keys_of(*node));
-            node.cut_links.set(keys, trouble.is_silent);
-            for other in &unheard {
+            let cut_peers: Vec<NodeId> = faults.cut.iter().filter_map(other_end).collect();
+            let keys = cut_peers.iter().map(|node| self.keys_of(*node));
+            node.cut_links.set(keys, faults.is_silent);
+            for other in &cut_peers {
                 node.peers.disconnect(other.0);
             }
         }
-        for node in trouble.unplugged.difference(&before.unplugged) {
+        for node in faults.unplugged.difference(&before.unplugged) {
             self.unplug_hsm(*node);
         }
-        for node in before.unplugged.difference(&trouble.unplugged) {
+        for node in before.unplugged.difference(&faults.unplugged) {
             self.replug_hsm(*node);
         }
     }
@@ -89,25 +92,25 @@ impl TestCluster {
         } else {
             (Action::EnableKey, model::LifecycleStep::Enable)
         };
-        let began = Instant::now();
+        let started_at = Instant::now();
         loop {
             let mut last = Error::NotLeader { leader: None };
             for node in self.nodes.values().filter(|node| node.is_leader()) {
-                let mut invocation = RequestContext {
+                let mut context = RequestContext {
                     deadline: Instant::now() + bound / 4,
                     ..self.key_context(action, "k")
                 };
                 let done = node
                     .keys
-                    .transition_key(&mut invocation, &named("k"), step.clone())
+                    .transition_key(&mut context, &key_name("k"), step.clone())
                     .await
                     .map(drop);
                 match done {
-                    Ok(()) => return Ok(began.elapsed()),
+                    Ok(()) => return Ok(started_at.elapsed()),
                     Err(error) => last = error,
                 }
             }
-            if began.elapsed() > bound {
+            if started_at.elapsed() > bound {
                 return Err(last);
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -133,20 +136,20 @@ impl LivenessStats {
         let nodes: Vec<_> = cluster.nodes.keys().copied().map(NodeId).collect();
         let mut before = FaultSet::default();
         for case in 0..cases {
-            let trouble = FaultSet::draw(&nodes, rng);
-            cluster.apply_faults(&trouble, &before);
-            if trouble.leaves_a_majority(&nodes) {
+            let faults = FaultSet::draw(&nodes, rng);
+            cluster.apply_faults(&faults, &before);
+            if faults.leaves_a_majority(&nodes) {
                 let disable = self.revocations.is_multiple_of(2);
                 let took = cluster.revoke(disable, bound).await.unwrap_or_else(|error| {
                     for node in cluster.nodes.values() {
                         eprintln!("{:?}", node.condition.health());
                     }
-                    panic!("{nodes:?}, case {case}: {before:?}, then {trouble:?}: {error}")
+                    panic!("{nodes:?}, case {case}: {before:?}, then {faults:?}: {error}")
                 });
                 self.longest = self.longest.max(took);
                 self.revocations += 1;
             }
-            before = trouble;
+            before = faults;
         }
         cluster.apply_faults(&FaultSet::default(), &before);
         cluster
@@ -156,13 +159,13 @@ impl LivenessStats {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_majority_that_can_talk_can_revoke() {
+async fn connected_majority_can_revoke_a_key() {
     let size = |name: &str, default: u64| {
         std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
     };
     let (cases, seed) = (size("LIVENESS_CASES", 12), size("LIVENESS_SEED", 1));
     let bound = Duration::from_millis(size("LIVENESS_BOUND_MS", BOUND_MS));
-    let mut tried = LivenessStats::default();
+    let mut stats = LivenessStats::default();
     for voters in 3..=5 {
         let mut cluster = TestCluster::three_nodes().await;
         for number in 4..=voters {
@@ -171,13 +174,13 @@ async fn a_majority_that_can_talk_can_revoke() {
         cluster.wait_until("all vote", |cluster| cluster.is_steady(voters)).await;
         cluster.create_key("k").await;
         let mut rng = SeededRng(seed * 1_000 + voters as u64);
-        tried.run_cases(&cluster, cases / 6, &mut rng, bound).await;
+        stats.run_cases(&cluster, cases / 6, &mut rng, bound).await;
         cluster.move_into_memory().await;
         cluster.wait_until("all are back", |cluster| cluster.is_steady(voters)).await;
-        tried.run_cases(&cluster, cases / 6, &mut rng, bound).await;
+        stats.run_cases(&cluster, cases / 6, &mut rng, bound).await;
         cluster.stop().await;
     }
-    let LivenessStats { revocations, longest } = tried;
+    let LivenessStats { revocations, longest } = stats;
     assert!(
         revocations * 2 > cases,
         "a majority was connected in only {revocations} of {cases} cases"
@@ -196,15 +199,15 @@ async fn partitioned_node_stops_serving() {
     let all: BTreeSet<_> = cluster.nodes.keys().copied().map(NodeId).collect();
     cluster.wait_until("all serve", |cluster| serve(cluster) == all).await;
     for leads in [false, true] {
-        let lone = cluster.nodes.values().find(|node| node.is_leader() == leads);
-        let lone = lone.expect("one leads, two follow").node_id();
-        let others: BTreeSet<_> = all.iter().copied().filter(|node| *node != lone).collect();
-        let cut = others.iter().map(|other| (lone, *other)).collect();
-        let trouble = FaultSet { cut, is_silent: true, unplugged: BTreeSet::new() };
-        cluster.apply_faults(&trouble, &FaultSet::default());
+        let isolated = cluster.nodes.values().find(|node| node.is_leader() == leads);
+        let isolated = isolated.expect("one leads, two follow").node_id();
+        let others: BTreeSet<_> = all.iter().copied().filter(|node| *node != isolated).collect();
+        let cut = others.iter().map(|other| (isolated, *other)).collect();
+        let faults = FaultSet { cut, is_silent: true, unplugged: BTreeSet::new() };
+        cluster.apply_faults(&faults, &FaultSet::default());
         cluster.wait_until("the others serve alone", |cluster| serve(cluster) == others).await;
-        assert_eq!(cluster.health(lone.0).leader, None);
-        cluster.apply_faults(&FaultSet::default(), &trouble);
+        assert_eq!(cluster.health(isolated.0).leader, None);
+        cluster.apply_faults(&FaultSet::default(), &faults);
         cluster.wait_until("all serve again", |cluster| serve(cluster) == all).await;
     }
     cluster.stop().await;

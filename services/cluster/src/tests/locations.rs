@@ -8,7 +8,7 @@ async fn cloned_member_withdraws_and_the_original_continues() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn copies_of_all_members_stop_nothing() {
+async fn cloning_all_members_does_not_disrupt_the_cluster() {
     assert_clones_withdraw(3).await;
 }
 
@@ -17,29 +17,29 @@ async fn copies_of_all_members_stop_nothing() {
 async fn assert_clones_withdraw(count: usize) {
     let cluster = TestCluster::three_nodes().await;
     let mut copies = Vec::new();
-    for it in cluster.leader_first().into_iter().rev().take(count) {
-        let original = cluster.nodes[&it.0].restart_info();
+    for node_id in cluster.leader_first().into_iter().rev().take(count) {
+        let original = cluster.nodes[&node_id.0].restart_info();
         // Retry if the clone refuses to start, which happens when two members report that its data
         // is out of date.
         copies.push(loop {
-            let elsewhere = tempfile::tempdir().unwrap();
+            let clone_dir = tempfile::tempdir().unwrap();
             let name = &original.me.name;
-            copy(&cluster.dir.path().join(name), &elsewhere.path().join(name));
-            let token = token_of(cluster.dir.path(), name);
-            std::fs::copy(token, token_of(elsewhere.path(), name)).unwrap();
-            match original.start(elsewhere.path(), "127.0.0.1:0", BTreeMap::new()).await {
-                Ok(copied) => break (copied, original, elsewhere),
+            copy(&cluster.dir.path().join(name), &clone_dir.path().join(name));
+            let token = token_path(cluster.dir.path(), name);
+            std::fs::copy(token, token_path(clone_dir.path(), name)).unwrap();
+            match original.start(clone_dir.path(), "127.0.0.1:0", BTreeMap::new()).await {
+                Ok(copied) => break (copied, original, clone_dir),
                 Err(OpenError::RolledBack { .. }) => {}
                 Err(error) => panic!("{error}"),
             }
         });
     }
-    let stand_aside = |_: &TestCluster| {
+    let have_withdrawn = |_: &TestCluster| {
         copies.iter().all(|(copied, ..)| copied.condition.exclusion_reason().is_some())
     };
-    cluster.wait_until("all clones have withdrawn", stand_aside).await;
+    cluster.wait_until("all clones have withdrawn", have_withdrawn).await;
     cluster.create_key("k").await;
-    for (copied, original, _elsewhere) in copies {
+    for (copied, original, _clone_dir) in copies {
         assert!(cluster.nodes[&original.id.0].condition.exclusion_reason().is_none());
         for node in cluster.nodes.values() {
             assert_eq!(
@@ -55,20 +55,20 @@ async fn assert_clones_withdraw(count: usize) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unreachable_advertised_address_is_ignored() {
     let mut cluster = TestCluster::three_nodes().await;
-    let [leader, _, it] = cluster.leader_first();
-    let mut stopped = cluster.stop_node(it).await;
+    let [leader, _, node_id] = cluster.leader_first();
+    let mut stopped = cluster.stop_node(node_id).await;
     let listens = stopped.me.peer_address.clone();
     // Advertise an address on which nothing is listening.
     stopped.me.peer_address = "127.0.0.1:1".into();
-    cluster.start_again(&stopped, &listens).await;
+    cluster.restart_node(&stopped, &listens).await;
     cluster
         .wait_until("the node warns about its address", |cluster| {
-            let lines = cluster.nodes[&it.0].condition.warnings().lines();
+            let lines = cluster.nodes[&node_id.0].condition.warnings().lines();
             lines.iter().any(|line| line.contains("does not reach this node at 127.0.0.1:1"))
         })
         .await;
     cluster.wait_until("the node has rejoined", |cluster| cluster.is_steady(3)).await;
-    assert_eq!(cluster.nodes[&leader.0].roster.peer(it).unwrap().peer_address, listens);
+    assert_eq!(cluster.nodes[&leader.0].roster.peer(node_id).unwrap().peer_address, listens);
     cluster.stop().await;
 }
 
@@ -81,7 +81,7 @@ async fn a_member_that_moved_is_found_without_a_leader() {
     let stopped = cluster.stop_node(moves).await;
     cluster.create_key("k").await;
     cluster.stop_node(down).await;
-    cluster.start_again(&stopped, "127.0.0.1:0").await;
+    cluster.restart_node(&stopped, "127.0.0.1:0").await;
     cluster
         .wait_until("the old leader is re-elected", |cluster| cluster.nodes[&stays.0].is_leader())
         .await;
@@ -90,7 +90,7 @@ async fn a_member_that_moved_is_found_without_a_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_members_can_move_at_once_if_one_knows_where_to() {
+async fn all_members_can_move_if_one_has_address_overrides() {
     let mut cluster = TestCluster::three_nodes().await;
     let mut stopped = Vec::new();
     for node in cluster.leader_first() {
@@ -109,11 +109,11 @@ async fn all_members_can_move_at_once_if_one_knows_where_to() {
         cluster.nodes.insert(one.id.0, node);
     }
     cluster.wait_until("they found one another", |cluster| cluster.is_steady(3)).await;
-    let written = |cluster: &TestCluster| {
+    let is_committed = |cluster: &TestCluster| {
         let members = cluster.leader().replica().read(|view| view::members(view)).unwrap();
         members.iter().all(|member| moved[&member.name] == member.peer_address)
     };
-    cluster.wait_until("the new addresses are committed", written).await;
+    cluster.wait_until("the new addresses are committed", is_committed).await;
     cluster.stop().await;
 }
 

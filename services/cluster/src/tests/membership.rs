@@ -47,7 +47,7 @@ async fn three_nodes_join_and_each_can_open_what_another_wrapped() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rotation_and_a_removal_leave_no_blob_and_no_share_behind() {
+async fn kek_rotation_and_node_removal_rewrap_all_keys() {
     let cluster = TestCluster::three_nodes().await;
     for number in 0..70 {
         cluster.create_key(&format!("k{number}")).await;
@@ -82,11 +82,10 @@ async fn a_rotation_and_a_removal_leave_no_blob_and_no_share_behind() {
     cluster.decrypts("k69", &ciphertext).await.unwrap();
 
     let gone = NodeId(if cluster.leader().node_id() == NodeId(3) { 2 } else { 3 });
-    let mut invocation = cluster.request_context(Action::RemoveNode);
-    let refused = cluster.leader().members.remove(&mut invocation, gone, false).await.unwrap_err();
-    assert!(matches!(refused, Error::WrongState(_)), "{refused:?}");
-    let unknown =
-        cluster.leader().members.remove(&mut invocation, NodeId(9), true).await.unwrap_err();
+    let mut context = cluster.request_context(Action::RemoveNode);
+    let rejected = cluster.leader().members.remove(&mut context, gone, false).await.unwrap_err();
+    assert!(matches!(rejected, Error::WrongState(_)), "{rejected:?}");
+    let unknown = cluster.leader().members.remove(&mut context, NodeId(9), true).await.unwrap_err();
     assert!(matches!(unknown, Error::NotFound(_)), "{unknown:?}");
     let removed = cluster
         .leader()
@@ -127,8 +126,8 @@ async fn returning_node_accepts_a_leader_that_joined_in_its_absence() {
     let mut cluster = TestCluster::three_nodes().await;
     let away = NodeId(3);
     if cluster.leader().node_id() == away {
-        let mut invocation = cluster.request_context(Action::TransferLeader);
-        cluster.leader().leadership.transfer(&mut invocation, Some(NodeId(1))).await.unwrap();
+        let mut context = cluster.request_context(Action::TransferLeader);
+        cluster.leader().leadership.transfer(&mut context, Some(NodeId(1))).await.unwrap();
         cluster.wait_until("another leads", |cluster| cluster.nodes[&1].is_leader()).await;
     }
     let stopped = cluster.stop_node(away).await;
@@ -152,7 +151,7 @@ async fn returning_node_accepts_a_leader_that_joined_in_its_absence() {
         .wait_until("the newest node leads", |cluster| cluster.nodes[&newest.0].is_leader())
         .await;
 
-    cluster.start_again(&stopped, &stopped.me.peer_address).await;
+    cluster.restart_node(&stopped, &stopped.me.peer_address).await;
     cluster.wait_until("the stopped node has rejoined", |cluster| cluster.is_steady(4)).await;
     cluster.stop().await;
 }
@@ -163,7 +162,7 @@ async fn returning_node_accepts_a_leader_that_joined_in_its_absence() {
 async fn member_cannot_rejoin_under_its_id_with_an_empty_directory() {
     let cluster = TestCluster::three_nodes().await;
     let follows = |(id, _): &(&u64, &String)| !cluster.nodes[*id].is_leader();
-    let (id, ticket) = cluster.used_join_tokens.iter().find(follows).unwrap();
+    let (id, token) = cluster.used_join_tokens.iter().find(follows).unwrap();
     let node = &cluster.nodes[id];
     let NodeInfo { name, api_address, peer_address, .. } = node.handles.local.node().clone();
     let format_max = model::FORMAT;
@@ -171,17 +170,17 @@ async fn member_cannot_rejoin_under_its_id_with_an_empty_directory() {
         JoiningNode { name, api_address, peer_address, zone: None, format_max, replace: false };
     let addresses = [cluster.leader().handles.local.node().peer_address.clone()];
     let deadline = Instant::now() + TEST_TIMEOUT;
-    let again = join(&node.slot, ticket, &addresses, &me, deadline, |_| ()).await;
-    let Err(JoinError::Refused(why)) = again else { panic!("{again:?}") };
-    assert!(why.contains("used up"), "{why}");
+    let again = join(&node.slot, token, &addresses, &me, deadline, |_| ()).await;
+    let Err(JoinError::Rejected(reason)) = again else { panic!("{again:?}") };
+    assert!(reason.contains("used up"), "{reason}");
     // Repeating the removal with the same idempotency key replays the result. Without the key, it
     // fails with `NotFound`.
     let idempotency = Some(pipeline::IdempotencyKey { key: "k".into(), fingerprint: [1; 32] });
     let once = RequestContext { idempotency, ..cluster.request_context(Action::RemoveNode) };
     let again = RequestContext { operation: OperationId([7; 16]), ..once.clone() };
-    for (mut invocation, replayed) in [(once, false), (again, true)] {
+    for (mut context, replayed) in [(once, false), (again, true)] {
         let removed =
-            cluster.leader().members.remove(&mut invocation, NodeId(*id), true).await.unwrap();
+            cluster.leader().members.remove(&mut context, NodeId(*id), true).await.unwrap();
         assert_eq!(removed.replayed, replayed);
     }
     let unnamed = cluster

@@ -60,12 +60,12 @@ impl RestartInfo {
     }
 }
 
-pub(super) fn token_of(dir: &Path, name: &str) -> PathBuf {
+pub(super) fn token_path(dir: &Path, name: &str) -> PathBuf {
     dir.join(format!("{name}.token"))
 }
 
 pub(super) fn open_slot(dir: &Path, name: &str) -> Slot {
-    let (path, pin) = (token_of(dir, name), secrecy::SecretString::from("1234"));
+    let (path, pin) = (token_path(dir, name), secrecy::SecretString::from("1234"));
     let options = hsm::PoolOptions { workers: 2, ..hsm::PoolOptions::default() };
     hsm::testing::open(path, &pin, options).unwrap()
 }
@@ -125,10 +125,10 @@ pub(super) async fn assemble(
         version: "test".into(),
         format_max: me.format_max,
     };
-    let (clock, is_deaf) = (Arc::<OffsetClock>::default(), Arc::<AtomicBool>::default());
-    let seams = Environment::new(clock.clone(), clock.clone());
+    let (clock, is_raft_only) = (Arc::<OffsetClock>::default(), Arc::<AtomicBool>::default());
+    let environment = Environment::new(clock.clone(), clock.clone());
     let pipeline::Pipeline { local, requests, operations, system, .. } =
-        pipeline::Pipeline::new(replica.clone(), info, roster.lineage(), seams);
+        pipeline::Pipeline::new(replica.clone(), info, roster.lineage(), environment);
     let handles = ClusterHandles {
         local: local.clone(),
         requests: requests.clone(),
@@ -147,17 +147,22 @@ pub(super) async fn assemble(
         Warnings::default(),
         CertificateNaming { configured: Vec::new(), probe: Arc::new(HostNameProbe) },
     );
-    let wire = CancellationToken::new();
-    let (handler, answering) = (replica.handler(), services.peer_handler.clone());
-    let unheard = Arc::<CutLinks>::default();
-    let mounted = TestPeerService {
+    let stop_transport = CancellationToken::new();
+    let (handler, peer_handler) = (replica.handler(), services.peer_handler.clone());
+    let cut_links = Arc::<CutLinks>::default();
+    let peer_service = TestPeerService {
         handler,
-        answering,
-        is_raft_only: is_deaf.clone(),
-        cut_links: unheard.clone(),
+        peer_handler,
+        is_raft_only: is_raft_only.clone(),
+        cut_links: cut_links.clone(),
     };
-    let mounted = Arc::new(mounted);
-    tokio::spawn(network.serve(me.peer_address.clone(), peers.clone(), mounted, wire.clone()));
+    let peer_service = Arc::new(peer_service);
+    tokio::spawn(network.serve(
+        me.peer_address.clone(),
+        peers.clone(),
+        peer_service,
+        stop_transport.clone(),
+    ));
     let (stop, stopped) = watch::channel(false);
     let options = TaskOptions {
         election_max,
@@ -184,10 +189,10 @@ pub(super) async fn assemble(
         keys,
         slot,
         stop,
-        stop_transport: wire,
+        stop_transport,
         clock,
-        is_raft_only: is_deaf,
-        cut_links: unheard,
+        is_raft_only,
+        cut_links,
     })
 }
 
@@ -219,14 +224,14 @@ impl TestNode {
     /// Calls a service of this node, and retries after a conflict as the gateway would.
     pub(super) async fn with_retries<T>(
         &self,
-        mut invocation: RequestContext,
+        mut context: RequestContext,
         call: impl AsyncFn(&mut RequestContext) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let requests = &self.handles.requests;
-        let mut retry = ConflictRetry::begin(&mut invocation);
+        let mut retry = ConflictRetry::begin(&mut context);
         loop {
-            match call(&mut invocation).await {
-                Err(error) if retry.should_retry(requests, &mut invocation, &error).await? => {}
+            match call(&mut context).await {
+                Err(error) if retry.should_retry(requests, &mut context, &error).await? => {}
                 result => return result,
             }
         }

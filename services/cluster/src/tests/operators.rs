@@ -64,15 +64,15 @@ async fn operator_keys_change_only_through_signed_rotations() {
 
     // The rotation needs signatures from the current operator and from every new one.
     for signers in [&[&a, &b, &c][..], &[&first, &a, &b], &[&first]] {
-        let refused = cluster.hand_over(&statement, signers).await;
+        let rejected = cluster.hand_over(&statement, signers).await;
         assert!(
-            matches!(refused, Err(Error::Cryptographic | Error::TooFewSigners { .. })),
-            "{refused:?}"
+            matches!(rejected, Err(Error::Cryptographic | Error::TooFewSigners { .. })),
+            "{rejected:?}"
         );
     }
     let stale = OperatorsStatement { number: 2, ..statement.clone() };
-    let refused = cluster.hand_over(&stale, &[&first, &a, &b, &c]).await;
-    assert!(matches!(refused, Err(Error::WrongState(_))), "{refused:?}");
+    let rejected = cluster.hand_over(&stale, &[&first, &a, &b, &c]).await;
+    assert!(matches!(rejected, Err(Error::WrongState(_))), "{rejected:?}");
     assert_eq!(cluster.pinned_number(), [0, 0]);
     cluster.hand_over(&statement, &[&first, &a, &b, &c]).await.unwrap();
     cluster.wait_until("both follow", |cluster| cluster.pinned_number() == [1, 1]).await;
@@ -98,7 +98,7 @@ async fn operator_keys_change_only_through_signed_rotations() {
         let me = joining_node(name, &listener);
         let deadline = Instant::now() + TEST_TIMEOUT;
         let addresses = cluster.addresses();
-        let asked = async {
+        let requested = async {
             let join = loop {
                 let joins = cluster
                     .leader()
@@ -113,11 +113,10 @@ async fn operator_keys_change_only_through_signed_rotations() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             };
             let bytes = join.statement.to_bytes();
-            let (leader, mut invocation) =
+            let (leader, mut context) =
                 (cluster.leader(), cluster.request_context(Action::ApproveJoin));
             let one = a.sign(MEMBER, &bytes).to_vec();
-            let few =
-                leader.approvals.approve(&mut invocation, join.node, bytes.clone(), &one).await;
+            let few = leader.approvals.approve(&mut context, join.node, bytes.clone(), &one).await;
             assert_eq!(few.unwrap_err(), Error::TooFewSigners { expected: 2, found: 1 });
             let both = [a.sign(MEMBER, &bytes), c.sign(MEMBER, &bytes)].concat();
             leader
@@ -127,7 +126,7 @@ async fn operator_keys_change_only_through_signed_rotations() {
                 .unwrap();
         };
         let joined = join(&slot, &token, &addresses, &me, deadline, |_| {});
-        let (admitted, ()) = tokio::join!(joined, asked);
+        let (admitted, ()) = tokio::join!(joined, requested);
         let admitted = admitted.unwrap();
         assert_eq!((admitted.pinned.number, admitted.pinned.operators.threshold), (1, 2));
         assert_eq!(admitted.members.len(), cluster.leader().roster.peers().len());

@@ -8,7 +8,7 @@ use super::*;
 /// Routes peer requests to Raft or the cluster services, subject to injected faults.
 pub(super) struct TestPeerService {
     pub(super) handler: RaftHandler,
-    pub(super) answering: PeerHandler,
+    pub(super) peer_handler: PeerHandler,
     /// If set, the node handles Raft traffic but rejects other RPCs from members.
     pub(super) is_raft_only: Arc<AtomicBool>,
     pub(super) cut_links: Arc<CutLinks>,
@@ -56,21 +56,21 @@ impl transport::Service for TestPeerService {
     fn call(
         &self,
         from: PeerCaller,
-        lane: Channel,
+        channel: Channel,
         request: Bytes,
     ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
         Box::pin(async move {
             self.cut_links.check_link(from.clone()).await?;
-            match (lane, from) {
-                (Channel::Raft, from) => self.handler.call(from, lane, request).await,
+            match (channel, from) {
+                (Channel::Raft, from) => self.handler.call(from, channel, request).await,
                 (Channel::Forward, _) if self.is_raft_only.load(Ordering::Relaxed) => {
                     Err(PeerRejection::Unavailable("simulated HSM outage".into()))
                 }
                 (Channel::Forward, PeerCaller::Member(node)) => {
-                    self.answering.handle_member(NodeId(node), &request).await.map(Bytes::from)
+                    self.peer_handler.handle_member(NodeId(node), &request).await.map(Bytes::from)
                 }
                 (Channel::Join, from) => {
-                    self.answering.handle_join(from, &request).await.map(Bytes::from)
+                    self.peer_handler.handle_join(from, &request).await.map(Bytes::from)
                 }
                 _ => Err(PeerRejection::Denied("no".into())),
             }

@@ -10,9 +10,9 @@ use pipeline::{Error, ErrorDetail};
 pub(super) fn description(description: &str) -> Result<(), Error> {
     length("description", description.len(), DESCRIPTION_MAX)?;
     if !is_plain(description) {
-        let why = "`description` must not contain a control or invisible character, except line feeds \
+        let message = "`description` must not contain a control or invisible character, except line feeds \
              and tabs";
-        return Err(Error::invalid_field("description", why));
+        return Err(Error::invalid_field("description", message));
     }
     Ok(())
 }
@@ -36,24 +36,24 @@ pub(super) fn purpose(algorithm: Algorithm, purpose: Purpose) -> Result<(), Erro
 pub(super) fn rotation(
     records: &impl Records,
     period: Option<Span>,
-    life: &LifecyclePatch,
+    lifecycle: &LifecyclePatch,
 ) -> Result<(), Error> {
-    if life.retire_after.value() == Some(Span(0)) {
+    if lifecycle.retire_after.value() == Some(Span(0)) {
         return Err(Error::invalid_field(
             "rotation.retire_after",
             "`rotation.retire_after` must be more than 0s",
         ));
     }
     let Some(period) = period else { return Ok(()) };
-    let least = view::key_settings(records)?.min_rotation_period(view::is_development(records)?);
-    if period < least {
-        let least = match least.0 / 1_000 {
+    let min = view::key_settings(records)?.min_rotation_period(view::is_development(records)?);
+    if period < min {
+        let min = match min.0 / 1_000 {
             seconds if seconds % 3_600 == 0 => format!("{}h", seconds / 3_600),
             seconds => format!("{seconds}s"),
         };
         return Err(Error::invalid_field(
             "rotation.period",
-            format!("`rotation.period` must be at least {least}"),
+            format!("`rotation.period` must be at least {min}"),
         ));
     }
     Ok(())
@@ -61,8 +61,9 @@ pub(super) fn rotation(
 
 pub(super) fn draft(records: &impl Records, algorithm: Algorithm) -> Result<(), Error> {
     if algorithm.is_draft() && !view::key_settings(records)?.draft_algorithms {
-        let why = "is based on a draft standard: enable the setting `draft_algorithms` to use it";
-        return Err(Error::invalid_field("algorithm", format!("{algorithm} {why}")));
+        let message =
+            "is based on a draft standard: enable the setting `draft_algorithms` to use it";
+        return Err(Error::invalid_field("algorithm", format!("{algorithm} {message}")));
     }
     Ok(())
 }
@@ -79,11 +80,11 @@ pub(super) fn batch(items: usize) -> Result<(), Error> {
     })
 }
 
-pub(super) fn length(what: &str, got: usize, most: usize) -> Result<(), Error> {
-    if got <= most {
+pub(super) fn length(field: &str, actual: usize, max: usize) -> Result<(), Error> {
+    if actual <= max {
         return Ok(());
     }
-    Err(over_limit(what, most, format!("`{what}` has {got} bytes, at most {most} are allowed")))
+    Err(over_limit(field, max, format!("`{field}` has {actual} bytes, at most {max} are allowed")))
 }
 
 pub(super) fn over_limit(field: &str, max: usize, message: String) -> Error {
@@ -98,9 +99,9 @@ pub(super) fn one_of<T: Copy + PartialEq + std::fmt::Display>(
     supported: &[T],
     requested: Option<T>,
 ) -> Result<T, Error> {
-    let found =
+    let selected =
         supported.iter().copied().find(|it| requested.is_none_or(|requested| requested == *it));
-    found.ok_or_else(|| {
+    selected.ok_or_else(|| {
         let all: Vec<_> = supported.iter().map(T::to_string).collect();
         let all = if all.is_empty() { "none".into() } else { all.join(", ") };
         Error::UnsupportedForKey(format!(

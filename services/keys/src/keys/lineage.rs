@@ -44,10 +44,10 @@ impl LineageKey {
 impl KeyService {
     /// Creates the lineage key if it is missing. This is done early, because a cluster backup must
     /// contain the key to decrypt key backups that are made later.
-    pub(super) async fn ensure_lineage_key(&self, until: Instant) -> Result<(), Error> {
+    pub(super) async fn ensure_lineage_key(&self, deadline: Instant) -> Result<(), Error> {
         let missing = self.local.read(|view| {
-            let is_known = state_format(view)? >= LIFECYCLE_FORMAT;
-            let is_missing = is_known && view::key(view, &Namespace::system(), NAME)?.is_none();
+            let is_supported = state_format(view)? >= LIFECYCLE_FORMAT;
+            let is_missing = is_supported && view::key(view, &Namespace::system(), NAME)?.is_none();
             is_missing.then(|| active_epoch(view)).transpose()
         })?;
         let Some(epoch) = missing else { return Ok(()) };
@@ -58,14 +58,14 @@ impl KeyService {
             KeyId(self.local.environment().random_id()?),
         );
         let key = self.build_key(&Namespace::system(), id, &new, &epoch, true).await?;
-        match self.system.propose(CreateSystemKey(key), until).await? {
+        match self.system.propose(CreateSystemKey(key), deadline).await? {
             Ok(_) | Err(Reject::AlreadyExists(_)) => Ok(()),
             Err(reject) => Err(reject.into()),
         }
     }
 
-    pub(super) async fn lineage_key(&self, until: Instant) -> Result<LineageKey, Error> {
-        self.ensure_lineage_key(until).await?;
+    pub(super) async fn lineage_key(&self, deadline: Instant) -> Result<LineageKey, Error> {
+        self.ensure_lineage_key(deadline).await?;
         let key = self.local.read(|view| view::key(view, &Namespace::system(), NAME))?;
         let too_old = || {
             Error::WrongState(

@@ -44,7 +44,7 @@ fn dates_apply_at_their_millisecond_with_or_without_a_tick() {
             }
             let encrypted = root.encrypt("k");
             assert_eq!(encrypted.code(), encrypts, "after {elapsed} ms");
-            ciphertext = encrypted.ok().map(|used| used.bytes).or(ciphertext);
+            ciphertext = encrypted.ok().map(|output| output.bytes).or(ciphertext);
             if let Some(ciphertext) = &ciphertext {
                 assert_eq!(root.decrypt("k", ciphertext).code(), decrypts, "after {elapsed} ms");
             }
@@ -54,7 +54,7 @@ fn dates_apply_at_their_millisecond_with_or_without_a_tick() {
 }
 
 #[test]
-fn no_use_is_recorded_outside_the_dates_while_the_clock_moves() {
+fn no_operation_succeeds_outside_the_dates_while_the_clock_moves() {
     let node = start_node();
     let root = node.root();
     let [from, to, end] = [5, 15, 20].map(|it| node.now().plus(Span(it)));
@@ -100,15 +100,15 @@ fn an_expiry_date_can_only_be_postponed_or_removed() {
 fn a_key_with_deletion_protection_is_disabled_when_it_expires() {
     let node = start_node();
     let root = node.root();
-    let life = LifecyclePatch {
+    let lifecycle = LifecyclePatch {
         expires_at: Edit::Set(node.now().plus(HOUR)),
         ..LifecyclePatch::default()
     };
-    root.create_key(NewKey { deletion_protection: true, life, ..new_key("k") }).unwrap();
+    root.create_key(NewKey { deletion_protection: true, life: lifecycle, ..new_key("k") }).unwrap();
     let ciphertext = root.encrypt("k").unwrap().bytes;
     node.advance(HOUR);
     let key = root.show_key("k").unwrap().key;
-    assert_eq!((key.state.kind(), key.life.expires_at), (State::Disabled, None));
+    assert_eq!((key.state.kind(), key.lifecycle.expires_at), (State::Disabled, None));
     root.transition("k", Operation::Enable).unwrap();
     root.decrypt("k", &ciphertext).unwrap();
 }

@@ -154,31 +154,31 @@ fn material_leaves_only_in_the_forms_that_the_export_setting_allows() {
 #[test]
 fn a_backup_restores_all_versions_and_counters_only_for_its_recipient() {
     let (source, target) = (start_node(), start_node());
-    let (here, there, exporter) = (source.root(), target.root(), exporter(&source));
-    create(&here, "k", Origin::Generated, Export::Sealed);
-    let first = here.encrypt("k").unwrap();
-    here.rotate("k").unwrap();
-    let second = here.encrypt("k").unwrap();
+    let (source_root, target_root, exporter) = (source.root(), target.root(), exporter(&source));
+    create(&source_root, "k", Origin::Generated, Export::Sealed);
+    let first = source_root.encrypt("k").unwrap();
+    source_root.rotate("k").unwrap();
+    let second = source_root.encrypt("k").unwrap();
     let back_up =
         |recipient| exporter.send(&requests::BackUpKey { name: key_name("k"), recipient }).unwrap();
     let restore = |root: &Caller<'_>, backup: &[u8]| {
         root.send(&requests::RestoreKey { backup: backup.to_vec(), name: None })
     };
-    let public = there.send(&requests::ShowBackupRecipient {}).unwrap().value;
+    let public = target_root.send(&requests::ShowBackupRecipient {}).unwrap().value;
     let (local, remote) = (back_up(None), back_up(Some(Recipient::new(public, &[]))));
 
-    restore(&there, &local).assert_code("cryptographic_failure");
-    restore(&here, &remote).assert_code("cryptographic_failure");
+    restore(&target_root, &local).assert_code("cryptographic_failure");
+    restore(&source_root, &remote).assert_code("cryptographic_failure");
     let mut damaged = remote.clone();
     *damaged.last_mut().unwrap() ^= 1;
-    restore(&there, &damaged).assert_code("cryptographic_failure");
-    assert_eq!(restore(&there, &remote).unwrap().value.usage.all.uses, 2);
-    for used in [first, second] {
-        assert_eq!(there.decrypt("k", &used.bytes).unwrap().version, used.version);
+    restore(&target_root, &damaged).assert_code("cryptographic_failure");
+    assert_eq!(restore(&target_root, &remote).unwrap().value.usage.all.uses, 2);
+    for output in [first, second] {
+        assert_eq!(target_root.decrypt("k", &output.bytes).unwrap().version, output.version);
     }
 
     // A backup must not undo a destruction.
-    here.transition("k", Operation::ScheduleDestruction).unwrap();
+    source_root.transition("k", Operation::ScheduleDestruction).unwrap();
     source.advance(DAY);
-    restore(&here, &local).assert_code("wrong_state");
+    restore(&source_root, &local).assert_code("wrong_state");
 }

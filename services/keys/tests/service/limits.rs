@@ -9,18 +9,18 @@ use service_fixture::{Outcome, encrypt_item, for_each_seed, key_name, secret};
 use crate::support::{HOUR, KeyRequests, start_node};
 
 #[test]
-fn a_batch_is_served_whole_exactly_if_it_fits_both_limits() {
+fn a_batch_succeeds_only_if_all_of_it_fits_both_limits() {
     let node = start_node();
     let root = node.root();
     for_each_seed(10, &|random| {
         let name = format!("k{}", random.seed());
         let (uses_max, bytes_max) = (5 + random.below(15), 20 + random.below(60));
-        let life = LifecyclePatch {
+        let lifecycle = LifecyclePatch {
             uses_max: Edit::Set(uses_max),
             bytes_max: Edit::Set(bytes_max),
             ..LifecyclePatch::default()
         };
-        root.create_with(&name, life).unwrap();
+        root.create_with(&name, lifecycle).unwrap();
         let (mut uses, mut bytes) = (0, 0);
         for _ in 0..15 {
             let (count, length) = (1 + random.below(4), random.index(8));
@@ -74,10 +74,10 @@ fn concurrent_callers_stop_exactly_at_the_limit_and_can_still_decrypt() {
 fn a_recently_used_key_is_destroyed_only_with_force() {
     let node = start_node();
     let root = node.root();
-    let life =
+    let lifecycle =
         LifecyclePatch { destruction_unused_for: Edit::Set(HOUR), ..LifecyclePatch::default() };
     for name in ["waited", "forced"] {
-        root.create_with(name, life).unwrap();
+        root.create_with(name, lifecycle).unwrap();
         root.encrypt(name).unwrap();
     }
     let in_use = Err(Error::InUse { last_used_at: node.now() });

@@ -15,7 +15,7 @@ fn list(caller: &Caller<'_>, filter: &KeyFilter, size: usize) -> Vec<String> {
         let (keys, after) =
             caller.send(&requests::ListKeys { filter: filter.clone(), page }).unwrap().value;
         assert!(keys.len() <= size);
-        names.extend(keys.iter().map(|seen| seen.key.name.to_string()));
+        names.extend(keys.iter().map(|details| details.key.name.to_string()));
         if after.is_none() {
             return names;
         }

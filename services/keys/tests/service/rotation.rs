@@ -50,7 +50,7 @@ fn the_primary_version_encrypts_and_every_allowed_version_decrypts() {
             };
             let version_of = |result: Result<gateway::OperationResult, _>| {
                 let code = result.code();
-                result.map(|used| used.version).map_err(|_| code)
+                result.map(|output| output.version).map_err(|_| code)
             };
             assert_eq!(version_of(root.encrypt(&name)), expected(primary));
             for (index, (ciphertext, _)) in versions.iter().enumerate() {
@@ -110,8 +110,9 @@ fn an_enabled_key_is_rotated_once_when_its_period_has_passed() {
 fn a_replaced_version_is_disabled_once_after_retire_after() {
     let node = start_node();
     let root = node.root();
-    let life = LifecyclePatch { retire_after: Edit::Set(HOUR), ..LifecyclePatch::default() };
-    root.create_key(NewKey { rotation_period: Some(DAY), life, ..new_key("k") }).unwrap();
+    let lifecycle = LifecyclePatch { retire_after: Edit::Set(HOUR), ..LifecyclePatch::default() };
+    root.create_key(NewKey { rotation_period: Some(DAY), life: lifecycle, ..new_key("k") })
+        .unwrap();
     node.advance(HOUR);
     root.rotate("k").unwrap();
     node.advance(Span(HOUR.0 - 1));

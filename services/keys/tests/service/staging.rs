@@ -33,7 +33,7 @@ fn each_item_signs_with_its_version_if_that_version_may_sign() {
     let results = root.send(&requests::Sign { name: key_name("k"), items: items.into() }).unwrap();
     let versions: Vec<_> = results
         .iter()
-        .map(|it| it.as_ref().map(|used| used.version.0).map_err(|_| it.code()))
+        .map(|it| it.as_ref().map(|output| output.version.0).map_err(|_| it.code()))
         .collect();
     assert_eq!(versions, [Ok(3), Err("wrong_state"), Ok(2), Ok(4), Err("not_found")]);
 }
@@ -44,11 +44,12 @@ fn a_scheduled_rotation_publishes_first_and_retires_from_the_promotion() {
     let root = node.root();
     // `retire_after` exceeds the rotation period, to check that the second rotation does not
     // postpone retiring version 1.
-    let life = LifecyclePatch {
+    let lifecycle = LifecyclePatch {
         retire_after: Edit::Set(Span(DAY.0 + HOUR.0)),
         ..LifecyclePatch::default()
     };
-    root.create_key(NewKey { rotation_period: Some(DAY), life, ..published_key() }).unwrap();
+    root.create_key(NewKey { rotation_period: Some(DAY), life: lifecycle, ..published_key() })
+        .unwrap();
     let lead = Span(9 * 60_000);
     for next in [2, 3] {
         node.advance(Span(DAY.0 - lead.0));

@@ -33,7 +33,7 @@ fn expected(states: &[State], operation: Operation, accepts_compromised: bool) -
     if states.iter().all(allows) { "ok" } else { "wrong_state" }
 }
 
-fn check_uses(
+fn check_operations(
     root: &Caller<'_>,
     key: &model::Key,
     protected: &gateway::OperationResult,
@@ -44,8 +44,8 @@ fn check_uses(
     for accepts in [false, true] {
         let Some(result) = process(root, key, protected, accepts) else { break };
         assert_eq!(result.code(), expected(states, Process, accepts), "{case}");
-        if let Ok(used) = result {
-            assert_eq!(used.is_compromised, states.contains(&State::Compromised), "{case}");
+        if let Ok(output) = result {
+            assert_eq!(output.is_compromised, states.contains(&State::Compromised), "{case}");
         }
     }
     let public_key = root.send(&requests::ShowPublicKey { name: key.name.clone(), version: None });
@@ -77,7 +77,7 @@ fn every_algorithm_and_purpose_follows_the_table_in_every_state() {
                 [(Suspend, State::Suspended), (Disable, State::Disabled), (Enable, State::Enabled)]
             {
                 assert_eq!(root.transition_version(&name, 1, operation), Ok(state));
-                check_uses(&root, &key, &protected, &[state]);
+                check_operations(&root, &key, &protected, &[state]);
             }
             for (operation, state) in [
                 (Suspend, State::Suspended),
@@ -91,10 +91,10 @@ fn every_algorithm_and_purpose_follows_the_table_in_every_state() {
                 (ScheduleDestruction, State::DestructionScheduled),
             ] {
                 assert_eq!(root.transition(&name, operation), Ok(state));
-                check_uses(&root, &key, &protected, &[state]);
+                check_operations(&root, &key, &protected, &[state]);
             }
             node.advance(DAY);
-            check_uses(&root, &key, &protected, &[State::Destroyed]);
+            check_operations(&root, &key, &protected, &[State::Destroyed]);
             let purpose = if purpose == Purpose::Mac { Purpose::SignVerify } else { Purpose::Mac };
             protect(&root, &model::Key { purpose, ..key }).assert_code("unsupported_for_key");
         }
@@ -144,13 +144,16 @@ fn every_transition_in_every_state_follows_the_table() {
         create_in_state(&node, name, state);
         assert_eq!(root.encrypt(name).code(), expected(&[state], Protect, false), "{state}");
         assert_eq!(root.rotate(name).is_ok(), state.allows(Rotate), "{state}");
-        let life = LifecyclePatch { uses_max: Edit::Set(9), ..LifecyclePatch::default() };
-        assert_eq!(root.update(name, life).code(), expected(&[state], Operation::Update, false));
+        let lifecycle = LifecyclePatch { uses_max: Edit::Set(9), ..LifecyclePatch::default() };
+        assert_eq!(
+            root.update(name, lifecycle).code(),
+            expected(&[state], Operation::Update, false)
+        );
     }
 }
 
 #[test]
-fn a_use_needs_key_and_version_to_allow_it_and_deactivation_is_final() {
+fn key_and_version_must_both_allow_an_operation_and_deactivation_is_final() {
     let node = start_node();
     let root = node.root();
     for_each_seed(8, &|random| {
@@ -167,7 +170,7 @@ fn a_use_needs_key_and_version_to_allow_it_and_deactivation_is_final() {
             };
             is_final |= result.is_ok() && matches!(operation, Deactivate | Compromise);
             let states = [root.state(&name), root.version_states(&name)[0]];
-            check_uses(&root, &key, &protected, &states);
+            check_operations(&root, &key, &protected, &states);
             assert!(!is_final || states != [State::Enabled; 2], "enabled again by {operation}");
         }
     });

@@ -17,8 +17,8 @@ pub(crate) fn start_node() -> TestNode {
 }
 
 pub(crate) trait KeyRequests {
-    fn create_with(&self, key: &str, life: LifecyclePatch) -> Result<KeyDetails, Error>;
-    fn update(&self, key: &str, life: LifecyclePatch) -> Result<KeyDetails, Error>;
+    fn create_with(&self, key: &str, lifecycle: LifecyclePatch) -> Result<KeyDetails, Error>;
+    fn update(&self, key: &str, lifecycle: LifecyclePatch) -> Result<KeyDetails, Error>;
     fn state(&self, key: &str) -> State;
     fn version_states(&self, key: &str) -> Vec<State>;
     /// Requests a change of the key's state, and returns the new state.
@@ -33,15 +33,15 @@ pub(crate) trait KeyRequests {
 }
 
 impl KeyRequests for Caller<'_> {
-    fn create_with(&self, key: &str, life: LifecyclePatch) -> Result<KeyDetails, Error> {
-        self.create_key(NewKey { life, ..new_key(key) })
+    fn create_with(&self, key: &str, lifecycle: LifecyclePatch) -> Result<KeyDetails, Error> {
+        self.create_key(NewKey { life: lifecycle, ..new_key(key) })
     }
 
-    fn update(&self, key: &str, life: LifecyclePatch) -> Result<KeyDetails, Error> {
+    fn update(&self, key: &str, lifecycle: LifecyclePatch) -> Result<KeyDetails, Error> {
         let request = requests::UpdateKey {
             name: key_name(key),
             patch: KeyPatch::default(),
-            life,
+            life: lifecycle,
             accept_exposure: None,
         };
         self.send(&request).map(|updated| updated.value)

@@ -47,9 +47,9 @@ pub(crate) fn process(
     accept_compromised: bool,
 ) -> Option<Result<OperationResult, Error>> {
     let (name, bytes, version) = (key.name.clone(), protected.bytes.clone(), None);
-    let is_valid = |used: &OperationResult| assert!(!used.is_invalid, "{}", key.name);
+    let is_valid = |output: &OperationResult| assert!(!output.is_invalid, "{}", key.name);
     let is_plaintext =
-        |used: &OperationResult| assert_eq!(plaintext_of(used), PLAINTEXT, "{}", key.name);
+        |output: &OperationResult| assert_eq!(plaintext_of(output), PLAINTEXT, "{}", key.name);
     Some(match key.purpose {
         Purpose::EncryptDecrypt | Purpose::SignAndEncrypt => {
             let item =
@@ -75,7 +75,7 @@ pub(crate) fn process(
             let version = Some(protected.version);
             let item = DecapsulateItem { ciphertext: bytes, version, accept_compromised };
             let result = caller.send(&requests::Decapsulate { name, item, recipient: None });
-            result.inspect(|used| assert_eq!(plaintext_of(used), plaintext_of(protected)))
+            result.inspect(|output| assert_eq!(plaintext_of(output), plaintext_of(protected)))
         }
         Purpose::KeyAgreement | Purpose::Derive => return None,
     })

@@ -9,7 +9,7 @@ pub(super) struct Line {
     cells: [&'static str; 6],
     pub(super) needs: Requirement,
     pub(super) stops_when_frozen: bool,
-    pub(super) thing: &'static str,
+    pub(super) resource: &'static str,
     pub(super) exists: &'static str,
     pub(super) absent: &'static str,
     pub(super) body: &'static str,
@@ -38,25 +38,26 @@ pub(super) fn all() -> Vec<Line> {
 impl Line {
     fn read(line: &'static str) -> Self {
         let mut rest = line;
-        let mut word = || {
-            let (word, after) = rest.split_once(' ').unwrap_or((rest, ""));
-            assert!(!word.is_empty(), "a column is missing: {line}");
+        let mut expected_code = || {
+            let (expected_code, after) = rest.split_once(' ').unwrap_or((rest, ""));
+            assert!(!expected_code.is_empty(), "a column is missing: {line}");
             rest = after.trim_start();
-            word
+            expected_code
         };
-        let (operation, cells) = (word(), [(); 6].map(|()| word()));
+        let (operation, cells) = (expected_code(), [(); 6].map(|()| expected_code()));
         let is_cell = |cell: &&str| cell.len() == 3 && cell.chars().all(|it| "+.".contains(it));
         assert!(cells.iter().all(is_cell), "{line}");
-        let needs = match word() {
+        let needs = match expected_code() {
             "public" => Requirement::Nothing,
             "known" => Requirement::Credential,
             "=" => Requirement::Rights(vec![operation]),
             rights => Requirement::Rights(rights.split(',').collect()),
         };
-        let (frozen, thing, exists, absent) = (word(), word(), word(), word());
+        let (frozen, resource, exists, absent) =
+            (expected_code(), expected_code(), expected_code(), expected_code());
         assert!(["stops", "goes", "-"].contains(&frozen), "{line}");
         let stops_when_frozen = frozen == "stops";
-        Self { operation, cells, needs, stops_when_frozen, thing, exists, absent, body: rest }
+        Self { operation, cells, needs, stops_when_frozen, resource, exists, absent, body: rest }
     }
 
     pub(super) fn is_at_key(&self) -> bool {
@@ -65,8 +66,8 @@ impl Line {
 
     /// Whether the operation is allowed. `column` is an index into `ROLES`, or 5 for a caller
     /// permitted by a policy.
-    pub(super) fn permits(&self, column: usize, place: GrantScope) -> bool {
-        self.cells[column].as_bytes()[place as usize] == b'+'
+    pub(super) fn permits(&self, column: usize, scope: GrantScope) -> bool {
+        self.cells[column].as_bytes()[scope as usize] == b'+'
     }
 
     /// Returns the roles that permit this operation.

@@ -30,12 +30,12 @@ pub(super) struct MatrixFixture {
 pub(super) struct Tenant {
     pub(super) name: &'static str,
     /// This namespace's callers: one per role, then one permitted by a policy.
-    pub(super) holders: Vec<TestCaller>,
-    pub(super) things: Resources,
+    pub(super) callers: Vec<TestCaller>,
+    pub(super) resources: Resources,
 }
 
 impl MatrixFixture {
-    pub(super) async fn make(cluster: &DevCluster) -> Self {
+    pub(super) async fn create(cluster: &DevCluster) -> Self {
         let (root, provider) = (TestCaller::root(cluster), Provider::start().await);
         let signer = Signer::es256(&provider.url);
         provider.publish(&[&signer]);
@@ -51,18 +51,18 @@ impl MatrixFixture {
         root.send("POST /v1/principals/revoke", json!({"principal": revoked.principal})).await.ok();
 
         let shared = cluster_resources(cluster, &root, &signer).await;
-        let default = Tenant::make(&root, "default", shared.clone()).await;
-        let own = Tenant::make(&root, "own", shared.clone()).await;
-        let frozen = Tenant::make(&root, "frozen", shared).await;
+        let default = Tenant::create(&root, "default", shared.clone()).await;
+        let own = Tenant::create(&root, "own", shared.clone()).await;
+        let frozen = Tenant::create(&root, "frozen", shared).await;
         root.call("POST /v1/namespaces/frozen/freeze").await.ok();
         root.namespace("other").await;
-        let of_other = holders(&root, "other").await;
-        let of_cluster = holders(&root, CLUSTER).await;
+        let other_namespace_callers = create_callers(&root, "other").await;
+        let cluster_callers = create_callers(&root, CLUSTER).await;
         let has_ended = async || expired.call("GET /v1/cluster").await.code() != "ok";
         eventually("the token expires", has_ended).await;
 
         let unknown = format!("sr.{}.{}", "0".repeat(32), "A".repeat(43));
-        let strangers = [
+        let unauthenticated = [
             ("no credential", TestCaller::anonymous(cluster)),
             ("an unknown token", root.with_token(&unknown)),
             ("an expired token", expired),
@@ -71,22 +71,22 @@ impl MatrixFixture {
         let without_rights = root.token("default", &[]).await;
         Self {
             root,
-            unauthenticated: strangers,
+            unauthenticated,
             without_rights,
             default,
             own,
             frozen,
-            other_namespace_callers: of_other,
-            cluster_callers: of_cluster,
+            other_namespace_callers,
+            cluster_callers,
             _provider: provider,
         }
     }
 
     pub(super) async fn give_keys_policies(&self) {
         self.root.call("POST /v1/namespaces/frozen/thaw").await.ok();
-        for Tenant { name, things, .. } in [&self.default, &self.own, &self.frozen] {
+        for Tenant { name, resources, .. } in [&self.default, &self.own, &self.frozen] {
             self.root
-                .put_policy(&format!("{name}/keys/payments"), "rule", text(&things["text"]))
+                .put_policy(&format!("{name}/keys/payments"), "rule", text(&resources["text"]))
                 .await
                 .ok();
         }
@@ -102,33 +102,33 @@ impl MatrixFixture {
 }
 
 impl Tenant {
-    async fn make(root: &TestCaller, name: &'static str, mut things: Resources) -> Self {
+    async fn create(root: &TestCaller, name: &'static str, mut resources: Resources) -> Self {
         root.namespace(name).await;
-        keys(root, name, &mut things).await;
-        let here = scope_path(name);
-        let token = root.send(&format!("POST {here}/tokens"), json!({"name": "t", "ttl": "1h"}));
-        things.insert("token", token.await.ok()["id"].take());
+        keys(root, name, &mut resources).await;
+        let prefix = scope_path(name);
+        let token = root.send(&format!("POST {prefix}/tokens"), json!({"name": "t", "ttl": "1h"}));
+        resources.insert("token", token.await.ok()["id"].take());
         let binding = root.bind(name, "user:corp/ann", "auditor").await;
-        things.insert("binding", binding.ok()["id"].take());
-        things.insert("leaf", binding.leaf().into());
+        resources.insert("binding", binding.ok()["id"].take());
+        resources.insert("leaf", binding.leaf().into());
         root.machine(name, "robot").await;
-        things.insert("secret", root.secret(name, "robot").await.ok()["id"].take());
-        root.put_policy(name, "rule", text(&things["text"])).await.ok();
-        things.insert("ns", name.into());
-        Self { name, holders: holders(root, name).await, things }
+        resources.insert("secret", root.secret(name, "robot").await.ok()["id"].take());
+        root.put_policy(name, "rule", text(&resources["text"])).await.ok();
+        resources.insert("ns", name.into());
+        Self { name, callers: create_callers(root, name).await, resources }
     }
 }
 
-async fn holders(root: &TestCaller, scope: &str) -> Vec<TestCaller> {
-    let mut holders = Vec::new();
+async fn create_callers(root: &TestCaller, scope: &str) -> Vec<TestCaller> {
+    let mut callers = Vec::new();
     for role in ROLES {
         if role == "operator" && scope != CLUSTER {
-            let refused = root.token(scope, &[]).await;
+            let rejected = root.token(scope, &[]).await;
             root.mint(scope, &[role]).await.assert_code("invalid_argument");
-            root.bind(scope, &refused.principal, role).await.assert_code("invalid_argument");
-            holders.push(refused);
+            root.bind(scope, &rejected.principal, role).await.assert_code("invalid_argument");
+            callers.push(rejected);
         } else {
-            holders.push(root.token(scope, &[role]).await);
+            callers.push(root.token(scope, &[role]).await);
         }
     }
     let by_policy = root.token(scope, &[]).await;
@@ -136,8 +136,8 @@ async fn holders(root: &TestCaller, scope: &str) -> Vec<TestCaller> {
         let all = format!("permit(principal == {}, action, resource);", by_policy.uid());
         root.put_policy(scope, "holder", &all).await.ok();
     }
-    holders.push(by_policy);
-    holders
+    callers.push(by_policy);
+    callers
 }
 
 async fn cluster_resources(cluster: &DevCluster, root: &TestCaller, signer: &Signer) -> Resources {
@@ -171,7 +171,7 @@ async fn cluster_resources(cluster: &DevCluster, root: &TestCaller, signer: &Sig
 
 /// Creates a key for each purpose and state that the tested operations need, plus sample outputs
 /// such as ciphertexts.
-async fn keys(root: &TestCaller, namespace: &str, things: &mut Resources) {
+async fn keys(root: &TestCaller, namespace: &str, resources: &mut Resources) {
     for (name, mut key) in [
         ("payments", json!({"export": "plaintext"})),
         ("signing", json!({"algorithm": "ecdsa-p256"})),
@@ -188,7 +188,7 @@ async fn keys(root: &TestCaller, namespace: &str, things: &mut Resources) {
     ] {
         key["name"] = name.into();
         root.key(namespace, key).await;
-        things.insert(name, name.into());
+        resources.insert(name, name.into());
     }
     let keys = format!("{}/keys", scope_path(namespace));
     let post = async |path: &str, body| root.send(&format!("POST {keys}/{path}"), body).await.ok();
@@ -199,15 +199,15 @@ async fn keys(root: &TestCaller, namespace: &str, things: &mut Resources) {
         post(path, json!({"after": "30d"})).await;
     }
     let own = json!({"self_signed": {"subject": "CN=a", "ttl": "1h"}});
-    for (thing, path, body, field) in [
+    for (resource, path, body, field) in [
         ("ciphertext", "payments/encrypt", json!({"plaintext": HELLO}), "ciphertext"),
         ("capsule", "kem/encapsulate", json!({}), "ciphertext"),
         ("wrapped", "wrapping/wrap", json!({"key_material": HELLO}), "wrapped"),
         ("certificate", "signing/certificates", own, "certificate"),
         ("backup", "payments/backup", json!({}), "backup"),
     ] {
-        things.insert(thing, post(path, body).await[field].take());
+        resources.insert(resource, post(path, body).await[field].take());
     }
     let public = root.call(&format!("GET {keys}/agreeing/public-key")).await;
-    things.insert("public_key", public.ok()["pem"].take());
+    resources.insert("public_key", public.ok()["pem"].take());
 }

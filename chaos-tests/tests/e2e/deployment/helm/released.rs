@@ -49,25 +49,25 @@ pub(super) async fn install_released(
     expect_stdout(&kube.run_script(&pin).await);
     kube.helm(&released.chart, &json!({})).await.expect("the chart installs");
     for pod in 0..3 {
-        let give_up = Instant::now() + INSTALL_TIMEOUT;
+        let deadline = Instant::now() + INSTALL_TIMEOUT;
         while released_phase(kube, pod).await != "uninitialised" {
-            assert!(Instant::now() < give_up, "pod {pod} does not answer");
+            assert!(Instant::now() < deadline, "pod {pod} does not answer");
             sleep(Duration::from_millis(100)).await;
         }
     }
     let notes = kube.notes(&released.chart, &json!({})).await;
-    let typed = commands(&notes);
-    let typed: Vec<_> = typed.lines().filter(|line| line.starts_with("kubectl")).collect();
-    let [init, cat, remove, join] = typed[..] else { panic!("other commands: {notes}") };
-    let founded = expect_stdout(&kube.run_script(&[init, cat, remove].join("\n")).await);
-    let founded: Value = serde_json::from_str(&founded).expect("JSON");
-    let text = |field: &str| founded[field].as_str().expect("a text").to_owned();
-    let access = ServiceEndpoint {
+    let script = commands(&notes);
+    let script: Vec<_> = script.lines().filter(|line| line.starts_with("kubectl")).collect();
+    let [init, cat, remove, join] = script[..] else { panic!("other commands: {notes}") };
+    let bootstrapped = expect_stdout(&kube.run_script(&[init, cat, remove].join("\n")).await);
+    let bootstrapped: Value = serde_json::from_str(&bootstrapped).expect("JSON");
+    let text = |field: &str| bootstrapped[field].as_str().expect("a text").to_owned();
+    let endpoint = ServiceEndpoint {
         address: kube.external_address(NAME, 8443),
         ca: text("ca"),
         token: text("token"),
     };
-    std::fs::write(kube.operator_dir().join("ca.pem"), &access.ca).expect("written");
+    std::fs::write(kube.operator_dir().join("ca.pem"), &endpoint.ca).expect("written");
 
     // The remaining nodes join with a token that an operator has pre-approved.
     let grant = format!(
@@ -77,17 +77,17 @@ pub(super) async fn install_released(
          until strongroom status >/dev/null 2>&1; do sleep 0.2; done\n\
          strongroom cluster join-token --name-pattern '{NAME}-*' --uses 2 --auto-approve \
          --operator-key operator.pem -o json",
-        access.token
+        endpoint.token
     );
-    let made = expect_stdout(&kube.run_script(&grant).await);
-    let made: Value = serde_json::from_str(&made).expect("JSON");
-    let token = made["token"].as_str().expect("a token");
+    let created = expect_stdout(&kube.run_script(&grant).await);
+    let created: Value = serde_json::from_str(&created).expect("JSON");
+    let token = created["token"].as_str().expect("a token");
     for pod in 1..3 {
         let join = join.replace(&format!("{NAME}-1"), &format!("{NAME}-{pod}"));
         expect_stdout(&kube.run_script(&format!("printf %s {token} | {join}")).await);
     }
     kube.wait(INSTALL_TIMEOUT).await;
-    access
+    endpoint
 }
 
 async fn released_phase(kube: &Kubernetes, pod: usize) -> String {

@@ -9,11 +9,11 @@ use crate::e2e::support::callers::{TestCaller, text};
 
 impl CliFixture {
     /// Runs a command that must succeed, and looks for the text in stdout and stderr.
-    async fn prints(&self, words: &str, expected: &str) {
-        let mut command = self.cluster.cli_command(&words.split(' ').collect::<Vec<_>>());
+    async fn prints(&self, args: &str, expected: &str) {
+        let mut command = self.cluster.cli_command(&args.split(' ').collect::<Vec<_>>());
         let output = run(command.current_dir(&self.folder)).await;
-        let said = output_text(&output);
-        assert!(output.status.success() && said.contains(expected), "{words}: {said}");
+        let printed = output_text(&output);
+        assert!(output.status.success() && printed.contains(expected), "{args}: {printed}");
     }
 }
 

@@ -13,21 +13,22 @@ async fn the_last_node_of_a_scale_down_stays_until_it_is_no_voter() {
     (0..5).for_each(|node| fixture.start(node));
     let init = fixture.strongroom(0, &["init", "--operator-key", "-"]).await;
     assert!(init.status.success(), "{}", output_text(&init));
-    let answer: serde_json::Value = serde_json::from_slice(&init.stdout).unwrap();
-    let client = fixture.client(answer["token"].as_str().unwrap(), answer["ca"].as_str().unwrap());
+    let response: serde_json::Value = serde_json::from_slice(&init.stdout).unwrap();
+    let client =
+        fixture.client(response["token"].as_str().unwrap(), response["ca"].as_str().unwrap());
 
     for (remaining, survives) in [(3, 1), (1, 0)] {
         let (first, second) = (remaining + 1, remaining);
         drain_and_stop(&mut fixture, first).await;
-        let held = fixture.strongroom(second, &["drain", "--timeout", "3s"]).await;
-        assert!(output_text(&held).contains("is still needed"), "{}", output_text(&held));
+        let blocked = fixture.strongroom(second, &["drain", "--timeout", "3s"]).await;
+        assert!(output_text(&blocked).contains("is still needed"), "{}", output_text(&blocked));
 
-        let homes = &fixture.homes;
+        let node_files = &fixture.nodes;
         let (before, after) =
-            (member_settings(&homes[..=first]), member_settings(&homes[..remaining]));
-        for home in &homes[..remaining] {
-            let config = fs::read_to_string(&home.config).unwrap();
-            fs::write(&home.config, config.replace(&before, &after)).unwrap();
+            (member_settings(&node_files[..=first]), member_settings(&node_files[..remaining]));
+        for files in &node_files[..remaining] {
+            let config = fs::read_to_string(&files.config).unwrap();
+            fs::write(&files.config, config.replace(&before, &after)).unwrap();
         }
         drain_and_stop(&mut fixture, second).await;
         assert_eq!(client.cluster().await.unwrap().survives.nodes, survives);

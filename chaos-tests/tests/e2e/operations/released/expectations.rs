@@ -104,50 +104,53 @@ impl Expectations {
 
 /// Asserts that the running cluster has the expected keys, settings, ciphertexts and token
 /// permissions.
-pub(super) async fn assert_expectations(cluster: &DevCluster, kept: &Expectations) {
-    let shown = |path: &str| {
+pub(super) async fn assert_expectations(cluster: &DevCluster, expectations: &Expectations) {
+    let live = |path: &str| {
         let (client, path) = (cluster.client(), path.to_owned());
         async move { client.call::<Value>(Request::get(path)).await.expect("the node responds").value }
     };
-    let same = |what: &str, kept: &Value, shown: &Value| {
-        for (field, value) in kept.as_object().expect("an object") {
-            assert_eq!(&shown[field], value, "{field} of {what}");
+    let assert_same = |description: &str, expectations: &Value, live: &Value| {
+        for (field, value) in expectations.as_object().expect("an object") {
+            assert_eq!(&live[field], value, "{field} of {description}");
         }
     };
-    for key in &kept.keys {
+    for key in &expectations.keys {
         let name = key["name"].as_str().expect("the key has a name");
-        let (mut key, now) = (key.clone(), shown(&format!("/v1/keys/{name}")).await);
+        let (mut key, now) = (key.clone(), live(&format!("/v1/keys/{name}")).await);
         // The switch to state format 4 rotates each AES-128 key once, so allow exactly one extra
         // version.
         let next = key["primary_version"].as_u64().map(|primary| primary + 1);
-        let is_before_format_4 = kept.cluster["format"].as_u64() < Some(4);
+        let is_before_format_4 = expectations.cluster["format"].as_u64() < Some(4);
         if is_before_format_4
             && now["algorithm"] == "aes-128-gcm"
             && now["primary_version"].as_u64() == next
         {
-            assert!(shown("/v1/cluster").await["format"].as_u64() >= Some(4), "{name} was rotated");
+            assert!(live("/v1/cluster").await["format"].as_u64() >= Some(4), "{name} was rotated");
             let moved = ["primary_version", "updated_at", "revision"];
             key.as_object_mut().expect("an object").retain(|field, _| !moved.contains(&&**field));
         }
-        same(name, &key, &now);
+        assert_same(name, &key, &now);
     }
-    same("the settings", &kept.settings, &shown("/v1/cluster/settings").await);
-    let mut before = kept.cluster.clone();
+    assert_same("the settings", &expectations.settings, &live("/v1/cluster/settings").await);
+    let mut before = expectations.cluster.clone();
     let format = before["format"].take().as_u64().expect("a number");
-    let status = shown("/v1/cluster").await;
+    let status = live("/v1/cluster").await;
     before.as_object_mut().expect("an object").remove("format");
-    same("the cluster", &before, &status);
+    assert_same("the cluster", &before, &status);
     assert!(status["format"].as_u64().expect("a number") >= format, "{status}");
 
-    assert_eq!(count_verified(cluster, kept, &kept.values).await, kept.values.len());
-    figure("released values judged", kept.values.len());
-    assert_token_roles(cluster, kept).await;
+    assert_eq!(
+        count_verified(cluster, expectations, &expectations.values).await,
+        expectations.values.len()
+    );
+    figure("released values judged", expectations.values.len());
+    assert_token_roles(cluster, expectations).await;
 }
 
 /// Replays every recorded request through this node and checks the response.
-pub(super) async fn assert_probes(cluster: &DevCluster, kept: &Expectations, node: usize) {
+pub(super) async fn assert_probes(cluster: &DevCluster, expectations: &Expectations, node: usize) {
     let node = TestCaller::anonymous(cluster).at(node);
-    for probe in &kept.probes {
+    for probe in &expectations.probes {
         probe.assert_holds(&node.with_token(probe.token.as_ref().unwrap_or(&cluster.token))).await;
     }
 }
@@ -167,32 +170,32 @@ fn contains(actual: &Value, expected: &Value) -> bool {
 }
 
 /// Asserts that each token has the permissions of its role and no others.
-async fn assert_token_roles(cluster: &DevCluster, kept: &Expectations) {
-    let Tokens { officer, user, auditor, operator } = &kept.tokens;
-    let encrypt = format!("/v1/keys/{}/encrypt", kept.values[0][0]);
+async fn assert_token_roles(cluster: &DevCluster, expectations: &Expectations) {
+    let Tokens { officer, user, auditor, operator } = &expectations.tokens;
+    let encrypt = format!("/v1/keys/{}/encrypt", expectations.values[0][0]);
     let tries = [
         (officer, "/v1/keys", r#"{"name":"never-made"}"#),
         (user, &*encrypt, r#"{"plaintext":"aGk="}"#),
         (operator, "/v1/cluster/snapshot", ""),
     ];
-    for (token, who) in
+    for (token, role) in
         [(officer, "officer"), (user, "user"), (auditor, "auditor"), (operator, "operator")]
     {
         let client = client_with(cluster, token);
         for (allowed, path, body) in &tries {
             let request = Request::usage(*path).query("dry_run", true);
             let request = request.raw("application/json", *body);
-            let answered = client.send(request).await.expect("the node responds");
-            let refused = answered.problem().map(|problem| problem.code);
+            let response = client.send(request).await.expect("the node responds");
+            let rejected = response.problem().map(|problem| problem.code);
             let expected = (*allowed != token).then_some(Code::Forbidden);
-            assert_eq!(refused, expected, "{path} by the {who}");
+            assert_eq!(rejected, expected, "{path} by the {role}");
         }
         let listed = client.all_keys(&ListKeys::default()).await;
-        assert_eq!(listed.is_ok(), token != operator, "keys are shown to the {who}: {listed:?}");
+        assert_eq!(listed.is_ok(), token != operator, "keys are shown to the {role}: {listed:?}");
     }
-    let refused = client_with(cluster, &kept.revoked).cluster().await;
-    let refused = refused.expect_err("a revoked token is refused").code();
-    assert_eq!(refused, Some(Code::Unauthenticated));
+    let rejected = client_with(cluster, &expectations.revoked).cluster().await;
+    let rejected = rejected.expect_err("a revoked token is refused").code();
+    assert_eq!(rejected, Some(Code::Unauthenticated));
 }
 
 fn client_with(cluster: &DevCluster, token: &str) -> Client {
@@ -205,17 +208,17 @@ fn client_with(cluster: &DevCluster, token: &str) -> Client {
 /// plaintext or error.
 pub(super) async fn count_verified(
     cluster: &DevCluster,
-    kept: &Expectations,
+    expectations: &Expectations,
     values: &[[String; 4]],
 ) -> usize {
-    let client = client_with(cluster, &kept.tokens.user);
+    let client = client_with(cluster, &expectations.tokens.user);
     let nodes: Vec<_> = cluster.alive().into_iter().map(|node| client.pinned(node)).collect();
-    decrypt_all(&nodes, kept, values).await
+    decrypt_all(&nodes, expectations, values).await
 }
 
 pub(super) async fn decrypt_all(
     clients: &[Client],
-    kept: &Expectations,
+    expectations: &Expectations,
     values: &[[String; 4]],
 ) -> usize {
     let decode = |text: &str| STANDARD.decode(text).expect("base64");
@@ -224,9 +227,9 @@ pub(super) async fn decrypt_all(
         .map(|[key, ciphertext, aad, plaintext]| {
             let ciphertext = decode(ciphertext);
             let version = version_of(&ciphertext);
-            let refused = kept.wrong_state.contains(key)
-                || kept.disabled_versions.contains(&(key.clone(), version));
-            (key.clone(), ciphertext, decode(aad), (!refused).then(|| plaintext.clone()))
+            let rejected = expectations.wrong_state.contains(key)
+                || expectations.disabled_versions.contains(&(key.clone(), version));
+            (key.clone(), ciphertext, decode(aad), (!rejected).then(|| plaintext.clone()))
         })
         .collect();
     let (values, next) = (Arc::new(values), Arc::new(AtomicUsize::new(0)));
@@ -243,14 +246,14 @@ pub(super) async fn decrypt_all(
                     aad: aad.clone().into(),
                     ..Decrypt::default()
                 };
-                let found = match client.decrypt(key, &item).await {
-                    Ok(found) => Some(found.plaintext.expose(recorded_forms)),
+                let actual = match client.decrypt(key, &item).await {
+                    Ok(actual) => Some(actual.plaintext.expose(recorded_forms)),
                     Err(Error::Problem(problem)) if problem.code == Code::WrongState => None,
                     Err(error) => panic!("a value of {key}: {error}"),
                 };
-                assert_eq!(found.is_some(), expected.is_some(), "a value of {key}");
+                assert_eq!(actual.is_some(), expected.is_some(), "a value of {key}");
                 good += usize::from(
-                    found
+                    actual
                         .zip(expected.as_ref())
                         .is_none_or(|(it, was)| it.iter().any(|form| form == was)),
                 );

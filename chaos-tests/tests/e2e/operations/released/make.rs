@@ -38,7 +38,7 @@ async fn make_the_folders() {
     let mut start = ReleaseOptions { program: &program, hsm: Hsm::SoftHsm, base_port: Some(26500) };
 
     let mut cluster = DevCluster::start_release(&start).await;
-    let mut kept = fill(&cluster, &program).await;
+    let mut expectations = populate(&cluster, &program).await;
     for node in [1, 0, 2] {
         cluster.terminate(node);
         cluster.await_exit(node).await;
@@ -56,12 +56,12 @@ async fn make_the_folders() {
     let mut late = Vec::new();
     for number in 0..150 {
         let name = format!("late-{number}");
-        make(&cluster.client(), &name, number).await;
+        create_key(&cluster.client(), &name, number).await;
         if number % 10 == 0 {
-            late.push(value(&cluster.client(), &name, b"late").await);
+            late.push(encrypt_sample(&cluster.client(), &name, b"late").await);
         }
     }
-    kept["late"] = json!(late);
+    expectations["late"] = json!(late);
     for node in cluster.alive() {
         cluster.kill(node);
     }
@@ -70,16 +70,16 @@ async fn make_the_folders() {
     }
     pack(&cluster, &out, "softhsm-killed");
     drop(cluster);
-    write(&out, "softhsm.json", &mut kept);
+    write(&out, "softhsm.json", &mut expectations);
 
     start.hsm = Hsm::Embedded;
     let mut cluster = DevCluster::start_release(&start).await;
-    let mut kept = fill(&cluster, &program).await;
+    let mut expectations = populate(&cluster, &program).await;
     let leader = cluster.leader().await;
-    kept["leader"] = json!(leader);
-    kept["uncommitted"] = json!(write_without_a_quorum(&mut cluster, leader).await);
+    expectations["leader"] = json!(leader);
+    expectations["uncommitted"] = json!(write_without_a_quorum(&mut cluster, leader).await);
     pack(&cluster, &out, "uncommitted");
-    write(&out, "uncommitted.json", &mut kept);
+    write(&out, "uncommitted.json", &mut expectations);
 }
 
 /// Pauses the followers and sends writes that only the leader logs, then kills all nodes. Returns
@@ -97,9 +97,9 @@ async fn write_without_a_quorum(cluster: &mut DevCluster, leader: usize) -> Vec<
         let client = client.clone();
         callers.spawn(async move {
             let key = CreateKey { name, ..CreateKey::default() };
-            let answer = client.create_key(&key).await;
+            let response = client.create_key(&key).await;
             assert!(
-                !answer.is_err_and(|error| error.is_definite()),
+                !response.is_err_and(|error| error.is_definite()),
                 "the write must not fail definitely"
             );
         });
@@ -114,7 +114,7 @@ async fn write_without_a_quorum(cluster: &mut DevCluster, leader: usize) -> Vec<
     names
 }
 
-async fn make(client: &Client, name: &str, number: usize) {
+async fn create_key(client: &Client, name: &str, number: usize) {
     let key = CreateKey {
         name: name.into(),
         algorithm: Some(ALGORITHMS[number % 3]),
@@ -127,23 +127,28 @@ async fn make(client: &Client, name: &str, number: usize) {
     client.create_key(&key).await.expect("created");
 }
 
-async fn value(client: &Client, key: &str, plaintext: &[u8]) -> [String; 4] {
+async fn encrypt_sample(client: &Client, key: &str, plaintext: &[u8]) -> [String; 4] {
     let aad = key.as_bytes().to_vec();
     let item = Encrypt {
         plaintext: plaintext.to_vec().into(),
         aad: aad.clone().into(),
         ..Encrypt::default()
     };
-    let made = client.encrypt(key, &item).await.expect("encrypted").ciphertext.0;
+    let ciphertext = client.encrypt(key, &item).await.expect("encrypted").ciphertext.0;
     let [plaintext, _] = recorded_forms(plaintext);
-    [key.to_owned(), recorded_forms(&made)[0].clone(), recorded_forms(&aad)[0].clone(), plaintext]
+    [
+        key.to_owned(),
+        recorded_forms(&ciphertext)[0].clone(),
+        recorded_forms(&aad)[0].clone(),
+        plaintext,
+    ]
 }
 
 /// Populates the cluster with keys in several states, ciphertexts, tokens and a recovery kit, and
 /// rotates its KEK, CA and operator. Returns the expected contents.
-async fn fill(cluster: &DevCluster, program: &Path) -> Value {
+async fn populate(cluster: &DevCluster, program: &Path) -> Value {
     let client = cluster.client();
-    let typed = |arguments: &[&str]| {
+    let cli = |arguments: &[&str]| {
         let output = Command::new(program)
             .args(arguments)
             .env("STRONGROOM_ADDR", &cluster.nodes[0].address)
@@ -161,13 +166,13 @@ async fn fill(cluster: &DevCluster, program: &Path) -> Value {
     let mut values = Vec::new();
     for number in 0..15 {
         let name = format!("key-{number}");
-        make(&client, &name, number).await;
+        create_key(&client, &name, number).await;
         for version in 0..=number % 3 {
             if version > 0 {
                 client.rotate_key(&name).await.expect("rotated");
             }
-            values.push(value(&client, &name, name.as_bytes()).await);
-            values.push(value(&client, &name, b"").await);
+            values.push(encrypt_sample(&client, &name, name.as_bytes()).await);
+            values.push(encrypt_sample(&client, &name, b"").await);
         }
     }
     let after = |span| ScheduleDestruction { after: Some(span), ..ScheduleDestruction::default() };
@@ -196,38 +201,38 @@ async fn fill(cluster: &DevCluster, program: &Path) -> Value {
     client.revoke_token(&revoked.id).await.expect("revoked");
 
     // Rotate the operator key, the KEK and the CA once each.
-    let place = |name: &str| cluster.data().join(name).display().to_string();
-    let (operator, second) = (place("operator.pem"), place("second.pem"));
-    let (change, kit) = (place("change.json"), place("beside/kit"));
-    fs::create_dir(place("beside")).expect("a folder");
-    let public = typed(&["cluster", "operators", "public", "--operator-key", &second]);
+    let data_path = |name: &str| cluster.data().join(name).display().to_string();
+    let (operator, second) = (data_path("operator.pem"), data_path("second.pem"));
+    let (change, kit) = (data_path("change.json"), data_path("beside/kit"));
+    fs::create_dir(data_path("beside")).expect("a folder");
+    let public = cli(&["cluster", "operators", "public", "--operator-key", &second]);
     let prepare = ["cluster", "operators", "prepare", "--threshold", "1", "--out", &change];
-    typed(&[&prepare[..], &["--operator", public.trim()]].concat());
+    cli(&[&prepare[..], &["--operator", public.trim()]].concat());
     let sign = ["cluster", "operators", "sign", "--yes", "--change", &change, "--operator-key"];
-    typed(&[&sign[..], &[&operator]].concat());
-    typed(&[&sign[..], &[&second]].concat());
-    typed(&["cluster", "operators", "rotate", "--change", &change]);
+    cli(&[&sign[..], &[&operator]].concat());
+    cli(&[&sign[..], &[&second]].concat());
+    cli(&["cluster", "operators", "rotate", "--change", &change]);
     fs::rename(&second, &operator).expect("the key is replaced");
     fs::remove_file(change).expect("it was written");
-    typed(&["cluster", "rotate-kek", "--wait"]);
-    typed(&["cluster", "rotate-ca", "--after", "24h"]);
-    fs::write(&cluster.ca, typed(&["cluster", "ca"])).expect("written");
+    cli(&["cluster", "rotate-kek", "--wait"]);
+    cli(&["cluster", "rotate-ca", "--after", "24h"]);
+    fs::write(&cluster.ca, cli(&["cluster", "ca"])).expect("written");
     let make = ["recovery-kit", "create", "--shares", "3", "--threshold", "2", "--out", &kit];
-    typed(&[&make[..], &["--operator-key", &operator]].concat());
+    cli(&[&make[..], &["--operator-key", &operator]].concat());
 
     // Create two join tokens: one that needs an operator's approval, and one pre-approved.
     let token = ["-o", "json", "cluster", "join-token", "--ttl", "24h"];
     let read = |text: &str| serde_json::from_str::<Value>(text).expect("JSON")["token"].clone();
-    let join_token = read(&typed(&[&token[..], &["--name", "n4"]].concat()));
+    let join_token = read(&cli(&[&token[..], &["--name", "n4"]].concat()));
     let grant = ["--auto-approve", "--name", "n5", "--operator-key", &operator];
-    let granted = read(&typed(&[&token[..], &grant].concat()));
+    let granted = read(&cli(&[&token[..], &grant].concat()));
 
-    let shown = async |path: &str| {
+    let get = async |path: &str| {
         client.call::<Value>(Request::get(path)).await.expect("the node responds").value
     };
     let mut keys = Vec::new();
     for key in client.all_keys(&ListKeys::default()).await.expect("keys") {
-        keys.push(shown(&format!("/v1/keys/{}", key.name)).await);
+        keys.push(get(&format!("/v1/keys/{}", key.name)).await);
     }
     let status = client.cluster().await.expect("the node responds");
     json!({
@@ -239,7 +244,7 @@ async fn fill(cluster: &DevCluster, program: &Path) -> Value {
         "join_token": join_token,
         "granted": granted,
         "keys": keys,
-        "settings": shown("/v1/cluster/settings").await,
+        "settings": get("/v1/cluster/settings").await,
         "cluster": {
             "cluster_id": status.cluster_id,
             "lineage_id": status.lineage_id,
@@ -255,9 +260,9 @@ fn pack(cluster: &DevCluster, out: &Path, name: &str) {
 
 /// Writes the expectations file, with the current time as the clock for reopening the archive. Each
 /// list item gets its own line for readability.
-fn write(out: &Path, name: &str, kept: &mut Value) {
-    kept["at"] = json!(Time::now());
-    let fields = kept.as_object().expect("an object").iter().map(|(field, value)| {
+fn write(out: &Path, name: &str, expectations: &mut Value) {
+    expectations["at"] = json!(Time::now());
+    let fields = expectations.as_object().expect("an object").iter().map(|(field, value)| {
         let items = value.as_array().map(|items| {
             let items: Vec<_> = items.iter().map(|item| format!("  {item}")).collect();
             format!("[\n{}\n ]", items.join(",\n"))

@@ -29,9 +29,9 @@ async fn restore(cluster: &mut DevCluster, options: &str) -> String {
         "restore --config {config} --from backup --identity identity --operator-key {key} {options}"
     );
     let output = run_cli(cluster, &command, 0);
-    let answer: Value =
+    let response: Value =
         serde_json::Deserializer::from_str(&output).into_iter().next().unwrap().unwrap();
-    cluster.token = answer["token"].as_str().unwrap().into();
+    cluster.token = response["token"].as_str().unwrap().into();
     cluster.restart(0).await;
     output
 }
@@ -76,7 +76,7 @@ async fn a_restore_keeps_pinned_keys_and_later_compromises() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn archives_that_are_older_than_the_backup_give_what_they_have() {
+async fn audit_archives_older_than_the_backup_are_partly_restored() {
     for (count, partial) in [(20, 0), (300, 256)] {
         let mut cluster =
             start_with_encrypts(&ClusterOptions { nodes: 1, ..small_segments() }, count).await;

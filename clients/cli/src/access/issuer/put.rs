@@ -115,7 +115,7 @@ impl Put {
     /// Returns the issuer's name and the request body.
     pub(super) fn request(self) -> Result<(String, Extended<PutIssuer, IssuerOptions>), CliError> {
         let body = match &self.file {
-            Some(file) => json(file)?,
+            Some(file) => read_json(file)?,
             None => self.options.issuer()?,
         };
         Ok((self.name, body))
@@ -124,7 +124,7 @@ impl Put {
 
 impl Options {
     fn issuer(mut self) -> Result<Extended<PutIssuer, IssuerOptions>, CliError> {
-        let keys = self.keys_file.as_deref().map(key_set).transpose()?;
+        let keys = self.keys_file.as_deref().map(read_jwk_set).transpose()?;
         if keys.iter().flatten().any(|key| key.get("d").or(key.get("k")).is_some()) {
             return Err(CliError::local(
                 "--keys-file has a private or secret key: nothing is sent",
@@ -134,7 +134,7 @@ impl Options {
         if self.audiences.is_empty() {
             self.audiences.extend(self.client_id.clone());
         }
-        let usual =
+        let default_kind =
             if self.roots_file.is_some() { IssuerKind::Certificate } else { IssuerKind::Jwt };
         let patterns: BTreeMap<_, _> = self.patterns.iter().cloned().collect();
         if let Some((pattern, group)) = self.patterns.iter().find(|it| patterns[&it.0] != it.1) {
@@ -149,7 +149,7 @@ impl Options {
             client_secret: self.client_secret,
         };
         let base = PutIssuer {
-            kind: self.kind.unwrap_or(usual),
+            kind: self.kind.unwrap_or(default_kind),
             url: self.url,
             jwks_url: self.jwks_url,
             audiences: self.audiences,
@@ -179,23 +179,23 @@ fn unless_default<T: Default + PartialEq>(part: T) -> Option<T> {
     (part != T::default()).then_some(part)
 }
 
-fn json<T: DeserializeOwned>(file: &Path) -> Result<T, CliError> {
+fn read_json<T: DeserializeOwned>(file: &Path) -> Result<T, CliError> {
     let text = files::read_text(source::resolve_path(file)).map_err(CliError::unreadable)?;
     serde_json::from_str(&text).map_err(|error| source::read_error(file, error))
 }
 
-fn key_set(file: &Path) -> Result<Vec<serde_json::Value>, CliError> {
+fn read_jwk_set(file: &Path) -> Result<Vec<serde_json::Value>, CliError> {
     #[derive(Deserialize)]
     struct KeySet {
         keys: Vec<serde_json::Value>,
     }
     let text = files::read_text(source::resolve_path(file)).map_err(CliError::unreadable)?;
     let set = serde_json::from_str::<KeySet>(&text).map_err(|error| {
-        let why =
+        let reason =
             if text.contains("-----BEGIN ") { "it is PEM".to_owned() } else { error.to_string() };
         source::read_error(
             file,
-            format_args!(r#"{why}; --keys-file takes a JWK set: {{"keys": [...]}}"#),
+            format_args!(r#"{reason}; --keys-file takes a JWK set: {{"keys": [...]}}"#),
         )
     });
     Ok(set?.keys)
@@ -205,7 +205,7 @@ fn key_set(file: &Path) -> Result<Vec<serde_json::Value>, CliError> {
 /// sent.
 pub(super) fn certificates(file: &Path) -> Result<String, CliError> {
     let bytes = files::read(source::resolve_path(file)).map_err(CliError::unreadable)?;
-    files::pem::certificates(&bytes).map_err(|why| source::read_error(file, why))
+    files::pem::certificates(&bytes).map_err(|reason| source::read_error(file, reason))
 }
 
 /// Parses `PATTERN=GROUP`, splitting at the last `=` because distinguished names contain `=`.
@@ -221,14 +221,14 @@ mod tests {
     use super::*;
     use crate::testing::parse_args;
 
-    fn sent(words: &str) -> Result<Value, CliError> {
-        parse_args::<Put>(words).request().map(|(_, body)| json!(body))
+    fn request_body(args: &str) -> Result<Value, CliError> {
+        parse_args::<Put>(args).request().map(|(_, body)| json!(body))
     }
 
     #[test]
-    fn an_issuer_has_only_what_was_typed() {
+    fn request_omits_unset_options() {
         assert_eq!(
-            sent("a --url https://id --client-id cli --group-pattern CN=*=all").unwrap(),
+            request_body("a --url https://id --client-id cli --group-pattern CN=*=all").unwrap(),
             json!({
                 "kind": "jwt", "url": "https://id", "audiences": ["cli"],
                 "groups": {"patterns": {"CN=*": "all"}}, "login": {"client_id": "cli"},
@@ -240,16 +240,17 @@ mod tests {
     fn private_keys_are_not_sent() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("file");
-        let made = rcgen::generate_simple_self_signed(["ca".to_owned()]).unwrap();
-        std::fs::write(&file, made.signing_key.serialize_pem() + &made.cert.pem()).unwrap();
-        let body = sent(&format!("a --roots-file {}", file.display())).unwrap();
+        let certified = rcgen::generate_simple_self_signed(["ca".to_owned()]).unwrap();
+        std::fs::write(&file, certified.signing_key.serialize_pem() + &certified.cert.pem())
+            .unwrap();
+        let body = request_body(&format!("a --roots-file {}", file.display())).unwrap();
         assert_eq!(body["kind"], "certificate");
         assert_eq!(body["roots_pem"].as_str().unwrap().matches("BEGIN").count(), 1);
-        let pem = sent(&format!("a --url u --keys-file {}", file.display())).unwrap_err();
+        let pem = request_body(&format!("a --url u --keys-file {}", file.display())).unwrap_err();
         assert!(pem.to_string().contains("it is PEM; --keys-file takes a JWK set"), "{pem}");
 
         std::fs::write(&file, r#"{"keys": [{"kty": "OKP", "d": "AA"}]}"#).unwrap();
-        let refused = sent(&format!("a --url u --keys-file {}", file.display())).unwrap_err();
-        assert!(refused.to_string().contains("private"), "{refused}");
+        let error = request_body(&format!("a --url u --keys-file {}", file.display())).unwrap_err();
+        assert!(error.to_string().contains("private"), "{error}");
     }
 }

@@ -15,21 +15,21 @@ use crate::{CliError, access::jwt};
 
 const LOGIN_TIMEOUT: Duration = Duration::from_mins(5);
 
-/// Runs the browser login and returns the ID token. `invite` must direct the user to the given URL.
+/// Runs the browser login and returns the ID token. `open_url` must direct the user to the given URL.
 pub(super) async fn id_token(
     provider: &OidcProvider,
     port: u16,
-    invite: impl FnOnce(&str),
+    open_url: impl FnOnce(&str),
 ) -> Result<String, CliError> {
     let endpoint = provider.endpoints.authorization.as_deref().ok_or_else(|| {
         CliError::local("the identity provider does not support browser login: try --device")
     })?;
     let separator = if Web::check(endpoint)?.query().is_some() { '&' } else { '?' };
-    let unbound =
+    let bind_error =
         |error| CliError::local(format_args!("cannot listen on 127.0.0.1:{port}: {error}"));
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(unbound)?;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(bind_error)?;
     let redirect_uri =
-        format!("http://{}{}", listener.local_addr().map_err(unbound)?, callback::PATH);
+        format!("http://{}{}", listener.local_addr().map_err(bind_error)?, callback::PATH);
     let (verifier, state, nonce) = (random()?, random()?, random()?);
     let query = Web::form(&[
         ("response_type", "code"),
@@ -41,21 +41,21 @@ pub(super) async fn id_token(
         ("code_challenge", &challenge(&verifier)),
         ("code_challenge_method", "S256"),
     ]);
-    invite(&format!("{endpoint}{separator}{query}"));
+    open_url(&format!("{endpoint}{separator}{query}"));
 
-    let late = |_| CliError::local("the browser login was not completed within 5 minutes");
-    let answer = tokio::time::timeout(LOGIN_TIMEOUT, callback::wait(listener, &state)).await;
-    let mut answer = answer.map_err(late)??;
+    let timeout_error = |_| CliError::local("the browser login was not completed within 5 minutes");
+    let response = tokio::time::timeout(LOGIN_TIMEOUT, callback::wait(listener, &state)).await;
+    let mut response = response.map_err(timeout_error)??;
     // Prevent mix-up attacks (RFC 9207): never redeem a code that another provider issued.
-    if answer.get("iss").is_some_and(|issuer| *issuer != provider.endpoints.issuer) {
+    if response.get("iss").is_some_and(|issuer| *issuer != provider.endpoints.issuer) {
         return Err(CliError::local("the browser came back from another identity provider"));
     }
-    if let Some(error) = answer.remove("error") {
+    if let Some(error) = response.remove("error") {
         return Err(
-            OAuthError { error, error_description: answer.remove("error_description") }.into()
+            OAuthError { error, error_description: response.remove("error_description") }.into()
         );
     }
-    let code = answer
+    let code = response
         .get("code")
         .ok_or_else(|| CliError::local("the browser's redirect contains no authorization code"))?;
     let grant = [
@@ -74,7 +74,7 @@ pub(super) async fn id_token(
 }
 
 /// Prints the URL, and opens it if a browser can be found.
-pub(super) fn invite(url: &str) {
+pub(super) fn open_browser(url: &str) {
     notice(format!("Log in with a browser on this machine, or use --device:\n\n  {url}"));
     let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     let browsers = match std::env::var("BROWSER") {
@@ -83,9 +83,9 @@ pub(super) fn invite(url: &str) {
         Err(_) if is_set("DISPLAY") || is_set("WAYLAND_DISPLAY") => "xdg-open".to_owned(),
         Err(_) => return,
     };
-    for words in commands(&browsers, url) {
-        let mut command = Command::new(&words[0]);
-        command.args(&words[1..]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    for args in commands(&browsers, url) {
+        let mut command = Command::new(&args[0]);
+        command.args(&args[1..]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         // Do not wait for the browser, which may outlive this process.
         if command.env_remove("STRONGROOM_TOKEN").spawn().is_ok() {
             return;
@@ -97,8 +97,8 @@ pub(super) fn invite(url: &str) {
 /// shell is involved.
 fn commands(browsers: &str, url: &str) -> Vec<Vec<String>> {
     let command = |browser: &str| {
-        let words = browser.split_whitespace().map(|word| word.replace("%s", url));
-        words.chain((!browser.contains("%s")).then(|| url.to_owned())).collect()
+        let args = browser.split_whitespace().map(|word| word.replace("%s", url));
+        args.chain((!browser.contains("%s")).then(|| url.to_owned())).collect()
     };
     browsers.split(':').filter(|browser| !browser.trim().is_empty()).map(command).collect()
 }
@@ -109,9 +109,9 @@ mod tests {
 
     #[test]
     fn the_url_is_one_argument_of_each_browser() {
-        let found = commands("firefox -P work::open --url=%s", "https://id/?a=b&c");
-        assert_eq!(found[0], ["firefox", "-P", "work", "https://id/?a=b&c"]);
-        assert_eq!(found[1..], [["open", "--url=https://id/?a=b&c"]]);
+        let parsed = commands("firefox -P work::open --url=%s", "https://id/?a=b&c");
+        assert_eq!(parsed[0], ["firefox", "-P", "work", "https://id/?a=b&c"]);
+        assert_eq!(parsed[1..], [["open", "--url=https://id/?a=b&c"]]);
         assert_eq!(commands(" ", "https://id"), Vec::<Vec<String>>::new());
     }
 }

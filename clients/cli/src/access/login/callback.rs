@@ -58,12 +58,12 @@ async fn serve(mut stream: TcpStream, state: String) -> Option<Query> {
             "This request does not match the login that Strongroom is waiting for.\n",
         ),
     };
-    let answer = format!(
+    let response = format!(
         "HTTP/1.1 {status}\r\nContent-Type: text/plain\r\nContent-Length: {}\r\n\
          Cache-Control: no-store\r\nConnection: close\r\n\r\n{text}",
         text.len()
     );
-    let _ = stream.write_all(answer.as_bytes()).await;
+    let _ = stream.write_all(response.as_bytes()).await;
     query
 }
 
@@ -84,10 +84,10 @@ fn decode(text: &str) -> String {
 pub(super) fn percent_decode(text: &str) -> String {
     let mut pieces = text.split('%');
     let mut bytes = pieces.next().unwrap_or_default().as_bytes().to_vec();
-    for piece in pieces.map(str::as_bytes) {
-        match piece.get(..2).and_then(|digits| hex::decode(digits).ok()) {
-            Some(byte) => bytes.extend(byte.iter().chain(&piece[2..])),
-            None => bytes.extend(b"%".iter().chain(piece)),
+    for chunk in pieces.map(str::as_bytes) {
+        match chunk.get(..2).and_then(|digits| hex::decode(digits).ok()) {
+            Some(byte) => bytes.extend(byte.iter().chain(&chunk[2..])),
+            None => bytes.extend(b"%".iter().chain(chunk)),
         }
     }
     String::from_utf8_lossy(&bytes).into_owned()

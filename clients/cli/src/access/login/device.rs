@@ -67,13 +67,13 @@ pub(super) async fn id_token<F: Future<Output = ()>>(
         sleep(interval).await;
         match provider.redeem(&grant).await {
             Ok(Ok(token)) => return Ok(token),
-            Ok(Err(refusal)) => {
+            Ok(Err(error)) => {
                 failures = 0;
-                match refusal.error.as_str() {
+                match error.error.as_str() {
                     "authorization_pending" => {}
                     "slow_down" => interval += POLL_INTERVAL,
                     "expired_token" => break,
-                    _ => return Err(refusal.into()),
+                    _ => return Err(error.into()),
                 }
             }
             // Retry only connection failures.

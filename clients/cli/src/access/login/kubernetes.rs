@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::CliError;
 
 /// The directory in which Kubernetes mounts a pod's tokens.
-pub(super) const SECRETS: &str = "/var/run/secrets";
+pub(super) const SECRETS_DIR: &str = "/var/run/secrets";
 const PROJECTED: &str = "strongroom/token";
 const AUTOMOUNTED: &str = "kubernetes.io/serviceaccount/token";
 
@@ -14,8 +14,8 @@ const AUTOMOUNTED: &str = "kubernetes.io/serviceaccount/token";
 pub(super) fn token_file(secrets: &Path) -> Result<PathBuf, CliError> {
     let files = [secrets.join(PROJECTED), secrets.join(AUTOMOUNTED)];
     // Treat an inaccessible file as present, so that reading it reports the real error.
-    let found = files.into_iter().find(|file| file.try_exists().unwrap_or(true));
-    found.ok_or_else(|| {
+    let existing = files.into_iter().find(|file| file.try_exists().unwrap_or(true));
+    existing.ok_or_else(|| {
         CliError::local(format_args!("found no service account token: {}", remedy()))
     })
 }
@@ -35,7 +35,7 @@ pub(super) fn advice(file: &Path) -> Option<String> {
 fn remedy() -> String {
     format!(
         "mount a projected token with `audience: strongroom` and `expirationSeconds: 3600` at \
-         {SECRETS}/{PROJECTED}, or name one with --jwt-file"
+         {SECRETS_DIR}/{PROJECTED}, or name one with --jwt-file"
     )
 }
 

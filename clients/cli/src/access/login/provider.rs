@@ -40,14 +40,14 @@ pub(super) struct OAuthError {
 
 impl From<OAuthError> for CliError {
     fn from(OAuthError { error, error_description }: OAuthError) -> Self {
-        let why = error_description.map(|why| format!(": {why}")).unwrap_or_default();
-        let is_about_client = error.ends_with("_client") || why.contains("client_secret");
+        let reason = error_description.map(|reason| format!(": {reason}")).unwrap_or_default();
+        let is_about_client = error.ends_with("_client") || reason.contains("client_secret");
         let advice = if is_about_client {
             " (if its client has a secret, pass --client-secret)"
         } else {
             ""
         };
-        let message = format!("the identity provider refused the login: {error}{why}{advice}");
+        let message = format!("the identity provider refused the login: {error}{reason}{advice}");
         Self::local(printable::line(&message))
     }
 }
@@ -98,21 +98,21 @@ impl OidcProvider {
             Ok(Tokens { id_token: None }) => Err(CliError::local(
                 "the identity provider gave no ID token: its client must allow the scope `openid`",
             )),
-            Err(refusal) => Ok(Err(refusal)),
+            Err(error) => Ok(Err(error)),
         }
     }
 }
 
 /// Parses a response from the provider. Errors never quote the body, which may contain tokens.
 pub(super) fn read<T: DeserializeOwned>(
-    answer: &Response,
+    response: &Response,
 ) -> Result<Result<T, OAuthError>, CliError> {
     // Some providers return errors with status 200.
-    if let Ok(refusal) = serde_json::from_slice(&answer.body) {
-        return Ok(Err(refusal));
+    if let Ok(error) = serde_json::from_slice(&response.body) {
+        return Ok(Err(error));
     }
-    let Response { address, status, .. } = answer;
-    let value = status.is_success().then(|| serde_json::from_slice(&answer.body).ok()).flatten();
+    let Response { address, status, .. } = response;
+    let value = status.is_success().then(|| serde_json::from_slice(&response.body).ok()).flatten();
     value.map(Ok).ok_or_else(|| {
         CliError::local(format_args!(
             "{address} answered {status}, which is not a valid OIDC response"

@@ -24,10 +24,10 @@ fn select(target: &Uri, variable: impl Fn(&str) -> Option<String>) -> Result<Opt
     }
     // The error omits the proxy URL, because it may contain a password.
     let expected = "HTTPS_PROXY must be http://[USER:PASSWORD@]HOST[:PORT], or the same with https";
-    proxy_at(url.trim()).map(Some).ok_or_else(|| Error::Local(expected.to_owned()))
+    parse_proxy(url.trim()).map(Some).ok_or_else(|| Error::Local(expected.to_owned()))
 }
 
-fn proxy_at(url: &str) -> Option<Proxy> {
+fn parse_proxy(url: &str) -> Option<Proxy> {
     let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
     let (user, host) =
         rest.rsplit_once('@').map_or((None, rest), |(user, host)| (Some(user), host));

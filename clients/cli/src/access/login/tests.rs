@@ -21,7 +21,7 @@ use super::*;
 struct MockProvider {
     url: String,
     /// The responses that the token endpoint returns, in order.
-    answers: VecDeque<Value>,
+    responses: VecDeque<Value>,
     /// The forms that the token endpoint received.
     forms: Vec<Query>,
     /// The form that the device endpoint received.
@@ -29,12 +29,12 @@ struct MockProvider {
 }
 
 impl MockProvider {
-    fn answer(&mut self, path: &str, body: &[u8]) -> Value {
+    fn respond(&mut self, path: &str, body: &[u8]) -> Value {
         let url = &self.url;
         match path {
             "/token" => {
                 self.forms.push(fields(std::str::from_utf8(body).unwrap()));
-                self.answers.pop_front().unwrap()
+                self.responses.pop_front().unwrap()
             }
             "/device" => {
                 self.device_form = fields(std::str::from_utf8(body).unwrap());
@@ -67,50 +67,56 @@ fn issuer(name: &str, url: &str) -> LoginIssuer {
 async fn provider() -> (OidcProvider, Arc<Mutex<MockProvider>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
-    let script = Arc::new(Mutex::new(MockProvider { url: url.clone(), ..MockProvider::default() }));
-    let shared = script.clone();
+    let mock = Arc::new(Mutex::new(MockProvider { url: url.clone(), ..MockProvider::default() }));
+    let shared = mock.clone();
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             let service =
                 hyper::service::service_fn(|request: http::Request<hyper::body::Incoming>| async {
                     let (head, body) = request.into_parts();
                     let body = body.collect().await.unwrap().to_bytes();
-                    let answer = shared.lock().unwrap().answer(head.uri.path(), &body);
+                    let response = shared.lock().unwrap().respond(head.uri.path(), &body);
                     Ok::<_, Infallible>(http::Response::new(Full::new(Bytes::from(
-                        answer.to_string(),
+                        response.to_string(),
                     ))))
                 });
             let mut server = hyper::server::conn::http1::Builder::new();
             let _ = server.keep_alive(false).serve_connection(TokioIo::new(stream), service).await;
         }
     });
-    (OidcProvider::discover(issuer("id", &url), None).await.unwrap(), script)
+    (OidcProvider::discover(issuer("id", &url), None).await.unwrap(), mock)
 }
 
-/// Simulates a browser login that redirects with the query `answer`, after an idle connection and a
+/// Simulates a browser login that redirects with the query `response`, after an idle connection and a
 /// forged callback. `nonce` overrides the ID token's nonce.
 async fn browser_login(
-    answer: &str,
+    response: &str,
     nonce: Option<&str>,
 ) -> (Result<String, CliError>, Query, Vec<Query>) {
-    let (provider, script) = provider().await;
+    let (provider, mock) = provider().await;
     let (sender, receiver) = tokio::sync::oneshot::channel();
     let browse = async {
         let url: String = receiver.await.unwrap();
         let requested = fields(url.split_once('?').unwrap().1);
         let token = jwt::unsigned(&json!({"nonce": nonce.unwrap_or(&requested["nonce"])}));
-        script.lock().unwrap().answers.push_back(json!({"id_token": token}));
-        let (web, back) = (Web::new(None).unwrap(), &requested["redirect_uri"]);
-        let address = Web::check(back).unwrap().authority().unwrap().to_string();
+        mock.lock().unwrap().responses.push_back(json!({"id_token": token}));
+        let (web, redirect_uri) = (Web::new(None).unwrap(), &requested["redirect_uri"]);
+        let address = Web::check(redirect_uri).unwrap().authority().unwrap().to_string();
         let _silent = TcpStream::connect(address).await.unwrap();
-        assert_eq!(web.get(&format!("{back}?code=bad&state=other")).await.unwrap().status, 400);
-        let page = web.get(&format!("{back}?{answer}&state={}", requested["state"])).await.unwrap();
+        assert_eq!(
+            web.get(&format!("{redirect_uri}?code=bad&state=other")).await.unwrap().status,
+            400
+        );
+        let page = web
+            .get(&format!("{redirect_uri}?{response}&state={}", requested["state"]))
+            .await
+            .unwrap();
         assert_eq!(page.status, 200);
         requested
     };
     let login = browser::id_token(&provider, 0, |url| sender.send(url.to_owned()).unwrap());
     let (token, requested) = tokio::join!(login, browse);
-    let forms = script.lock().unwrap().forms.clone();
+    let forms = mock.lock().unwrap().forms.clone();
     (token, requested, forms)
 }
 
@@ -127,15 +133,15 @@ async fn a_code_is_redeemed_with_the_verifier_of_its_challenge() {
 
 #[tokio::test]
 async fn mismatched_or_denied_callback_is_rejected() {
-    for (answer, nonce, why, redeemed) in [
+    for (response, nonce, reason, redeemed) in [
         ("code=a", Some("other"), "another nonce", 1),
         ("code=a&iss=https://other.example", None, "another identity provider", 0),
         ("error=access_denied&error_description=no%0A%1B", None, "access_denied: no\\n\\u{1b}", 0),
     ] {
-        let (token, _, forms) = browser_login(answer, nonce).await;
+        let (token, _, forms) = browser_login(response, nonce).await;
         let message = token.unwrap_err().to_string();
-        assert!(message.contains(why), "{message}");
-        assert_eq!(forms.len(), redeemed, "{answer}");
+        assert!(message.contains(reason), "{message}");
+        assert_eq!(forms.len(), redeemed, "{response}");
     }
 }
 
@@ -143,22 +149,22 @@ async fn mismatched_or_denied_callback_is_rejected() {
 async fn device_flow_respects_interval_and_expiry() {
     let error = |error: &str| json!({"error": error});
     let (pending, slow) = (|| error("authorization_pending"), || error("slow_down"));
-    for (answers, expected_waits, end) in [
+    for (responses, expected_waits, end) in [
         (vec![pending(), slow(), json!({"id_token": "the token"})], &[2, 2, 7][..], "the token"),
         (vec![slow(), pending(), pending()], &[2, 7, 7], "the code expired"),
         (vec![error("expired_token")], &[2], "the code expired"),
         (vec![error("access_denied")], &[2], "access_denied"),
         (vec![json!({"access_token": "a"})], &[2], "no ID token"),
     ] {
-        let (provider, script) = provider().await;
-        script.lock().unwrap().answers = answers.into();
+        let (provider, mock) = provider().await;
+        mock.lock().unwrap().responses = responses.into();
         let mut waits = Vec::new();
         let sleep = |time: std::time::Duration| {
             waits.push(time.as_secs());
             std::future::ready(())
         };
         let message =
-            device::id_token(&provider, sleep).await.unwrap_or_else(|why| why.to_string());
+            device::id_token(&provider, sleep).await.unwrap_or_else(|reason| reason.to_string());
         assert!(message.contains(end), "{message}");
         assert_eq!(waits, expected_waits, "{end}");
     }
@@ -167,15 +173,15 @@ async fn device_flow_respects_interval_and_expiry() {
 #[tokio::test]
 async fn the_device_flow_sends_pkce_and_the_issuers_client_secret() {
     for secret in [None, Some("a&b".to_owned())] {
-        let (provider, script) = provider().await;
+        let (provider, mock) = provider().await;
         let issuer = LoginIssuer {
             client_secret: secret.clone(),
             ..issuer("id", &provider.endpoints.issuer)
         };
         let provider = OidcProvider::discover(issuer, None).await.unwrap();
-        script.lock().unwrap().answers.push_back(json!({"id_token": "t"}));
+        mock.lock().unwrap().responses.push_back(json!({"id_token": "t"}));
         device::id_token(&provider, |_| std::future::ready(())).await.unwrap();
-        let MockProvider { forms, device_form, .. } = &*script.lock().unwrap();
+        let MockProvider { forms, device_form, .. } = &*mock.lock().unwrap();
         let challenge =
             URL_SAFE_NO_PAD.encode(crypto::sha256(forms[0]["code_verifier"].as_bytes()));
         assert_eq!(device_form["code_challenge"], challenge);
@@ -198,7 +204,8 @@ async fn a_provider_must_be_the_one_that_the_cluster_names() {
 fn one_of_several_issuers_has_to_be_named() {
     let chosen = |names: &[&str], requested| {
         let issuers = names.iter().map(|name| issuer(name, "")).collect();
-        choose(issuers, requested).map_or_else(|why| why.to_string(), |issuer| issuer.name)
+        choose_issuer(issuers, requested)
+            .map_or_else(|reason| reason.to_string(), |issuer| issuer.name)
     };
     assert_eq!(chosen(&["a"], None), "a");
     assert_eq!(chosen(&["a", "b"], Some("a")), "a");

@@ -67,8 +67,8 @@ impl PolicySource {
         let line = before.matches('\n').count() + 1;
         let left = before.rsplit('\n').next().unwrap_or_default();
         let column = left.chars().count() + 1;
-        let shown = |text: &str| printable::line(&text.replace('\t', "    ")).into_owned();
-        let (left, right) = (shown(left), shown(after.lines().next().unwrap_or_default()));
+        let escape = |text: &str| printable::line(&text.replace('\t', "    ")).into_owned();
+        let (left, right) = (escape(left), escape(after.lines().next().unwrap_or_default()));
         let (name, message, gap) = (&self.name, printable::line(message), " ".repeat(left.width()));
         let _ = write!(out, "\n{name}:{line}:{column}: {message}\n  {left}{right}\n  {gap}^");
     }
@@ -79,17 +79,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_caret_stands_under_the_place_of_an_error() {
+    fn caret_points_at_the_error_column() {
         let draft =
             PolicySource { name: "p.cedar".into(), text: "// a\r\n\t\"鍵\" == x;\r\n".into() };
-        let pointed = |offset| {
+        let excerpt_at = |offset| {
             let mut out = String::new();
             draft.write_excerpt(&PolicyError { offset, message: "why".into() }, &mut out);
             out
         };
-        assert_eq!(pointed(16), "\np.cedar:2:9: why\n      \"鍵\" == x;\n              ^");
-        assert!(pointed(0).starts_with("\np.cedar:1:1: "));
-        assert!(pointed(9).starts_with("\np.cedar:2:3: "), "within a character");
-        assert!(pointed(u32::MAX).starts_with("\np.cedar:3:1: "), "beyond the end");
+        assert_eq!(excerpt_at(16), "\np.cedar:2:9: why\n      \"鍵\" == x;\n              ^");
+        assert!(excerpt_at(0).starts_with("\np.cedar:1:1: "));
+        assert!(excerpt_at(9).starts_with("\np.cedar:2:3: "), "within a character");
+        assert!(excerpt_at(u32::MAX).starts_with("\np.cedar:3:1: "), "beyond the end");
     }
 }

@@ -31,8 +31,8 @@ pub(super) async fn report(client: &Client, principal: &str) {
         None => None,
     };
     let principal = machine.as_ref().map_or(principal, |it| &it.principal);
-    for remark in PrincipalFootprint::collect(client, principal).await.warnings(principal) {
-        notice(remark);
+    for warning in PrincipalFootprint::collect(client, principal).await.warnings(principal) {
+        notice(warning);
     }
 }
 
@@ -41,21 +41,21 @@ impl PrincipalFootprint {
         // A token or machine is known to exist, because the cluster would have rejected the
         // revocation otherwise.
         let is_known = principal.starts_with("token:") || principal.starts_with("machine:");
-        let mut traces = Self { is_known, is_complete: true, ..Self::default() };
+        let mut footprint = Self { is_known, is_complete: true, ..Self::default() };
         let cluster = async {
             let client = client.without_namespace();
             let bindings = client.bindings(&Place::Cluster, Some(principal), None).await;
-            traces.is_known |= bindings.is_ok_and(|all| !all.is_empty());
-            traces.machines = traces.read_log(&client, principal).await.ok();
+            footprint.is_known |= bindings.is_ok_and(|all| !all.is_empty());
+            footprint.machines = footprint.read_log(&client, principal).await.ok();
         };
         drop(tokio::time::timeout(namespace_scan::SCAN_TIMEOUT, cluster).await);
-        let is_through = namespace_scan::each(client, async |client, namespace| {
-            let looked = traces.search_namespace(client, namespace, principal).await;
-            traces.is_complete &= looked.is_ok();
+        let visited_all = namespace_scan::each(client, async |client, namespace| {
+            let result = footprint.search_namespace(client, namespace, principal).await;
+            footprint.is_complete &= result.is_ok();
         })
         .await;
-        traces.is_complete &= is_through;
-        traces
+        footprint.is_complete &= visited_all;
+        footprint
     }
 
     async fn read_log(
@@ -75,11 +75,10 @@ impl PrincipalFootprint {
         self.is_known |= !any.entries.is_empty() || any.next_page_token.is_some();
         let mut machines = BTreeSet::new();
         for action in ["create_machine", "create_machine_secret"] {
-            let found = search(Some(action), wire::PAGE_SIZE_MAX).await?;
-            self.is_complete &= found.next_page_token.is_none();
-            machines.extend(
-                found.entries.into_iter().filter_map(|mut it| it.details.remove("machine")),
-            );
+            let page = search(Some(action), wire::PAGE_SIZE_MAX).await?;
+            self.is_complete &= page.next_page_token.is_none();
+            machines
+                .extend(page.entries.into_iter().filter_map(|mut it| it.details.remove("machine")));
         }
         Ok(machines)
     }
@@ -90,8 +89,8 @@ impl PrincipalFootprint {
         namespace: &str,
         principal: &str,
     ) -> Result<(), Error> {
-        let is_it = |name: &Option<String>| name.as_deref() == Some(principal);
-        for token in client.all_tokens().await?.iter().filter(|token| is_it(&token.owner)) {
+        let is_principal = |name: &Option<String>| name.as_deref() == Some(principal);
+        for token in client.all_tokens().await?.iter().filter(|token| is_principal(&token.owner)) {
             self.is_known = true;
             if survives_revocation(token) {
                 // Omit the token's name: the revoked principal chose it, and this line will be
@@ -99,29 +98,29 @@ impl PrincipalFootprint {
                 self.commands.push(format!("token revoke {} --namespace {namespace}", token.id));
             }
         }
-        if let Some(made) = self.machines.as_ref().filter(|made| !made.is_empty()) {
+        if let Some(created) = self.machines.as_ref().filter(|created| !created.is_empty()) {
             let all = client.machines().await?;
-            let names = all.iter().filter(|it| made.contains(&it.id)).map(|it| &it.name);
+            let names = all.iter().filter(|it| created.contains(&it.id)).map(|it| &it.name);
             self.commands
                 .extend(names.map(|name| format!("machine revoke {name} --namespace {namespace}")));
         }
         self.is_known = self.is_known
             || !client.bindings(&Place::Namespace, Some(principal), None).await?.is_empty()
-            || client.sessions().await?.iter().any(|session| is_it(&session.principal));
+            || client.sessions().await?.iter().any(|session| is_principal(&session.principal));
         Ok(())
     }
 
     fn warnings(&self, principal: &str) -> Vec<String> {
-        let mut remarks = Vec::new();
+        let mut warnings = Vec::new();
         if !self.is_known && self.is_complete {
             let record = if self.machines.is_some() { ", audit record" } else { "" };
-            remarks.push(format!(
+            warnings.push(format!(
                 "warning: you can see no binding{record} or session of {principal}: check the name, also for upper and lower case"
             ));
         }
         let lines = self.commands.iter().take(LISTED_MAX);
         let lines = lines.fold(String::new(), |lines, it| lines + "\n  strongroom " + it);
-        remarks.push(match self.commands.len() {
+        warnings.push(match self.commands.len() {
             0 => "tokens and machines that it made stay valid; none was found".to_owned(),
             1..=LISTED_MAX => format!(
                 "warning: tokens and machines that it made stay valid. To revoke them:{lines}"
@@ -131,17 +130,17 @@ impl PrincipalFootprint {
             ),
         });
         if !self.is_complete {
-            remarks.push(
+            warnings.push(
                 "warning: not every namespace was searched: see OWNER in `token list -o wide --namespace NAME`"
                     .to_owned(),
             );
         }
         if self.machines.is_none() {
-            remarks.push(format!(
+            warnings.push(format!(
                 "machines were not searched: an auditor finds them with `audit search --action create_machine_secret --principal {principal}`"
             ));
         }
-        remarks
+        warnings
     }
 }
 

@@ -6,8 +6,8 @@ use clap::Args;
 use client::{Client, Place};
 use wire::{Code, Time, Token, TokenRole};
 
-use super::remarks::{LOOKUP_TIMEOUT, is_last_token_creator, roles};
-use super::selector::{TokenSelector, locate};
+use super::risks::{LOOKUP_TIMEOUT, is_last_token_creator, roles};
+use super::selector::{TokenSelector, with_namespace_tip};
 use crate::display::output::{confirm, notice};
 use crate::{CliError, GlobalOptions};
 
@@ -41,7 +41,7 @@ impl Revoke {
         if let Err(error) = client.revoke_token(&id).await
             && !self.revoke_as_holder(client, &id, &error).await
         {
-            return Err(locate(error, &id, client).await);
+            return Err(with_namespace_tip(error, &id, client).await);
         }
         notice(format!("revoked {id}"));
         Ok(())

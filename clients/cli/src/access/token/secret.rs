@@ -20,8 +20,8 @@ impl<'a> PastedCredential<'a> {
     }
 
     pub(super) fn find_all(argument: &'a str) -> impl Iterator<Item = Self> {
-        let words = argument.split(|it: char| !it.is_ascii_alphanumeric() && !"._-".contains(it));
-        words.filter_map(|text| {
+        let args = argument.split(|it: char| !it.is_ascii_alphanumeric() && !"._-".contains(it));
+        args.filter_map(|text| {
             let (prefix, rest) = text.split_once('.')?;
             match (prefix, TokenId::parse(rest.split_once('.')?.0)) {
                 ("sr", Some(id)) => Some(Self::Token { id, text }),
@@ -49,7 +49,7 @@ impl<'a> PastedCredential<'a> {
 
 /// Returns the id part if `argument` contains a token or machine secret. Otherwise returns it
 /// unchanged.
-pub(crate) fn id_of(argument: String) -> String {
+pub(crate) fn extract_id(argument: String) -> String {
     match PastedCredential::find(&argument) {
         Some(
             PastedCredential::Token { id, .. }
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_credential_is_found_in_what_was_pasted_and_is_not_repeated() {
+    fn pasted_credential_is_recognized_and_never_echoed() {
         let id = TokenId([0xab; 16]);
         for around in ["#", "\u{feff}#\r\n", "Bearer #", "export T='#'", "{\"token\":\"#\"}"] {
             let pasted = around.replace('#', &format!("sr.{id}.hid-_den"));

@@ -5,7 +5,7 @@ use client::{Client, Error};
 use wire::{Time, Token};
 use zeroize::Zeroizing;
 
-use super::remarks::is_alive;
+use super::risks::is_unexpired;
 use super::secret::PastedCredential;
 use crate::display::output::abbreviated_list;
 use crate::{CliError, GlobalOptions, access::namespace_scan, display::tip};
@@ -57,8 +57,8 @@ impl TokenSelector {
 }
 
 /// Adds a tip to a "not found" error if the token or session exists in another namespace.
-pub(super) async fn locate(error: Error, requested: &str, client: &Client) -> CliError {
-    let mut places = Vec::new();
+pub(super) async fn with_namespace_tip(error: Error, requested: &str, client: &Client) -> CliError {
+    let mut flags = Vec::new();
     if tip::is_absent(&error) {
         namespace_scan::each(client, async |client, namespace| {
             let has =
@@ -66,7 +66,7 @@ pub(super) async fn locate(error: Error, requested: &str, client: &Client) -> Cl
             if client.all_tokens().await.is_ok_and(has)
                 || is_id(requested) && client.sessions().await.is_ok_and(has)
             {
-                places.push(format!("--namespace {namespace}"));
+                flags.push(format!("--namespace {namespace}"));
             }
         })
         .await;
@@ -74,10 +74,10 @@ pub(super) async fn locate(error: Error, requested: &str, client: &Client) -> Cl
     // Never suggest the current namespace, where an expired token is listed but cannot be found by
     // name.
     let own = client.namespace_name().unwrap_or(model_types::Namespace::DEFAULT);
-    places.retain(|place| *place != format!("--namespace {own}"));
+    flags.retain(|flag| *flag != format!("--namespace {own}"));
     CliError::from(error).with_tip(|_| {
-        abbreviated_list(&places)
-            .map(|places| format!("it is not in the namespace {own}: use {places}"))
+        abbreviated_list(&flags)
+            .map(|flags| format!("it is not in the namespace {own}: use {flags}"))
     })
 }
 
@@ -97,7 +97,7 @@ fn find(tokens: &[Token], requested: &str, now: Time) -> Result<String, CliError
         return Ok(requested.to_owned());
     }
     let named: Vec<_> =
-        tokens.iter().filter(|token| token.name == requested && is_alive(token, now)).collect();
+        tokens.iter().filter(|token| token.name == requested && is_unexpired(token, now)).collect();
     match named.as_slice() {
         [] => Ok(requested.to_owned()),
         [token] => Ok(token.id.clone()),
@@ -114,7 +114,7 @@ fn find(tokens: &[Token], requested: &str, now: Time) -> Result<String, CliError
 
 /// Extracts the id from the caller's own token, which has the form `sr.<id>.<secret>`.
 fn own_id(client: &Client, global: &GlobalOptions) -> Result<String, CliError> {
-    let session = || global.session(client).map(|kept| Zeroizing::new(kept.token.clone()));
+    let session = || global.session(client).map(|saved| Zeroizing::new(saved.token.clone()));
     let token =
         global.token()?.or_else(session).ok_or_else(|| CliError::local("no token is given"))?;
     let mut parts = token.trim().split('.');
@@ -126,7 +126,7 @@ fn own_id(client: &Client, global: &GlobalOptions) -> Result<String, CliError> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::remarks::token;
+    use super::super::risks::token;
     use super::*;
 
     #[test]
@@ -140,8 +140,9 @@ mod tests {
             // This token's name equals another token's id.
             token("6", "1", &[], None),
         ];
-        let find =
-            |requested: &str| find(&tokens, requested, Time(1000)).map_err(|why| why.to_string());
+        let find = |requested: &str| {
+            find(&tokens, requested, Time(1000)).map_err(|reason| reason.to_string())
+        };
         for (requested, id) in [("1", "1"), ("ci", "1"), ("bob", "5"), ("nobody", "nobody")] {
             assert_eq!(find(requested).as_deref(), Ok(id), "{requested}");
         }

@@ -74,10 +74,10 @@ fn warnings_of(node: &NodeStatus) -> impl Iterator<Item = String> {
 fn node_problems(node: &NodeStatus) -> Vec<String> {
     let mut lines = Vec::new();
     if node.phase.is_none() {
-        let heard = node.last_contact.map(|at| format!(" (last contact at {at})"));
-        let heard = heard.unwrap_or_default();
-        let why = node.no_answer.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
-        lines.push(format!("does not answer{heard}{why}"));
+        let last_contact = node.last_contact.map(|at| format!(" (last contact at {at})"));
+        let last_contact = last_contact.unwrap_or_default();
+        let cause = node.no_answer.as_ref().map(|cause| format!(": {cause}")).unwrap_or_default();
+        lines.push(format!("does not answer{last_contact}{cause}"));
     }
     if let Some(hsm) = node.hsm.as_ref().filter(|hsm| hsm.state != HsmState::Healthy) {
         let reason = hsm.reason.as_deref().unwrap_or("it gives no reason");
@@ -96,7 +96,9 @@ fn node_problems(node: &NodeStatus) -> Vec<String> {
     }
     if let Some(recovery) = &node.recovery {
         let reason = recovery.reason.as_ref();
-        lines.extend(reason.map(|why| format!("found its state damaged at its last start: {why}")));
+        lines.extend(
+            reason.map(|cause| format!("found its state damaged at its last start: {cause}")),
+        );
         if !recovery.quarantine.is_empty() {
             let names = recovery.quarantine.join(", ");
             lines.push(format!("keeps damaged files until you remove them: {names}"));
@@ -153,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_wait_for_their_owners_are_named() {
+    fn keys_needing_manual_rotation_are_listed() {
         let mut cluster = cluster();
         let key = |namespace: &str| KeyToRotate { namespace: namespace.into(), name: "a".into() };
         cluster.keys_to_rotate = vec![key("default"), key("shop")];

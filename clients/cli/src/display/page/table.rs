@@ -55,17 +55,17 @@ impl Table {
         if let (Some(sentence), []) = (self.when_empty, &self.rows[..]) {
             return sentence.to_owned();
         }
-        let mut shown = self.header.clone();
+        let mut visible = self.header.clone();
         if !layout.wide {
-            shown.retain(|column| !self.wide.contains(column));
+            visible.retain(|column| !self.wide.contains(column));
             let mut spare = self.droppable.iter();
-            while layout.is_too_narrow_for(total(&widths(&self.cells(&shown))))
+            while layout.is_too_narrow_for(total(&widths(&self.cells(&visible))))
                 && let Some(column) = spare.next()
             {
-                shown.retain(|known| known != column);
+                visible.retain(|known| known != column);
             }
         }
-        let cells = self.cells(&shown);
+        let cells = self.cells(&visible);
         let Some((header, rows)) = cells.split_first() else { return String::new() };
         let words = longest_words(&cells);
         if layout.is_too_narrow_for(total(&words)) {
@@ -83,10 +83,10 @@ impl Table {
         text(table)
     }
 
-    /// Returns the header and the rows, restricted to the columns in `shown`.
-    fn cells(&self, shown: &[&str]) -> Vec<Vec<String>> {
+    /// Returns the header and the rows, restricted to the columns in `visible`.
+    fn cells(&self, visible: &[&str]) -> Vec<Vec<String>> {
         let header = self.header.iter().map(ToString::to_string).collect();
-        let is_shown = |index: usize| shown.contains(&self.header[index]);
+        let is_shown = |index: usize| visible.contains(&self.header[index]);
         let line = |row: &Vec<String>| {
             let cells = row.iter().enumerate().filter(|(index, _)| is_shown(*index));
             cells.map(|(_, cell)| printable::line(cell).into_owned()).collect()

@@ -18,10 +18,14 @@ pub(super) fn rename_new(temporary: &Path, name: &Path) -> io::Result<()> {
     try_methods(&RENAME_METHODS, temporary, name)
 }
 
-pub(super) fn try_methods(ways: &[RenameMethod], temporary: &Path, name: &Path) -> io::Result<()> {
+pub(super) fn try_methods(
+    methods: &[RenameMethod],
+    temporary: &Path,
+    name: &Path,
+) -> io::Result<()> {
     let mut outcome = Err(io::ErrorKind::Unsupported.into());
-    for way in ways {
-        outcome = way(temporary, name);
+    for method in methods {
+        outcome = method(temporary, name);
         if !outcome.as_ref().is_err_and(may_be_unsupported) {
             break;
         }

@@ -49,7 +49,7 @@ pub(super) fn find(name: &Path) -> io::Result<PathKind> {
 
 fn classify(path: PathBuf) -> io::Result<PathKind> {
     let kind = match fs::metadata(&path) {
-        Ok(about) => about.file_type(),
+        Ok(metadata) => metadata.file_type(),
         Err(error) if error.kind() == io::ErrorKind::NotFound && path.file_name().is_some() => {
             return Ok(PathKind::Missing(path));
         }

@@ -43,8 +43,8 @@ fn a_file_is_replaced_only_with_force() {
     late.write_all(b"late").unwrap();
     fs::write(&name, b"first").unwrap();
     assert!(write(&name, false, "other").is_err());
-    let refused = late.finish().unwrap_err().to_string();
-    assert!(refused.contains("plain: the file exists"), "it appeared in the meantime: {refused}");
+    let error = late.finish().unwrap_err().to_string();
+    assert!(error.contains("plain: the file exists"), "it appeared in the meantime: {error}");
     assert_eq!(fs::read(&name).unwrap(), b"first");
 
     write(&name, true, "second").unwrap();
@@ -54,15 +54,15 @@ fn a_file_is_replaced_only_with_force() {
 
 #[test]
 fn no_rename_method_overwrites() {
-    for way in naming::RENAME_METHODS {
+    for method in naming::RENAME_METHODS {
         let directory = tempfile::tempdir().unwrap();
-        let [made, taken, free] = ["made", "taken", "free"].map(|it| directory.path().join(it));
-        fs::write(&made, "made").unwrap();
+        let [source, taken, free] = ["made", "taken", "free"].map(|it| directory.path().join(it));
+        fs::write(&source, "made").unwrap();
         fs::write(&taken, "taken").unwrap();
-        let refused = naming::try_methods(&[way], &made, &taken).unwrap_err();
-        assert_eq!(refused.kind(), io::ErrorKind::AlreadyExists);
+        let error = naming::try_methods(&[method], &source, &taken).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::AlreadyExists);
         assert_eq!(fs::read(&taken).unwrap(), b"taken");
-        naming::try_methods(&[way], &made, &free).unwrap();
+        naming::try_methods(&[method], &source, &free).unwrap();
         assert_eq!(fs::read(&free).unwrap(), b"made");
     }
 }
@@ -78,21 +78,17 @@ fn fails<const WHY: i32>(_: &Path, _: &Path) -> io::Result<()> {
 #[test]
 fn unsupported_rename_method_is_skipped() {
     let directory = tempfile::tempdir().unwrap();
-    let [made, free] = ["made", "free"].map(|it| directory.path().join(it));
-    fs::write(&made, "made").unwrap();
+    let [source, free] = ["made", "free"].map(|it| directory.path().join(it));
+    fs::write(&source, "made").unwrap();
     let [.., last] = naming::RENAME_METHODS;
-    naming::try_methods(&[fails::<EINVAL>, fails::<EPERM>, last], &made, &free).unwrap();
+    naming::try_methods(&[fails::<EINVAL>, fails::<EPERM>, last], &source, &free).unwrap();
     assert_eq!(names(directory.path()), ["free"]);
-    let refused = naming::try_methods(&[fails::<ENOSPC>, last], &free, &made).unwrap_err();
-    assert_eq!(
-        refused.kind(),
-        io::ErrorKind::StorageFull,
-        "a full disk must not trigger a fallback"
-    );
+    let error = naming::try_methods(&[fails::<ENOSPC>, last], &free, &source).unwrap_err();
+    assert_eq!(error.kind(), io::ErrorKind::StorageFull, "a full disk must not trigger a fallback");
 }
 
 #[test]
-fn a_pipe_is_written_and_stays() {
+fn pipe_is_written_but_not_replaced() {
     let directory = tempfile::tempdir().unwrap();
     let pipe = directory.path().join("pipe");
     mknodat(CWD, &pipe, FileType::Fifo, Mode::from(0o600), 0).unwrap();
@@ -111,7 +107,7 @@ fn a_pipe_is_written_and_stays() {
 
 /// This test needs permission to create device nodes, which root has outside of most containers.
 #[test]
-fn a_device_is_written_and_stays() {
+fn device_is_written_but_not_replaced() {
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name);
     let null =
@@ -124,8 +120,8 @@ fn a_device_is_written_and_stays() {
         write(&path("null"), force, "gone").unwrap();
         assert!(fs::metadata(path("null")).unwrap().file_type().is_char_device());
     }
-    let refused = write(&path("disk"), false, "x").unwrap_err().to_string();
-    assert!(refused.contains("--force overwrites it"), "{refused}");
+    let error = write(&path("disk"), false, "x").unwrap_err().to_string();
+    assert!(error.contains("--force overwrites it"), "{error}");
     assert!(write(&path("disk"), true, "x").is_err(), "it is opened, and has no driver");
     assert!(fs::metadata(path("disk")).unwrap().file_type().is_block_device());
     assert_eq!(names(directory.path()), ["disk", "null"]);
@@ -163,15 +159,18 @@ fn errors_name_the_file() {
             .ends_with("taken: the file exists; --force replaces it")
     );
     assert!(message(OutputTarget::create(&taken, 0o600)).ends_with("taken: the file exists"));
-    for (name, why) in [("no/such", "No such file"), (".", "directory"), ("", "directory")] {
+    for (name, reason) in [("no/such", "No such file"), (".", "directory"), ("", "directory")] {
         let name = directory.path().join(name);
         let failure = OutputTarget::open(&name, 0o600, true).err().unwrap().to_string();
-        assert!(failure.contains(&*name.to_string_lossy()) && failure.contains(why), "{failure}");
+        assert!(
+            failure.contains(&*name.to_string_lossy()) && failure.contains(reason),
+            "{failure}"
+        );
     }
 }
 
 #[test]
-fn the_longest_name_is_taken() {
+fn longest_file_name_is_accepted() {
     let directory = tempfile::tempdir().unwrap();
     let name = "n".repeat(255);
     write(&directory.path().join(&name), false, "x").unwrap();
@@ -183,20 +182,27 @@ fn the_longest_name_is_taken() {
 #[test]
 fn irreplaceable_file_is_overwritten_in_place() {
     let directory = tempfile::tempdir().unwrap();
-    let [made, mounted] = ["made", "mounted"].map(|it| directory.path().join(it));
-    fs::write(&made, "made").unwrap();
+    let [source, mounted] = ["made", "mounted"].map(|it| directory.path().join(it));
+    fs::write(&source, "made").unwrap();
     fs::write(&mounted, "a longer text before").unwrap();
     let inode = fs::metadata(&mounted).unwrap().ino();
-    fs::set_permissions(&made, fs::Permissions::from_mode(0o600)).unwrap();
-    naming::overwrite(&made, &mounted).unwrap();
+    fs::set_permissions(&source, fs::Permissions::from_mode(0o600)).unwrap();
+    naming::overwrite(&source, &mounted).unwrap();
     assert_eq!(fs::read(&mounted).unwrap(), b"made");
-    let about = fs::metadata(&mounted).unwrap();
-    assert_eq!((about.ino(), about.mode() & 0o777), (inode, 0o600), "others may not read it now");
+    let metadata = fs::metadata(&mounted).unwrap();
+    assert_eq!(
+        (metadata.ino(), metadata.mode() & 0o777),
+        (inode, 0o600),
+        "others may not read it now"
+    );
 
     let file = OpenOptions::new().write(true).open(&mounted).unwrap();
     let (writer, end) = (BufWriter::new(file), FinishStep::InPlace { emptied: false });
     let mut target = OutputTarget { name: mounted.clone(), writer, end };
-    assert!(target.destroys(&about) && !target.destroys(&fs::metadata(&made).unwrap()));
+    assert!(
+        target.overwrites_input(&metadata)
+            && !target.overwrites_input(&fs::metadata(&source).unwrap())
+    );
     assert_eq!(fs::read(&mounted).unwrap(), b"made", "nothing was written yet");
     target.write_all(b"new").unwrap();
     target.finish().unwrap();
@@ -204,7 +210,7 @@ fn irreplaceable_file_is_overwritten_in_place() {
 }
 
 #[test]
-fn the_only_whole_copy_stays() {
+fn temporary_file_is_kept_if_it_is_the_only_copy() {
     let directory = tempfile::tempdir().unwrap();
     let name = directory.path().join("plain");
     let (_, mut pending) = TemporaryOutput::begin(&name, 0o600, OverwritePolicy::Always).unwrap();

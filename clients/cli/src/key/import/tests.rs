@@ -147,7 +147,7 @@ fn a_jwk_must_have_matching_halves() {
 }
 
 #[test]
-fn a_file_that_does_not_fit_is_named_and_never_becomes_an_hmac_secret() {
+fn other_key_formats_are_rejected_as_hmac_secrets() {
     let folder = Folder::new();
     for (script, expected) in [
         ("openssl genrsa 1024 | tee k", "RSA key of 1024 bits"),

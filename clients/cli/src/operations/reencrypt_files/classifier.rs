@@ -54,19 +54,19 @@ impl CiphertextClassifier {
         key: Option<&str>,
         to_key: Option<&str>,
     ) -> Result<Self, CliError> {
-        let mut routes =
+        let mut classifier =
             Self { known: HashMap::new(), target: None, rest: UncachedKeys::Unlisted(None) };
         if let Some(name) = key {
-            routes.cache_key(fetch_key(cluster, name)?);
-            routes.rest = UncachedKeys::Ignored;
+            classifier.cache_key(fetch_key(cluster, name)?);
+            classifier.rest = UncachedKeys::Ignored;
         }
         if let Some(name) = to_key {
             let key = fetch_key(cluster, name)?;
             let id = KeyId::parse(&key.id)
                 .ok_or_else(|| CliError::local("the server's response has no valid key id"))?;
-            routes.target = Some((id, key.primary_version));
+            classifier.target = Some((id, key.primary_version));
         }
-        Ok(routes)
+        Ok(classifier)
     }
 
     pub(super) fn classify(

@@ -33,9 +33,9 @@ struct DataKeys {
 
 impl ReencryptJob<'_> {
     pub(super) fn queue_envelope(&mut self, path: &Path, mut file: File) -> Result<(), ItemError> {
-        let about = file.metadata().map_err(ItemError::local)?;
-        let identity = (about.dev(), about.ino());
-        if self.waiting.iter().any(|waiting| waiting.identity == identity) {
+        let metadata = file.metadata().map_err(ItemError::local)?;
+        let identity = (metadata.dev(), metadata.ino());
+        if self.queue.iter().any(|waiting| waiting.identity == identity) {
             return Ok(());
         }
         let header = StreamHeader::read(&mut file).map_err(ItemError::local)?;
@@ -47,22 +47,22 @@ impl ReencryptJob<'_> {
             None => {}
             Some(old) if self.options.dry_run => self.report.add_remaining(old, 1),
             Some(old) => {
-                self.waiting.push(QueuedFile { path: path.to_path_buf(), identity, wrapped, old });
+                self.queue.push(QueuedFile { path: path.to_path_buf(), identity, wrapped, old });
             }
         }
-        if self.waiting.len() == MAX_FILES_PER_BATCH {
+        if self.queue.len() == MAX_FILES_PER_BATCH {
             self.rewrite_waiting();
         }
         Ok(())
     }
 
     pub(super) fn rewrite_waiting(&mut self) {
-        let mut waiting = std::mem::take(&mut self.waiting);
+        let mut waiting = std::mem::take(&mut self.queue);
         waiting.sort_by(|one, other| one.old.key.cmp(&other.old.key));
         let aad_length =
             self.options.aad.len().max(self.options.to_aad.as_ref().map_or(0, String::len));
-        for of_one_key in waiting.chunk_by(|one, other| one.old.key == other.old.key) {
-            for batch in batches(of_one_key, |it| (it.wrapped.len() + aad_length) * 4 / 3) {
+        for group in waiting.chunk_by(|one, other| one.old.key == other.old.key) {
+            for batch in batches(group, |it| (it.wrapped.len() + aad_length) * 4 / 3) {
                 if self.options.makes_data_keys() {
                     let opened = self.open_data_keys(batch);
                     self.rewrite_opened(opened);
@@ -121,7 +121,7 @@ impl ReencryptJob<'_> {
             });
             match keys {
                 Ok(keys) => opened.push((envelope, keys)),
-                Err(why) => self.record_failure(envelope, why),
+                Err(reason) => self.record_failure(envelope, reason),
             }
         }
         opened
@@ -164,7 +164,7 @@ impl ReencryptJob<'_> {
                 self.record_failure(envelope, ItemError::Stopped);
             }
             Ok(Err(error)) => self.record_failure(envelope, ItemError::local(error)),
-            Err(why) => self.record_failure(envelope, why),
+            Err(reason) => self.record_failure(envelope, reason),
         }
     }
 
@@ -218,9 +218,9 @@ impl ReencryptJob<'_> {
         Ok(replacement.finish()?)
     }
 
-    fn record_failure(&mut self, envelope: &QueuedFile, why: ItemError) {
+    fn record_failure(&mut self, envelope: &QueuedFile, reason: ItemError) {
         self.report.add_remaining(envelope.old.clone(), 1);
-        self.report.fail(&envelope.path, None, why);
+        self.report.fail(&envelope.path, None, reason);
     }
 }
 

@@ -42,11 +42,11 @@ struct FilePass<'a> {
 }
 
 enum OutputState {
-    NotYet,
+    NotStarted,
     Into(Box<FileReplacement>),
     /// Outdated ciphertexts are only counted, because this is a dry run or the file cannot be
     /// replaced.
-    Never,
+    CountOnly,
 }
 
 #[derive(Default)]
@@ -74,7 +74,11 @@ impl ReencryptJob<'_> {
             line: 0,
             is_in_long_line: false,
             offset: 0,
-            writing: if self.options.dry_run { OutputState::Never } else { OutputState::NotYet },
+            writing: if self.options.dry_run {
+                OutputState::CountOnly
+            } else {
+                OutputState::NotStarted
+            },
             moved: BTreeMap::new(),
         };
         let passed = self.pass(&mut pass);
@@ -84,7 +88,7 @@ impl ReencryptJob<'_> {
                 io::copy(&mut reader, &mut replacement.writer)?;
                 replacement.finish()
             }
-            OutputState::Into(_) | OutputState::NotYet | OutputState::Never => Ok(()),
+            OutputState::Into(_) | OutputState::NotStarted | OutputState::CountOnly => Ok(()),
         });
         if replaced.is_ok() {
             self.report.rewritten_files += u64::from(!moved.is_empty());
@@ -99,19 +103,19 @@ impl ReencryptJob<'_> {
 
     fn pass(&mut self, pass: &mut FilePass<'_>) -> io::Result<()> {
         let beginning = pass.reader.fill_buf()?.to_vec();
-        if let Err(why @ files::FileErrorKind::Utf16) = files::text(beginning.into()) {
-            return Err(io::Error::other(why));
+        if let Err(reason @ files::FileErrorKind::Utf16) = files::text(beginning.into()) {
+            return Err(io::Error::other(reason));
         }
         while !self.is_stopped() {
             let LineChunk { bytes, items } = self.read_chunk(pass)?;
             if bytes.is_empty() {
                 break;
             }
-            if !items.is_empty() && matches!(pass.writing, OutputState::NotYet) {
+            if !items.is_empty() && matches!(pass.writing, OutputState::NotStarted) {
                 pass.writing = pass.begin().map_or_else(
                     |error| {
                         self.report.fail(pass.path, None, ItemError::local(error));
-                        OutputState::Never
+                        OutputState::CountOnly
                     },
                     OutputState::Into,
                 );
@@ -121,7 +125,7 @@ impl ReencryptJob<'_> {
                     let new = self.reencrypt(pass.path, items, &mut pass.moved);
                     splice(&bytes, new, &mut replacement.writer)?;
                 }
-                OutputState::NotYet | OutputState::Never => {
+                OutputState::NotStarted | OutputState::CountOnly => {
                     for item in items {
                         self.report.add_remaining(item.old, 1);
                     }
@@ -134,37 +138,37 @@ impl ReencryptJob<'_> {
     }
 
     fn read_chunk(&mut self, pass: &mut FilePass<'_>) -> io::Result<LineChunk> {
-        let mut piece = LineChunk::default();
-        while piece.bytes.len() < CHUNK_BYTES && piece.items.len() < BATCH_MAX {
-            let start = piece.bytes.len();
+        let mut chunk = LineChunk::default();
+        while chunk.bytes.len() < CHUNK_BYTES && chunk.items.len() < BATCH_MAX {
+            let start = chunk.bytes.len();
             let length =
-                (&mut pass.reader).take(LINE_MAX as u64).read_until(b'\n', &mut piece.bytes)?;
+                (&mut pass.reader).take(LINE_MAX as u64).read_until(b'\n', &mut chunk.bytes)?;
             if length == 0 {
                 break;
             }
-            let is_cut = length == LINE_MAX && !piece.bytes.ends_with(b"\n");
-            if std::mem::replace(&mut pass.is_in_long_line, is_cut) {
+            let is_truncated = length == LINE_MAX && !chunk.bytes.ends_with(b"\n");
+            if std::mem::replace(&mut pass.is_in_long_line, is_truncated) {
                 continue;
             }
             pass.line += 1;
-            if is_cut {
-                let why = format_args!("the line is longer than {} MiB", LINE_MAX >> 20);
-                self.report.fail(pass.path, Some(pass.line), ItemError::local(why));
+            if is_truncated {
+                let reason = format_args!("the line is longer than {} MiB", LINE_MAX >> 20);
+                self.report.fail(pass.path, Some(pass.line), ItemError::local(reason));
             } else {
-                self.read_line(pass, &mut piece, start);
+                self.read_line(pass, &mut chunk, start);
             }
         }
-        Ok(piece)
+        Ok(chunk)
     }
 
     /// Collects the outdated ciphertexts in the chunk's last line, which begins at `start`.
     fn read_line(
         &mut self,
         &FilePass { path, line, .. }: &FilePass<'_>,
-        piece: &mut LineChunk,
+        chunk: &mut LineChunk,
         start: usize,
     ) {
-        let text = &piece.bytes[start..];
+        let text = &chunk.bytes[start..];
         // Accept a byte-order mark on any line, because files may have been joined with `cat`.
         let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text).trim_ascii();
         if text.is_empty() {
@@ -176,10 +180,10 @@ impl ReencryptJob<'_> {
         };
         let pointers = &self.options.pointers;
         for (index, pointer) in pointers.iter().enumerate() {
-            let found = pointer.find(document).map_err(|error| invalid_json(&error));
+            let result = pointer.find(document).map_err(|error| invalid_json(&error));
             self.pointer_matched.get_or_insert_with(|| vec![false; pointers.len()])[index] |=
-                matches!(found, Ok(Some(_)));
-            let item = found.and_then(|value| {
+                matches!(result, Ok(Some(_)));
+            let item = result.and_then(|value| {
                 let Some(value) = value else { return Ok(None) };
                 let ciphertext = ciphertext(value, pointer)?;
                 let Some(old) = self.outdated_version(&ciphertext.0, false)? else {
@@ -188,7 +192,7 @@ impl ReencryptJob<'_> {
                 let aad = self
                     .aad_of(document)
                     .inspect_err(|_| self.report.add_remaining(old.clone(), 1))?;
-                let at = value.get().as_ptr().addr() - piece.bytes.as_ptr().addr();
+                let at = value.get().as_ptr().addr() - chunk.bytes.as_ptr().addr();
                 Ok(Some(OutdatedValue {
                     line,
                     range: at..at + value.get().len(),
@@ -198,8 +202,8 @@ impl ReencryptJob<'_> {
                 }))
             });
             match item {
-                Ok(item) => piece.items.extend(item),
-                Err(why) => self.report.fail(path, Some(line), why),
+                Ok(item) => chunk.items.extend(item),
+                Err(reason) => self.report.fail(path, Some(line), reason),
             }
         }
     }
@@ -228,9 +232,9 @@ impl ReencryptJob<'_> {
         let size = |item: &OutdatedValue| {
             (item.ciphertext.0.len() + item.aad.0.len() + to_aad_length) * 4 / 3
         };
-        let of_each_key = items.chunk_by(|one, other| one.old.key == other.old.key);
+        let groups = items.chunk_by(|one, other| one.old.key == other.old.key);
         let mut new = Vec::with_capacity(items.len());
-        for batch in of_each_key.flat_map(|items| batches(items, size)) {
+        for batch in groups.flat_map(|items| batches(items, size)) {
             let body = |item: &OutdatedValue| Reencrypt {
                 ciphertext: item.ciphertext.clone(),
                 aad: item.aad.clone(),
@@ -243,13 +247,13 @@ impl ReencryptJob<'_> {
                 .send_batch(batch.len(), |cluster| cluster.reencrypt(&batch[0].old.key, bodies));
             for (item, result) in batch.iter().zip(results) {
                 match result {
-                    Ok(made) => {
+                    Ok(output) => {
                         *moved.entry(item.old.clone()).or_default() += 1;
-                        new.push((item.range.clone(), made.ciphertext));
+                        new.push((item.range.clone(), output.ciphertext));
                     }
-                    Err(why) => {
+                    Err(reason) => {
                         self.report.add_remaining(item.old.clone(), 1);
-                        self.report.fail(path, Some(item.line), why);
+                        self.report.fail(path, Some(item.line), reason);
                     }
                 }
             }
@@ -289,12 +293,12 @@ fn splice(
     mut new: Vec<(Range<usize>, Bytes64)>,
     target: &mut impl Write,
 ) -> io::Result<()> {
-    new.sort_by_key(|(place, _)| place.start);
+    new.sort_by_key(|(range, _)| range.start);
     let mut copied = 0;
-    for (place, ciphertext) in new {
-        target.write_all(&bytes[copied..place.start])?;
+    for (range, ciphertext) in new {
+        target.write_all(&bytes[copied..range.start])?;
         write!(target, "\"{ciphertext}\"")?;
-        copied = place.end;
+        copied = range.end;
     }
     target.write_all(&bytes[copied..])
 }

@@ -70,7 +70,7 @@ mod tests {
     fn a_pointer_finds_the_text_of_its_value() {
         let text = r#"{"a": [1.50, {"b/c": "x\/", "~1": 2}], "\u0064": true, "e": null, "": 0}"#;
         let document: &RawValue = serde_json::from_str(text).unwrap();
-        for (pointer, found) in [
+        for (pointer, expected) in [
             ("", Some(text)),
             ("/", Some("0")),
             ("/a/0", Some("1.50")),
@@ -83,7 +83,7 @@ mod tests {
             ("/d/x", None),
         ] {
             let value = pointer.parse::<JsonPointer>().unwrap().find(document).unwrap();
-            assert_eq!(value.map(RawValue::get), found, "{pointer}");
+            assert_eq!(value.map(RawValue::get), expected, "{pointer}");
         }
         for wrong in ["card", ".card", "/a~", "/a~2"] {
             assert!(wrong.parse::<JsonPointer>().is_err(), "{wrong}");

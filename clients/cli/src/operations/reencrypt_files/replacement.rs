@@ -86,6 +86,6 @@ pub(super) fn changed() -> io::Error {
     io::Error::other("another program changed the file during re-encryption")
 }
 
-fn with_context(what: &'static str) -> impl Fn(io::Error) -> io::Error {
-    move |error| io::Error::new(error.kind(), format!("{what}: {error}"))
+fn with_context(description: &'static str) -> impl Fn(io::Error) -> io::Error {
+    move |error| io::Error::new(error.kind(), format!("{description}: {error}"))
 }

@@ -56,8 +56,8 @@ pub(super) enum ItemError {
 }
 
 impl ItemError {
-    pub(super) fn local(why: impl Display) -> Self {
-        Self::Local(why.to_string())
+    pub(super) fn local(reason: impl Display) -> Self {
+        Self::Local(reason.to_string())
     }
 }
 
@@ -70,12 +70,16 @@ impl ReencryptReport {
         *self.left.entry(old).or_default() += ciphertexts;
     }
 
-    pub(super) fn fail(&mut self, path: &Path, line: Option<u64>, why: ItemError) {
-        self.was_refused |= matches!(why, ItemError::Rejected(_));
-        let (ItemError::Rejected(why) | ItemError::Local(why)) = why else { return };
+    pub(super) fn fail(&mut self, path: &Path, line: Option<u64>, reason: ItemError) {
+        self.was_refused |= matches!(reason, ItemError::Rejected(_));
+        let (ItemError::Rejected(reason) | ItemError::Local(reason)) = reason else { return };
         self.failed += 1;
         if self.failures.len() < MAX_LISTED_FAILURES {
-            self.failures.push(FailureDetail { path: path.display().to_string(), line, why });
+            self.failures.push(FailureDetail {
+                path: path.display().to_string(),
+                line,
+                why: reason,
+            });
         }
     }
 
@@ -104,11 +108,10 @@ impl ReencryptReport {
             "left" if !self.complete => (name, format!("{number} or more")),
             _ => (name, number.to_string()),
         });
-        let remarks =
-            [(self.dry_run, ("dry run", "true")), (!self.complete, ("complete", "false"))];
-        let remarks = remarks.into_iter().filter(|(holds, _)| *holds);
+        let flags = [(self.dry_run, ("dry run", "true")), (!self.complete, ("complete", "false"))];
+        let flags = flags.into_iter().filter(|(holds, _)| *holds);
         let mut page =
-            facts(remarks.map(|(_, (name, value))| (name, value.to_owned())).chain(numbers));
+            facts(flags.map(|(_, (name, value))| (name, value.to_owned())).chain(numbers));
         if !self.left.is_empty() {
             let row = |(old, left): (&OldVersion, &u64)| {
                 [old.key.to_string(), old.version.to_string(), left.to_string()]

@@ -19,7 +19,7 @@ pub(super) struct ReencryptJob<'a> {
     pub(super) interrupted: &'a AtomicBool,
     pub(super) classifier: CiphertextClassifier,
     /// Encrypted files queued for the next batch request.
-    pub(super) waiting: Vec<QueuedFile>,
+    pub(super) queue: Vec<QueuedFile>,
     /// For each `--pointer`, whether it has matched a value in any line. `None` until a line is
     /// read.
     pub(super) pointer_matched: Option<Vec<bool>>,
@@ -76,11 +76,12 @@ impl ReencryptJob<'_> {
         items: usize,
         send: impl FnOnce(&dyn KeyApi) -> Result<BatchResults<T>, Error>,
     ) -> Vec<Result<T, ItemError>> {
-        let why = match (!self.is_stopped()).then(|| send(self.cluster)) {
+        let reason = match (!self.is_stopped()).then(|| send(self.cluster)) {
             None => ItemError::Stopped,
             Some(Ok(results)) => {
-                let refused = |problem: wire::Problem| ItemError::Rejected(problem.to_string());
-                return results.into_iter().map(|result| result.map_err(refused)).collect();
+                let to_item_error =
+                    |problem: wire::Problem| ItemError::Rejected(problem.to_string());
+                return results.into_iter().map(|result| result.map_err(to_item_error)).collect();
             }
             Some(Err(Error::Problem(problem)))
                 if problem.status < 500
@@ -93,7 +94,7 @@ impl ReencryptJob<'_> {
                 ItemError::Stopped
             }
         };
-        (0..items).map(|_| Err(why.clone())).collect()
+        (0..items).map(|_| Err(reason.clone())).collect()
     }
 
     pub(super) fn aad(&self) -> Bytes64 {

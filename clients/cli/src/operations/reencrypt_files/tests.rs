@@ -45,7 +45,7 @@ fn decrypted(key: &str, aad: &[u8], ciphertext: &[u8]) -> Result<Vec<u8>, Code> 
     Ok(opened.map_err(|_| Code::CryptographicFailure)?.expose(<[u8]>::to_vec))
 }
 
-fn made(key: &str, aad: &Bytes64, plaintext: &[u8]) -> Ciphertext {
+fn encrypt_response(key: &str, aad: &Bytes64, plaintext: &[u8]) -> Ciphertext {
     let ciphertext = encrypted(key, PRIMARY, &aad.0, plaintext);
     Ciphertext { ciphertext, key: key.into(), version: PRIMARY, compromised: false }
 }
@@ -76,9 +76,9 @@ impl KeyApi for Fixture {
         key: &str,
         batch: Vec<wire::Reencrypt>,
     ) -> Result<BatchResults<Ciphertext>, Error> {
-        self.answer(batch, |item| {
+        self.handle_batch(batch, |item| {
             let plaintext = decrypted(key, &item.aad.0, &item.ciphertext.0)?;
-            Ok(made(
+            Ok(encrypt_response(
                 item.to_key.as_deref().unwrap_or(key),
                 &item.to_aad.unwrap_or(item.aad),
                 &plaintext,
@@ -87,14 +87,16 @@ impl KeyApi for Fixture {
     }
 
     fn decrypt(&self, key: &str, batch: Vec<Decrypt>) -> Result<BatchResults<Plaintext>, Error> {
-        self.answer(batch, |item| {
+        self.handle_batch(batch, |item| {
             let plaintext = decrypted(key, &item.aad.0, &item.ciphertext.0)?.into();
             Ok(Plaintext { plaintext, key: key.into(), version: 1, compromised: false })
         })
     }
 
     fn encrypt(&self, key: &str, batch: Vec<Encrypt>) -> Result<BatchResults<Ciphertext>, Error> {
-        self.answer(batch, |item| Ok(item.plaintext.expose(|bytes| made(key, &item.aad, bytes))))
+        self.handle_batch(batch, |item| {
+            Ok(item.plaintext.expose(|bytes| encrypt_response(key, &item.aad, bytes)))
+        })
     }
 }
 
@@ -108,7 +110,7 @@ impl Fixture {
         }
     }
 
-    fn answer<I, T>(
+    fn handle_batch<I, T>(
         &self,
         batch: Vec<I>,
         each: impl Fn(I) -> Result<T, Code>,
@@ -157,7 +159,7 @@ impl Fixture {
         fs::write(self.path("rows.jsonl"), versions.map(row).collect::<String>()).unwrap();
     }
 
-    fn names(&self) -> usize {
+    fn file_count(&self) -> usize {
         fs::read_dir(self.folder.path()).unwrap().count()
     }
 }
@@ -168,89 +170,89 @@ fn left(key: &str, ciphertexts: u64) -> Value {
 
 #[test]
 fn encrypted_files_move_once_and_keep_their_content_and_mode() {
-    let scene = Fixture::new();
+    let fixture = Fixture::new();
     let large: Vec<u8> = (0..=250).cycle().take(300_000).collect();
-    fs::create_dir(scene.path("below")).unwrap();
-    scene.write_envelope("below/large", "a", 1, &large);
-    scene.write_envelope("empty", "b", 1, b"");
-    scene.write_envelope("small", "a", 1, b"small");
-    scene.write_envelope("current", "a", PRIMARY, b"current");
-    scene.write_envelope(".strongroom-00.tmp", "a", 1, b"of a run that was killed");
-    fs::write(scene.path("plain"), "plain").unwrap();
-    symlink(scene.folder.path(), scene.path("circle")).unwrap();
-    fs::set_permissions(scene.path("small"), fs::Permissions::from_mode(0o440)).unwrap();
+    fs::create_dir(fixture.path("below")).unwrap();
+    fixture.write_envelope("below/large", "a", 1, &large);
+    fixture.write_envelope("empty", "b", 1, b"");
+    fixture.write_envelope("small", "a", 1, b"small");
+    fixture.write_envelope("current", "a", PRIMARY, b"current");
+    fixture.write_envelope(".strongroom-00.tmp", "a", 1, b"of a run that was killed");
+    fs::write(fixture.path("plain"), "plain").unwrap();
+    symlink(fixture.folder.path(), fixture.path("circle")).unwrap();
+    fs::set_permissions(fixture.path("small"), fs::Permissions::from_mode(0o440)).unwrap();
 
-    let (report, code) = scene.run("--dry-run --key a");
+    let (report, code) = fixture.run("--dry-run --key a");
     assert_eq!((&report["left"], &report["other_keys"], code), (&left("a", 2), &json!(1), 0));
-    assert!(scene.batches.borrow().is_empty());
+    assert!(fixture.batches.borrow().is_empty());
 
-    let before = fs::read(scene.path("below/large")).unwrap();
-    let (report, code) = scene.run("");
+    let before = fs::read(fixture.path("below/large")).unwrap();
+    let (report, code) = fixture.run("");
     assert!(
-        fs::read(scene.path("below/large")).unwrap().ends_with(&before[200..]),
+        fs::read(fixture.path("below/large")).unwrap().ends_with(&before[200..]),
         "the encrypted chunks must be unchanged"
     );
     let counts = ["reencrypted", "current", "skipped_files"].map(|name| report[name].as_u64());
     assert_eq!((counts, &report["left"], code), ([3, 1, 3].map(Some), &json!([]), 0));
-    assert_eq!(scene.batches.take(), [2, 1]);
-    assert!(scene.read_envelope("below/large", "a", b"") == (PRIMARY, large));
-    assert_eq!(scene.read_envelope("empty", "b", b""), (PRIMARY, Vec::new()));
-    assert_eq!(fs::metadata(scene.path("small")).unwrap().mode() & 0o777, 0o440);
-    assert_eq!(scene.run("").0["current"], 4);
-    assert!(scene.batches.borrow().is_empty());
+    assert_eq!(fixture.batches.take(), [2, 1]);
+    assert!(fixture.read_envelope("below/large", "a", b"") == (PRIMARY, large));
+    assert_eq!(fixture.read_envelope("empty", "b", b""), (PRIMARY, Vec::new()));
+    assert_eq!(fs::metadata(fixture.path("small")).unwrap().mode() & 0o777, 0o440);
+    assert_eq!(fixture.run("").0["current"], 4);
+    assert!(fixture.batches.borrow().is_empty());
 
     for reencrypted in [3, 0] {
         assert_eq!(
-            scene.run("--key a --to-key b --to-aad new --new-data-key").0["reencrypted"],
+            fixture.run("--key a --to-key b --to-aad new --new-data-key").0["reencrypted"],
             reencrypted
         );
-        assert_eq!(scene.read_envelope("small", "b", b"new"), (PRIMARY, b"small".to_vec()));
+        assert_eq!(fixture.read_envelope("small", "b", b"new"), (PRIMARY, b"small".to_vec()));
     }
-    assert!(!fs::read(scene.path("below/large")).unwrap().ends_with(&before[200..]));
+    assert!(!fs::read(fixture.path("below/large")).unwrap().ends_with(&before[200..]));
 }
 
 #[test]
 fn a_file_that_got_only_a_new_header_gets_a_new_data_key_once() {
-    let scene = Fixture::new();
-    scene.write_envelope("moved", "a", 1, b"moved");
-    scene.write_envelope("current", "a", PRIMARY, b"current");
-    fs::write(scene.path("rows.JSONL"), "{}").unwrap();
-    assert_eq!(scene.run("").0["skipped_for_pointer"], 1);
-    let chunk = || fs::read(scene.path("moved")).unwrap().last_chunk::<16>().copied();
+    let fixture = Fixture::new();
+    fixture.write_envelope("moved", "a", 1, b"moved");
+    fixture.write_envelope("current", "a", PRIMARY, b"current");
+    fs::write(fixture.path("rows.JSONL"), "{}").unwrap();
+    assert_eq!(fixture.run("").0["skipped_for_pointer"], 1);
+    let chunk = || fs::read(fixture.path("moved")).unwrap().last_chunk::<16>().copied();
     let before = chunk();
     for reencrypted in [1, 0] {
-        assert_eq!(scene.run("--new-data-key").0["reencrypted"], reencrypted);
+        assert_eq!(fixture.run("--new-data-key").0["reencrypted"], reencrypted);
     }
     assert_ne!(chunk(), before);
-    assert_eq!(scene.read_envelope("moved", "a", b""), (PRIMARY, b"moved".to_vec()));
+    assert_eq!(fixture.read_envelope("moved", "a", b""), (PRIMARY, b"moved".to_vec()));
 }
 
 #[test]
-fn a_file_that_can_not_be_rewritten_stays_as_it_is() {
-    let scene = Fixture::new();
+fn failed_rewrite_leaves_the_file_unchanged() {
+    let fixture = Fixture::new();
     for name in ["cut", "linked", "sound"] {
-        scene.write_envelope(name, "a", 1, &vec![1; 200_000]);
+        fixture.write_envelope(name, "a", 1, &vec![1; 200_000]);
     }
-    scene.write_envelope("foreign", "z", 1, b"");
-    let cut = fs::read(scene.path("cut")).unwrap()[..150_000].to_vec();
-    fs::write(scene.path("cut"), &cut).unwrap();
-    fs::hard_link(scene.path("linked"), scene.path("linked too")).unwrap();
+    fixture.write_envelope("foreign", "z", 1, b"");
+    let cut = fs::read(fixture.path("cut")).unwrap()[..150_000].to_vec();
+    fs::write(fixture.path("cut"), &cut).unwrap();
+    fs::hard_link(fixture.path("linked"), fixture.path("linked too")).unwrap();
 
-    let (refused, code) = scene.run("--key a --aad wrong");
-    assert_eq!((&refused["left"], code), (&left("a", 3), 2));
-    let (report, code) = scene.run("--new-data-key");
+    let (failed_report, code) = fixture.run("--key a --aad wrong");
+    assert_eq!((&failed_report["left"], code), (&left("a", 3), 2));
+    let (report, code) = fixture.run("--new-data-key");
     assert_eq!((&report["left"], &report["reencrypted"], code), (&left("a", 2), &json!(1), 1));
     let failures = report["failures"].to_string();
     for expected in ["does not open", "2 hard links", "does not belong to a key"] {
         assert!(failures.contains(expected), "{failures}");
     }
-    assert!(fs::read(scene.path("cut")).unwrap() == cut);
-    assert_eq!(scene.names(), 5, "no temporary file is left");
+    assert!(fs::read(fixture.path("cut")).unwrap() == cut);
+    assert_eq!(fixture.file_count(), 5, "no temporary file is left");
 }
 
 #[test]
 fn only_ciphertexts_change_in_json_lines() {
-    let scene = Fixture::new();
+    let fixture = Fixture::new();
     let around = [
         "\u{feff}{ \"n\": 1.50e0, \"id\": 7,\t\"z\": [\"",
         "\"], \"c\" : \"",
@@ -264,13 +266,13 @@ fn only_ciphertexts_change_in_json_lines() {
         text += &encrypted(key, 1, aad.as_bytes(), b"secret").to_string().replace('A', "\\u0041");
         text += after;
     }
-    fs::write(scene.path("rows.jsonl"), &text).unwrap();
-    fs::write(scene.path("rows.txt"), &text).unwrap();
+    fs::write(fixture.path("rows.jsonl"), &text).unwrap();
+    fs::write(fixture.path("rows.txt"), &text).unwrap();
 
-    let (report, code) = scene.run("--pointer /c --pointer /z/0 --aad-pointer /id");
+    let (report, code) = fixture.run("--pointer /c --pointer /z/0 --aad-pointer /id");
     assert_eq!((&report["reencrypted"], &report["skipped_files"], code), (&json!(3), &json!(1), 1));
     assert_eq!([&report["failures"][0]["line"], &report["failures"][1]["line"]], [4, 5]);
-    let written = fs::read_to_string(scene.path("rows.jsonl")).unwrap();
+    let written = fs::read_to_string(fixture.path("rows.jsonl")).unwrap();
     let mut rest = written.strip_prefix(around[0]).unwrap();
     for ((key, aad), after) in values.iter().zip(&around[1..]) {
         let ciphertext;
@@ -284,82 +286,83 @@ fn only_ciphertexts_change_in_json_lines() {
 
 #[test]
 fn interrupted_run_keeps_its_progress() {
-    let scene = Fixture::new();
-    scene.write_rows(std::iter::repeat_n(1, 3_500));
-    scene.before_batch.set(|_, before| match before {
+    let fixture = Fixture::new();
+    fixture.write_rows(std::iter::repeat_n(1, 3_500));
+    fixture.before_batch.set(|_, before| match before {
         0 => Ok(()),
         _ => Err(Error::Unreachable { tried: Vec::new(), maybe_done: false }),
     });
-    let (report, code) = scene.run("--pointer /c");
+    let (report, code) = fixture.run("--pointer /c");
     assert_eq!(
         (&report["reencrypted"], &report["complete"], code),
         (&json!(1_000), &json!(false), 3)
     );
 
-    scene.before_batch.set(|scene, _| {
-        scene.interrupted.store(true, Ordering::Relaxed);
+    fixture.before_batch.set(|fixture, _| {
+        fixture.interrupted.store(true, Ordering::Relaxed);
         Ok(())
     });
-    let (report, code) = scene.run("--pointer /c");
+    let (report, code) = fixture.run("--pointer /c");
     assert_eq!(
         (&report["reencrypted"], &report["complete"], code),
         (&json!(1_000), &json!(false), 1)
     );
 
-    scene.interrupted.store(false, Ordering::Relaxed);
-    scene.before_batch.set(|_, _| Ok(()));
-    let (report, code) = scene.run("--pointer /c");
+    fixture.interrupted.store(false, Ordering::Relaxed);
+    fixture.before_batch.set(|_, _| Ok(()));
+    let (report, code) = fixture.run("--pointer /c");
     assert_eq!(
         (&report["reencrypted"], &report["current"], code),
         (&json!(1_500), &json!(2_000), 0)
     );
-    assert_eq!(scene.batches.take(), [1_000, 1_000, 1_000, 500]);
+    assert_eq!(fixture.batches.take(), [1_000, 1_000, 1_000, 500]);
 }
 
 #[test]
 fn concurrent_append_is_not_lost() {
-    let scene = Fixture::new();
-    scene.write_rows([1].into_iter());
-    scene.before_batch.set(|scene, _| {
-        let mut file = fs::OpenOptions::new().append(true).open(scene.path("rows.jsonl")).unwrap();
+    let fixture = Fixture::new();
+    fixture.write_rows([1].into_iter());
+    fixture.before_batch.set(|fixture, _| {
+        let mut file =
+            fs::OpenOptions::new().append(true).open(fixture.path("rows.jsonl")).unwrap();
         std::io::Write::write_all(&mut file, b"{}\n").unwrap();
         Ok(())
     });
-    let (report, code) = scene.run("--pointer /c");
+    let (report, code) = fixture.run("--pointer /c");
     assert_eq!((&report["left"], &report["reencrypted"], code), (&left("a", 1), &json!(0), 1));
-    assert!(fs::read(scene.path("rows.jsonl")).unwrap().ends_with(b"}\n{}\n"));
-    assert_eq!(scene.names(), 1);
+    assert!(fs::read(fixture.path("rows.jsonl")).unwrap().ends_with(b"}\n{}\n"));
+    assert_eq!(fixture.file_count(), 1);
 }
 
 #[test]
 fn overlong_line_is_copied_and_reported() {
-    let scene = Fixture::new();
-    scene.write_rows([1].into_iter());
+    let fixture = Fixture::new();
+    fixture.write_rows([1].into_iter());
     let long = [vec![b'['; lines::LINE_MAX + 9], b"\n".to_vec()].concat();
-    let before = [long.clone(), fs::read(scene.path("rows.jsonl")).unwrap()].concat();
-    fs::write(scene.path("rows.jsonl"), &before).unwrap();
-    let (report, code) = scene.run("--pointer /c");
+    let before = [long.clone(), fs::read(fixture.path("rows.jsonl")).unwrap()].concat();
+    fs::write(fixture.path("rows.jsonl"), &before).unwrap();
+    let (report, code) = fixture.run("--pointer /c");
     assert_eq!((&report["reencrypted"], &report["failed"], code), (&json!(1), &json!(1), 1));
-    let after = fs::read(scene.path("rows.jsonl")).unwrap();
+    let after = fs::read(fixture.path("rows.jsonl")).unwrap();
     assert!(after.starts_with(&long) && after.len() == before.len() && after != before);
 }
 
 #[test]
 fn unmatched_pointer_fails() {
-    let scene = Fixture::new();
-    scene.write_rows([1].into_iter());
-    assert_eq!(scene.run("--pointer /d --dry-run").1, 1);
-    assert_eq!(scene.run("--pointer /c --dry-run").1, 0);
+    let fixture = Fixture::new();
+    fixture.write_rows([1].into_iter());
+    assert_eq!(fixture.run("--pointer /d --dry-run").1, 1);
+    assert_eq!(fixture.run("--pointer /c --dry-run").1, 0);
 }
 
 #[test]
 fn invalid_arguments_are_rejected_before_starting() {
-    for (words, expected) in [
+    for (args, expected) in [
         (". --key a --to-aad x", "another --to-key"),
         ("- --pointer /c", "stdin"),
         (". /dev/null", "neither a file nor a directory"),
     ] {
-        let refused = check(&parse_args(words)).unwrap_err().to_string();
-        assert!(refused.contains(expected), "{refused}");
+        let failed_report = check(&parse_args(args)).unwrap_err().to_string();
+        assert!(failed_report.contains(expected), "{failed_report}");
     }
 }

@@ -24,19 +24,19 @@ pub(super) fn open(path: &Path) -> io::Result<(File, bool)> {
 }
 
 impl ReencryptJob<'_> {
-    /// Processes a file or directory tree. Follows `named` if it is a symlink, but no symlinks
+    /// Processes a file or directory tree. Follows `root` if it is a symlink, but no symlinks
     /// inside it.
-    pub(super) fn walk(&mut self, named: &Path) {
+    pub(super) fn walk(&mut self, root: &Path) {
         let has_pointers = !self.options.pointers.is_empty();
-        if !named.is_dir() {
-            if !self.is_stopped() && !self.process_file(named, has_pointers) {
-                let why =
+        if !root.is_dir() {
+            if !self.is_stopped() && !self.process_file(root, has_pointers) {
+                let reason =
                     "the file was not written by `strongroom encrypt`; JSON lines need --pointer";
-                self.report.fail(named, None, ItemError::local(why));
+                self.report.fail(root, None, ItemError::local(reason));
             }
             return;
         }
-        let mut directories = vec![named.to_path_buf()];
+        let mut directories = vec![root.to_path_buf()];
         while let Some(directory) = directories.pop() {
             let entries = entries(&directory).unwrap_or_else(|error| {
                 self.report.fail(&directory, None, ItemError::local(error));
@@ -50,12 +50,12 @@ impl ReencryptJob<'_> {
                     directories.push(path);
                     continue;
                 }
-                let is_whole =
+                let is_candidate =
                     kind.is_file() && !path.file_name().is_some_and(replacement::is_temporary);
-                let has_lines = is_named_as_lines(&path);
-                if !(is_whole && self.process_file(&path, has_lines && has_pointers)) {
+                let has_lines = has_json_lines_extension(&path);
+                if !(is_candidate && self.process_file(&path, has_lines && has_pointers)) {
                     self.report.skipped_files += 1;
-                    self.report.skipped_for_pointer += u64::from(is_whole && has_lines);
+                    self.report.skipped_for_pointer += u64::from(is_candidate && has_lines);
                 }
             }
         }
@@ -63,7 +63,7 @@ impl ReencryptJob<'_> {
 
     /// Processes one file. Returns `false` if it is neither an encrypted file nor JSON lines.
     fn process_file(&mut self, path: &Path, has_lines: bool) -> bool {
-        let taken = match open(path) {
+        let result = match open(path) {
             Ok((_, false)) if !has_lines => return false,
             Ok((file, is_envelope)) => {
                 self.report.files += 1;
@@ -76,14 +76,14 @@ impl ReencryptJob<'_> {
             }
             Err(error) => Err(ItemError::local(error)),
         };
-        if let Err(why) = taken {
-            self.report.fail(path, None, why);
+        if let Err(reason) = result {
+            self.report.fail(path, None, reason);
         }
         true
     }
 }
 
-fn is_named_as_lines(path: &Path) -> bool {
+fn has_json_lines_extension(path: &Path) -> bool {
     path.extension().is_some_and(|its| EXTENSIONS.iter().any(|it| its.eq_ignore_ascii_case(it)))
 }
 

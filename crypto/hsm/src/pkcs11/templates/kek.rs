@@ -16,7 +16,7 @@ pub(crate) const LABEL_PREFIX: &[u8] = b"strongroom/kek/";
 const YUBIHSM_MAX_LABEL_LEN: usize = 40;
 
 /// The id of the keys that are only made to test the device.
-pub(crate) const TRIAL: KekId = KekId(*b"strongroom trial");
+pub(crate) const TEST_KEK_ID: KekId = KekId(*b"strongroom trial");
 
 /// The template of a newly generated KEK: a session object that is extractable, so that it can be
 /// wrapped to the recipients.
@@ -36,21 +36,21 @@ pub(crate) fn generated(kek: KekId, profile: &DeviceProfile) -> Vec<Attribute> {
 /// only then stored.
 pub(crate) fn imported(
     kek: KekId,
-    storage: ObjectLifetime,
+    lifetime: ObjectLifetime,
     profile: &DeviceProfile,
-    form: UnwrapAttributes,
+    unwrap_attributes: UnwrapAttributes,
 ) -> Vec<Attribute> {
     let mut template = common(kek, profile.limits_mechanisms());
     template.extend([
         Attribute::Class(ObjectClass::SECRET_KEY),
         Attribute::KeyType(KeyType::AES),
-        storage.attribute(),
+        lifetime.attribute(),
         Attribute::Extractable(false),
     ]);
-    if form.value_len {
+    if unwrap_attributes.value_len {
         template.push(Attribute::ValueLen(Ulong::new(32)));
     }
-    if form.modifiable {
+    if unwrap_attributes.modifiable {
         // `CKA_MODIFIABLE` must come last, because SoftHSM rejects any attribute after it.
         template.push(Attribute::Modifiable(false));
     }
@@ -97,7 +97,7 @@ fn sealed_search(label: Vec<u8>) -> Vec<Attribute> {
 
 /// The template of a throwaway key for testing AES-GCM.
 pub(crate) fn trial(limited: bool) -> Vec<Attribute> {
-    let mut template = common(TRIAL, limited);
+    let mut template = common(TEST_KEK_ID, limited);
     template.extend([
         Attribute::ValueLen(Ulong::new(32)),
         Attribute::Token(false),

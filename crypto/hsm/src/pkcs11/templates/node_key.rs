@@ -47,7 +47,7 @@ impl NodeKeyRole {
     }
 
     /// Extracts the node name from a key's label.
-    pub(crate) fn name_in(self, label: &[u8]) -> Option<String> {
+    pub(crate) fn node_name_from_label(self, label: &[u8]) -> Option<String> {
         let label = str::from_utf8(label).ok()?;
         label.strip_prefix(&self.label("")).map(str::to_owned)
     }
@@ -57,13 +57,13 @@ impl NodeKeyRole {
         sha256(self.label(name).as_bytes())[..16].to_vec()
     }
 
-    fn name_of(self, name: &str) -> [Attribute; 2] {
+    fn id_and_label(self, name: &str) -> [Attribute; 2] {
         [Attribute::Id(self.id(name)), Attribute::Label(self.label(name).into_bytes())]
     }
 
     /// The attributes that the device must report for the private key before it is trusted.
-    pub(crate) fn expected(self, kek_place: KekLocation) -> Vec<Attribute> {
-        let unseals = self == Self::Enrolment && kek_place == KekLocation::Memory;
+    pub(crate) fn expected(self, kek_location: KekLocation) -> Vec<Attribute> {
+        let decrypts_keks = self == Self::Enrolment && kek_location == KekLocation::Memory;
         let mut expected = vec![
             Attribute::Private(true),
             Attribute::Sensitive(true),
@@ -71,20 +71,20 @@ impl NodeKeyRole {
             Attribute::Extractable(false),
             Attribute::NeverExtractable(true),
             Attribute::Local(true),
-            Attribute::Decrypt(unseals),
+            Attribute::Decrypt(decrypts_keks),
             Attribute::Derive(false),
         ];
         expected.extend(match self {
-            Self::Enrolment => [Attribute::Unwrap(!unseals), Attribute::Sign(false)],
+            Self::Enrolment => [Attribute::Unwrap(!decrypts_keks), Attribute::Sign(false)],
             Self::Identity => [Attribute::Unwrap(false), Attribute::Sign(true)],
         });
         expected
     }
 }
 
-pub(crate) fn enrolment_public(name: &str, storage: ObjectLifetime) -> Vec<Attribute> {
+pub(crate) fn enrolment_public(name: &str, lifetime: ObjectLifetime) -> Vec<Attribute> {
     let mut template = vec![
-        storage.attribute(),
+        lifetime.attribute(),
         Attribute::Private(false),
         Attribute::ModulusBits(Ulong::new(RSA_BITS)),
         Attribute::PublicExponent(vec![1, 0, 1]),
@@ -93,23 +93,23 @@ pub(crate) fn enrolment_public(name: &str, storage: ObjectLifetime) -> Vec<Attri
         Attribute::Verify(false),
         Attribute::Modifiable(false),
     ];
-    template.extend(NodeKeyRole::Enrolment.name_of(name));
+    template.extend(NodeKeyRole::Enrolment.id_and_label(name));
     template
 }
 
 pub(crate) fn enrolment_private(
     name: &str,
-    storage: ObjectLifetime,
+    lifetime: ObjectLifetime,
     profile: &DeviceProfile,
 ) -> Vec<Attribute> {
-    let unseals = profile.kek_location == KekLocation::Memory;
+    let decrypts_keks = profile.kek_location == KekLocation::Memory;
     let mut template = vec![
-        storage.attribute(),
+        lifetime.attribute(),
         Attribute::Private(true),
         Attribute::Sensitive(true),
         Attribute::Extractable(false),
-        Attribute::Unwrap(!unseals),
-        Attribute::Decrypt(unseals),
+        Attribute::Unwrap(!decrypts_keks),
+        Attribute::Decrypt(decrypts_keks),
         Attribute::Sign(false),
         Attribute::SignRecover(false),
         Attribute::Derive(false),
@@ -119,10 +119,10 @@ pub(crate) fn enrolment_private(
     if profile.limits_mechanisms() {
         template.push(Attribute::AllowedMechanisms(vec![MechanismType::RSA_PKCS_OAEP]));
     }
-    if !unseals {
+    if !decrypts_keks {
         template.push(Attribute::VendorDefined((UNWRAP_TEMPLATE, unwrap_template())));
     }
-    template.extend(NodeKeyRole::Enrolment.name_of(name));
+    template.extend(NodeKeyRole::Enrolment.id_and_label(name));
     template
 }
 
@@ -156,7 +156,7 @@ pub(crate) fn identity_public(name: &str) -> Vec<Attribute> {
         Attribute::Verify(true),
         Attribute::Modifiable(false),
     ];
-    template.extend(NodeKeyRole::Identity.name_of(name));
+    template.extend(NodeKeyRole::Identity.id_and_label(name));
     template
 }
 
@@ -173,7 +173,7 @@ pub(crate) fn identity_private(name: &str) -> Vec<Attribute> {
         Attribute::Modifiable(false),
         Attribute::Copyable(false),
     ];
-    template.extend(NodeKeyRole::Identity.name_of(name));
+    template.extend(NodeKeyRole::Identity.id_and_label(name));
     template
 }
 

@@ -11,7 +11,7 @@ use cryptoki::object::{Attribute, AttributeType};
 
 use crate::error::HsmError;
 use crate::fault::Fault;
-use crate::pkcs11::faults::{classify, is_about_attributes};
+use crate::pkcs11::faults::{classify, is_attribute_error};
 
 /// `CKA_UNWRAP_TEMPLATE`, for which `cryptoki` has no constant.
 pub(crate) const UNWRAP_TEMPLATE: AttributeType = AttributeType::VendorDefined(0x4000_0212);
@@ -53,18 +53,18 @@ pub(crate) fn create_with_fallback<T, const N: usize>(
             template.iter().filter(stays).cloned().collect()
         }))
     };
-    let mut made = make_without(&[]);
-    for choice in 1..1 << optional.len() {
-        if !made.as_ref().is_err_and(is_about_attributes) {
+    let mut created = make_without(&[]);
+    for mask in 1..1 << optional.len() {
+        if !created.as_ref().is_err_and(is_attribute_error) {
             break;
         }
-        made = make_without(&subset(&optional, choice));
+        created = make_without(&subset(&optional, mask));
     }
-    made.map_err(|error| {
+    created.map_err(|error| {
         let is_needed = |kind: &AttributeType| {
             make_without(&[&optional[..], &[*kind]].concat()).map(&destroy).is_ok()
         };
-        let needed = if is_about_attributes(&error) {
+        let needed = if is_attribute_error(&error) {
             // Never omit `CKA_TOKEN`, or a test key might be stored permanently.
             let kinds = templates.iter().copied().flatten().map(Attribute::attribute_type);
             kinds
@@ -77,10 +77,10 @@ pub(crate) fn create_with_fallback<T, const N: usize>(
     })
 }
 
-/// Returns the attributes selected by the bit mask `choice`. Trying masks in increasing order
+/// Returns the attributes selected by the bit mask `mask`. Trying masks in increasing order
 /// ensures that the first success omits no attribute unnecessarily.
-fn subset(optional: &[AttributeType], choice: u32) -> Vec<AttributeType> {
-    let is_chosen = |(place, _): &(usize, &AttributeType)| choice >> place & 1 == 1;
+fn subset(optional: &[AttributeType], mask: u32) -> Vec<AttributeType> {
+    let is_chosen = |(bit, _): &(usize, &AttributeType)| mask >> bit & 1 == 1;
     optional.iter().enumerate().filter(is_chosen).map(|(_, kind)| *kind).collect()
 }
 
@@ -98,10 +98,10 @@ impl fmt::Display for TemplateRejected {
 }
 
 impl From<TemplateRejected> for Fault {
-    fn from(refused: TemplateRejected) -> Self {
-        match refused.needed {
-            Some(_) => Self::Permanent(HsmError::Refused(refused.to_string())),
-            None => classify(&refused.error),
+    fn from(rejected: TemplateRejected) -> Self {
+        match rejected.needed {
+            Some(_) => Self::Permanent(HsmError::Refused(rejected.to_string())),
+            None => classify(&rejected.error),
         }
     }
 }
@@ -126,38 +126,38 @@ mod tests {
 
     /// Creates a key pair on a fake device that rejects the given attributes. Returns the accepted
     /// templates and the number of test keys destroyed.
-    fn pair(refused: &[Attribute]) -> (Result<[Vec<Attribute>; 2], String>, usize) {
+    fn pair(rejected: &[Attribute]) -> (Result<[Vec<Attribute>; 2], String>, usize) {
         let destroyed = Cell::new(0);
-        let made = create_with_fallback(
+        let created = create_with_fallback(
             [&PUBLIC, &PRIVATE],
             |templates| {
                 let code = RvError::TemplateInconsistent;
-                let refuses =
-                    templates.iter().flatten().any(|attribute| refused.contains(attribute));
+                let rejects =
+                    templates.iter().flatten().any(|attribute| rejected.contains(attribute));
                 let error = Error::Pkcs11(code, Function::GenerateKeyPair);
-                if refuses { Err(error) } else { Ok(templates) }
+                if rejects { Err(error) } else { Ok(templates) }
             },
             |_| destroyed.set(destroyed.get() + 1),
         );
-        (made.map_err(|refused| refused.to_string()), destroyed.get())
+        (created.map_err(|rejected| rejected.to_string()), destroyed.get())
     }
 
     #[test]
-    fn only_what_the_device_refuses_is_left_out() {
+    fn only_rejected_attributes_are_omitted() {
         assert_eq!(pair(&[]), (Ok([PUBLIC.to_vec(), PRIVATE.to_vec()]), 0));
-        let refused = [Attribute::Private(false), Attribute::Copyable(false)];
-        let (made, destroyed) = pair(&refused);
-        let [public, private] = made.unwrap();
+        let rejected = [Attribute::Private(false), Attribute::Copyable(false)];
+        let (created, destroyed) = pair(&rejected);
+        let [public, private] = created.unwrap();
         assert_eq!(public, PUBLIC[1..]);
         assert_eq!(private, [&PRIVATE[..1], &PRIVATE[2..]].concat());
         assert_eq!(destroyed, 0);
     }
 
     #[test]
-    fn a_refused_attribute_that_is_needed_is_named() {
-        let (made, destroyed) = pair(&[Attribute::Derive(false), Attribute::Modifiable(false)]);
-        let why = made.unwrap_err();
-        assert!(why.starts_with("it refuses CKA_DERIVE, which is needed"), "{why}");
+    fn error_names_the_rejected_required_attribute() {
+        let (created, destroyed) = pair(&[Attribute::Derive(false), Attribute::Modifiable(false)]);
+        let reason = created.unwrap_err();
+        assert!(reason.starts_with("it refuses CKA_DERIVE, which is needed"), "{reason}");
         assert_eq!(destroyed, 1, "the temporary test key must be destroyed");
     }
 }

@@ -7,7 +7,7 @@ use crate::key::{Key, PublicKey, lookup};
 
 /// Maps the parameters of a Wycheproof test group to an algorithm and scheme, if they are
 /// supported.
-fn ours(bits: usize, padding: &str, hash: HashFunction) -> Option<(Algorithm, Scheme)> {
+fn supported_scheme(bits: usize, padding: &str, hash: HashFunction) -> Option<(Algorithm, Scheme)> {
     let hashes = [
         (HashFunction::Sha1, "sha1"),
         (HashFunction::Sha2_256, "sha256"),
@@ -23,7 +23,8 @@ fn pkcs1_signatures() {
     let mut tally = Tally::default();
     for file in rsa_pkcs1_verify::TestName::all() {
         for group in rsa_pkcs1_verify::TestSet::load(file).unwrap().test_groups {
-            let Some((algorithm, scheme)) = ours(group.key_size, "pkcs1", group.hash) else {
+            let Some((algorithm, scheme)) = supported_scheme(group.key_size, "pkcs1", group.hash)
+            else {
                 continue;
             };
             let public = PublicKey::new(algorithm, group.asn_key.to_vec());
@@ -43,27 +44,28 @@ fn pkcs1_signatures() {
 
 #[test]
 fn pss_with_a_salt_as_long_as_the_digest_and_no_other() {
-    let (mut tally, mut foreign) = (Tally::default(), 0);
+    let (mut tally, mut unsupported) = (Tally::default(), 0);
     for file in rsa_pss_verify::TestName::all() {
         for group in rsa_pss_verify::TestSet::load(file).unwrap().test_groups {
-            let Some((algorithm, scheme)) = ours(group.key_size, "pss", group.hash) else {
+            let Some((algorithm, scheme)) = supported_scheme(group.key_size, "pss", group.hash)
+            else {
                 continue;
             };
             let public = PublicKey::new(algorithm, group.asn_key.to_vec());
-            let is_ours = (group.mgf, group.mgf_hash) == (Mgf::Mgf1, Some(group.hash))
+            let is_supported = (group.mgf, group.mgf_hash) == (Mgf::Mgf1, Some(group.hash))
                 && group.salt_size == scheme.digest().unwrap().bytes();
             for test in group.tests {
                 let verified = verify(&public, (scheme, Encoding::Raw), &test.msg, &test.sig);
-                if is_ours {
+                if is_supported {
                     tally.check(vector!(file, test), verified, ());
                 } else if !test.result.must_fail() {
                     assert_eq!(verified, None, "{file:?} {}", test.tc_id);
-                    foreign += 1;
+                    unsupported += 1;
                 }
             }
         }
     }
-    assert_eq!((tally, foreign), (Tally(775, 411), 755));
+    assert_eq!((tally, unsupported), (Tally(775, 411), 755));
 }
 
 #[test]
@@ -71,8 +73,9 @@ fn oaep_without_a_label() {
     let mut tally = Tally::default();
     for file in rsa_oaep::TestName::all() {
         for group in rsa_oaep::TestSet::load(file).unwrap().test_groups {
-            let ours = ours(group.key_size, "oaep", group.hash);
-            let Some((algorithm, scheme)) = ours.filter(|_| group.mgf_hash == group.hash) else {
+            let supported = supported_scheme(group.key_size, "oaep", group.hash);
+            let Some((algorithm, scheme)) = supported.filter(|_| group.mgf_hash == group.hash)
+            else {
                 continue;
             };
             let key = Key::import(algorithm, &bytes(&group.pkcs8)).unwrap();

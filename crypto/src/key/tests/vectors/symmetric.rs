@@ -7,7 +7,7 @@ use crate::key::Key;
 use crate::key::tests::{bytes, plain};
 
 #[test]
-fn the_suites_below_the_header() {
+fn aead_cipher_suites() {
     let files = [
         (aead::TestName::AesGcm, Suite::Aes128Gcm),
         (aead::TestName::AesGcm, Suite::Aes192Gcm),

@@ -6,7 +6,7 @@ use openraft::storage::RaftLogStorage;
 use openraft::{RaftLogReader, StorageHelper};
 
 use super::history::StorageModel;
-use super::node::{ENTRIES_MAX, FIRST_AUDITED_INDEX, NodeStorage, entry, open, text};
+use super::node::{ENTRIES_MAX, FIRST_AUDITED_INDEX, NodeStorage, entry, error_text, open};
 use super::reference::ReferenceRun;
 use crate::config::Config;
 use crate::recovery::RecoveryReport;
@@ -30,24 +30,24 @@ impl CrashChecker<'_> {
     }
 
     pub(super) async fn check_node(&self, node: &mut NodeStorage) -> Result<(), String> {
-        let vote = node.log.read_vote().await.map_err(text)?;
+        let vote = node.log.read_vote().await.map_err(error_text)?;
         let vote = vote.map_or(0, |vote| vote.leader_id().term - 2 * ENTRIES_MAX);
         ensure(vote == self.acknowledged.vote || vote == self.requested.vote, || {
             format!("the vote is {vote}, acknowledged was {}", self.acknowledged.vote)
         })?;
-        let state = node.log.get_log_state().await.map_err(text)?;
+        let state = node.log.get_log_state().await.map_err(error_text)?;
         let purged = state.last_purged_log_id.map(|purged| purged.index());
-        let found = self.entries(node).await?;
-        let left = |model: &StorageModel| {
+        let actual = self.entries(node).await?;
+        let remaining = |model: &StorageModel| {
             let mut entries = model.entries.clone();
             entries.retain(|index, _| Some(*index) > purged);
             entries
         };
-        let (acknowledged, requested) = (left(self.acknowledged), left(self.requested));
-        let partly = found.iter().all(|(index, entry)| requested.get(index) == Some(entry))
-            && acknowledged.iter().all(|(index, entry)| found.get(index) == Some(entry));
-        ensure(found == acknowledged || found == requested || partly, || {
-            format!("the log is {found:?}\nand neither {acknowledged:?}\nnor {requested:?}")
+        let (acknowledged, requested) = (remaining(self.acknowledged), remaining(self.requested));
+        let partly = actual.iter().all(|(index, entry)| requested.get(index) == Some(entry))
+            && acknowledged.iter().all(|(index, entry)| actual.get(index) == Some(entry));
+        ensure(actual == acknowledged || actual == requested || partly, || {
+            format!("the log is {actual:?}\nand neither {acknowledged:?}\nnor {requested:?}")
         })?;
         let purges = [self.acknowledged.purged, self.requested.purged, self.requested.installed];
         ensure(purges.contains(&purged), || {
@@ -57,13 +57,13 @@ impl CrashChecker<'_> {
         self.check_consistency(node, purged)?;
         // Apply the entries known to be committed, as openraft does at startup.
         let mut helper = StorageHelper::new(&mut node.log, &mut node.machine).with_id(1);
-        helper.get_initial_state().await.map_err(text)?;
+        helper.get_initial_state().await.map_err(error_text)?;
         let applied = self.check_consistency(node, purged)?;
-        let committed = node.log.read_committed().await.map_err(text)?;
+        let committed = node.log.read_committed().await.map_err(error_text)?;
         ensure(applied >= index_of(committed.as_ref()), || {
             "committed entries were not applied".into()
         })?;
-        let last = node.log.get_log_state().await.map_err(text)?.last_log_id;
+        let last = node.log.get_log_state().await.map_err(error_text)?.last_log_id;
         ensure(applied <= index_of(last.as_ref()), || {
             format!("the state is at index {applied}, but the log ends at {last:?}")
         })
@@ -73,8 +73,8 @@ impl CrashChecker<'_> {
         &self,
         node: &mut NodeStorage,
     ) -> Result<BTreeMap<u64, (u64, u64)>, String> {
-        let entries = node.log.try_get_log_entries(..).await.map_err(text)?;
-        let mut found = BTreeMap::new();
+        let entries = node.log.try_get_log_entries(..).await.map_err(error_text)?;
+        let mut actual = BTreeMap::new();
         for read in entries {
             let (index, term) = (read.log_id.index(), **read.log_id.committed_leader_id());
             let known = [&self.acknowledged.entries, &self.requested.entries];
@@ -83,9 +83,9 @@ impl CrashChecker<'_> {
                 (read == entry(index, term, *number)).then_some(*number)
             });
             let number = number.ok_or_else(|| format!("entry {index} was never written"))?;
-            found.insert(index, (term, number));
+            actual.insert(index, (term, number));
         }
-        Ok(found)
+        Ok(actual)
     }
 
     /// Checks that state, audit files, snapshots and log agree.
@@ -103,16 +103,17 @@ impl CrashChecker<'_> {
         let committed = self.requested.committed;
         ensure(applied < committed.max(1), || format!("{applied} was never committed"))?;
         // The membership entry at index 0 changes no record.
-        let expected = self.reference.digests[usize::try_from(applied).map_err(text)?];
+        let expected = self.reference.digests[usize::try_from(applied).map_err(error_text)?];
         ensure(state_meta.digest.to_bytes() == expected, || {
             format!("the state at index {applied} differs from the reference run")
         })?;
         let files = crate::AuditFiles(node.store.clone());
         for (index, expected) in (FIRST_AUDITED_INDEX..=applied).zip(&self.reference.leaves) {
-            let found = files.leaf(index - FIRST_AUDITED_INDEX);
-            let is_right =
-                found.as_ref().map_or(self.requested.skipped.contains(&index), |it| it == expected);
-            ensure(is_right, || format!("the leaf of entry {index} is {found:?}"))?;
+            let actual = files.leaf(index - FIRST_AUDITED_INDEX);
+            let is_right = actual
+                .as_ref()
+                .map_or(self.requested.skipped.contains(&index), |it| it == expected);
+            ensure(is_right, || format!("the leaf of entry {index} is {actual:?}"))?;
         }
         let newest = node.snapshots.newest().map_or(0, |file| file.index());
         ensure(newest >= purged, || {
@@ -125,6 +126,6 @@ impl CrashChecker<'_> {
     }
 }
 
-pub(super) fn ensure(holds: bool, why: impl FnOnce() -> String) -> Result<(), String> {
-    if holds { Ok(()) } else { Err(why()) }
+pub(super) fn ensure(holds: bool, reason: impl FnOnce() -> String) -> Result<(), String> {
+    if holds { Ok(()) } else { Err(reason()) }
 }

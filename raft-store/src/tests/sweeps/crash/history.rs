@@ -7,7 +7,7 @@ use openraft::RaftSnapshotBuilder;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use wal::fault::Random;
 
-use super::node::{ENTRIES_MAX, NodeStorage, UNCOMMITTED, open, term, text};
+use super::node::{ENTRIES_MAX, NodeStorage, UNCOMMITTED, error_text, open, term};
 use super::reference::ReferenceRun;
 use crate::config::Config;
 use crate::fatal::FatalSignal;
@@ -31,7 +31,7 @@ pub(super) enum Step {
     /// snapshot becomes the state's base.
     Rebase(u64),
     /// Installs a leader's snapshot while a local snapshot is being built.
-    Overtaken,
+    InstallDuringBuild,
     Purge,
     /// Installs a snapshot of a leader that is ahead.
     Install,
@@ -49,7 +49,7 @@ impl Step {
             Self::Flush => "flush",
             Self::Snapshot => "snapshot build",
             Self::Rebase(_) => "rebase",
-            Self::Overtaken => "overtaken build",
+            Self::InstallDuringBuild => "overtaken build",
             Self::Purge => "purge",
             Self::Install => "install and switch",
             Self::Reopen => "stop and start",
@@ -80,7 +80,13 @@ pub(super) fn history(seed: u64) -> Vec<Step> {
     }
     steps.extend([Step::Append(2), Step::Snapshot, Step::Append(3), Step::Rebase(3), Step::Purge]);
     steps.extend([Step::Append(1), Step::Flush, Step::Append(1), Step::Reopen, Step::Install]);
-    steps.extend([Step::Append(2), Step::Vote, Step::Overtaken, Step::Append(1), Step::Reopen]);
+    steps.extend([
+        Step::Append(2),
+        Step::Vote,
+        Step::InstallDuringBuild,
+        Step::Append(1),
+        Step::Reopen,
+    ]);
     steps
 }
 
@@ -153,9 +159,10 @@ impl<'a> HistoryRunner<'a> {
         let model = &mut self.requested;
         match (step, &mut self.node) {
             (Step::Create, node) => {
-                let made = recovery::create(&self.config, &FatalSignal::new()).map_err(text)?;
+                let created =
+                    recovery::create(&self.config, &FatalSignal::new()).map_err(error_text)?;
                 model.created = true;
-                *node = Some(NodeStorage::new(made, &self.config));
+                *node = Some(NodeStorage::new(created, &self.config));
             }
             (Step::Reopen, node) => {
                 node.take().ok_or("the storage is closed")?.close().await?;
@@ -174,28 +181,28 @@ impl<'a> HistoryRunner<'a> {
             }
             (Step::Truncate, Some(node)) => {
                 model.truncate();
-                node.log.truncate_after(model.last_committed()).await.map_err(text)?;
+                node.log.truncate_after(model.last_committed()).await.map_err(error_text)?;
             }
             (Step::Vote, Some(node)) => {
                 model.vote += 1;
                 let vote = Vote::new(model.vote + 2 * ENTRIES_MAX, 1);
-                node.log.save_vote(&vote).await.map_err(text)?;
+                node.log.save_vote(&vote).await.map_err(error_text)?;
             }
-            (Step::Flush, Some(node)) => node.store.flush().await.map_err(text)?,
-            (Step::Snapshot | Step::Rebase(_) | Step::Overtaken, Some(node)) => {
+            (Step::Flush, Some(node)) => node.store.flush().await.map_err(error_text)?,
+            (Step::Snapshot | Step::Rebase(_) | Step::InstallDuringBuild, Some(node)) => {
                 let mut builder = node.machine.get_snapshot_builder().await;
                 if let Step::Rebase(count) = step {
                     self.append(count).await?;
-                } else if step == Step::Overtaken {
+                } else if step == Step::InstallDuringBuild {
                     self.install().await?;
                 }
-                builder.build_snapshot().await.map_err(text)?;
+                builder.build_snapshot().await.map_err(error_text)?;
             }
             (Step::Purge, Some(node)) => {
                 let upto = node.snapshots.purgeable_index().min(node.store.durable_index());
                 if upto > 0 && Some(upto) > model.purged {
                     model.purge(upto);
-                    node.log.purge(log_id(term(upto), upto)).await.map_err(text)?;
+                    node.log.purge(log_id(term(upto), upto)).await.map_err(error_text)?;
                 }
             }
             (Step::Install, Some(_)) => return self.install().await,
@@ -216,7 +223,7 @@ impl<'a> HistoryRunner<'a> {
         node.append(new).await?;
         // The entries are now acknowledged, so they must survive a crash in the rest of this step.
         self.acknowledged = model.clone();
-        node.log.save_committed(model.last_committed()).await.map_err(text)?;
+        node.log.save_committed(model.last_committed()).await.map_err(error_text)?;
         node.apply(first..=first + count - 1).await
     }
 
@@ -229,19 +236,19 @@ impl<'a> HistoryRunner<'a> {
             return Ok(());
         };
         let path = node.snapshots.temporary_path();
-        write_durably(&*self.config.files, &path, bytes).map_err(text)?;
-        let file = node.snapshots.verify(&path).map_err(text)?;
+        write_durably(&*self.config.files, &path, bytes).map_err(error_text)?;
+        let file = node.snapshots.verify(&path).map_err(error_text)?;
         // Follow openraft's order: truncate conflicting entries, install the snapshot, then purge
         // the log.
         model.truncate();
-        node.log.truncate_after(model.last_committed()).await.map_err(text)?;
+        node.log.truncate_after(model.last_committed()).await.map_err(error_text)?;
         self.acknowledged = model.clone();
         // The entries in a leader's snapshot are committed, even if installing it fails.
         model.skipped.extend(model.committed..=*index);
         model.committed = index + 1;
         model.installed = Some(*index);
-        node.machine.install_snapshot(meta, file).await.map_err(text)?;
+        node.machine.install_snapshot(meta, file).await.map_err(error_text)?;
         model.purge(*index);
-        node.log.purge(log_id(term(*index), *index)).await.map_err(text)
+        node.log.purge(log_id(term(*index), *index)).await.map_err(error_text)
     }
 }

@@ -95,7 +95,7 @@ impl NodeStorage {
 
     pub(super) async fn append(&mut self, entries: Vec<(u64, u64, u64)>) -> Result<(), String> {
         let entries = entries.into_iter().map(|(index, term, number)| entry(index, term, number));
-        self.log.blocking_append(entries.collect::<Vec<_>>()).await.map_err(text)
+        self.log.blocking_append(entries.collect::<Vec<_>>()).await.map_err(error_text)
     }
 
     pub(super) async fn apply(
@@ -103,14 +103,14 @@ impl NodeStorage {
         indexes: std::ops::RangeInclusive<u64>,
     ) -> Result<(), String> {
         let entries = indexes.map(|index| Ok((entry(index, term(index), index), None)));
-        self.machine.apply(futures_util::stream::iter(entries)).await.map_err(text)
+        self.machine.apply(futures_util::stream::iter(entries)).await.map_err(error_text)
     }
 
     /// Flushes and closes the storage cleanly, like `Replica::stop`.
     pub(super) async fn close(self) -> Result<(), String> {
-        self.store.flush().await.map_err(text)?;
+        self.store.flush().await.map_err(error_text)?;
         self.store.close();
-        self.wal.close().map_err(text)
+        self.wal.close().map_err(error_text)
     }
 
     /// Releases the files without flushing, after the simulated disk has crashed.
@@ -121,11 +121,12 @@ impl NodeStorage {
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
-pub(super) fn text(error: impl ToString) -> String {
+pub(super) fn error_text(error: impl ToString) -> String {
     error.to_string()
 }
 
 pub(super) fn open(config: &Config) -> Result<NodeStorage, String> {
-    let opened = recovery::open(config, &FatalSignal::new(), &recovery::no_peers).map_err(text)?;
+    let opened =
+        recovery::open(config, &FatalSignal::new(), &recovery::no_peers).map_err(error_text)?;
     Ok(NodeStorage::new(opened, config))
 }

@@ -31,7 +31,7 @@ pub(super) enum Verdict {
     /// The member repaired the corruption. The string says how.
     Repaired(String),
     /// The member failed to start or stopped itself, with this error.
-    Refused(String),
+    Rejected(String),
     /// The member's records, audit leaves or log entries differ from its peers'.
     Wrong(String),
     /// The member participated in Raft although it had lost a vote or an acknowledged entry.

@@ -14,7 +14,9 @@ use super::super::{scratch, size};
 use super::case::{CATCH_UP_TIMEOUT, CorruptionCase, CorruptionKind, Verdict, kind};
 use super::leaves;
 use crate::tests::commands::{CLUSTER, begin_audit, create_key, switch_format};
-use crate::tests::test_cluster::{TestCluster, copy, fenced_by, test_deadline, wait_until, within};
+use crate::tests::test_cluster::{
+    TestCluster, copy, fenced_by, test_deadline, wait_until, with_timeout,
+};
 use crate::{OpenError, RecoveryReport, Replica, Role};
 
 const PAGE: usize = 4096;
@@ -42,11 +44,11 @@ impl LogContents {
         copy(&dir.join("log"), scratch);
         let identity = wal::LogOwner { cluster: CLUSTER.0, node: VICTIM };
         let options = wal::Options { segment_bytes: SEGMENT, ..wal::Options::new(identity) };
-        let (log, found) = wal::Log::open(scratch, options).ok()?;
+        let (log, actual) = wal::Log::open(scratch, options).ok()?;
         let vote: Option<crate::types::Vote> =
-            found.vote.map(|vote| crate::storage::codec::decode(&vote).expect("the vote decodes"));
-        let first = found.purged.map_or(0, |purged| purged.index + 1);
-        let last = found.last.map_or(0, |(last, _)| last);
+            actual.vote.map(|vote| crate::storage::codec::decode(&vote).expect("the vote decodes"));
+        let first = actual.purged.map_or(0, |purged| purged.index + 1);
+        let last = actual.last.map_or(0, |(last, _)| last);
         let entries = log.read(first..=last).expect("the log was verified when it was opened");
         log.close().expect("the log closes");
         let entries = entries.into_iter().map(|entry| (entry.index, entry)).collect();
@@ -55,14 +57,14 @@ impl LogContents {
 }
 
 pub(super) fn files(dir: &Path) -> Vec<PathBuf> {
-    let mut found = Vec::new();
+    let mut actual = Vec::new();
     let mut open = vec![dir.to_path_buf()];
     while let Some(at) = open.pop() {
         for entry in fs::read_dir(at).expect("read succeeds").flatten() {
             if entry.path().is_dir() {
                 open.push(entry.path());
             } else {
-                found.push(
+                actual.push(
                     entry
                         .path()
                         .strip_prefix(dir)
@@ -72,8 +74,8 @@ pub(super) fn files(dir: &Path) -> Vec<PathBuf> {
             }
         }
     }
-    found.sort();
-    found
+    actual.sort();
+    actual
 }
 
 /// Creates at least `keys` keys, and continues until the log is purged past `purged`, so that
@@ -104,13 +106,13 @@ pub(super) struct CorruptionFixture {
     pub(super) cluster: TestCluster,
     leader: Replica,
     intact: PathBuf,
-    older: PathBuf,
+    stale_copy: PathBuf,
     promised: LogContents,
 }
 
 impl CorruptionFixture {
     pub(super) async fn new() -> Self {
-        let mut cluster = TestCluster::on(scratch(), 3);
+        let mut cluster = TestCluster::in_dir(scratch(), 3);
         cluster.adjust = |config| {
             config.segment_bytes = SEGMENT;
             config.snapshot_log_bytes = 48 << 10;
@@ -126,9 +128,9 @@ impl CorruptionFixture {
         write(&replicas[0], &mut next, keys, 0).await;
         wait_until("the node catches up", || caught_up(&replicas[2], &replicas[0])).await;
         drop(replicas);
-        within(20, cluster.stop(VICTIM)).await;
-        let older = cluster.dir(VICTIM).with_extension("older");
-        copy(&cluster.dir(VICTIM), &older);
+        with_timeout(20, cluster.stop(VICTIM)).await;
+        let stale_copy = cluster.dir(VICTIM).with_extension("older");
+        copy(&cluster.dir(VICTIM), &stale_copy);
         let victim = cluster.open(VICTIM).await.expect("the node restarts").0;
 
         // Make the saved copy of the member's directory stale: cast new votes, build new snapshots,
@@ -149,13 +151,13 @@ impl CorruptionFixture {
         leaves::verify_and_repair(&victim.audit(), &first.audit()).expect("nothing is damaged yet");
         victim.audit().write_sidecar(0, leaves::SIDECAR).expect("write succeeds");
         drop(victim);
-        within(20, cluster.stop(VICTIM)).await;
-        let whole = cluster.dir(VICTIM).with_extension("whole");
-        fs::rename(cluster.dir(VICTIM), &whole).expect("rename succeeds");
-        add_leftover_files(&whole, &older);
-        let promised = LogContents::read(&whole, &whole.with_extension("scratch"))
+        with_timeout(20, cluster.stop(VICTIM)).await;
+        let intact = cluster.dir(VICTIM).with_extension("whole");
+        fs::rename(cluster.dir(VICTIM), &intact).expect("rename succeeds");
+        add_leftover_files(&intact, &stale_copy);
+        let promised = LogContents::read(&intact, &intact.with_extension("scratch"))
             .expect("the data is intact");
-        Self { cluster, leader: first, intact: whole, older, promised }
+        Self { cluster, leader: first, intact, stale_copy, promised }
     }
 
     /// Lists every kind of corruption for every page of every file, except those that would change
@@ -169,8 +171,9 @@ impl CorruptionFixture {
             let bytes = fs::read(self.intact.join(&path)).expect("read succeeds");
             for start in (0..bytes.len()).step_by(PAGE) {
                 let page = &bytes[start..bytes.len().min(start + PAGE)];
-                let within = usize::try_from(random.below(page.len() as u64)).expect("a page");
-                cases.push(case(CorruptionKind::BitFlip, start + within));
+                let offset_in_page =
+                    usize::try_from(random.below(page.len() as u64)).expect("a page");
+                cases.push(case(CorruptionKind::BitFlip, start + offset_in_page));
                 if page.iter().any(|byte| *byte != 0) {
                     cases.push(case(CorruptionKind::ZeroedPage, start));
                 }
@@ -184,7 +187,7 @@ impl CorruptionFixture {
                 cases.push(case(CorruptionKind::Truncation, bytes.len() - 1));
             }
             cases.push(case(CorruptionKind::Deletion, 0));
-            if fs::read(self.older.join(&path)).is_ok_and(|older| older != bytes) {
+            if fs::read(self.stale_copy.join(&path)).is_ok_and(|stale_copy| stale_copy != bytes) {
                 cases.push(case(CorruptionKind::OlderCopy, 0));
             }
         }
@@ -217,7 +220,7 @@ impl CorruptionFixture {
     pub(super) fn damage(&self, case: &CorruptionCase) {
         self.restore();
         let dir = self.cluster.dir(VICTIM);
-        let (path, older) = (dir.join(&case.path), self.older.join(&case.path));
+        let (path, stale_copy) = (dir.join(&case.path), self.stale_copy.join(&case.path));
         let change = |change: &dyn Fn(&mut Vec<u8>)| {
             let mut bytes = fs::read(&path).expect("read succeeds");
             change(&mut bytes);
@@ -236,9 +239,9 @@ impl CorruptionFixture {
             CorruptionKind::Deletion => fs::remove_file(&path).expect("removal succeeds"),
             CorruptionKind::OlderCopy if path.is_dir() => {
                 fs::remove_dir_all(&path).expect("removal succeeds");
-                copy(&older, &path);
+                copy(&stale_copy, &path);
             }
-            CorruptionKind::OlderCopy => drop(fs::copy(&older, &path).expect("copy succeeds")),
+            CorruptionKind::OlderCopy => drop(fs::copy(&stale_copy, &path).expect("copy succeeds")),
         }
     }
 
@@ -252,14 +255,14 @@ impl CorruptionFixture {
     /// entry.
     pub(super) fn log_verdict(&self) -> Option<Verdict> {
         let dir = self.cluster.dir(VICTIM);
-        let found = LogContents::read(&dir, &dir.with_extension("scratch"))?;
-        if found.vote < self.promised.vote || found.last < self.promised.last {
+        let actual = LogContents::read(&dir, &dir.with_extension("scratch"))?;
+        if actual.vote < self.promised.vote || actual.last < self.promised.last {
             return Some(Verdict::LostPromise);
         }
         let other = |entry: &wal::Entry| {
-            self.promised.entries.get(&entry.index).is_some_and(|right| right != entry)
+            self.promised.entries.get(&entry.index).is_some_and(|expected| expected != entry)
         };
-        let wrong = found.entries.values().find(|entry| other(entry));
+        let wrong = actual.entries.values().find(|entry| other(entry));
         wrong.map(|entry| Verdict::Wrong(format!("entry {} has changed", entry.index)))
     }
 
@@ -272,13 +275,13 @@ impl CorruptionFixture {
         let log_verdict = self.log_verdict();
         let (victim, report) = match self.cluster.open(VICTIM).await {
             Ok(opened) => opened,
-            Err(error) => return Verdict::Refused(name(&error)),
+            Err(error) => return Verdict::Rejected(error_variant(&error)),
         };
         let verdict = match log_verdict {
             Some(Verdict::LostPromise) if report.doubted_by.is_some() => {
                 self.check_resync(&victim, &report).await
             }
-            Some(skipped) => skipped,
+            Some(failure) => failure,
             None => self.check_rejoin(&victim, &report).await,
         };
         drop(victim);
@@ -308,9 +311,9 @@ impl CorruptionFixture {
         let deadline = Instant::now() + CATCH_UP_TIMEOUT;
         let agreed = tokio::select! {
             agreed = self.compare_with_leader(victim, deadline) => agreed,
-            why = victim.fatal() => return Verdict::Refused(format!("stopped: {why}")),
+            reason = victim.fatal() => return Verdict::Rejected(format!("stopped: {reason}")),
         };
-        let move_to_quarantine = |file: &str| {
+        let is_quarantined = |file: &str| {
             let quarantine = self.cluster.dir(VICTIM).join("quarantine");
             fs::read_dir(quarantine)
                 .into_iter()
@@ -322,16 +325,16 @@ impl CorruptionFixture {
             .as_ref()
             .map(|_| leaves::verify_and_repair(&victim.audit(), &self.leader.audit()))
         {
-            Some(Err(why)) => return Verdict::Wrong(why),
+            Some(Err(reason)) => return Verdict::Wrong(reason),
             repaired => repaired == Some(Ok(true)),
         };
         match agreed {
             None => Verdict::Hung,
-            Some(Some(why)) => Verdict::Wrong(format!("{why}, after {report:?}")),
+            Some(Some(reason)) => Verdict::Wrong(format!("{reason}, after {report:?}")),
             Some(None) if report.quarantined.is_some() => {
                 Verdict::Repaired(format!("state {:?}", report.path))
             }
-            Some(None) if move_to_quarantine(".snapshot") => {
+            Some(None) if is_quarantined(".snapshot") => {
                 Verdict::Repaired("snapshot quarantined".into())
             }
             Some(None) if report.trimmed_log_bytes > 0 => Verdict::Repaired("log trimmed".into()),
@@ -348,14 +351,18 @@ impl CorruptionFixture {
         deadline: Instant,
     ) -> Option<Option<String>> {
         while Instant::now() < deadline {
-            let (mine, theirs) = (victim.status().state_digest, self.leader.status().state_digest);
-            if mine.index == theirs.index {
-                let (found, right) = (records(victim), records(&self.leader));
-                return Some(if mine != theirs {
-                    Some(format!("{mine:?} is not {theirs:?}"))
-                } else if found != right {
-                    let other = found.iter().zip(&right).position(|(found, right)| found != right);
-                    let (count, of) = (found.len(), right.len());
+            let (victim_digest, leader_digest) =
+                (victim.status().state_digest, self.leader.status().state_digest);
+            if victim_digest.index == leader_digest.index {
+                let (actual, expected) = (records(victim), records(&self.leader));
+                return Some(if victim_digest != leader_digest {
+                    Some(format!("{victim_digest:?} is not {leader_digest:?}"))
+                } else if actual != expected {
+                    let other = actual
+                        .iter()
+                        .zip(&expected)
+                        .position(|(actual, expected)| actual != expected);
+                    let (count, of) = (actual.len(), expected.len());
                     Some(format!("{count} of {of} records, first difference at {other:?}"))
                 } else {
                     None
@@ -369,22 +376,22 @@ impl CorruptionFixture {
 
 /// Adds the files that an interrupted startup and an earlier quarantine leave behind, so that they
 /// are corrupted too.
-pub(super) fn add_leftover_files(whole: &Path, older: &Path) {
-    for dir in [whole, older] {
+pub(super) fn add_leftover_files(intact: &Path, stale_copy: &Path) {
+    for dir in [intact, stale_copy] {
         fs::write(dir.join("state/OPENING"), "1\n").expect("write succeeds");
         let quarantine = dir.join("quarantine");
         let state = quarantine.join("state-1000-gen-000001");
         fs::create_dir_all(&state).expect("a directory");
         fs::write(state.join("db"), [7; 100]).expect("write succeeds");
     }
-    fs::write(whole.join("snapshots/aside-0.tmp"), [7; 100]).expect("write succeeds");
+    fs::write(intact.join("snapshots/aside-0.tmp"), [7; 100]).expect("write succeeds");
 }
 
 pub(super) fn records(replica: &Replica) -> Vec<model::Record> {
     replica.read(|view| view.scan(&[], None, usize::MAX).expect("read succeeds"))
 }
 
-pub(super) fn name(error: &OpenError) -> String {
+pub(super) fn error_variant(error: &OpenError) -> String {
     let text = format!("{error:?}");
     text.split(|c: char| !c.is_alphanumeric()).next().unwrap_or_default().to_owned()
 }

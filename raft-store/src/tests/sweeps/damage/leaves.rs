@@ -32,9 +32,9 @@ pub(super) fn verify_and_repair(own: &AuditFiles, leader: &AuditFiles) -> Result
     }
     for hole in holes.into_iter().rev() {
         own.fill(&leader.batches(hole).rev().map(Result::unwrap).collect::<Vec<_>>())
-            .map_err(|why| why.to_string())?;
+            .map_err(|reason| reason.to_string())?;
     }
-    if !unserved()?.is_empty() || own.sidecar(0).is_some_and(|found| found != SIDECAR) {
+    if !unserved()?.is_empty() || own.sidecar(0).is_some_and(|actual| actual != SIDECAR) {
         return Err("leaves are still missing, or the sidecar differs".into());
     }
     Ok(!missing.is_empty())

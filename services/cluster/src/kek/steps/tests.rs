@@ -96,9 +96,9 @@ fn restored_from(latest: u32, finished: bool) -> Succession {
 const DAY: u64 = 24 * 3_600_000;
 
 /// Marks `node`'s HSM as lost while it held the KEK epochs up to `latest`.
-fn lose_hsm(facts: &mut ObservedState, node: u64, latest: u32, finished: bool) {
+fn lose_hsm(observed: &mut ObservedState, node: u64, latest: u32, finished: bool) {
     let finished_at = finished.then_some(Time(2));
-    facts.exposures.push(Exposure {
+    observed.exposures.push(Exposure {
         node: NodeId(node),
         name: String::new(),
         at: Time(1),
@@ -110,15 +110,15 @@ fn lose_hsm(facts: &mut ObservedState, node: u64, latest: u32, finished: bool) {
     });
 }
 
-fn admit(facts: &mut ObservedState, node: u64) {
-    facts.statements.insert(NodeId(node), statement(node));
-    facts.members.push(member(&statement(node), &[]));
+fn admit(observed: &mut ObservedState, node: u64) {
+    observed.statements.insert(NodeId(node), statement(node));
+    observed.members.push(member(&statement(node), &[]));
 }
 
-fn draining(facts: &mut ObservedState, all: u64, damaged: u64) {
-    facts.epochs.insert(0, epoch(1, EpochState::Draining, &[1, 2], &[1, 2]));
-    facts.keks_in_slot.insert(kek(1));
-    facts.version_counts.insert(Epoch(1), VersionCounts { all, damaged });
+fn draining(observed: &mut ObservedState, all: u64, damaged: u64) {
+    observed.epochs.insert(0, epoch(1, EpochState::Draining, &[1, 2], &[1, 2]));
+    observed.keks_in_slot.insert(kek(1));
+    observed.version_counts.insert(Epoch(1), VersionCounts { all, damaged });
 }
 
 type Case = (&'static str, fn(&mut ObservedState), &'static [ReconcileStep]);
@@ -130,322 +130,338 @@ fn next_steps_for_each_state() {
         ("steady state", |_| {}, &[]),
         (
             "restored, still using the old cluster's KEK",
-            |facts| facts.succession = Some(restored_from(2, false)),
+            |observed| observed.succession = Some(restored_from(2, false)),
             &[MakeEpoch],
         ),
         (
             "restored, and the KEK has been replaced",
-            |facts| facts.succession = Some(restored_from(1, false)),
+            |observed| observed.succession = Some(restored_from(1, false)),
             &[RotateInherited],
         ),
         (
             "restored: rewrapping precedes key rotation",
-            |facts| {
-                draining(facts, 3, 0);
-                facts.succession = Some(restored_from(1, false));
+            |observed| {
+                draining(observed, 3, 0);
+                observed.succession = Some(restored_from(1, false));
             },
             &[Rewrap(Epoch(1)), RotateInherited],
         ),
-        ("the KEK is 90 days old", |facts| facts.now = Time(90 * DAY), &[MakeEpoch]),
-        ("the KEK is younger", |facts| facts.now = Time(90 * DAY - 1), &[]),
+        ("the KEK is 90 days old", |observed| observed.now = Time(90 * DAY), &[MakeEpoch]),
+        ("the KEK is younger", |observed| observed.now = Time(90 * DAY - 1), &[]),
         (
             "rotation by age is disabled",
-            |facts| {
-                facts.now = Time(9_000 * DAY);
-                facts.policy.rotation_period = Span(0);
+            |observed| {
+                observed.now = Time(9_000 * DAY);
+                observed.policy.rotation_period = Span(0);
             },
             &[],
         ),
         (
             "the KEK is old, this node does not lead",
-            |facts| {
-                facts.now = Time(90 * DAY);
-                facts.is_leader = false;
+            |observed| {
+                observed.now = Time(90 * DAY);
+                observed.is_leader = false;
             },
             &[],
         ),
         (
             "the KEK is old, but the state format has no KEK policy",
-            |facts| {
-                facts.now = Time(90 * DAY);
-                facts.cluster.format = 2;
-                facts.formats.clear();
+            |observed| {
+                observed.now = Time(90 * DAY);
+                observed.cluster.format = 2;
+                observed.formats.clear();
             },
             &[],
         ),
         (
             "the KEK is old, and the next one is being distributed",
-            |facts| {
-                facts.now = Time(90 * DAY);
-                facts.cluster.latest_epoch = Epoch(3);
-                facts.epochs.push(epoch(3, EpochState::Distributing, &[1, 2, 3], &[1]));
-                facts.keks_in_slot.insert(kek(3));
+            |observed| {
+                observed.now = Time(90 * DAY);
+                observed.cluster.latest_epoch = Epoch(3);
+                observed.epochs.push(epoch(3, EpochState::Distributing, &[1, 2, 3], &[1]));
+                observed.keks_in_slot.insert(kek(3));
             },
             &[],
         ),
         (
             "the KEK is old, but the previous rewrap is unfinished",
-            |facts| {
-                facts.now = Time(90 * DAY);
-                draining(facts, 3, 0);
+            |observed| {
+                observed.now = Time(90 * DAY);
+                draining(observed, 3, 0);
             },
             &[Rewrap(Epoch(1))],
         ),
         (
             "the KEK is old, and only damaged versions remain under the previous one",
-            |facts| {
-                facts.now = Time(90 * DAY);
-                draining(facts, 3, 3);
+            |observed| {
+                observed.now = Time(90 * DAY);
+                draining(observed, 3, 3);
             },
             &[MakeEpoch],
         ),
-        ("the KEK reached its wrap limit", |facts| facts.wraps.all = 1 << 30, &[MakeEpoch]),
-        ("the KEK is below its wrap limit", |facts| facts.wraps.all = (1 << 30) - 1, &[]),
+        ("the KEK reached its wrap limit", |observed| observed.wraps.all = 1 << 30, &[MakeEpoch]),
+        ("the KEK is below its wrap limit", |observed| observed.wraps.all = (1 << 30) - 1, &[]),
         (
             "rewrapping alone reached the wrap limit",
-            |facts| {
-                facts.policy.wraps_max = 100;
-                facts.wraps = WrapCounts { all: 199, moved: 100 };
+            |observed| {
+                observed.policy.wraps_max = 100;
+                observed.wraps = WrapCounts { all: 199, moved: 100 };
             },
             &[],
         ),
         (
             "the wrap count reached twice the number of rewraps",
-            |facts| {
-                facts.policy.wraps_max = 100;
-                facts.wraps = WrapCounts { all: 200, moved: 100 };
+            |observed| {
+                observed.policy.wraps_max = 100;
+                observed.wraps = WrapCounts { all: 200, moved: 100 };
             },
             &[MakeEpoch],
         ),
-        ("a lost HSM holds the active KEK", |facts| lose_hsm(facts, 3, 2, false), &[MakeEpoch]),
+        (
+            "a lost HSM holds the active KEK",
+            |observed| lose_hsm(observed, 3, 2, false),
+            &[MakeEpoch],
+        ),
         (
             "an HSM was lost, and the KEK has been replaced",
-            |facts| lose_hsm(facts, 3, 1, false),
+            |observed| lose_hsm(observed, 3, 1, false),
             &[RotateExposed(NodeId(3))],
         ),
         (
             "two HSMs were lost, one after the other",
-            |facts| {
-                lose_hsm(facts, 3, 1, true);
-                lose_hsm(facts, 4, 1, false);
+            |observed| {
+                lose_hsm(observed, 3, 1, true);
+                lose_hsm(observed, 4, 1, false);
             },
             &[RotateExposed(NodeId(4))],
         ),
         (
             "an HSM was lost, and this node has not imported the new KEK",
-            |facts| {
-                lose_hsm(facts, 3, 1, false);
-                facts.keks_in_slot.clear();
+            |observed| {
+                lose_hsm(observed, 3, 1, false);
+                observed.keks_in_slot.clear();
             },
             &[Accept(Epoch(2))],
         ),
-        ("all exposed keys have been rotated", |facts| lose_hsm(facts, 3, 1, true), &[]),
-        ("every key was rotated", |facts| facts.succession = Some(restored_from(1, true)), &[]),
-        ("the node moved", |facts| facts.moved = true, &[ReportAddress]),
+        ("all exposed keys have been rotated", |observed| lose_hsm(observed, 3, 1, true), &[]),
+        (
+            "every key was rotated",
+            |observed| observed.succession = Some(restored_from(1, true)),
+            &[],
+        ),
+        ("the node moved", |observed| observed.moved = true, &[ReportAddress]),
         (
             "the KEK has not been imported yet",
-            |facts| {
-                facts.keks_in_slot.clear();
-                facts.is_leader = false;
+            |observed| {
+                observed.keks_in_slot.clear();
+                observed.is_leader = false;
             },
             &[Accept(Epoch(2))],
         ),
         (
             "the KEK is imported but not acknowledged",
-            |facts| {
-                facts.epochs[0].acknowledged.remove(&ONE);
+            |observed| {
+                observed.epochs[0].acknowledged.remove(&ONE);
             },
             &[Acknowledge(Epoch(2))],
         ),
         (
             "the KEK was generated by an unverified member",
-            |facts| {
-                facts.epochs[0].made_by = NodeId(9);
-                facts.keks_in_slot.clear();
+            |observed| {
+                observed.epochs[0].made_by = NodeId(9);
+                observed.keks_in_slot.clear();
             },
             &[],
         ),
         (
             "an epoch is retired",
-            |facts| {
-                facts.epochs.insert(0, epoch(1, EpochState::Retired, &[], &[1, 2]));
-                facts.keks_in_slot.insert(kek(1));
+            |observed| {
+                observed.epochs.insert(0, epoch(1, EpochState::Retired, &[], &[1, 2]));
+                observed.keks_in_slot.insert(kek(1));
             },
             &[Destroy(Epoch(1))],
         ),
         (
             "a retired KEK was destroyed, but that is not reported yet",
-            |facts| facts.epochs.insert(0, epoch(1, EpochState::Retired, &[], &[1, 2])),
+            |observed| observed.epochs.insert(0, epoch(1, EpochState::Retired, &[], &[1, 2])),
             &[Destroy(Epoch(1))],
         ),
         (
             "this node never imported the retired KEK",
-            |facts| facts.epochs.insert(0, epoch(1, EpochState::Retired, &[], &[2])),
+            |observed| observed.epochs.insert(0, epoch(1, EpochState::Retired, &[], &[2])),
             &[],
         ),
         (
             "this node imported a KEK that was abandoned",
-            |facts| {
-                facts.epochs.insert(0, epoch(1, EpochState::Abandoned, &[1, 2], &[]));
-                facts.keks_in_slot.insert(kek(1));
+            |observed| {
+                observed.epochs.insert(0, epoch(1, EpochState::Abandoned, &[1, 2], &[]));
+                observed.keks_in_slot.insert(kek(1));
             },
             &[Destroy(Epoch(1))],
         ),
-        ("a member was admitted", |facts| admit(facts, 4), &[AddLearner(NodeId(4)), MakeEpoch]),
+        (
+            "a member was admitted",
+            |observed| admit(observed, 4),
+            &[AddLearner(NodeId(4)), MakeEpoch],
+        ),
         (
             "a member was admitted, this node does not lead",
-            |facts| {
-                admit(facts, 4);
-                facts.is_leader = false;
+            |observed| {
+                admit(observed, 4);
+                observed.is_leader = false;
             },
             &[],
         ),
         (
             "a member record lacks operator signatures",
-            |facts| {
-                admit(facts, 4);
-                facts.statements.remove(&NodeId(4));
+            |observed| {
+                admit(observed, 4);
+                observed.statements.remove(&NodeId(4));
             },
             &[],
         ),
         (
             "a member was admitted, but the leader's HSM is unhealthy",
-            |facts| {
-                admit(facts, 4);
-                facts.slot_healthy = false;
+            |observed| {
+                admit(observed, 4);
+                observed.slot_healthy = false;
             },
             &[AddLearner(NodeId(4))],
         ),
         (
             "the new member has its share already, unacknowledged",
-            |facts| {
-                admit(facts, 4);
-                facts.epochs[0].shares.insert(NodeId(4), vec![1]);
-                facts.raft.learners = nodes(&[4]);
+            |observed| {
+                admit(observed, 4);
+                observed.epochs[0].shares.insert(NodeId(4), vec![1]);
+                observed.raft.learners = nodes(&[4]);
             },
             &[],
         ),
         (
             "the new member holds the active epoch and has the log",
-            |facts| {
-                admit(facts, 4);
-                facts.epochs[0] = epoch(2, EpochState::Active, &[1, 2, 3, 4], &[1, 2, 3, 4]);
-                facts.raft.learners = nodes(&[4]);
-                facts.raft.matched.insert(NodeId(4), 8990);
+            |observed| {
+                admit(observed, 4);
+                observed.epochs[0] = epoch(2, EpochState::Active, &[1, 2, 3, 4], &[1, 2, 3, 4]);
+                observed.raft.learners = nodes(&[4]);
+                observed.raft.matched.insert(NodeId(4), 8990);
             },
             &[Promote(NodeId(4))],
         ),
         (
             "no promotion during a joint configuration",
-            |facts| {
-                admit(facts, 4);
-                facts.epochs[0] = epoch(2, EpochState::Active, &[1, 2, 3, 4], &[1, 2, 3, 4]);
-                facts.raft.learners = nodes(&[4]);
-                facts.raft.matched.insert(NodeId(4), 8990);
-                facts.raft.joint = true;
+            |observed| {
+                admit(observed, 4);
+                observed.epochs[0] = epoch(2, EpochState::Active, &[1, 2, 3, 4], &[1, 2, 3, 4]);
+                observed.raft.learners = nodes(&[4]);
+                observed.raft.matched.insert(NodeId(4), 8990);
+                observed.raft.joint = true;
             },
             &[],
         ),
         (
             "the new member is behind",
-            |facts| {
-                admit(facts, 4);
-                facts.epochs[0] = epoch(2, EpochState::Active, &[1, 2, 3, 4], &[1, 2, 3, 4]);
-                facts.raft.learners = nodes(&[4]);
-                facts.raft.matched.insert(NodeId(4), 7900);
+            |observed| {
+                admit(observed, 4);
+                observed.epochs[0] = epoch(2, EpochState::Active, &[1, 2, 3, 4], &[1, 2, 3, 4]);
+                observed.raft.learners = nodes(&[4]);
+                observed.raft.matched.insert(NodeId(4), 7900);
             },
             &[],
         ),
         (
             "a permanent learner",
-            |facts| {
-                admit(facts, 4);
-                facts.members[3].role = MemberRole::Learner;
-                facts.epochs[0] = epoch(2, EpochState::Active, &[1, 2, 3, 4], &[1, 2, 3, 4]);
-                facts.raft.learners = nodes(&[4]);
-                facts.raft.matched.insert(NodeId(4), 9000);
+            |observed| {
+                admit(observed, 4);
+                observed.members[3].role = MemberRole::Learner;
+                observed.epochs[0] = epoch(2, EpochState::Active, &[1, 2, 3, 4], &[1, 2, 3, 4]);
+                observed.raft.learners = nodes(&[4]);
+                observed.raft.matched.insert(NodeId(4), 9000);
             },
             &[],
         ),
         (
             "keys are wrapped under a KEK that the new member lacks",
-            |facts| {
-                draining(facts, 5, 0);
-                facts.raft.voters = nodes(&[1, 2]);
-                facts.raft.learners = nodes(&[3]);
+            |observed| {
+                draining(observed, 5, 0);
+                observed.raft.voters = nodes(&[1, 2]);
+                observed.raft.learners = nodes(&[3]);
             },
             &[Rewrap(Epoch(1))],
         ),
         (
             "only damaged versions remain under the old KEK",
-            |facts| {
-                draining(facts, 5, 5);
-                facts.raft.voters = nodes(&[1, 2]);
-                facts.raft.learners = nodes(&[3]);
+            |observed| {
+                draining(observed, 5, 5);
+                observed.raft.voters = nodes(&[1, 2]);
+                observed.raft.learners = nodes(&[3]);
             },
             &[Promote(NodeId(3))],
         ),
         (
             "the slot lacks the outgoing epoch",
-            |facts| {
-                draining(facts, 5, 0);
-                facts.epochs[0].shares.clear();
-                facts.keks_in_slot.remove(&kek(1));
+            |observed| {
+                draining(observed, 5, 0);
+                observed.epochs[0].shares.clear();
+                observed.keks_in_slot.remove(&kek(1));
             },
             &[],
         ),
-        ("the old KEK no longer wraps any key", |facts| draining(facts, 0, 0), &[Retire(Epoch(1))]),
+        (
+            "the old KEK no longer wraps any key",
+            |observed| draining(observed, 0, 0),
+            &[Retire(Epoch(1))],
+        ),
         (
             "a member was removed",
-            |facts| facts.members[2].standing = MembershipState::Removed,
+            |observed| observed.members[2].standing = MembershipState::Removed,
             &[RemoveFromRaft(NodeId(3)), MakeEpoch],
         ),
         (
             "a member was removed, and has no copy of the latest KEK",
-            |facts| {
-                facts.members[2].standing = MembershipState::Removed;
-                facts.epochs[0].shares.remove(&NodeId(3));
-                facts.raft.voters = nodes(&[1, 2]);
+            |observed| {
+                observed.members[2].standing = MembershipState::Removed;
+                observed.epochs[0].shares.remove(&NodeId(3));
+                observed.raft.voters = nodes(&[1, 2]);
             },
             &[],
         ),
         (
             "the leader itself was removed",
-            |facts| facts.members[0].standing = MembershipState::Removed,
+            |observed| observed.members[0].standing = MembershipState::Removed,
             &[HandOver, MakeEpoch],
         ),
         (
             "a cordoned member needs no action",
-            |facts| facts.members[2].standing = MembershipState::Cordoned,
+            |observed| observed.members[2].standing = MembershipState::Cordoned,
             &[],
         ),
     ];
     for (case, change, expected) in cases {
-        let mut facts = steady_state();
-        change(&mut facts);
-        assert_eq!(next_steps(&facts), *expected, "{case}");
+        let mut observed = steady_state();
+        change(&mut observed);
+        assert_eq!(next_steps(&observed), *expected, "{case}");
     }
 }
 
 #[test]
 fn kek_is_wrapped_only_to_current_verified_members() {
-    let mut facts = steady_state();
-    facts.members[1].standing = MembershipState::Removed;
-    facts.statements.remove(&NodeId(3));
-    let to: Vec<_> = facts.recipients().into_iter().map(|(node, _)| node.0).collect();
+    let mut observed = steady_state();
+    observed.members[1].standing = MembershipState::Removed;
+    observed.statements.remove(&NodeId(3));
+    let to: Vec<_> = observed.recipients().into_iter().map(|(node, _)| node.0).collect();
     assert_eq!(to, [1]);
 }
 
 #[test]
 fn leader_needs_every_kek_that_still_wraps_keys() {
-    let mut facts = steady_state();
-    assert!(facts.holds_required_keks());
-    draining(&mut facts, 3, 0);
-    assert!(facts.holds_required_keks());
-    facts.keks_in_slot.remove(&kek(1));
-    assert!(!facts.holds_required_keks(), "the old KEK still wraps keys");
-    facts.version_counts.insert(Epoch(1), VersionCounts { all: 0, damaged: 0 });
-    assert!(facts.holds_required_keks());
-    facts.keks_in_slot.remove(&kek(2));
-    assert!(!facts.holds_required_keks());
+    let mut observed = steady_state();
+    assert!(observed.holds_required_keks());
+    draining(&mut observed, 3, 0);
+    assert!(observed.holds_required_keks());
+    observed.keks_in_slot.remove(&kek(1));
+    assert!(!observed.holds_required_keks(), "the old KEK still wraps keys");
+    observed.version_counts.insert(Epoch(1), VersionCounts { all: 0, damaged: 0 });
+    assert!(observed.holds_required_keks());
+    observed.keks_in_slot.remove(&kek(2));
+    assert!(!observed.holds_required_keks());
 }

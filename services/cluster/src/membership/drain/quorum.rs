@@ -11,7 +11,7 @@ use crate::status::poller::{MemberSurvey, NodeView};
 /// Member status, as seen by the node that grants a drain.
 pub(crate) struct VoterStatuses {
     /// One set of voters, or the two halves of a joint configuration.
-    pub(crate) halves: Vec<Vec<VoterStatus>>,
+    pub(crate) voter_sets: Vec<Vec<VoterStatus>>,
     /// Learners that are waiting to be promoted to voters.
     pub(crate) pending_voters: Vec<NodeId>,
     /// Reachable members whose release does not support the drain RPCs.
@@ -53,10 +53,10 @@ impl VoterStatuses {
         reported: &BTreeMap<NodeId, DrainStatus>,
         tracker: &DrainTracker,
     ) -> Self {
-        let seat = |node: NodeId| {
+        let voter_status = |node: NodeId| {
             let view = survey.nodes.iter().find(|view| view.node == node);
             let phase = view.and_then(|view| view.status.as_ref()).map(|status| status.phase);
-            let takes_part = matches!(phase, Some(Phase::Serving | Phase::Draining));
+            let is_active = matches!(phase, Some(Phase::Serving | Phase::Draining));
             let intent = match reported.get(&node) {
                 _ if tracker.is_granted(node) => DrainPhase::Stopping,
                 Some(reported) => reported.intent,
@@ -66,21 +66,22 @@ impl VoterStatuses {
             };
             VoterStatus {
                 node,
-                fit: takes_part && view.is_some_and(NodeView::is_dependable),
+                fit: is_active && view.is_some_and(NodeView::is_dependable),
                 alive: phase.is_some() || !tracker.is_down(node),
                 intent,
             }
         };
-        let halves = survey.halves.iter();
-        let halves = halves.map(|half| half.iter().map(|voter| seat(voter.node)).collect());
-        let halves = halves.collect();
-        let answering = || survey.nodes.iter().filter(|view| view.status.is_some());
+        let voter_sets = survey.voter_sets.iter();
+        let voter_sets =
+            voter_sets.map(|half| half.iter().map(|voter| voter_status(voter.node)).collect());
+        let voter_sets = voter_sets.collect();
+        let responding = || survey.nodes.iter().filter(|view| view.status.is_some());
         let pending_voters = |view: &&NodeView| view.role == MemberRole::Voter && !view.votes;
-        let older = |view: &&NodeView| !reported.contains_key(&view.node);
+        let is_legacy = |view: &&NodeView| !reported.contains_key(&view.node);
         Self {
-            halves,
-            pending_voters: answering().filter(pending_voters).map(|view| view.node).collect(),
-            legacy_members: answering().filter(older).map(|view| view.node).collect(),
+            voter_sets,
+            pending_voters: responding().filter(pending_voters).map(|view| view.node).collect(),
+            legacy_members: responding().filter(is_legacy).map(|view| view.node).collect(),
             runs: reported.iter().map(|(node, reported)| (*node, reported.run)).collect(),
             names: survey.nodes.iter().map(|view| (view.node, view.name.clone())).collect(),
         }
@@ -88,17 +89,17 @@ impl VoterStatuses {
 
     /// Returns a reason to wait if another voter was allowed to stop and has not yet restarted or
     /// been removed.
-    pub(crate) fn wait_for_released(&self, node: NodeId) -> Option<DrainBlockers> {
-        let mut seats = self.halves.iter().flatten();
-        let released =
-            seats.find(|seat| seat.node != node && seat.intent == DrainPhase::Stopping)?;
-        Some(self.describe(vec![(released.node, BlockReason::Stopping)]))
+    pub(crate) fn blocked_by_stopping_voter(&self, node: NodeId) -> Option<DrainBlockers> {
+        let mut voters = self.voter_sets.iter().flatten();
+        let stopping =
+            voters.find(|voter| voter.node != node && voter.intent == DrainPhase::Stopping)?;
+        Some(self.describe(vec![(stopping.node, BlockReason::Stopping)]))
     }
 
     pub(crate) fn describe(&self, missing: Vec<(NodeId, BlockReason)>) -> DrainBlockers {
-        let words = missing.iter().map(|(node, why)| {
+        let messages = missing.iter().map(|(node, reason)| {
             let name = self.names.get(node).map_or("a node that was removed", String::as_str);
-            match why {
+            match reason {
                 BlockReason::Unfit => format!(
                     "{name} does not serve (delete the pod of {name}: it comes back with the new \
                      revision)"
@@ -109,44 +110,45 @@ impl VoterStatuses {
                 BlockReason::NoVoterYet => format!("{name} does not vote yet"),
             }
         });
-        let why = Some(words.collect::<Vec<_>>().join("; "));
-        DrainBlockers { nodes: missing.into_iter().map(|(node, _)| node).collect(), why }
+        let reason = Some(messages.collect::<Vec<_>>().join("; "));
+        DrainBlockers { nodes: missing.into_iter().map(|(node, _)| node).collect(), why: reason }
     }
 }
 
 /// Decides whether a voter may stop: the remaining healthy voters must form a quorum in every voter
 /// set. The drain is also allowed if waiting cannot help, as in a healthy two-node cluster.
 pub(crate) fn decide_drain(
-    halves: &[Vec<VoterStatus>],
+    voter_sets: &[Vec<VoterStatus>],
     pending_voters: &[NodeId],
     requester: NodeId,
 ) -> DrainDecision {
-    let ends = |seat: &VoterStatus| seat.node == requester || seat.intent != DrainPhase::Idle;
-    if halves.iter().flatten().filter(|seat| seat.alive).all(ends) {
+    let is_draining =
+        |voter: &VoterStatus| voter.node == requester || voter.intent != DrainPhase::Idle;
+    if voter_sets.iter().flatten().filter(|voter| voter.alive).all(is_draining) {
         return DrainDecision::AllStopping;
     }
-    let missing = |seat: &VoterStatus| match seat.intent {
-        DrainPhase::Stopping => Some((seat.node, BlockReason::Stopping)),
-        DrainPhase::Idle | DrainPhase::Requested if !seat.fit => {
-            Some((seat.node, BlockReason::Unfit))
+    let missing = |voter: &VoterStatus| match voter.intent {
+        DrainPhase::Stopping => Some((voter.node, BlockReason::Stopping)),
+        DrainPhase::Idle | DrainPhase::Requested if !voter.fit => {
+            Some((voter.node, BlockReason::Unfit))
         }
         DrainPhase::Idle | DrainPhase::Requested => None,
     };
     let others = |half: &Vec<VoterStatus>| -> Vec<VoterStatus> {
-        half.iter().filter(|seat| seat.node != requester).copied().collect()
+        half.iter().filter(|voter| voter.node != requester).copied().collect()
     };
     let is_short = |half: &&Vec<VoterStatus>| {
-        others(half).iter().filter(|seat| missing(seat).is_none()).count() <= half.len() / 2
+        others(half).iter().filter(|voter| missing(voter).is_none()).count() <= half.len() / 2
     };
-    let mut short = halves.iter().filter(is_short).peekable();
+    let mut short = voter_sets.iter().filter(is_short).peekable();
     if short.peek().is_none() {
         return DrainDecision::Allowed;
     }
-    let mut waits: Vec<_> = short.flat_map(others).filter_map(|seat| missing(&seat)).collect();
-    waits.extend(pending_voters.iter().map(|node| (*node, BlockReason::NoVoterYet)));
-    waits.sort_unstable_by_key(|(node, _)| *node);
-    waits.dedup_by_key(|(node, _)| *node);
-    if waits.is_empty() { DrainDecision::Allowed } else { DrainDecision::Blocked(waits) }
+    let mut blockers: Vec<_> = short.flat_map(others).filter_map(|voter| missing(&voter)).collect();
+    blockers.extend(pending_voters.iter().map(|node| (*node, BlockReason::NoVoterYet)));
+    blockers.sort_unstable_by_key(|(node, _)| *node);
+    blockers.dedup_by_key(|(node, _)| *node);
+    if blockers.is_empty() { DrainDecision::Allowed } else { DrainDecision::Blocked(blockers) }
 }
 
 #[cfg(test)]
@@ -155,8 +157,8 @@ mod tests {
 
     /// Parses one voter per word: `+` is healthy, `-` unhealthy and `x` unreachable. The suffix `t`
     /// means drain requested, and `g` drain granted.
-    fn half(text: &str) -> Vec<VoterStatus> {
-        let seat = |(word, node): (&str, u64)| VoterStatus {
+    fn voter_set(text: &str) -> Vec<VoterStatus> {
+        let voter = |(word, node): (&str, u64)| VoterStatus {
             node: NodeId(node),
             fit: word.starts_with('+'),
             alive: !word.starts_with('x'),
@@ -166,11 +168,13 @@ mod tests {
                 _ => DrainPhase::Idle,
             },
         };
-        text.split_whitespace().zip(1..).map(seat).collect()
+        text.split_whitespace().zip(1..).map(voter).collect()
     }
 
-    fn waits(nodes: &[(u64, BlockReason)]) -> DrainDecision {
-        DrainDecision::Blocked(nodes.iter().map(|(node, why)| (NodeId(*node), *why)).collect())
+    fn blocked(nodes: &[(u64, BlockReason)]) -> DrainDecision {
+        DrainDecision::Blocked(
+            nodes.iter().map(|(node, reason)| (NodeId(*node), *reason)).collect(),
+        )
     }
 
     #[test]
@@ -178,10 +182,10 @@ mod tests {
         use BlockReason::{NoVoterYet, Stopping, Unfit};
         for (case, voters, requester, expected) in [
             ("all voters are healthy", "+ + +t", 3, DrainDecision::Allowed),
-            ("one is down", "x + +t", 3, waits(&[(1, Unfit)])),
-            ("one is unhealthy", "- + +t", 3, waits(&[(1, Unfit)])),
-            ("one may already stop", "+ +g +t", 3, waits(&[(2, Stopping)])),
-            ("one has already stopped", "+ xg +t", 3, waits(&[(2, Stopping)])),
+            ("one is down", "x + +t", 3, blocked(&[(1, Unfit)])),
+            ("one is unhealthy", "- + +t", 3, blocked(&[(1, Unfit)])),
+            ("one may already stop", "+ +g +t", 3, blocked(&[(2, Stopping)])),
+            ("one has already stopped", "+ xg +t", 3, blocked(&[(2, Stopping)])),
             ("another request is pending", "+ +t +t", 3, DrainDecision::Allowed),
             ("a repeated request", "+ + +g", 3, DrainDecision::Allowed),
             ("all are draining", "+t +t +t", 3, DrainDecision::AllStopping),
@@ -190,27 +194,27 @@ mod tests {
             ("the other live voter may stop", "x +g +t", 3, DrainDecision::AllStopping),
             ("a single voter", "+t", 1, DrainDecision::AllStopping),
             ("two voters: waiting cannot help", "+ +t", 2, DrainDecision::Allowed),
-            ("one may stop but still responds", "+g + +t", 3, waits(&[(1, Stopping)])),
-            ("two voters, the other unhealthy", "- +t", 2, waits(&[(1, Unfit)])),
+            ("one may stop but still responds", "+g + +t", 3, blocked(&[(1, Stopping)])),
+            ("two voters, the other unhealthy", "- +t", 2, blocked(&[(1, Unfit)])),
             ("five can spare two", "+ + +g + +t", 5, DrainDecision::Allowed),
-            ("five cannot spare three", "+ x +g + +t", 5, waits(&[(2, Unfit), (3, Stopping)])),
+            ("five cannot spare three", "+ x +g + +t", 5, blocked(&[(2, Unfit), (3, Stopping)])),
             ("the requester is unhealthy", "+ + -t", 3, DrainDecision::Allowed),
-            ("unhealthy, and another is down", "x + -t", 3, waits(&[(1, Unfit)])),
+            ("unhealthy, and another is down", "x + -t", 3, blocked(&[(1, Unfit)])),
         ] {
             assert_eq!(
-                decide_drain(&[half(voters)], &[], NodeId(requester)),
+                decide_drain(&[voter_set(voters)], &[], NodeId(requester)),
                 expected,
                 "{case}: {voters}"
             );
         }
-        let two = [half("+ +t")];
-        assert_eq!(decide_drain(&two, &[NodeId(3)], NodeId(2)), waits(&[(3, NoVoterYet)]));
+        let two = [voter_set("+ +t")];
+        assert_eq!(decide_drain(&two, &[NodeId(3)], NodeId(2)), blocked(&[(3, NoVoterYet)]));
         assert_eq!(
-            decide_drain(&[half("+ + +t")], &[NodeId(4)], NodeId(3)),
+            decide_drain(&[voter_set("+ + +t")], &[NodeId(4)], NodeId(3)),
             DrainDecision::Allowed
         );
-        let joint = [half("+ + +t"), half("+ + +t x x")];
-        let expected = waits(&[(4, Unfit), (5, Unfit)]);
+        let joint = [voter_set("+ + +t"), voter_set("+ + +t x x")];
+        let expected = blocked(&[(4, Unfit), (5, Unfit)]);
         assert_eq!(decide_drain(&joint, &[], NodeId(3)), expected, "both voter sets need a quorum");
     }
 }

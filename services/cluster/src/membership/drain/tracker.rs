@@ -38,29 +38,33 @@ impl DrainTracker {
 
     pub(crate) fn update(&mut self, nodes: &[NodeView], reported: &BTreeMap<NodeId, DrainStatus>) {
         let now = Instant::now();
-        let silent = nodes.iter().filter(|view| view.status.is_none());
+        let unresponsive = nodes.iter().filter(|view| view.status.is_none());
         let since = |node: NodeId| match self.unreachable.get(&node) {
             // Keep the outage's start time only if the last poll was recent. After a long gap, the
             // member may have been up in between.
-            Some((since, seen)) if now - *seen < DOWN_THRESHOLD => *since,
+            Some((since, last_poll)) if now - *last_poll < DOWN_THRESHOLD => *since,
             Some(_) | None => now,
         };
-        self.unreachable = silent.map(|view| (view.node, (since(view.node), now))).collect();
+        self.unreachable = unresponsive.map(|view| (view.node, (since(view.node), now))).collect();
         // Also record drains granted by an earlier leader, because those members cannot report them
         // once they have stopped.
-        let released =
+        let stopping =
             reported.iter().filter(|(_, reported)| reported.intent == DrainPhase::Stopping);
-        self.grant.extend(released.map(|(node, reported)| (*node, reported.run)));
-        let silent = &self.unreachable;
+        self.grant.extend(stopping.map(|(node, reported)| (*node, reported.run)));
+        let unresponsive = &self.unreachable;
         self.grant.retain(|node, run| match reported.get(node) {
             // Drop the drain grant if the member has restarted (a new run ID) or is no longer
             // draining.
             Some(reported) => reported.run == *run && reported.intent != DrainPhase::Idle,
-            None => silent.get(node).is_some_and(|(since, seen)| *seen - *since < RESTART_TIMEOUT),
+            None => unresponsive
+                .get(node)
+                .is_some_and(|(since, last_poll)| *last_poll - *since < RESTART_TIMEOUT),
         });
     }
 
     pub(crate) fn is_down(&self, node: NodeId) -> bool {
-        self.unreachable.get(&node).is_some_and(|(since, seen)| *seen - *since >= DOWN_THRESHOLD)
+        self.unreachable
+            .get(&node)
+            .is_some_and(|(since, last_poll)| *last_poll - *since >= DOWN_THRESHOLD)
     }
 }

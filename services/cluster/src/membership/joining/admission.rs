@@ -23,7 +23,8 @@ use crate::auto_bootstrap::AutoAdmission;
 use crate::handles::Handles;
 use crate::membership::roster::Roster;
 use crate::protocol::{
-    Admission, Apply, Ask, ChallengeResponse, GrantSignature, JoinRequest, JoinResponse,
+    Admission, ApplyRequest, ChallengeResponse, GrantSignature, JoinDetails, JoinRequest,
+    JoinResponse,
 };
 
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,14 +40,14 @@ pub(crate) struct AdmissionHandler {
 
 enum AdmissionRequest {
     /// The join request used before state format 3, which has no HSM challenge.
-    Legacy(Ask),
-    New(Apply),
+    Legacy(JoinDetails),
+    New(ApplyRequest),
     Proved(ChallengeResponse),
     Vouched(GrantSignature),
 }
 
 impl AdmissionRequest {
-    fn details(&self) -> &Ask {
+    fn details(&self) -> &JoinDetails {
         match self {
             Self::Legacy(details) => details,
             Self::New(apply) => &apply.ask,
@@ -101,11 +102,11 @@ impl AdmissionHandler {
         // The TLS handshake proved possession of `spki` only, so reject a request for any other
         // identity key.
         if attempt.details().identity != spki {
-            let why = "the identity key must match the key of the connection";
-            return JoinResponse::Refused(why.into());
+            let reason = "the identity key must match the key of the connection";
+            return JoinResponse::Refused(reason.into());
         }
         match self.process(&attempt).await {
-            Ok(answer) => answer,
+            Ok(response) => response,
             Err(
                 error @ (Error::Forbidden
                 | Error::AlreadyExists(_)
@@ -124,14 +125,14 @@ impl AdmissionHandler {
 
     async fn process(&self, attempt: &AdmissionRequest) -> Result<JoinResponse, Error> {
         let details = attempt.details();
-        let ticket = ParsedJoinToken::parse(&details.token).ok_or(Error::Forbidden)?;
+        let parsed_token = ParsedJoinToken::parse(&details.token).ok_or(Error::Forbidden)?;
         let digest = crypto::sha256(details.token.as_bytes());
-        let until = Instant::now() + COMMIT_TIMEOUT;
-        self.handles.replica.barrier(until).await?;
-        let state = self.load_state(&ticket, &digest, details)?;
+        let deadline = Instant::now() + COMMIT_TIMEOUT;
+        self.handles.replica.barrier(deadline).await?;
+        let state = self.load_state(&parsed_token, &digest, details)?;
         // With the auto-bootstrap token, the node must be reachable at the address configured for
         // its name.
-        let auto_admission = ticket.id == self.auto_admission.token();
+        let auto_admission = parsed_token.id == self.auto_admission.token();
         if auto_admission && state.is_token_authentic {
             self.auto_admission.verify_expected_member(&details.name, &details.identity).await?;
         }
@@ -139,7 +140,7 @@ impl AdmissionHandler {
         if let Some(join) = &state.join {
             match join.status {
                 JoinStatus::AwaitingApproval => {
-                    return self.handle_pending(&state, join.clone(), attempt, until).await;
+                    return self.handle_pending(&state, join.clone(), attempt, deadline).await;
                 }
                 JoinStatus::Approved if self.has_run(join.node)? => lost = Some(join.node),
                 JoinStatus::Approved => return self.admission(join.node),
@@ -154,7 +155,7 @@ impl AdmissionHandler {
             check_name("zone", zone)?;
         }
         if state.format < ENROLMENT_FORMAT {
-            return self.handle_legacy(&ticket, digest, details, lost, until).await;
+            return self.handle_legacy(&parsed_token, digest, details, lost, deadline).await;
         }
         if !state.is_token_usable {
             return Err(Error::Forbidden);
@@ -171,20 +172,20 @@ impl AdmissionHandler {
         };
         let AdmissionRequest::Proved(ChallengeResponse { challenge, sealed, .. }) = attempt else {
             if matches!(attempt, AdmissionRequest::Legacy(_)) {
-                let why =
+                let reason =
                     "the node must answer the HSM challenge that format 3 requires: upgrade it";
-                return Err(Error::Invalid(why.into()));
+                return Err(Error::Invalid(reason.into()));
             }
-            return Ok(JoinResponse::Challenge(Box::new(self.challenges.make(&joiner).await?)));
+            return Ok(JoinResponse::Challenge(Box::new(self.challenges.issue(&joiner).await?)));
         };
         if !self.challenges.verify(*challenge, &joiner, sealed.clone()).await? {
             tracing::warn!(name = %details.name, "a joiner's slot did not answer the challenge");
-            let why = "its slot does not unwrap what is wrapped to its enrolment key: the challenge \
+            let reason = "its slot does not unwrap what is wrapped to its enrolment key: the challenge \
                        was not answered";
-            return Err(Error::Invalid(why.into()));
+            return Err(Error::Invalid(reason.into()));
         }
         let change = ApplyToJoin(JoinApplication {
-            token: ticket.id,
+            token: parsed_token.id,
             digest,
             name: details.name.clone(),
             enrolment: details.enrolment.clone(),
@@ -195,14 +196,14 @@ impl AdmissionHandler {
             replaces,
             proved_to: self.handles.local.node_id(),
         });
-        self.record_request(change, state.grant, until).await
+        self.record_request(change, state.grant, deadline).await
     }
 
     fn load_state(
         &self,
-        ticket: &ParsedJoinToken,
+        parsed_token: &ParsedJoinToken,
         digest: &[u8; 32],
-        details: &Ask,
+        details: &JoinDetails,
     ) -> Result<AdmissionState, Error> {
         self.handles.local.read(|view| {
             let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
@@ -213,25 +214,25 @@ impl AdmissionHandler {
                 .collect();
             // Ignore the joins of removed members, so that the same token can admit their HSM
             // again.
-            let is_of = |join: &Join| {
-                join.token == ticket.id
+            let is_same_request = |join: &Join| {
+                join.token == parsed_token.id
                     && !removed.contains(&join.node)
                     && join.statement.identity == details.identity
                     && join.statement.enrolment == details.enrolment
             };
-            let token = view::join_token(view, ticket.id)?
+            let token = view::join_token(view, parsed_token.id)?
                 .filter(|token| crypto::digest::equal(&token.digest, digest));
             let now = view::now(view)?;
             let members = view::present_members(view)?;
             Ok(AdmissionState {
                 format: cluster.format,
-                join: view::joins(view)?.into_iter().rfind(is_of),
+                join: view::joins(view)?.into_iter().rfind(is_same_request),
                 is_token_usable: token.as_ref().is_some_and(|token| {
                     token.allows_request(&details.name, details.zone.as_deref(), now)
                 }),
                 is_token_authentic: token.is_some(),
                 same_name_member: members.into_iter().find(|member| member.name == details.name),
-                grant: view::grant(view, ticket.id)?,
+                grant: view::grant(view, parsed_token.id)?,
             })
         })
     }
@@ -239,11 +240,11 @@ impl AdmissionHandler {
     /// Handles a join request as releases before state format 3 did, without an HSM challenge.
     async fn handle_legacy(
         &self,
-        ticket: &ParsedJoinToken,
+        parsed_token: &ParsedJoinToken,
         digest: [u8; 32],
-        details: &Ask,
+        details: &JoinDetails,
         lost: Option<NodeId>,
-        until: Instant,
+        deadline: Instant,
     ) -> Result<JoinResponse, Error> {
         if let Some(node) = lost {
             return Ok(JoinResponse::Refused(format!(
@@ -252,7 +253,7 @@ impl AdmissionHandler {
             )));
         }
         let change = RequestJoin {
-            token: ticket.id,
+            token: parsed_token.id,
             digest,
             name: details.name.clone(),
             enrolment: details.enrolment.clone(),
@@ -261,7 +262,7 @@ impl AdmissionHandler {
             peer_address: details.peer_address.clone(),
             zone: details.zone.clone(),
         };
-        self.record_request(change, None, until).await
+        self.record_request(change, None, deadline).await
     }
 
     /// Commits the join request and returns its resulting status.
@@ -269,12 +270,12 @@ impl AdmissionHandler {
         &self,
         change: C,
         grant: Option<AdmissionGrant>,
-        until: Instant,
+        deadline: Instant,
     ) -> Result<JoinResponse, Error>
     where
         C: SystemChange<Receipt = Join>,
     {
-        let join = self.handles.system.commit(change, until).await?;
+        let join = self.handles.system.commit(change, deadline).await?;
         match join.status {
             JoinStatus::AwaitingApproval => Ok(pending_response(join, grant)),
             JoinStatus::Approved => self.admission(join.node),
@@ -290,19 +291,19 @@ impl AdmissionHandler {
         if lost.is_some() {
             return Ok(lost);
         }
-        let Some(namesake) = &state.same_name_member else { return Ok(None) };
-        let statement: Option<MemberStatement> = trust::decode(&namesake.statement).ok();
+        let Some(existing) = &state.same_name_member else { return Ok(None) };
+        let statement: Option<MemberStatement> = trust::decode(&existing.statement).ok();
         let details = attempt.details();
         // The identity key in the request can be trusted, because the TLS handshake proved it.
         let same_slot = statement.is_some_and(|statement| statement.identity == details.identity);
         if same_slot || attempt.replaces() {
-            return Ok(Some(namesake.node));
+            return Ok(Some(existing.node));
         }
         Err(Error::AlreadyExists(
             format!(
                 "use `--replace` to replace a member that has another slot: the node {} (member \
                  {})",
-                details.name, namesake.node
+                details.name, existing.node
             )
             .into(),
         ))
@@ -313,7 +314,7 @@ impl AdmissionHandler {
         state: &AdmissionState,
         join: Join,
         attempt: &AdmissionRequest,
-        until: Instant,
+        deadline: Instant,
     ) -> Result<JoinResponse, Error> {
         let (AdmissionRequest::Vouched(GrantSignature { signature, .. }), Some(grant)) =
             (attempt, &state.grant)
@@ -329,15 +330,15 @@ impl AdmissionHandler {
             .roster
             .pinned()
             .verify_grant(grant)
-            .map_err(|refused| Error::Invalid(format!("the grant: {refused}").into()))?
+            .map_err(|error| Error::Invalid(format!("the grant: {error}").into()))?
             .key;
         let voucher = Voucher { grant: grant.clone(), signature: signature.clone() };
         let signatures = vec![Signature { by, bytes: trust::encode(&voucher) }];
         self.roster
             .pinned()
             .verify_member(node, &statement, &signatures)
-            .map_err(|refused| Error::Invalid(refused.to_string().into()))?;
-        self.handles.system.commit(AdmitGranted { node, statement, signatures }, until).await?;
+            .map_err(|error| Error::Invalid(error.to_string().into()))?;
+        self.handles.system.commit(AdmitGranted { node, statement, signatures }, deadline).await?;
         self.admission(node)
     }
 
@@ -346,11 +347,11 @@ impl AdmissionHandler {
     /// log.
     fn has_run(&self, node: NodeId) -> Result<bool, Error> {
         let votes = self.handles.replica.status().voters.iter().any(|half| half.contains(&node));
-        let took = |epoch: &KekEpoch| epoch.acknowledged.contains(&node);
+        let has_imported = |epoch: &KekEpoch| epoch.acknowledged.contains(&node);
         let present = |member: &Member| member.standing != MembershipState::Removed;
         self.handles.local.read(|view| {
             let present = view::member(view, node)?.as_ref().is_some_and(present);
-            Ok(present && (votes || view::epochs(view)?.iter().any(took)))
+            Ok(present && (votes || view::epochs(view)?.iter().any(has_imported)))
         })
     }
 
@@ -381,8 +382,8 @@ fn pending_response(join: Join, grant: Option<AdmissionGrant>) -> JoinResponse {
 
 /// Validates a node name or zone, which operators read when they approve a join. The node
 /// configuration enforces the same rule.
-fn check_name(what: &str, name: &str) -> Result<(), Error> {
+fn check_name(field: &str, name: &str) -> Result<(), Error> {
     NodeName::new(name)
         .map(drop)
-        .map_err(|why| Error::Invalid(format!("a node's {what} {why}").into()))
+        .map_err(|reason| Error::Invalid(format!("a node's {field} {reason}").into()))
 }

@@ -32,11 +32,11 @@ impl JoinApprovals {
     /// Lists the join requests, each with its enrolment record if it has one.
     pub async fn list(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
     ) -> Result<ReadResponse<Vec<(Join, Option<Enrolment>)>>, Error> {
         self.handles
             .requests
-            .read::<ReadCluster, _>(invocation, |view| {
+            .read::<ReadCluster, _>(context, |view| {
                 let joins = view::joins(view)?.into_iter();
                 let with = |join: Join| {
                     let enrolment = view::enrolment(view, join.node)?;
@@ -51,7 +51,7 @@ impl JoinApprovals {
     /// `statement`. They are verified before the change is proposed, and again by every node.
     pub async fn approve(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
         node: NodeId,
         statement: Vec<u8>,
         signatures: &[u8],
@@ -59,7 +59,7 @@ impl JoinApprovals {
         let (permit, _) = self
             .handles
             .requests
-            .decide::<ChangeCluster, _>(invocation, |view| {
+            .decide::<ChangeCluster, _>(context, |view| {
                 view::join(view, node)?
                     .ok_or_else(|| Error::NotFound(format!("the join of node {node}").into()))
             })
@@ -78,6 +78,6 @@ impl JoinApprovals {
             self.replacements.check_replaceable(replaced).await?;
         }
         let change = ApproveJoin { node, statement, signatures };
-        self.handles.requests.commit(invocation, permit, change).await
+        self.handles.requests.commit(context, permit, change).await
     }
 }

@@ -56,7 +56,7 @@ struct PendingChallenge {
     share: Vec<u8>,
     canary: Vec<u8>,
     expected: [u8; 32],
-    until: Instant,
+    expires_at: Instant,
 }
 
 impl UnwrapChallenges {
@@ -64,7 +64,7 @@ impl UnwrapChallenges {
         Self { handles, slot, roster, open: Arc::default() }
     }
 
-    pub(crate) async fn make(&self, joiner: &JoinerIdentity<'_>) -> Result<Challenge, Error> {
+    pub(crate) async fn issue(&self, joiner: &JoinerIdentity<'_>) -> Result<Challenge, Error> {
         // Check capacity before doing any HSM work. It is checked again when the challenge is
         // stored.
         drop(self.lock_with_capacity()?);
@@ -72,16 +72,16 @@ impl UnwrapChallenges {
         let own = own.ok_or(Error::NotLeader { leader: None })?.statement.enrolment;
         let id = self.handles.local.environment().random_id()?;
         let recipients = vec![joiner.enrolment.to_vec(), own];
-        let made = self.slot.generate_kek(KekId(id), recipients).await.map_err(hsm_error)?;
-        let [share, own]: [Vec<u8>; 2] = made.shares.try_into().map_err(|_| {
+        let pending = self.slot.generate_kek(KekId(id), recipients).await.map_err(hsm_error)?;
+        let [share, own]: [Vec<u8>; 2] = pending.shares.try_into().map_err(|_| {
             hsm_error(HsmError::Device(
                 "expected one wrapped KEK for each of the two recipients".into(),
             ))
         })?;
-        let (canary, until) = (made.canary, Instant::now() + TTL);
+        let (canary, expires_at) = (pending.canary, Instant::now() + TTL);
         let expected = transcript(id, joiner);
-        let made = PendingChallenge { share: own, canary: canary.clone(), expected, until };
-        self.lock_with_capacity()?.insert(id, made);
+        let pending = PendingChallenge { share: own, canary: canary.clone(), expected, expires_at };
+        self.lock_with_capacity()?.insert(id, pending);
         Ok(Challenge { id, share, canary })
     }
 
@@ -93,16 +93,16 @@ impl UnwrapChallenges {
         joiner: &JoinerIdentity<'_>,
         sealed: Vec<u8>,
     ) -> Result<bool, Error> {
-        let made = lock(&self.open).remove(&id);
-        let Some(made) = made.filter(|made| made.until > Instant::now()) else {
+        let pending = lock(&self.open).remove(&id);
+        let Some(pending) = pending.filter(|pending| pending.expires_at > Instant::now()) else {
             // The challenge has expired or was issued by another leader. This error makes the
             // joining node start over.
             return Err(Error::NotLeader { leader: None });
         };
-        if made.expected != transcript(id, joiner) {
+        if pending.expected != transcript(id, joiner) {
             return Ok(false);
         }
-        let opened = self.open(id, made, sealed).await;
+        let opened = self.open(id, pending, sealed).await;
         let _ = self.slot.destroy_kek(KekId(id)).await;
         opened
     }
@@ -110,15 +110,15 @@ impl UnwrapChallenges {
     async fn open(
         &self,
         id: [u8; 16],
-        made: PendingChallenge,
+        pending: PendingChallenge,
         sealed: Vec<u8>,
     ) -> Result<bool, Error> {
-        let Some(sealed) = GcmCiphertext::from_bytes(made.expected.len(), &sealed) else {
+        let Some(sealed) = GcmCiphertext::from_bytes(pending.expected.len(), &sealed) else {
             return Ok(false);
         };
-        self.slot.import_kek(KekId(id), made.share, made.canary).await.map_err(hsm_error)?;
+        self.slot.import_kek(KekId(id), pending.share, pending.canary).await.map_err(hsm_error)?;
         match self.slot.unwrap(KekId(id), sealed, LABEL.as_bytes().to_vec()).await {
-            Ok(opened) => Ok(opened.expose(|bytes| bytes == made.expected)),
+            Ok(opened) => Ok(opened.expose(|bytes| bytes == pending.expected)),
             Err(HsmError::Integrity) => Ok(false),
             Err(error) => Err(hsm_error(error)),
         }
@@ -128,7 +128,7 @@ impl UnwrapChallenges {
     /// another.
     fn lock_with_capacity(&self) -> Result<MutexGuard<'_, PendingChallenges>, Error> {
         let (mut open, now) = (lock(&self.open), Instant::now());
-        open.retain(|_, made| made.until > now);
+        open.retain(|_, pending| pending.expires_at > now);
         if open.len() >= MAX_PENDING_CHALLENGES {
             return Err(Error::RateLimited("too many nodes ask to join at once".into()));
         }
@@ -138,7 +138,7 @@ impl UnwrapChallenges {
 
 /// Answers a challenge on the joining node: imports the throwaway KEK, encrypts a digest of the
 /// node's identity, and destroys the KEK.
-pub(crate) async fn answer(
+pub(crate) async fn respond(
     slot: &Slot,
     challenge: &Challenge,
     joiner: &JoinerIdentity<'_>,
@@ -148,9 +148,9 @@ pub(crate) async fn answer(
     let kek = KekId(id);
     slot.import_kek(kek, share, canary).await?;
     let sealed = slot.wrap(kek, digest, LABEL.as_bytes().to_vec()).await;
-    let forgotten = slot.destroy_kek(kek).await;
+    let destroyed = slot.destroy_kek(kek).await;
     let sealed = sealed?;
-    forgotten.map(|()| sealed.to_bytes())
+    destroyed.map(|()| sealed.to_bytes())
 }
 
 fn transcript(id: [u8; 16], joiner: &JoinerIdentity<'_>) -> [u8; 32] {

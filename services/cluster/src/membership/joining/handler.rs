@@ -52,8 +52,8 @@ impl JoinHandler {
         };
         let decoded =
             trust::decode(request).map_err(|error| PeerRejection::Invalid(error.to_string()))?;
-        let answer = match decoded {
-            JoinRequest::Identify => self.presence(),
+        let response = match decoded {
+            JoinRequest::Identify => self.identity_response(),
             JoinRequest::Format => self.format(),
             JoinRequest::Operators => self.operators_links(),
             JoinRequest::OperatorChanges(links) => self.accept_operator_changes(&spki, links).await,
@@ -72,10 +72,10 @@ impl JoinHandler {
                 Err(error) => JoinResponse::Unavailable(error.to_string()),
             },
         };
-        Ok(trust::encode(&answer))
+        Ok(trust::encode(&response))
     }
 
-    fn presence(&self) -> JoinResponse {
+    fn identity_response(&self) -> JoinResponse {
         match self.handles.local.read(|view| view::member(view, self.handles.local.node_id())) {
             Ok(Some(member)) => JoinResponse::Identity {
                 operators: self.roster.pinned().operators.clone(),
@@ -87,14 +87,14 @@ impl JoinHandler {
                 }),
             },
             Ok(None) => JoinResponse::Unavailable("this node does not know the cluster yet".into()),
-            Err(broken) => JoinResponse::Unavailable(broken.to_string()),
+            Err(error) => JoinResponse::Unavailable(error.to_string()),
         }
     }
 
     fn operators_links(&self) -> JoinResponse {
         match self.handles.local.read(|view| view::operators_links(view)) {
             Ok(links) => JoinResponse::Operators { links },
-            Err(broken) => JoinResponse::Unavailable(broken.to_string()),
+            Err(error) => JoinResponse::Unavailable(error.to_string()),
         }
     }
 
@@ -102,16 +102,16 @@ impl JoinHandler {
         match self.handles.local.read(|view| view::cluster(view)) {
             Ok(Some(cluster)) => JoinResponse::Format { current: cluster.format },
             Ok(None) => JoinResponse::Unavailable("this node does not know the cluster yet".into()),
-            Err(broken) => JoinResponse::Unavailable(broken.to_string()),
+            Err(error) => JoinResponse::Unavailable(error.to_string()),
         }
     }
 
     fn exchange_delegates(&self, theirs: Option<&SignedDelegation>) -> JoinResponse {
-        let believed =
+        let accepted =
             theirs.map_or(Ok(()), |it| self.roster.accept_delegation(it, self.handles.local.now()));
-        match believed {
+        match accepted {
             Ok(()) => JoinResponse::Delegate(self.roster.delegates().signed().map(Box::new)),
-            Err(why) => JoinResponse::Refused(why.to_string()),
+            Err(reason) => JoinResponse::Refused(reason.to_string()),
         }
     }
 
@@ -171,13 +171,13 @@ impl JoinHandler {
 
     async fn relay(&self, leader: NodeId, spki: &[u8], request: &[u8]) -> JoinResponse {
         let message = MemberRequest::JoinRelay { spki: spki.to_vec(), request: request.to_vec() };
-        let answer = match self.peer_client.request(leader, message, LEADER_RPC_TIMEOUT).await {
-            Ok(MemberResponse::Join(answer)) => {
-                trust::decode(&answer).map_err(|error| Error::Internal(error.to_string()))
+        let response = match self.peer_client.request(leader, message, LEADER_RPC_TIMEOUT).await {
+            Ok(MemberResponse::Join(response)) => {
+                trust::decode(&response).map_err(|error| Error::Internal(error.to_string()))
             }
             Ok(other) => Err(unexpected_response(&other)),
             Err(error) => Err(error),
         };
-        answer.unwrap_or_else(|error| JoinResponse::Unavailable(error.to_string()))
+        response.unwrap_or_else(|error| JoinResponse::Unavailable(error.to_string()))
     }
 }

@@ -21,7 +21,8 @@ use super::challenge::JoinerIdentity;
 use super::parsed_token::{ParsedJoinToken, UntrustedServer};
 use crate::peer::identity::SlotIdentity;
 use crate::protocol::{
-    Admission, Apply, Ask, ChallengeResponse, GrantSignature, JoinRequest, JoinResponse,
+    Admission, ApplyRequest, ChallengeResponse, GrantSignature, JoinDetails, JoinRequest,
+    JoinResponse,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -45,7 +46,7 @@ pub struct JoiningNode {
 #[derive(Clone, Debug, PartialEq)]
 pub enum JoinProgress {
     /// No server has given a valid response yet. The node keeps retrying.
-    Waiting { why: String },
+    Waiting { reason: String },
     /// The request is waiting for an operator to check this fingerprint and approve it.
     Pending { node: NodeId, fingerprint: String },
 }
@@ -72,7 +73,7 @@ pub enum JoinError {
     #[error("cannot set up the peer transport: {0}")]
     Peers(#[from] transport::SetupError),
     #[error("the cluster refuses: {0}")]
-    Refused(String),
+    Rejected(String),
     #[error("not admitted in time: {0}")]
     Deadline(String),
 }
@@ -87,26 +88,26 @@ pub async fn join(
     deadline: Instant,
     mut progress: impl FnMut(JoinProgress),
 ) -> Result<AdmittedNode, JoinError> {
-    let ticket = ParsedJoinToken::parse(token).ok_or(JoinError::Token)?;
+    let parsed_token = ParsedJoinToken::parse(token).ok_or(JoinError::Token)?;
     let keys = slot.node_keys(&me.name).await?;
     let peers = non_member_transport(slot, &keys, transport::Options::default())?;
-    let client = JoinClient { slot, ticket, token, keys, me };
+    let client = JoinClient { slot, parsed_token, token, keys, me };
     let mut last_reported = None;
-    let mut why = "no address was given".to_owned();
+    let mut reason = "no address was given".to_owned();
     loop {
         for address in addresses {
             let now = match client.attempt(&peers, address).await {
-                Ok(AttemptOutcome::AdmittedNode(admitted)) => return Ok(*admitted),
-                Ok(AttemptOutcome::Refused(why)) => return Err(JoinError::Refused(why)),
+                Ok(AttemptOutcome::Admitted(admitted)) => return Ok(*admitted),
+                Ok(AttemptOutcome::Rejected(reason)) => return Err(JoinError::Rejected(reason)),
                 Ok(AttemptOutcome::Pending(node)) => {
                     let fingerprint =
                         fingerprint(&client.keys.enrolment_spki, &client.keys.identity_spki);
-                    why = format!("node {node} awaits an operator's signature");
+                    reason = format!("node {node} awaits an operator's signature");
                     JoinProgress::Pending { node, fingerprint }
                 }
                 Err(failed) => {
-                    why = format!("{address}: {failed}");
-                    JoinProgress::Waiting { why: why.clone() }
+                    reason = format!("{address}: {failed}");
+                    JoinProgress::Waiting { reason: reason.clone() }
                 }
             };
             let pending = matches!(now, JoinProgress::Pending { .. });
@@ -119,7 +120,7 @@ pub async fn join(
             }
         }
         if Instant::now() + POLL_INTERVAL >= deadline {
-            return Err(JoinError::Deadline(why));
+            return Err(JoinError::Deadline(reason));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -137,7 +138,7 @@ pub fn non_member_transport(
 
 struct JoinClient<'a> {
     slot: &'a Slot,
-    ticket: ParsedJoinToken,
+    parsed_token: ParsedJoinToken,
     token: &'a str,
     keys: NodeKeys,
     me: &'a JoiningNode,
@@ -145,8 +146,8 @@ struct JoinClient<'a> {
 
 enum AttemptOutcome {
     Pending(NodeId),
-    AdmittedNode(Box<AdmittedNode>),
-    Refused(String),
+    Admitted(Box<AdmittedNode>),
+    Rejected(String),
 }
 
 /// Why a join attempt through one server failed. Another server may succeed.
@@ -170,13 +171,13 @@ impl JoinClient<'_> {
     async fn attempt(&self, peers: &Peers, address: &str) -> Result<AttemptOutcome, AttemptError> {
         let deadline = Instant::now() + RPC_TIMEOUT;
         let server = peers.connect_for_join(address, deadline).await?;
-        let who = send_request(&server, &JoinRequest::Identify, deadline).await?;
-        let JoinResponse::Identity { operators, member } = who else {
+        let identity_response = send_request(&server, &JoinRequest::Identify, deadline).await?;
+        let JoinResponse::Identity { operators, member } = identity_response else {
             return Err(AttemptError::Unexpected);
         };
         let current = self.format(&server, deadline).await?;
         if let Err(newer) = model::check_format_supported(current, self.me.format_max) {
-            return Ok(AttemptOutcome::Refused(newer.to_string()));
+            return Ok(AttemptOutcome::Rejected(newer.to_string()));
         }
         let links = if current < ENROLMENT_FORMAT {
             Vec::new()
@@ -187,7 +188,7 @@ impl JoinClient<'_> {
             };
             links
         };
-        let pinned = self.ticket.resolve_operators(&operators, &links)?;
+        let pinned = self.parsed_token.resolve_operators(&operators, &links)?;
         ParsedJoinToken::verify_server(&pinned, &member, &server.server_spki)?;
         // The server is now authenticated, so it is safe to send the join token.
         let request = if current < ENROLMENT_FORMAT {
@@ -195,34 +196,34 @@ impl JoinClient<'_> {
         } else {
             JoinRequest::Apply(Box::new(self.application()))
         };
-        let mut answer = send_request(&server, &request, deadline).await?;
-        if let JoinResponse::Challenge(challenge) = answer {
-            let sealed = challenge::answer(self.slot, &challenge, &self.identity()).await?;
+        let mut response = send_request(&server, &request, deadline).await?;
+        if let JoinResponse::Challenge(challenge) = response {
+            let sealed = challenge::respond(self.slot, &challenge, &self.identity()).await?;
             let (apply, challenge) = (self.application(), challenge.id);
             let request =
                 JoinRequest::Prove(Box::new(ChallengeResponse { apply, challenge, sealed }));
-            answer = send_request(&server, &request, deadline).await?;
+            response = send_request(&server, &request, deadline).await?;
         }
-        if let JoinResponse::Grantable { statement, grant } = answer {
+        if let JoinResponse::Grantable { statement, grant } = response {
             self.check_own_statement(&pinned, &statement)?;
             pinned.verify_grant(&grant).map_err(UntrustedServer::from)?;
-            let Some(key) = &self.ticket.key else {
+            let Some(key) = &self.parsed_token.key else {
                 return Ok(AttemptOutcome::Pending(statement.node));
             };
             let signature = key.sign(GRANTED_MEMBER, &statement.to_bytes()).to_vec();
             let apply = self.application();
             let request = JoinRequest::Vouch(Box::new(GrantSignature { apply, signature }));
-            answer = send_request(&server, &request, deadline).await?;
+            response = send_request(&server, &request, deadline).await?;
         }
-        match answer {
+        match response {
             JoinResponse::Pending { statement } => {
                 self.check_own_statement(&pinned, &statement)?;
                 Ok(AttemptOutcome::Pending(statement.node))
             }
             JoinResponse::Admitted(admission) => self
                 .accept(pinned, *admission)
-                .map(|admitted| AttemptOutcome::AdmittedNode(Box::new(admitted))),
-            JoinResponse::Refused(why) => Ok(AttemptOutcome::Refused(why)),
+                .map(|admitted| AttemptOutcome::Admitted(Box::new(admitted))),
+            JoinResponse::Refused(reason) => Ok(AttemptOutcome::Rejected(reason)),
             JoinResponse::Identity { .. }
             | JoinResponse::Introduced
             | JoinResponse::Unavailable(_)
@@ -236,9 +237,9 @@ impl JoinClient<'_> {
         }
     }
 
-    fn details(&self) -> Ask {
-        Ask {
-            token: self.ticket.without_private_key(self.token),
+    fn details(&self) -> JoinDetails {
+        JoinDetails {
+            token: self.parsed_token.without_private_key(self.token),
             name: self.me.name.clone(),
             enrolment: self.keys.enrolment_spki.clone(),
             identity: self.keys.identity_spki.clone(),
@@ -248,13 +249,13 @@ impl JoinClient<'_> {
         }
     }
 
-    fn application(&self) -> Apply {
-        Apply { ask: self.details(), replace: self.me.replace }
+    fn application(&self) -> ApplyRequest {
+        ApplyRequest { ask: self.details(), replace: self.me.replace }
     }
 
     fn identity(&self) -> JoinerIdentity<'_> {
         JoinerIdentity {
-            lineage: self.ticket.lineage,
+            lineage: self.parsed_token.lineage,
             name: &self.me.name,
             enrolment: &self.keys.enrolment_spki,
             identity: &self.keys.identity_spki,
@@ -272,8 +273,8 @@ impl JoinClient<'_> {
             Err(AttemptError::Call(CallError::Rejected(PeerRejection::Invalid(_)))) => {
                 Ok(FORMAT_OLDEST)
             }
-            answer => {
-                let JoinResponse::Format { current } = answer? else {
+            response => {
+                let JoinResponse::Format { current } = response? else {
                     return Err(AttemptError::Unexpected);
                 };
                 Ok(current)
@@ -322,12 +323,12 @@ async fn send_request(
     deadline: Instant,
 ) -> Result<JoinResponse, AttemptError> {
     let bytes = Zeroizing::new(trust::encode(request));
-    let answer = server.call(Bytes::copy_from_slice(&bytes), deadline).await?;
-    let answer = trust::decode(&answer).map_err(|_| AttemptError::Malformed)?;
-    if let JoinResponse::Unavailable(why) = answer {
-        Err(AttemptError::Unavailable(why))
+    let response = server.call(Bytes::copy_from_slice(&bytes), deadline).await?;
+    let response = trust::decode(&response).map_err(|_| AttemptError::Malformed)?;
+    if let JoinResponse::Unavailable(reason) = response {
+        Err(AttemptError::Unavailable(reason))
     } else {
-        Ok(answer)
+        Ok(response)
     }
 }
 
@@ -376,19 +377,19 @@ mod tests {
         };
         let slot = Slot::open(token, hsm::PoolOptions::default()).unwrap();
         let token = format!("sj.{}.c2VjcmV0{}", TokenId([3; 16]), token_tail(&pinned));
-        let ticket = ParsedJoinToken::parse(&token).unwrap();
-        let client = JoinClient { slot: &slot, ticket, token: "", keys: node_keys, me: &me };
+        let parsed_token = ParsedJoinToken::parse(&token).unwrap();
+        let client = JoinClient { slot: &slot, parsed_token, token: "", keys: node_keys, me: &me };
         let admission = |own: Member| Admission {
             cluster: ClusterId([1; 16]),
             node: NodeId(2),
             members: vec![member(&statement(1), &[&keys[0]]), own],
             authority_pem: String::new(),
         };
-        let taken = |own| client.accept(pinned.clone(), admission(own)).is_ok();
-        assert!(taken(member(&mine, &[&keys[0]])));
-        assert!(!taken(member(&mine, &[])), "no operator signature");
+        let is_accepted = |own| client.accept(pinned.clone(), admission(own)).is_ok();
+        assert!(is_accepted(member(&mine, &[&keys[0]])));
+        assert!(!is_accepted(member(&mine, &[])), "no operator signature");
         let swapped = MemberStatement { enrolment: vec![9], ..mine.clone() };
-        assert!(!taken(member(&swapped, &[&keys[0]])), "the enrolment key was swapped");
-        assert!(!taken(member(&statement(3), &[&keys[0]])), "the record is for another node");
+        assert!(!is_accepted(member(&swapped, &[&keys[0]])), "the enrolment key was swapped");
+        assert!(!is_accepted(member(&statement(3), &[&keys[0]])), "the record is for another node");
     }
 }

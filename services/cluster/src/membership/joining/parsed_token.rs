@@ -48,8 +48,8 @@ impl ParsedJoinToken {
 
     /// Returns the token text to send to the cluster, without the admission grant's private key.
     pub(crate) fn without_private_key(&self, text: &str) -> String {
-        let most = if self.key.is_some() { 5 } else { usize::MAX };
-        text.split('.').take(most).collect::<Vec<_>>().join(".")
+        let part_count = if self.key.is_some() { 5 } else { usize::MAX };
+        text.split('.').take(part_count).collect::<Vec<_>>().join(".")
     }
 
     /// Determines the current operators, starting from those named in the token and following the
@@ -60,28 +60,29 @@ impl ParsedJoinToken {
         operators: &Operators,
         links: &[OperatorsLink],
     ) -> Result<TrustRoot, UntrustedServer> {
-        let named = |operators: &Operators| operators.digest() == self.operators;
-        let came = links
+        let matches_token = |operators: &Operators| operators.digest() == self.operators;
+        let installing_link = links
             .iter()
             .rev()
             .filter_map(|link| trust::verify_new_operators(self.lineage, link).ok())
-            .find(|statement| named(&statement.after));
-        let began = || {
+            .find(|statement| matches_token(&statement.after));
+        let initial_root = || {
             let first = trust::decode::<OperatorsStatement>(&links.first()?.statement).ok()?;
-            named(&first.before).then(|| TrustRoot::initial(self.lineage, first.before))
+            matches_token(&first.before).then(|| TrustRoot::initial(self.lineage, first.before))
         };
-        let pinned = match came {
+        let pinned = match installing_link {
             Some(statement) => Some(TrustRoot::from_link(self.lineage, statement)),
-            None => began(),
+            None => initial_root(),
         };
-        let unchanged =
-            || named(operators).then(|| TrustRoot::initial(self.lineage, operators.clone()));
+        let unchanged = || {
+            matches_token(operators).then(|| TrustRoot::initial(self.lineage, operators.clone()))
+        };
         let pinned = pinned.or_else(unchanged);
         let (pinned, stopped) = pinned
             .ok_or(UntrustedServer::Foreign("the token names other operators"))?
             .follow_links(links);
-        if let Some(unfollowed) = stopped {
-            tracing::error!(number = unfollowed.number, "{unfollowed}");
+        if let Some(broken_link) = stopped {
+            tracing::error!(number = broken_link.number, "{broken_link}");
         }
         Ok(pinned)
     }
@@ -117,7 +118,7 @@ mod tests {
     use super::*;
     use crate::test_members::{LINEAGE, member, operators, statement};
 
-    fn ticket(pinned: &TrustRoot) -> ParsedJoinToken {
+    fn parse_test_token(pinned: &TrustRoot) -> ParsedJoinToken {
         let text = format!("sj.{}.c2VjcmV0{}", TokenId([3; 16]), token_tail(pinned));
         ParsedJoinToken::parse(&text).unwrap()
     }
@@ -125,9 +126,9 @@ mod tests {
     #[test]
     fn a_join_token_names_the_cluster() {
         let (_, pinned) = operators(1, 1);
-        let ticket = ticket(&pinned);
-        assert_eq!((ticket.id, ticket.lineage), (TokenId([3; 16]), LINEAGE));
-        assert_eq!(ticket.operators, pinned.operators.digest());
+        let parsed_token = parse_test_token(&pinned);
+        assert_eq!((parsed_token.id, parsed_token.lineage), (TokenId([3; 16]), LINEAGE));
+        assert_eq!(parsed_token.operators, pinned.operators.digest());
         let tail = token_tail(&pinned);
         for text in ["", "sj", "sj.x.y", "sr.00.00", &format!("sj.{}.{tail}", TokenId([3; 16]))] {
             assert!(ParsedJoinToken::parse(text).is_none(), "{text}");
@@ -137,19 +138,19 @@ mod tests {
     #[test]
     fn server_is_trusted_only_if_operators_signed_its_key() {
         let (keys, pinned) = operators(1, 1);
-        let (strangers, foreign) = operators(1, 1);
-        let ticket = ticket(&pinned);
+        let (untrusted_keys, foreign) = operators(1, 1);
+        let parsed_token = parse_test_token(&pinned);
         let server = statement(1);
         let signed = member(&server, &[&keys[0]]);
         let is_trusted = |operators: &Operators, member: &Member, proved: &[u8]| {
-            ticket
+            parsed_token
                 .resolve_operators(operators, &[])
                 .is_ok_and(|pinned| ParsedJoinToken::verify_server(&pinned, member, proved).is_ok())
         };
         let ours = &pinned.operators;
         assert!(is_trusted(ours, &signed, &server.identity));
         assert!(!is_trusted(ours, &signed, &[2, 2]), "a stolen record, another key");
-        let imposter = member(&server, &[&strangers[0]]);
+        let imposter = member(&server, &[&untrusted_keys[0]]);
         assert!(!is_trusted(ours, &imposter, &server.identity), "signed by an untrusted key");
         assert!(!is_trusted(&foreign.operators, &imposter, &server.identity), "other operators");
         let elsewhere = MemberStatement { lineage: Lineage([9; 16]), ..server.clone() };

@@ -28,16 +28,18 @@ pub(crate) struct ReplacementChecker {
 impl ReplacementChecker {
     /// Checks that the member is unreachable and that removing it does not reduce fault tolerance.
     pub(crate) async fn check_replaceable(&self, node: NodeId) -> Result<(), Error> {
-        let answers = node == self.handles.local.node_id()
+        let is_running = node == self.handles.local.node_id()
             || self.peer_client.call(node, &MemberRequest::Clock, LIVENESS_TIMEOUT).await.is_ok();
-        if answers {
+        if is_running {
             return Err(Error::WrongState(
                 format!("node {node} is still running: stop it first, then replace it").into(),
             ));
         }
         let survey = self.status_poller.survey().await?;
-        match removal_risk(&survey.halves, node) {
-            Some(why) => Err(Error::WrongState(format!("node {node} is needed: {why}").into())),
+        match removal_risk(&survey.voter_sets, node) {
+            Some(reason) => {
+                Err(Error::WrongState(format!("node {node} is needed: {reason}").into()))
+            }
             None => Ok(()),
         }
     }

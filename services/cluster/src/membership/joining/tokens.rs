@@ -49,10 +49,10 @@ impl JoinTokens {
     /// Creates a join token of the form `sj.<id>.<secret>.<lineage>.<operators>`.
     pub async fn create(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
         new: NewJoinToken,
     ) -> Result<ChangeResponse<(JoinToken, Zeroizing<String>)>, Error> {
-        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
+        let permit = self.handles.requests.authorize::<ChangeCluster>(context).await?;
         if new.uses == 0 || new.uses > JOIN_TOKEN_USES_MAX {
             return Err(Error::Invalid(
                 format!("`uses` must be from 1 to {JOIN_TOKEN_USES_MAX}").into(),
@@ -65,18 +65,18 @@ impl JoinTokens {
             mint(self.handles.local.environment(), "sj", &token_tail(&self.roster.pinned()))?;
         let NewJoinToken { name, name_pattern, zone, role, uses, ttl } = new;
         let new = CreateJoinToken { id, digest, name, name_pattern, zone, role, uses, ttl };
-        let made = self.handles.requests.commit(invocation, permit, new).await?;
-        Ok(made.map(|token| (token, text)))
+        let created = self.handles.requests.commit(context, permit, new).await?;
+        Ok(created.map(|token| (token, text)))
     }
 
     /// Lists the join tokens, each with a flag that is `true` if it has an admission grant.
     pub async fn list(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
     ) -> Result<ReadResponse<Vec<(JoinToken, bool)>>, Error> {
         self.handles
             .requests
-            .read::<ReadCluster, _>(invocation, |view| {
+            .read::<ReadCluster, _>(context, |view| {
                 let tokens = view::join_tokens(view)?.into_iter();
                 let granted = |token: JoinToken| {
                     let granted = view::grant(view, token.id)?.is_some();
@@ -92,12 +92,12 @@ impl JoinTokens {
     /// over `statement`.
     pub async fn grant(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
         token: TokenId,
         statement: Vec<u8>,
         signatures: &[u8],
     ) -> Result<ChangeResponse<()>, Error> {
-        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
+        let permit = self.handles.requests.authorize::<ChangeCluster>(context).await?;
         let pinned = self.roster.pinned();
         let signatures =
             trust::identify_signers(&pinned.operators.keys, GRANT, &statement, signatures);
@@ -106,16 +106,16 @@ impl JoinTokens {
             tracing::warn!(%token, %refused, "rejected a grant that lacks valid operator signatures");
             return Err(signature_error(&refused));
         }
-        self.handles.requests.commit(invocation, permit, GrantJoins { token, grant }).await
+        self.handles.requests.commit(context, permit, GrantJoins { token, grant }).await
     }
 
     /// Revokes a join token, which also disables its admission grant.
     pub async fn revoke(
         &self,
-        invocation: &mut RequestContext,
+        context: &mut RequestContext,
         id: TokenId,
     ) -> Result<ChangeResponse<()>, Error> {
-        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
-        self.handles.requests.commit(invocation, permit, RevokeJoinToken { id }).await
+        let permit = self.handles.requests.authorize::<ChangeCluster>(context).await?;
+        self.handles.requests.commit(context, permit, RevokeJoinToken { id }).await
     }
 }

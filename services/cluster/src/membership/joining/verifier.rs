@@ -39,7 +39,7 @@ impl ThrottledVerifier {
         if !self.is_due(spki, kind) {
             return later();
         }
-        let Ok(_turn) = timeout(INTERVAL, self.running.lock()).await else { return later() };
+        let Ok(_guard) = timeout(INTERVAL, self.running.lock()).await else { return later() };
         let verified = tokio::task::spawn_blocking(|| panics::contain(verify)).await;
         verified.ok().and_then(Result::ok).unwrap_or_else(|| {
             JoinResponse::Unavailable("the signature check did not complete".into())

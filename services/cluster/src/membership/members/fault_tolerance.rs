@@ -16,11 +16,11 @@ pub(crate) enum RemovalRisk {
 
 /// Returns the risk of removing `node`, or `None` if the removal makes nothing worse, for example
 /// because the node is already down.
-pub(crate) fn removal_risk(halves: &[Vec<Voter>], node: NodeId) -> Option<RemovalRisk> {
-    if !halves.iter().flatten().any(|voter| voter.node == node) {
+pub(crate) fn removal_risk(voter_sets: &[Vec<Voter>], node: NodeId) -> Option<RemovalRisk> {
+    if !voter_sets.iter().flatten().any(|voter| voter.node == node) {
         return None;
     }
-    let without: Vec<Vec<Voter>> = halves
+    let without: Vec<Vec<Voter>> = voter_sets
         .iter()
         .map(|half| half.iter().filter(|voter| voter.node != node).cloned().collect())
         .collect();
@@ -29,20 +29,20 @@ pub(crate) fn removal_risk(halves: &[Vec<Voter>], node: NodeId) -> Option<Remova
     }
     let serves =
         |half: &Vec<Voter>| half.iter().filter(|voter| voter.is_healthy).count() > half.len() / 2;
-    if halves.iter().all(serves) && !without.iter().all(serves) {
+    if voter_sets.iter().all(serves) && !without.iter().all(serves) {
         return Some(RemovalRisk::Quorum);
     }
     let (ToleratedFailures { nodes: before, .. }, ToleratedFailures { nodes: after, .. }) =
-        (tolerated_failures(halves), tolerated_failures(&without));
+        (tolerated_failures(voter_sets), tolerated_failures(&without));
     (before > 0 && after == 0).then_some(RemovalRisk::FaultTolerance)
 }
 
 /// Returns whether the other healthy voters fall short of a majority without `node`.
-pub(crate) fn is_needed_for_quorum(halves: &[Vec<Voter>], node: NodeId) -> bool {
+pub(crate) fn is_needed_for_quorum(voter_sets: &[Vec<Voter>], node: NodeId) -> bool {
     let others = |half: &Vec<Voter>| {
         half.iter().filter(|voter| voter.is_healthy && voter.node != node).count() <= half.len() / 2
     };
-    halves.iter().any(|half| half.iter().any(|voter| voter.node == node) && others(half))
+    voter_sets.iter().any(|half| half.iter().any(|voter| voter.node == node) && others(half))
 }
 
 #[cfg(test)]

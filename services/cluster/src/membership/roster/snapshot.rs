@@ -80,15 +80,15 @@ impl RosterSources {
 impl From<RosterSources> for RosterSnapshot {
     fn from(mut sources: RosterSources) -> Self {
         let (pinned, stopped) = sources.pinned.follow_links(&sources.stored.links);
-        if let Some(unfollowed) = stopped {
-            tracing::error!(number = unfollowed.number, "{unfollowed}");
+        if let Some(broken_link) = stopped {
+            tracing::error!(number = broken_link.number, "{broken_link}");
         }
-        let RosterSources { me, seeds, introduced, stored: written, .. } = &sources;
+        let RosterSources { me, seeds, introduced, stored, .. } = &sources;
         let peers = trusted_peers(
             &pinned,
             *me,
             sources.first_node_id(),
-            &written.members,
+            &stored.members,
             seeds,
             introduced,
         );

@@ -9,10 +9,10 @@ fn nodes(peers: &BTreeMap<NodeId, Peer>) -> Vec<u64> {
 #[test]
 fn seeds_are_trusted_until_the_state_contains_this_node() {
     let (keys, pinned) = operators(1, 1);
-    let (strangers, _) = operators(1, 1);
+    let (untrusted_keys, _) = operators(1, 1);
     let signed = |node| member(&statement(node), &[&keys[0]]);
     let none = BTreeMap::new();
-    let seeds = [signed(1), signed(2), member(&statement(9), &[&strangers[0]])];
+    let seeds = [signed(1), signed(2), member(&statement(9), &[&untrusted_keys[0]])];
     let me = NodeId(3);
 
     let empty = trusted_peers(&pinned, me, NodeId(0), &[], &seeds, &none);
@@ -24,7 +24,7 @@ fn seeds_are_trusted_until_the_state_contains_this_node() {
 }
 
 #[test]
-fn members_that_moved_are_where_the_configuration_says() {
+fn configured_address_overrides_the_stored_one() {
     let (keys, pinned) = operators(1, 1);
     let seeds = [1, 2].map(|node| member(&statement(node), &[&keys[0]]));
     let name = seeds[1].verified(&pinned).unwrap().name.clone();
@@ -75,8 +75,9 @@ fn member_of_a_previous_cluster_cannot_be_introduced() {
 #[test]
 fn unsigned_member_in_the_state_is_not_trusted() {
     let (keys, pinned) = operators(1, 1);
-    let (strangers, _) = operators(1, 1);
-    let members = [member(&statement(1), &[&keys[0]]), member(&statement(2), &[&strangers[0]])];
+    let (untrusted_keys, _) = operators(1, 1);
+    let members =
+        [member(&statement(1), &[&keys[0]]), member(&statement(2), &[&untrusted_keys[0]])];
     let peers = trusted_peers(&pinned, NodeId(1), NodeId(0), &members, &[], &BTreeMap::new());
     assert_eq!(nodes(&peers), [1]);
 }

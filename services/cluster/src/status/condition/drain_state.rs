@@ -25,7 +25,7 @@ struct Inner {
     granted: bool,
     /// The node that most recently polled this node's drain status.
     last_poller: Option<NodeId>,
-    waits: Option<DrainBlockers>,
+    blockers: Option<DrainBlockers>,
 }
 
 impl DrainState {
@@ -63,17 +63,17 @@ impl DrainState {
         let mut inner = lock(&self.inner);
         inner.granted |= inner.last_poller == Some(node);
         if inner.granted {
-            inner.waits = None;
+            inner.blockers = None;
         }
         inner.granted
     }
 
-    pub(crate) fn set_blocked(&self, waits: DrainBlockers) {
+    pub(crate) fn set_blocked(&self, blockers: DrainBlockers) {
         let mut inner = lock(&self.inner);
-        if inner.waits.as_ref() != Some(&waits) {
-            let why = waits.why.as_deref().unwrap_or_default();
+        if inner.blockers.as_ref() != Some(&blockers) {
+            let why = blockers.why.as_deref().unwrap_or_default();
             tracing::warn!(why, "drain requested, but this node cannot stop safely yet");
-            inner.waits = Some(waits);
+            inner.blockers = Some(blockers);
         }
     }
 
@@ -87,8 +87,8 @@ impl DrainState {
         } else {
             DrainPhase::Idle
         };
-        let waits = inner.waits.clone().filter(|_| intent == DrainPhase::Requested);
-        DrainStatus { run: self.run, intent, waits }
+        let blockers = inner.blockers.clone().filter(|_| intent == DrainPhase::Requested);
+        DrainStatus { run: self.run, intent, waits: blockers }
     }
 }
 
@@ -104,29 +104,29 @@ mod tests {
 
     #[test]
     fn only_the_last_poller_can_grant_a_drain() {
-        let notice = DrainState::new(Time(1));
-        notice.request();
-        notice.record_poll(NodeId(1));
-        notice.record_poll(NodeId(2));
-        assert!(!notice.accept_grant_from(NodeId(1)), "a newer leader has polled since");
-        assert!(!notice.is_granted());
-        assert!(notice.accept_grant_from(NodeId(2)));
-        assert!(notice.is_granted());
+        let drain_state = DrainState::new(Time(1));
+        drain_state.request();
+        drain_state.record_poll(NodeId(1));
+        drain_state.record_poll(NodeId(2));
+        assert!(!drain_state.accept_grant_from(NodeId(1)), "a newer leader has polled since");
+        assert!(!drain_state.is_granted());
+        assert!(drain_state.accept_grant_from(NodeId(2)));
+        assert!(drain_state.is_granted());
     }
 
     #[tokio::test(start_paused = true)]
     async fn drain_request_expires_unless_repeated() {
-        let notice = DrainState::new(Time(1));
-        notice.record_poll(NodeId(1));
-        notice.request();
-        assert!(notice.accept_grant_from(NodeId(1)));
+        let drain_state = DrainState::new(Time(1));
+        drain_state.record_poll(NodeId(1));
+        drain_state.request();
+        assert!(drain_state.accept_grant_from(NodeId(1)));
         let almost =
             DRAIN_REQUEST_TTL.checked_sub(Duration::from_millis(1)).expect("the TTL exceeds 1 ms");
         tokio::time::advance(almost).await;
-        assert!(notice.is_granted());
+        assert!(drain_state.is_granted());
         tokio::time::advance(Duration::from_millis(1)).await;
-        assert!(!notice.is_granted() && !notice.is_requested());
-        notice.request();
-        assert!(!notice.is_granted(), "a new request needs a new grant");
+        assert!(!drain_state.is_granted() && !drain_state.is_requested());
+        drain_state.request();
+        assert!(!drain_state.is_granted(), "a new request needs a new grant");
     }
 }

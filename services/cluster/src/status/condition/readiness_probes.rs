@@ -60,22 +60,22 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn node_is_out_of_rotation_after_failed_probes_or_without_probes() {
-        let steering = ReadinessProbes::default();
-        assert!(steering.is_out_of_rotation(), "no probes have arrived");
-        steering.record(true);
-        assert!(!steering.is_out_of_rotation());
-        steering.record(false);
+        let readiness_probes = ReadinessProbes::default();
+        assert!(readiness_probes.is_out_of_rotation(), "no probes have arrived");
+        readiness_probes.record(true);
+        assert!(!readiness_probes.is_out_of_rotation());
+        readiness_probes.record(false);
         advance(PROPAGATION_DELAY).await;
-        assert!(!steering.is_out_of_rotation(), "one failure is below the threshold");
-        steering.record(false);
-        assert!(!steering.is_out_of_rotation(), "the change has not propagated yet");
+        assert!(!readiness_probes.is_out_of_rotation(), "one failure is below the threshold");
+        readiness_probes.record(false);
+        assert!(!readiness_probes.is_out_of_rotation(), "the change has not propagated yet");
         advance(PROPAGATION_DELAY).await;
-        assert!(steering.is_out_of_rotation());
-        steering.record(false);
-        assert!(steering.is_out_of_rotation(), "further failures change nothing");
-        steering.record(true);
-        assert!(!steering.is_out_of_rotation(), "a successful probe restores routing");
+        assert!(readiness_probes.is_out_of_rotation());
+        readiness_probes.record(false);
+        assert!(readiness_probes.is_out_of_rotation(), "further failures change nothing");
+        readiness_probes.record(true);
+        assert!(!readiness_probes.is_out_of_rotation(), "a successful probe restores routing");
         advance(PROBE_IDLE_TIMEOUT + PROPAGATION_DELAY).await;
-        assert!(steering.is_out_of_rotation(), "the probes have stopped");
+        assert!(readiness_probes.is_out_of_rotation(), "the probes have stopped");
     }
 }

@@ -106,7 +106,7 @@ impl Warnings {
 
     /// Formats each active warning as one line.
     pub fn lines(&self) -> Vec<String> {
-        lock(&self.0).iter().map(|(setting, why)| format!("`{setting}`: {why}")).collect()
+        lock(&self.0).iter().map(|(setting, reason)| format!("`{setting}`: {reason}")).collect()
     }
 }
 
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_setting_has_one_line_while_it_does_not_work() {
+    fn warning_is_replaced_and_then_cleared() {
         let warnings = Warnings::default();
         warnings.report(WarningKind::LogFile, Ok::<_, &str>(()));
         warnings.report(WarningKind::BackupFolder, Err("it is not there"));

@@ -63,26 +63,26 @@ impl KeyService {
             }
             let latest = key.latest().0;
             if latest > KEY_BACKUP_VERSIONS_MAX {
-                let why = format!(
+                let message = format!(
                     "the key has {latest} versions, but a backup can hold at most \
                      {KEY_BACKUP_VERSIONS_MAX}"
                 );
-                return Err(Error::Invalid(why.into()));
+                return Err(Error::Invalid(message.into()));
             }
-            let whole = Arc::new(key.clone());
+            let shared_key = Arc::new(key.clone());
             let versions = (1..=latest).map(Version).map(|version| {
-                authz.require_key_use(Right::BackUpKey, &whole, version, &[])?;
+                authz.require_key_use(Right::BackUpKey, &shared_key, version, &[])?;
                 load_version(authz, &key, version)
             });
             Ok((versions.collect::<Result<Vec<_>, _>>()?, key))
         };
         let deadline = request.deadline;
         let compute = |permit: Permit<ExportKeys>, (versions, key): (Vec<KeyVersion>, Key)| async move {
-            let plain =
+            let plaintext =
                 self.encode_backup(self.key_access(permit, deadline), key, versions).await?;
             let (head, body) = match recipient {
                 Some(recipient) => {
-                    let sealed = crypto::seal::seal(recipient, RECIPIENT_HEADER, &plain);
+                    let sealed = crypto::seal::seal(recipient, RECIPIENT_HEADER, &plaintext);
                     (
                         RECIPIENT_HEADER,
                         sealed.map_err(|_| {
@@ -102,7 +102,8 @@ impl KeyService {
                     };
                     (
                         LINEAGE_HEADER,
-                        crypto::encrypt(header, &key, LINEAGE_HEADER, &plain).map_err(internal)?,
+                        crypto::encrypt(header, &key, LINEAGE_HEADER, &plaintext)
+                            .map_err(internal)?,
                     )
                 }
             };
@@ -120,13 +121,13 @@ impl KeyService {
         &self,
         mut key_access: KeyAccess<'_>,
         key: Key,
-        held: Vec<KeyVersion>,
+        stored: Vec<KeyVersion>,
     ) -> Result<Zeroizing<Vec<u8>>, Error> {
         let (shared, local) = (Arc::new(key.clone()), &self.local);
         let (mut versions, mut materials) = (Vec::new(), Vec::new());
-        for mut held in held {
-            let (version, mut length) = (held.version, 0);
-            if let Some(wrapped) = held.wrapped.take() {
+        for mut stored in stored {
+            let (version, mut length) = (stored.version, 0);
+            if let Some(wrapped) = stored.wrapped.take() {
                 let usable = UsableVersion {
                     key: Arc::clone(&shared),
                     version,
@@ -135,19 +136,19 @@ impl KeyService {
                 };
                 length = materials.push_mut(key_access.unwrap_in_hsm(&usable).await?).len();
             }
-            versions.push((held, local.read(|view| view::usage(view, key.id, version))?, length));
+            versions.push((stored, local.read(|view| view::usage(view, key.id, version))?, length));
         }
         let usage = local.read(|view| view::key_usage(view, key.id))?;
         let head = trust::encode(&BackupContents { key, usage, versions });
         // Allocate the full size now: a reallocation would leave copies of key material in freed
         // memory.
         let length = head.len() + materials.iter().map(SecretBytes::len).sum::<usize>();
-        let mut plain = Zeroizing::new(Vec::with_capacity(length));
-        plain.extend(head);
+        let mut plaintext = Zeroizing::new(Vec::with_capacity(length));
+        plaintext.extend(head);
         for material in materials {
-            material.expose(|bytes| plain.extend_from_slice(bytes));
+            material.expose(|bytes| plaintext.extend_from_slice(bytes));
         }
-        Ok(plain)
+        Ok(plaintext)
     }
 
     /// The public key to which unrelated clusters encrypt key backups for this cluster.
@@ -192,7 +193,7 @@ impl KeyService {
         backup: &[u8],
         epoch: &KekEpoch,
     ) -> Result<RestoreKey, Error> {
-        let (plain, is_of_lineage) = match backup.split_first_chunk() {
+        let (plaintext, is_of_lineage) = match backup.split_first_chunk() {
             Some((LINEAGE_HEADER, body)) => {
                 (crypto::decrypt(&lineage.backup_key()?, LINEAGE_HEADER, body), true)
             }
@@ -201,7 +202,7 @@ impl KeyService {
             }
             Some(_) | None => return Err(Error::Cryptographic),
         };
-        let read = plain.ok().and_then(|plain| plain.expose(parse));
+        let read = plaintext.ok().and_then(|plaintext| plaintext.expose(parse));
         let (BackupContents { key, usage, versions: all }, materials) =
             read.ok_or(Error::Cryptographic)?;
         self.check_draft(key.algorithm)?;
@@ -213,16 +214,16 @@ impl KeyService {
             )
         })?;
         let mut versions = Vec::with_capacity(all.len());
-        for ((mut held, usage, _), material) in all.into_iter().zip(materials) {
-            held.wrapped = None;
+        for ((mut stored, usage, _), material) in all.into_iter().zip(materials) {
+            stored.wrapped = None;
             if let Some(material) = material {
-                if let Some(imported) = &mut held.imported {
+                if let Some(imported) = &mut stored.imported {
                     imported.fingerprint = lineage.fingerprint(key.id, &material)?;
                 }
-                let binding = KeyBinding::for_version(self.local.lineage(), &key, held.version);
-                held.wrapped = Some(self.unwrapper.wrap(epoch, &binding, material).await?);
+                let binding = KeyBinding::for_version(self.local.lineage(), &key, stored.version);
+                stored.wrapped = Some(self.unwrapper.wrap(epoch, &binding, material).await?);
             }
-            versions.push((held, usage));
+            versions.push((stored, usage));
         }
         Ok(RestoreKey { key, usage, versions, is_of_lineage })
     }
@@ -230,24 +231,27 @@ impl KeyService {
 
 /// Parses a decrypted backup. Anyone can encrypt to the recipient key, so the contents are
 /// validated like a caller's request.
-fn parse(plain: &[u8]) -> Option<(BackupContents, Vec<Option<Material>>)> {
-    let (contents, mut rest): (BackupContents, _) = trust::decode_first(plain).ok()?;
+fn parse(plaintext: &[u8]) -> Option<(BackupContents, Vec<Option<Material>>)> {
+    let (contents, mut rest): (BackupContents, _) = trust::decode_first(plaintext).ok()?;
     let BackupContents { key, versions, .. } = &contents;
-    let phases = versions.iter().map(|(held, ..)| &held.phase).chain([&key.life.phase]);
+    let phases = versions.iter().map(|(held, ..)| &held.phase).chain([&key.lifecycle.phase]);
     let reasons: Vec<_> = phases.filter_map(|phase| Some(&phase.compromise()?.reason)).collect();
     let is_label = |(name, value): (&Label, &Label)| {
         Label::name(name.as_str()).is_ok() && Label::value(value.as_str()).is_ok()
     };
-    let is_sound = versions.len() <= KEY_BACKUP_VERSIONS_MAX as usize
+    let is_valid = versions.len() <= KEY_BACKUP_VERSIONS_MAX as usize
         && KeyName::new(key.name.as_str()).is_ok()
         && check::description(&key.description).is_ok()
         && check::purpose(key.algorithm, key.purpose).is_ok()
         && key.labels.iter().all(is_label)
         && key.protect_from() <= key.primary
-        && key.life.jitter.is_none_or(|jitter| key.rotation.is_some_and(|it| jitter < it.period))
+        && key
+            .lifecycle
+            .jitter
+            .is_none_or(|jitter| key.rotation.is_some_and(|it| jitter < it.period))
         && reasons.iter().all(|reason| reason.len() <= REASON_MAX && is_plain_line(reason));
     let mut materials = Vec::new();
-    for (_, _, length) in versions.iter().filter(|_| is_sound) {
+    for (_, _, length) in versions.iter().filter(|_| is_valid) {
         let bytes = rest.split_off(..*length)?;
         let stored = SecretBytes::from_zeroizing(Zeroizing::new(bytes.to_vec()));
         materials.push(match (bytes.is_empty(), key.algorithm.has_public_key()) {
@@ -258,7 +262,7 @@ fn parse(plain: &[u8]) -> Option<(BackupContents, Vec<Option<Material>>)> {
             (false, false) => Some(Material::import(key.algorithm, &stored).ok()?),
         });
     }
-    (is_sound && rest.is_empty()).then_some((contents, materials))
+    (is_valid && rest.is_empty()).then_some((contents, materials))
 }
 
 /// Checks the permission to create the key or, if it exists, to import into it, so that a restore
@@ -268,7 +272,7 @@ fn authorize_restore(authz: &AuthorizationContext<'_>, key: &Key) -> Result<(), 
         let scope = Scope::Key(key.namespace.clone(), key.name.clone());
         return authz.require(Right::ImportKey, &scope, authz.policy_context());
     }
-    let making = Some((key.algorithm, key.purpose, key.traits.export));
+    let new_key = Some((key.algorithm, key.purpose, key.traits.export));
     let scope = Scope::Namespace(key.namespace.clone());
-    authz.require(Right::CreateKey, &scope, Context { new_key: making, ..authz.policy_context() })
+    authz.require(Right::CreateKey, &scope, Context { new_key, ..authz.policy_context() })
 }

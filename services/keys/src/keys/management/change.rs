@@ -49,23 +49,23 @@ impl KeyService {
         request: &mut RequestContext,
         name: &KeyName,
         patch: &KeyPatch,
-        life: LifecyclePatch,
+        lifecycle: LifecyclePatch,
     ) -> Result<ChangeResponse<KeyDetails>, Error> {
         if let Some(description) = &patch.description {
             check::description(description)?;
         }
         check::labels(patch.labels.len())?;
         let read = |authz: &AuthorizationContext<'_>| {
-            check::rotation(authz, patch.rotation_period.flatten(), &life)
+            check::rotation(authz, patch.rotation_period.flatten(), &lifecycle)
         };
         let change = |target| {
             let patch = patch.clone();
             // Use the older command where possible, so that this also works before the state format
             // is upgraded.
-            if life.is_empty() {
+            if lifecycle.is_empty() {
                 UpdateKey { target, patch }.into()
             } else {
-                AmendKey { target, patch, life }.into()
+                AmendKey { target, patch, life: lifecycle }.into()
             }
         };
         self.changed_key(typed_response(self.commit_change(request, name, &read, &change).await?)?)
@@ -209,12 +209,12 @@ fn check_unused(
     version: Option<Version>,
 ) -> Result<(), Error> {
     let key = load_key(authz, name)?;
-    let of_cluster = view::key_settings(authz)?.destruction_unused_for;
+    let cluster_minimum = view::key_settings(authz)?.destruction_unused_for;
     let usage = match version {
         Some(version) => view::usage(authz, key.id, version)?,
         None => view::key_usage(authz, key.id)?,
     };
-    match usage.last.zip(key.life.destruction_unused_for.max(of_cluster)) {
+    match usage.last.zip(key.lifecycle.destruction_unused_for.max(cluster_minimum)) {
         Some((last, unused))
             if last.plus(unused) > authz.now()
                 && key.state.kind().allows(Operation::ScheduleDestruction) =>

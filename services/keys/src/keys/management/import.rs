@@ -45,8 +45,8 @@ impl KeyService {
         scheme: Scheme,
     ) -> Result<ChangeResponse<ImportParameters>, Error> {
         if !Scheme::IMPORT.contains(&scheme) {
-            let why = "`scheme` must be hpke-x25519, rsa-oaep-sha256 or rsa-aes-kwp";
-            return Err(Error::invalid_field("scheme", why));
+            let message = "`scheme` must be hpke-x25519, rsa-oaep-sha256 or rsa-aes-kwp";
+            return Err(Error::invalid_field("scheme", message));
         }
         let algorithm =
             if scheme == Scheme::HpkeX25519 { Algorithm::X25519 } else { Algorithm::Rsa3072 };
@@ -85,7 +85,7 @@ impl KeyService {
                 public.spki()
             },
             info: info(import_key),
-            expires_at: import_key.life.expires_at.unwrap_or_default(),
+            expires_at: import_key.lifecycle.expires_at.unwrap_or_default(),
         })
     }
 
@@ -136,8 +136,8 @@ impl KeyService {
         (key, import_key): (&Key, &Key),
         epoch: &KekEpoch,
     ) -> Result<(Version, [u8; 32], WrappedMaterial), Error> {
-        let opener = self.unwrap_system_key(import_key).await?;
-        let opened = opener.unwrap(scheme_of(import_key)?, &info(import_key), &item.sealed);
+        let private_key = self.unwrap_system_key(import_key).await?;
+        let opened = private_key.unwrap(scheme_of(import_key)?, &info(import_key), &item.sealed);
         let material = opened.and_then(|opened| Material::import(key.algorithm, &opened));
         let material = material.map_err(|_| Error::Cryptographic)?;
         let fingerprint =
@@ -158,19 +158,19 @@ impl KeyService {
         key: &Key,
         fingerprint: [u8; 32],
     ) -> Result<Option<(Version, bool)>, Error> {
-        let (mut after, mut found) = (None, None);
+        let (mut after, mut matching) = (None, None);
         loop {
             let page =
                 self.local.read(|view| view::versions(view, key.id, after, VERSION_BATCH_SIZE))?;
-            let Some(last) = page.last() else { return Ok(found) };
+            let Some(last) = page.last() else { return Ok(matching) };
             after = Some(last.version);
             for stored in page {
                 match stored.imported {
                     Some(imported) if imported.fingerprint == fingerprint => {
-                        found = Some((stored.version, true));
+                        matching = Some((stored.version, true));
                     }
                     None if stored.state.destroyed_at().is_none() => {
-                        found = Some((stored.version, false));
+                        matching = Some((stored.version, false));
                     }
                     Some(_) | None => {}
                 }

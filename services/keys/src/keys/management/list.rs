@@ -27,25 +27,25 @@ impl KeyService {
         let after =
             page.after.as_deref().map(|token| parse_page_token(filter.order, token)).transpose()?;
         let read = |authz: &AuthorizationContext<'_>| {
-            let found = if filter.order == KeyOrder::Name {
+            let matching = if filter.order == KeyOrder::Name {
                 scan_by_name(authz, namespace, filter, page)?
             } else {
                 None
             };
-            Ok((found, authz.now()))
+            Ok((matching, authz.now()))
         };
-        let ReadResponse { value: (found, now), index } =
+        let ReadResponse { value: (matching, now), index } =
             self.requests.read::<ReadKeys, _>(request, read).await?;
-        if let Some(value) = found {
+        if let Some(value) = matching {
             return Ok(ReadResponse { value, index });
         }
         let query = (namespace.clone(), filter.clone(), after, page.size + 1);
         let (keys, local) = (self.index.clone(), self.local.clone());
-        let found = tokio::task::spawn_blocking(move || {
+        let matching = tokio::task::spawn_blocking(move || {
             let (namespace, filter, after, limit) = query;
             keys.find(&local, &namespace, &filter, after.as_ref(), limit)
         });
-        let positions = found.await.map_err(|error| Error::Internal(error.to_string()))??;
+        let positions = matching.await.map_err(|error| Error::Internal(error.to_string()))??;
         let value = self
             .local
             .read(|view| load_page(view, namespace, filter, &positions, page.size, now))?;
@@ -61,22 +61,22 @@ fn scan_by_name(
     filter: &KeyFilter,
     page: &Page,
 ) -> Result<Option<KeyPage>, Error> {
-    let (mut found, mut after) = (Vec::new(), page.after.clone());
+    let (mut matching, mut after) = (Vec::new(), page.after.clone());
     for _ in 0..SCAN_LIMIT.div_ceil(page.size + 1) {
         let chunk = view::keys(authz, namespace, after.as_deref(), page.size + 1)?;
         let is_last = chunk.len() <= page.size;
         for key in chunk {
-            if found.len() == page.size {
-                return Ok(Some((found, after)));
+            if matching.len() == page.size {
+                return Ok(Some((matching, after)));
             }
             after = Some(key.name.to_string());
             let key = key.as_of(authz.now());
             if filter.matches(&key) {
-                found.push(KeyDetails::load(authz, key)?);
+                matching.push(KeyDetails::load(authz, key)?);
             }
         }
         if is_last {
-            return Ok(Some((found, None)));
+            return Ok(Some((matching, None)));
         }
     }
     Ok(None)
@@ -91,11 +91,11 @@ fn load_page(
     size: usize,
     now: Time,
 ) -> Result<KeyPage, Error> {
-    let mut found = Vec::new();
+    let mut matching = Vec::new();
     for (_, name) in positions.iter().take(size) {
         let key = view::key(records, namespace, name)?.map(|key| key.as_of(now));
         if let Some(key) = key.filter(|key| filter.matches(key)) {
-            found.push(KeyDetails::load(records, key)?);
+            matching.push(KeyDetails::load(records, key)?);
         }
     }
     let last = (positions.len() > size).then(|| &positions[size - 1]);
@@ -105,13 +105,13 @@ fn load_page(
             format!("{order} {rank} {name}")
         }
     };
-    Ok((found, last.map(token)))
+    Ok((matching, last.map(token)))
 }
 
 fn parse_page_token(order: KeyOrder, token: &str) -> Result<ListPosition, Error> {
     match token.split(' ').collect::<Vec<_>>()[..] {
         [name] if order == KeyOrder::Name => Ok((0, name.into())),
-        [of, rank, name] if of == order.as_str() => {
+        [token_order, rank, name] if token_order == order.as_str() => {
             Ok((rank.parse().map_err(|_| invalid_page_token())?, name.into()))
         }
         _ => Err(invalid_page_token()),

@@ -27,8 +27,8 @@ impl KeyService {
     /// Runs the key service's background tasks. Dropping the future wipes the cache of unwrapped
     /// keys.
     pub async fn run_maintenance(self) {
-        let guard = cache::run_eviction(&self.cache, &self.local, &self.unwrapper);
-        tokio::join!(guard, self.run_rotations(), self.index.run_updates());
+        let eviction = cache::run_eviction(&self.cache, &self.local, &self.unwrapper);
+        tokio::join!(eviction, self.run_rotations(), self.index.run_updates());
     }
 
     async fn run_rotations(&self) {
@@ -92,7 +92,7 @@ impl KeyService {
     async fn rotation(&self, key: &Key) -> Result<RotateKey, Error> {
         let epoch = self.local.read(|view| active_epoch(view))?;
         let wrapped = self.generate_next_version(key, &epoch).await?;
-        Ok(RotateKey { target: unchanged(key), from: key.latest(), wrapped })
+        Ok(RotateKey { target: target_at_current_revision(key), from: key.latest(), wrapped })
     }
 
     /// Rotates one batch of keys that are due, and returns how many were rotated.
@@ -122,9 +122,10 @@ impl KeyService {
             return Ok(false);
         };
         let change = match self.promotable(&key)? {
-            Some(version) => {
-                ScheduledRotation::Promote(SetPrimary { target: unchanged(&key), version })
-            }
+            Some(version) => ScheduledRotation::Promote(SetPrimary {
+                target: target_at_current_revision(&key),
+                version,
+            }),
             None => ScheduledRotation::Rotate(self.rotation(&key).await?),
         };
         let outcome = self.system.propose_once(change, Instant::now() + COMMIT_TIMEOUT).await?;
@@ -139,7 +140,7 @@ impl KeyService {
 }
 
 /// A change target that matches the key only while it still has its current revision.
-fn unchanged(key: &Key) -> KeyChangeTarget {
+fn target_at_current_revision(key: &Key) -> KeyChangeTarget {
     KeyChangeTarget {
         namespace: key.namespace.clone(),
         name: key.name.clone(),

@@ -48,7 +48,7 @@ impl KeyService {
     pub fn published(&self, namespace: &Namespace) -> Result<Vec<PublicVersion>, Error> {
         let is_trusted =
             |state: State| state.allows(Operation::ShowPublicKey) && state != State::Compromised;
-        let (now, mut found) = (self.local.now(), Vec::new());
+        let (now, mut public_keys) = (self.local.now(), Vec::new());
         self.local.read(|view| {
             let keys = view::published(view, namespace)?.into_iter().map(|key| key.as_of(now));
             for key in keys.filter(|key| is_trusted(key.state.kind())) {
@@ -58,10 +58,10 @@ impl KeyService {
                 for version in [key.primary].into_iter().chain(others) {
                     let stored = view::version(view, key.id, version)?;
                     let stored = stored.filter(|stored| is_trusted(stored.state.kind()));
-                    found.extend(stored.and_then(|stored| public(&key, &stored, now).ok()));
+                    public_keys.extend(stored.and_then(|stored| public(&key, &stored, now).ok()));
                 }
             }
-            Ok(found)
+            Ok(public_keys)
         })
     }
 }

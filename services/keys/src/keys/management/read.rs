@@ -77,12 +77,12 @@ impl KeyService {
             versions.truncate(page.size);
             let next = versions.last().filter(|_| more).map(|last| last.version.to_string());
             let exposures = view::exposures(authz)?;
-            let seen = versions.into_iter().map(|version| {
+            let details = versions.into_iter().map(|version| {
                 let exposed_at = view::exposed_at(authz, &exposures, key.id, &version)?;
                 let usage = view::usage(authz, key.id, version.version)?;
                 Ok(VersionDetails { version: version.without_material(), usage, exposed_at })
             });
-            Ok((seen.collect::<Result<_, Error>>()?, next))
+            Ok((details.collect::<Result<_, Error>>()?, next))
         };
         self.requests.read::<ReadKeys, _>(request, read).await
     }

@@ -136,10 +136,10 @@ impl OperationItem for DeriveItem {
     fn check(&self, _: &model::Key) -> Result<(), Error> {
         let bits = self.bits;
         if !(1..=DERIVED_BITS_MAX).contains(&bits) || !bits.is_multiple_of(8) {
-            let why = format!(
+            let message = format!(
                 "`bits` is {bits}, but must be a multiple of 8 from 8 to {DERIVED_BITS_MAX}"
             );
-            return Err(Error::invalid_field("bits", why));
+            return Err(Error::invalid_field("bits", message));
         }
         check::length("context", self.context.len(), AAD_MAX)
     }

@@ -152,16 +152,16 @@ impl KeyService {
         page: &Page,
     ) -> Result<ReadResponse<(Vec<StoredChain>, Option<String>)>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
-            let (key, mut found) = (load_key(authz, name)?, Vec::new());
+            let (key, mut chains) = (load_key(authz, name)?, Vec::new());
             let mut after = version_after(page)?.unwrap_or(Version(0));
             while let Some((version, der)) = view::next_chain(authz, key.id, after)? {
-                if found.len() == page.size.min(CHAINS_PER_PAGE) {
-                    return Ok((found, Some(after.to_string())));
+                if chains.len() == page.size.min(CHAINS_PER_PAGE) {
+                    return Ok((chains, Some(after.to_string())));
                 }
-                found.push(StoredChain::new(version, &Chain::parse_der(&der).map_err(invalid)?));
+                chains.push(StoredChain::new(version, &Chain::parse_der(&der).map_err(invalid)?));
                 after = version;
             }
-            Ok((found, None))
+            Ok((chains, None))
         };
         self.requests.read::<ReadKeys, _>(request, read).await
     }

@@ -59,11 +59,11 @@ impl KeyService {
         aad: &[u8],
     ) -> Result<VersionedOutput, Error> {
         if !matches!(bits, 128 | 192 | 256 | 512) {
-            let why = format!("`bits` is {bits}, but must be 128, 192, 256 or 512");
-            return Err(Error::invalid_field("bits", why));
+            let message = format!("`bits` is {bits}, but must be 128, 192, 256 or 512");
+            return Err(Error::invalid_field("bits", message));
         }
-        let job = DataKey { bytes: usize::from(bits / 8), aad };
-        self.perform(request, name, &[&job]).await?.remove(0)
+        let item = DataKey { bytes: usize::from(bits / 8), aad };
+        self.perform(request, name, &[&item]).await?.remove(0)
     }
 
     /// Generates a key pair, and returns its PKCS#8 private key both in plaintext and encrypted
@@ -95,8 +95,8 @@ impl KeyService {
         let generated: OnceCell<Key> = request.progress.take_saved_work().unwrap_or_default();
         let pair = &generated;
         let deadline = request.deadline;
-        let compute = |permit: Permit<UseKeys>, found: CandidateVersions| async move {
-            let (usable, mut pending) = (&found[0], PendingResult::with_capacity(1));
+        let compute = |permit: Permit<UseKeys>, candidates: CandidateVersions| async move {
+            let (usable, mut pending) = (&candidates[0], PendingResult::with_capacity(1));
             let key = self.key_access(permit, deadline).material(usable).await?;
             let pair = pair.get_or_try_init(|| self.unwrapper.generate(algorithm)).await?;
             let private = pair.export(KeyFormat::Pkcs8).ok_or_else(|| {
@@ -125,8 +125,8 @@ impl KeyService {
         bytes: usize,
     ) -> Result<SecretBytes, Error> {
         if !(1..=RANDOM_MAX as usize).contains(&bytes) {
-            let why = format!("`bytes` is {bytes}, but must be from 1 to {RANDOM_MAX}");
-            return Err(Error::invalid_field("bytes", why));
+            let message = format!("`bytes` is {bytes}, but must be from 1 to {RANDOM_MAX}");
+            return Err(Error::invalid_field("bytes", message));
         }
         self.without_key(request, bytes, &|| random(bytes)).await
     }

@@ -41,7 +41,7 @@ impl KeyService {
         items: &[DecryptItem],
     ) -> ItemResults {
         check::batch(items.len())?;
-        let jobs: Vec<_> = items.iter().map(|item| item as &dyn OperationItem).collect();
+        let operations: Vec<_> = items.iter().map(|item| item as &dyn OperationItem).collect();
         let aad = items.iter().map(|item| &item.aad[..]).collect();
         let bytes = items.iter().map(|item| item.ciphertext.len()).sum();
         let read = |authz: &AuthorizationContext<'_>| {
@@ -54,8 +54,8 @@ impl KeyService {
             )
         };
         let deadline = request.deadline;
-        let compute = |permit: Permit<UseKeys>, found| {
-            self.key_access(permit, deadline).run_all(&jobs, found)
+        let compute = |permit: Permit<UseKeys>, candidates| {
+            self.key_access(permit, deadline).run_all(&operations, candidates)
         };
         self.operations.perform(request, OperationInput { aad, bytes }, read, compute).await
     }
@@ -89,22 +89,22 @@ impl DecryptItem {
         let key = key
             .filter(|key| key.id.0 == header.key && self.version.is_none_or(|it| it == version))
             .ok_or(Error::Cryptographic)?;
-        let found = finder.find(
+        let candidates = finder.find(
             &key,
             KeyUse::Decrypt,
             VersionSelector { version: Some(version), ..self.version_selector() },
             permission,
         );
-        if !is_named && matches!(found, Err(Error::Forbidden)) {
+        if !is_named && matches!(candidates, Err(Error::Forbidden)) {
             return Err(Error::Cryptographic);
         }
         self.check(&key)?;
-        match found {
+        match candidates {
             Ok(_) if suite(&key) != Some(header.suite) => Err(Error::Cryptographic),
             // The header names a key version that never existed, so this cluster did not make the
             // ciphertext.
             Err(Error::NotFound(_)) => Err(Error::Cryptographic),
-            found => found,
+            candidates => candidates,
         }
     }
 }

@@ -44,12 +44,12 @@ impl OperationItem for EncryptItem {
 
     fn check(&self, key: &model::Key) -> Result<(), Error> {
         if self.plaintext.len() > PLAINTEXT_MAX {
-            let got = self.plaintext.len();
+            let actual = self.plaintext.len();
             return Err(check::over_limit(
                 "plaintext",
                 PLAINTEXT_MAX,
                 format!(
-                    "`plaintext` has {got} bytes, at most {PLAINTEXT_MAX} are allowed: encrypt \
+                    "`plaintext` has {actual} bytes, at most {PLAINTEXT_MAX} are allowed: encrypt \
                      larger data with a data key"
                 ),
             ));
@@ -58,11 +58,11 @@ impl OperationItem for EncryptItem {
         // Only deterministic encryption has a reason to choose a version. For other keys, that
         // would just bypass rotation.
         if self.version.is_some() && !key.algorithm.is_deterministic() {
-            let why = format!(
+            let message = format!(
                 "{} keys always encrypt with their primary version: leave out `version`",
                 key.algorithm
             );
-            return Err(Error::UnsupportedForKey(why));
+            return Err(Error::UnsupportedForKey(message));
         }
         check::encryption_scheme(key, self.scheme, &self.aad).map(drop)
     }

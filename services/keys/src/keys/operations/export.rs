@@ -56,9 +56,10 @@ impl KeyService {
                 accepts_compromised: item.accept_compromised,
                 ..VersionSelector::exact_or_primary(item.version)
             };
-            let found = finder.find(&key, KeyUse::Export, selector, (Right::ExportKey, &[]))?;
+            let candidates =
+                finder.find(&key, KeyUse::Export, selector, (Right::ExportKey, &[]))?;
             let ExportProtection::Wrapped(under, scheme) = protection else {
-                return Ok((found, None));
+                return Ok((candidates, None));
             };
             let under = load_other_key(authz, under, (Right::Wrap, &[]))?;
             let wrapping = finder.find(
@@ -67,56 +68,57 @@ impl KeyService {
                 VersionSelector::default(),
                 (Right::Wrap, &[]),
             )?;
-            Ok((found, Some((wrapping, scheme_of(&under, scheme)?))))
+            Ok((candidates, Some((wrapping, scheme_of(&under, scheme)?))))
         };
         let deadline = request.deadline;
-        let compute =
-            |permit: Permit<ExportKeys>,
-             (found, under): (CandidateVersions, Option<(CandidateVersions, Scheme)>)| async move {
-                let (mut key_access, mut pending) =
-                    (self.key_access(permit, deadline), PendingResult::with_capacity(1));
-                let (usable, algorithm) = (&found[0], found[0].key.algorithm);
-                let natural =
-                    if algorithm.has_public_key() { KeyFormat::Pkcs8 } else { KeyFormat::Raw };
-                let format = item.format.unwrap_or(natural);
-                let material =
-                    key_access.material(usable).await?.export(format).ok_or_else(|| {
-                        Error::UnsupportedForKey(format!(
-                            "`format`: {algorithm} keys cannot be exported as {format}"
-                        ))
-                    })?;
-                let bytes = material.len();
-                match under {
-                    None => pending.push(
-                        Ok(OperationOutput::secret(material).with_version(usable)),
+        let compute = |permit: Permit<ExportKeys>,
+                       (candidates, under): (
+            CandidateVersions,
+            Option<(CandidateVersions, Scheme)>,
+        )| async move {
+            let (mut key_access, mut pending) =
+                (self.key_access(permit, deadline), PendingResult::with_capacity(1));
+            let (usable, algorithm) = (&candidates[0], candidates[0].key.algorithm);
+            let default_format =
+                if algorithm.has_public_key() { KeyFormat::Pkcs8 } else { KeyFormat::Raw };
+            let format = item.format.unwrap_or(default_format);
+            let material = key_access.material(usable).await?.export(format).ok_or_else(|| {
+                Error::UnsupportedForKey(format!(
+                    "`format`: {algorithm} keys cannot be exported as {format}"
+                ))
+            })?;
+            let bytes = material.len();
+            match under {
+                None => pending.push(
+                    Ok(OperationOutput::secret(material).with_version(usable)),
+                    Some(usable.id()),
+                    None,
+                    bytes,
+                ),
+                Some((under, scheme)) => {
+                    let (under, job) = (&under[0], WrapItem { material, scheme: Some(scheme) });
+                    let wrapped = job.run(under, &*key_access.material(under).await?);
+                    pending.push(
+                        wrapped.map(|it| it.with_version(under)),
                         Some(usable.id()),
-                        None,
+                        Some(under.id()),
                         bytes,
-                    ),
-                    Some((under, scheme)) => {
-                        let (under, job) = (&under[0], WrapItem { material, scheme: Some(scheme) });
-                        let wrapped = job.run(under, &*key_access.material(under).await?);
-                        pending.push(
-                            wrapped.map(|it| it.with_version(under)),
-                            Some(usable.id()),
-                            Some(under.id()),
-                            bytes,
-                        );
-                    }
+                    );
                 }
-                Ok(pending)
-            };
+            }
+            Ok(pending)
+        };
         let input = OperationInput::default();
         self.operations.perform(request, input, read, compute).await?.remove(0)
     }
 }
 
 pub(crate) fn check_export(key: &Key, protection: ExportProtection<'_>) -> Result<(), Error> {
-    let why = match (key.traits.export, protection) {
+    let message = match (key.traits.export, protection) {
         (Export::None, _) => "none, which cannot be changed",
         (Export::Sealed, ExportProtection::Plaintext) => "sealed: name a `recipient`",
         (Export::Sealed, ExportProtection::Sealed | ExportProtection::Wrapped(..))
         | (Export::Plaintext, _) => return Ok(()),
     };
-    Err(Error::UnsupportedForKey(format!("`export` of the key {} is {why}", key.name)))
+    Err(Error::UnsupportedForKey(format!("`export` of the key {} is {message}", key.name)))
 }

@@ -46,11 +46,11 @@ impl KeyAccess<'_> {
         if is_costly {
             self.keys.operations.yield_before_slow_work().await;
         }
-        if let Some(known) = self.unwrapped_keys.get(&usable.id()) {
+        if let Some(cached) = self.unwrapped_keys.get(&usable.id()) {
             if is_costly {
                 self.check_deadline()?;
             }
-            return known.clone();
+            return cached.clone();
         }
         let key = self.cached_or_unwrapped(usable).await;
         self.unwrapped_keys.insert(usable.id(), key.clone());

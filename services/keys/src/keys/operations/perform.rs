@@ -118,8 +118,8 @@ impl KeyService {
             collect_items(request, items.iter().map(find))
         };
         let deadline = request.deadline;
-        let compute = |permit: Permit<UseKeys>, found| {
-            self.key_access(permit, deadline).run_all(items, found)
+        let compute = |permit: Permit<UseKeys>, candidates| {
+            self.key_access(permit, deadline).run_all(items, candidates)
         };
         self.operations.perform(request, OperationInput { aad, bytes }, read, compute).await
     }
@@ -130,13 +130,13 @@ impl KeyService {
 fn check_limits(
     authz: &AuthorizationContext<'_>,
     key: &model::Key,
-    key_access: usize,
+    item_count: usize,
     bytes: usize,
 ) -> Result<(), Error> {
-    let left = model::view::key_usage(authz, key.id)?.remaining(key.life.limits);
+    let left = model::view::key_usage(authz, key.id)?.remaining(key.lifecycle.limits);
     let exceeds =
         |left: Option<u64>, requested: usize| left.is_some_and(|left| requested as u64 > left);
-    if exceeds(left.uses, key_access) || exceeds(left.bytes, bytes) {
+    if exceeds(left.uses, item_count) || exceeds(left.bytes, bytes) {
         Err(Error::LimitReached)
     } else {
         Ok(())
@@ -147,18 +147,18 @@ impl KeyAccess<'_> {
     pub(crate) async fn run_all(
         mut self,
         items: &[&dyn OperationItem],
-        found: Vec<Result<CandidateVersions, Error>>,
+        candidates: Vec<Result<CandidateVersions, Error>>,
     ) -> Result<PendingResult<VersionedOutput>, Error> {
         let mut pending = PendingResult::with_capacity(items.len());
-        for (item, found) in items.iter().zip(found) {
-            let found = match found {
-                Ok(found) => found,
+        for (item, candidates) in items.iter().zip(candidates) {
+            let candidates = match candidates {
+                Ok(candidates) => candidates,
                 Err(error) => {
                     pending.push(Err(error), None, None, 0);
                     continue;
                 }
             };
-            let (usable, output) = self.run(*item, &found).await?;
+            let (usable, output) = self.run(*item, &candidates).await?;
             let (result, id) =
                 (output.map(|output| output.with_version(usable)), Some(usable.id()));
             if item.key_use().operation() == Operation::Protect {
@@ -175,14 +175,14 @@ impl KeyAccess<'_> {
     pub(crate) async fn run<'f>(
         &mut self,
         item: &dyn OperationItem,
-        found: &'f CandidateVersions,
+        candidates: &'f CandidateVersions,
     ) -> Result<(&'f UsableVersion, Result<OperationOutput, Error>), Error> {
         let mut first = None;
-        for usable in found.iter() {
+        for usable in candidates.iter() {
             let output = match self.material(usable).await {
                 Ok(key) => item.run(usable, &key),
                 Err(Error::HsmUnavailable) => return Err(Error::HsmUnavailable),
-                Err(damaged) => Err(damaged),
+                Err(error) => Err(error),
             };
             if !matches!(
                 output,
@@ -199,7 +199,7 @@ impl KeyAccess<'_> {
 /// Collects the per-item lookup results. In a dry run, one failing item fails the whole request.
 pub(crate) fn collect_items<T>(
     request: &RequestContext,
-    found: impl Iterator<Item = Result<T, Error>>,
+    candidates: impl Iterator<Item = Result<T, Error>>,
 ) -> Result<Vec<Result<T, Error>>, Error> {
-    found.map(|item| if request.dry_run { item.map(Ok) } else { Ok(item) }).collect()
+    candidates.map(|item| if request.dry_run { item.map(Ok) } else { Ok(item) }).collect()
 }

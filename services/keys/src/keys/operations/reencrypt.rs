@@ -49,17 +49,17 @@ impl KeyService {
         let deadline = request.deadline;
         let compute =
             |permit: Permit<UseKeys>,
-             found: Vec<Result<(CandidateVersions, CandidateVersions), Error>>| async move {
+             candidates: Vec<Result<(CandidateVersions, CandidateVersions), Error>>| async move {
                 let (mut key_access, mut pending) =
                     (self.key_access(permit, deadline), PendingResult::with_capacity(items.len()));
-                for (item, found) in items.iter().zip(found) {
-                    match found {
+                for (item, candidates) in items.iter().zip(candidates) {
+                    match candidates {
                         Ok((from, to)) => {
-                            let (from, opened) = key_access.run(&item.from, &from).await?;
-                            let moved =
-                                key_access.encrypt_to_target(item, opened, from, &to[0]).await;
+                            let (from, decrypted) = key_access.run(&item.from, &from).await?;
+                            let reencrypted =
+                                key_access.encrypt_to_target(item, decrypted, from, &to[0]).await;
                             pending.push(
-                                moved,
+                                reencrypted,
                                 Some(from.id()),
                                 Some(to[0].id()),
                                 item.from.bytes(),
@@ -95,10 +95,11 @@ impl ReencryptItem {
             }
             None => Arc::clone(key),
         };
-        let found = finder.find(&to, KeyUse::Encrypt, VersionSelector::default(), permission)?;
+        let candidates =
+            finder.find(&to, KeyUse::Encrypt, VersionSelector::default(), permission)?;
         check::length("to_aad", self.aad().len(), AAD_MAX)?;
         check::encryption_scheme(&to, None, self.aad())?;
-        Ok((from, found))
+        Ok((from, candidates))
     }
 }
 
@@ -106,13 +107,14 @@ impl KeyAccess<'_> {
     async fn encrypt_to_target(
         &mut self,
         item: &ReencryptItem,
-        opened: Result<OperationOutput, Error>,
+        decrypted: Result<OperationOutput, Error>,
         from: &UsableVersion,
         to: &UsableVersion,
     ) -> Result<VersionedOutput, Error> {
-        let plaintext = opened?.secret.ok_or(Error::Cryptographic)?;
+        let plaintext = decrypted?.secret.ok_or(Error::Cryptographic)?;
         let key = self.material(to).await?;
-        let moved = OperationOutput::public(encrypt_under(to, &key, None, item.aad(), &plaintext)?);
-        Ok(VersionedOutput { is_compromised: from.is_compromised, ..moved.with_version(to) })
+        let reencrypted =
+            OperationOutput::public(encrypt_under(to, &key, None, item.aad(), &plaintext)?);
+        Ok(VersionedOutput { is_compromised: from.is_compromised, ..reencrypted.with_version(to) })
     }
 }

@@ -69,55 +69,55 @@ impl<'a> VersionFinder<'a> {
     pub(crate) fn find(
         &self,
         key: &Arc<Key>,
-        what: KeyUse,
+        key_use: KeyUse,
         selector: VersionSelector,
         (right, aad): (Right, &[u8]),
     ) -> Result<CandidateVersions, Error> {
         let permit = |version| self.authz.require_key_use(right, key, version, aad);
         // Check the permission even if the lookup fails, so that only authorized callers learn the
         // key's state.
-        let found = self
-            .versions(key, what, selector)
+        let candidates = self
+            .versions(key, key_use, selector)
             .or_else(|error| permit(selector.version.unwrap_or(key.primary)).and(Err(error)))?;
-        if let [only] = &*found {
-            return permit(only.version).map(|()| found);
+        if let [only] = &*candidates {
+            return permit(only.version).map(|()| candidates);
         }
         let permitted: CandidateVersions =
-            found.iter().filter(|it| permit(it.version).is_ok()).cloned().collect();
+            candidates.iter().filter(|it| permit(it.version).is_ok()).cloned().collect();
         if permitted.is_empty() {
-            permit(found[0].version).and(Err(Error::Forbidden))
+            permit(candidates[0].version).and(Err(Error::Forbidden))
         } else {
             Ok(permitted)
         }
     }
 
     /// Fails if the key or its primary version does not allow the operation.
-    pub(crate) fn check(&self, key: &Arc<Key>, what: KeyUse) -> Result<(), Error> {
-        self.versions(key, what, VersionSelector::default()).map(drop)
+    pub(crate) fn check(&self, key: &Arc<Key>, key_use: KeyUse) -> Result<(), Error> {
+        self.versions(key, key_use, VersionSelector::default()).map(drop)
     }
 
     fn versions(
         &self,
         key: &Arc<Key>,
-        what: KeyUse,
+        key_use: KeyUse,
         selector: VersionSelector,
     ) -> Result<CandidateVersions, Error> {
-        let mut known = self.cache.borrow_mut();
-        known
-            .entry((key.id, what, selector))
-            .or_insert_with(|| self.load_candidates(key, what, selector))
+        let mut cached = self.cache.borrow_mut();
+        cached
+            .entry((key.id, key_use, selector))
+            .or_insert_with(|| self.load_candidates(key, key_use, selector))
             .clone()
     }
 
     fn load_candidates(
         &self,
         key: &Arc<Key>,
-        what: KeyUse,
+        key_use: KeyUse,
         selector: VersionSelector,
     ) -> Result<CandidateVersions, Error> {
-        check_key(key, what, selector.accepts_compromised)?;
+        check_key(key, key_use, selector.accepts_compromised)?;
         let one = |version| {
-            self.load_usable(key, version, what.operation(), selector.accepts_compromised)
+            self.load_usable(key, version, key_use.operation(), selector.accepts_compromised)
         };
         if selector.version.is_some() || !selector.tries_all {
             return Ok([one(selector.version.unwrap_or(key.primary))?].into());
@@ -128,9 +128,10 @@ impl<'a> VersionFinder<'a> {
                 "the key has more than {TRIED_VERSIONS_MAX} versions to try: name one in `version`"
             ).into()));
         }
-        let found: CandidateVersions = (oldest..=latest).rev().map(Version).flat_map(one).collect();
+        let candidates: CandidateVersions =
+            (oldest..=latest).rev().map(Version).flat_map(one).collect();
         // If no version is usable, report the primary version's error, which is the most helpful.
-        if found.is_empty() { Ok([one(key.primary)?].into()) } else { Ok(found) }
+        if candidates.is_empty() { Ok([one(key.primary)?].into()) } else { Ok(candidates) }
     }
 
     fn load_usable(
@@ -152,8 +153,8 @@ impl<'a> VersionFinder<'a> {
             ("decrypt_from", key.decrypt_from())
         };
         if version < oldest {
-            let why = format!("version {version} is too old: the key's `{field}` is {oldest}");
-            return Err(Error::WrongState(why.into()));
+            let message = format!("version {version} is too old: the key's `{field}` is {oldest}");
+            return Err(Error::WrongState(message.into()));
         }
         let is_compromised = key.state == KeyState::Compromised || state == State::Compromised;
         let missing = || Error::wrong_version_state(version, State::PendingImport);
@@ -170,13 +171,17 @@ pub(crate) fn required_right(request: &RequestContext) -> Result<Right, Error> {
 }
 
 /// Checks that the key's algorithm, purpose and lifecycle state allow the operation.
-pub(crate) fn check_key(key: &Key, what: KeyUse, accepts_compromised: bool) -> Result<(), Error> {
-    if !what.is_supported_by(key.algorithm, key.purpose) {
+pub(crate) fn check_key(
+    key: &Key,
+    key_use: KeyUse,
+    accepts_compromised: bool,
+) -> Result<(), Error> {
+    if !key_use.is_supported_by(key.algorithm, key.purpose) {
         let Key { algorithm, purpose, .. } = key;
-        let why = format!("{algorithm} keys with the purpose {purpose} cannot {what}");
-        return Err(Error::UnsupportedForKey(why));
+        let message = format!("{algorithm} keys with the purpose {purpose} cannot {key_use}");
+        return Err(Error::UnsupportedForKey(message));
     }
-    if state_allows(key.state.kind(), what.operation(), accepts_compromised) {
+    if state_allows(key.state.kind(), key_use.operation(), accepts_compromised) {
         Ok(())
     } else {
         Err(Error::wrong_key_state(key.state))

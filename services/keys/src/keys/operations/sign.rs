@@ -80,17 +80,17 @@ impl OperationItem for SignItem {
             }
             (Signable::Digest(_), None) => {
                 let tip = if scheme == Scheme::Ed25519 { ", or choose ed25519ph" } else { "" };
-                let why =
+                let error =
                     format!("`digest`: {scheme} cannot sign a digest: send the `message`{tip}");
-                return Err(Error::UnsupportedForKey(why));
+                return Err(Error::UnsupportedForKey(error));
             }
             (Signable::Digest(digest), Some(hash)) if digest.len() != hash.bytes() => {
-                let (got, expected) = (digest.len(), hash.bytes());
-                let why = format!(
-                    "`digest` has {got} bytes, but {scheme} needs a {hash} digest of \
+                let (actual, expected) = (digest.len(), hash.bytes());
+                let error = format!(
+                    "`digest` has {actual} bytes, but {scheme} needs a {hash} digest of \
                          {expected} bytes"
                 );
-                return Err(Error::invalid_field("digest", why));
+                return Err(Error::invalid_field("digest", error));
             }
             (Signable::Digest(_), Some(_)) => {}
         }

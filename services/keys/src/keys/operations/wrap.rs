@@ -30,8 +30,8 @@ pub struct UnwrapItem {
     pub accept_compromised: bool,
 }
 
-pub(crate) fn scheme_of(key: &model::Key, asked: Option<Scheme>) -> Result<Scheme, Error> {
-    check::one_of("scheme", key, key.algorithm.wrapping_schemes(), asked)
+pub(crate) fn scheme_of(key: &model::Key, requested: Option<Scheme>) -> Result<Scheme, Error> {
+    check::one_of("scheme", key, key.algorithm.wrapping_schemes(), requested)
 }
 
 impl OperationItem for WrapItem {

@@ -9,15 +9,15 @@ use crate::display::output::abbreviated_list;
 /// The time limit for token lookups that are only needed for warnings.
 pub(super) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(crate) fn about(tokens: &[Token], now: Time) -> Vec<String> {
-    let mut remarks = Vec::new();
-    let endless = tokens.iter().filter(|token| token.expires_at.is_none());
+pub(crate) fn risk_warnings(tokens: &[Token], now: Time) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let non_expiring = tokens.iter().filter(|token| token.expires_at.is_none());
     let (first, others): (Vec<&Token>, Vec<&Token>) =
-        endless.partition(|token| is_bootstrap_token(token));
+        non_expiring.partition(|token| is_bootstrap_token(token));
     if let Some(token) = first.first() {
         let alone = is_last_token_creator(tokens, &token.id, now);
         let others = if alone { "make others with `token create`, then " } else { "" };
-        remarks.push(format!(
+        warnings.push(format!(
             "the bootstrap token has every role and never expires: {others}revoke it with `token revoke {}`",
             token.id
         ));
@@ -26,18 +26,19 @@ pub(crate) fn about(tokens: &[Token], now: Time) -> Vec<String> {
     let others = others.iter().filter(|token| token.parent.is_none());
     let names =
         abbreviated_list(&others.map(|token| format!("{:?}", token.name)).collect::<Vec<_>>());
-    remarks.extend(names.map(|names| format!("these tokens never expire: {names}")));
-    remarks
+    warnings.extend(names.map(|names| format!("these tokens never expire: {names}")));
+    warnings
 }
 
 /// Returns whether `id` is the only valid token that can create other tokens.
 pub(super) fn is_last_token_creator(tokens: &[Token], id: &str, now: Time) -> bool {
-    let makes = |role: &Word<TokenRole>| *role == TokenRole::Operator || *role == TokenRole::Admin;
-    let mut makers = tokens
+    let can_create_tokens =
+        |role: &Word<TokenRole>| *role == TokenRole::Operator || *role == TokenRole::Admin;
+    let mut creators = tokens
         .iter()
-        .filter(|token| roles(token).iter().any(makes) && is_alive(token, now))
+        .filter(|token| roles(token).iter().any(can_create_tokens) && is_unexpired(token, now))
         .peekable();
-    makers.peek().is_some() && makers.all(|token| token.id == id)
+    creators.peek().is_some() && creators.all(|token| token.id == id)
 }
 
 /// Returns a token's roles, sorted and deduplicated. Uses the `roles` field for older clusters,
@@ -54,7 +55,7 @@ pub(super) fn roles(token: &Token) -> Vec<Word<TokenRole>> {
     roles
 }
 
-pub(super) fn is_alive(token: &Token, now: Time) -> bool {
+pub(super) fn is_unexpired(token: &Token, now: Time) -> bool {
     token.expires_at.is_none_or(|end| end.0 > now.0)
 }
 
@@ -85,20 +86,20 @@ mod tests {
     #[test]
     fn warns_about_bootstrap_and_non_expiring_tokens() {
         let first = token("f", "bootstrap", TokenRole::FIRST_FOUR, None);
-        let alone = about(std::slice::from_ref(&first), NOW);
+        let alone = risk_warnings(std::slice::from_ref(&first), NOW);
         assert!(
             alone[0].contains("make others") && alone[0].contains("token revoke f"),
             "{alone:?}"
         );
         let operator = token("o", "ann", &[TokenRole::Operator], Some(2000));
-        assert!(!about(&[first, operator.clone()], NOW)[0].contains("make others"));
+        assert!(!risk_warnings(&[first, operator.clone()], NOW)[0].contains("make others"));
 
-        let endless = (0..7).map(|n| token(&n.to_string(), &format!("ci-{n}"), &[], None));
-        let warnings = about(&endless.chain([operator]).collect::<Vec<_>>(), NOW);
+        let non_expiring = (0..7).map(|n| token(&n.to_string(), &format!("ci-{n}"), &[], None));
+        let warnings = risk_warnings(&non_expiring.chain([operator]).collect::<Vec<_>>(), NOW);
         let names = r#""ci-0", "ci-1", "ci-2", "ci-3", "ci-4" and 2 more"#;
         assert_eq!(warnings, [format!("these tokens never expire: {names}")]);
         // The name alone does not make a token the bootstrap token.
-        let named = about(&[token("n", "bootstrap", &[TokenRole::User], None)], NOW);
+        let named = risk_warnings(&[token("n", "bootstrap", &[TokenRole::User], None)], NOW);
         assert_eq!(named, [r#"these tokens never expire: "bootstrap""#]);
     }
 

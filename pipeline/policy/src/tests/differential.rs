@@ -104,7 +104,7 @@ const CONDITIONS: &[&str] = &[
 ];
 
 #[test]
-fn slices_and_kept_verdicts_agree_with_the_whole_set() {
+fn optimized_and_cached_decisions_agree_with_cedar() {
     let number = |name, or| std::env::var(name).map_or(or, |text| text.parse().expect(name));
     let (rounds, first) = (
         number("POLICY_DECISIONS", 3_000_u64).div_ceil(DECISIONS_PER_ROUND),
@@ -113,7 +113,7 @@ fn slices_and_kept_verdicts_agree_with_the_whole_set() {
     let (mut allowed, mut hits, mut erred, mut permitted, mut forbidden) = (0, 0, 0, 0, 0);
     for seed in first..first + rounds {
         let mut rng = TestRng(seed);
-        let (mut state, verdicts) = (State::new(&mut rng), VerdictCache::default());
+        let (mut state, cache) = (State::new(&mut rng), VerdictCache::default());
         let mut choices = [0; 17].map(|_| rng.below(1 << 16));
         for _ in 0..DECISIONS_PER_ROUND {
             // Change one input at a time, to detect inputs that are missing from the cache key.
@@ -123,19 +123,19 @@ fn slices_and_kept_verdicts_agree_with_the_whole_set() {
             }
             let caller = caller(&choices);
             let query = state.query(&caller, &choices);
-            let (sliced, kept) = (decide(&query), verdicts.decide(&query));
-            for verdict in [&sliced, &kept] {
+            let (sliced, cached) = (decide(&query), cache.decide(&query));
+            for verdict in [&sliced, &cached] {
                 assert!(
                     reference::agrees(&query, verdict),
                     "POLICY_SEED={seed}: {verdict:?} for {query:#?}"
                 );
             }
-            assert_eq!((kept.erred, kept.mentions), (sliced.erred, sliced.mentions), "{seed}");
-            allowed += u64::from(kept.is_allowed);
-            hits += u64::from(kept.evaluated < sliced.evaluated);
-            erred += u64::from(kept.erred > 0);
-            permitted += u64::from(kept.permits().next().is_some());
-            forbidden += u64::from(kept.forbids().next().is_some());
+            assert_eq!((cached.erred, cached.mentions), (sliced.erred, sliced.mentions), "{seed}");
+            allowed += u64::from(cached.is_allowed);
+            hits += u64::from(cached.evaluated < sliced.evaluated);
+            erred += u64::from(cached.erred > 0);
+            permitted += u64::from(cached.permits().next().is_some());
+            forbidden += u64::from(cached.forbids().next().is_some());
         }
     }
     let decisions = rounds * DECISIONS_PER_ROUND;
@@ -255,7 +255,7 @@ impl State {
         let source =
             ["", "10.0.0.1", "::ffff:10.0.0.2", "192.0.2.1", "2001:db8::1"][choices[8] % 5];
         let aads: [&[u8]; 4] = [b"", b"a", b"\xff", br#"{"k":"v"}"#];
-        let making = (
+        let new_key = (
             [Algorithm::Ed25519, Algorithm::HmacSha256][choices[14] % 2],
             [Purpose::SignVerify, Purpose::Mac][choices[14] / 2 % 2],
             [Export::None, Export::Sealed][choices[15] % 2],
@@ -274,7 +274,7 @@ impl State {
                 aad: aads[choices[11] % 4],
                 version: [1, 1, 2][choices[12] % 3],
                 is_sealed: choices[13] % 2 == 1,
-                new_key: (!choices[15].is_multiple_of(5)).then_some(making),
+                new_key: (!choices[15].is_multiple_of(5)).then_some(new_key),
                 granted_roles: [Roles::default(), only(TokenRole::User)][choices[16] % 2],
             },
         }
