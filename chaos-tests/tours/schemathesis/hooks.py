@@ -23,7 +23,7 @@ REASONS = [
     ("malformed", "`page_token`"),
     ("invalid_argument", r"`(ttl|after|page_token|rotation\.period)`|must be from \d+s|statement|X25519|`recipients\["),
     ("invalid_argument", "invisible character|visible text"),
-    ("invalid_argument", r"`certificate_names\[|bytes, at most \d+ are kept"),
+    ("invalid_argument", r"`certificate_names\[|(issuer takes|record takes|KEK share has) \d+ bytes, but must"),
     ("invalid_argument", r"`(options\.|filter\.|witnesses\[|audit\.\w+_interval|position`|before`|from`)|at most \d+ sinks"),
     ("invalid_argument", "in the future|to a later time|added later|`draft_algorithms`"),
     ("invalid_argument", r"the primary version|`digest` has \d+ bytes"),
@@ -34,9 +34,10 @@ REASONS = [
     # Texts with a grammar of their own.
     ("malformed", "`public_key`"),
     ("invalid_argument", "PEM|the subject|alternative name"),
-    ("invalid_argument", "`subject` is token:"),
+    ("invalid_argument", "`subject` must be token:"),
     ("invalid_policy", ""),
-    ("invalid_argument", r"`(source\[|context\.source`|keys\[|roots_pem`|ca_pem`|url` takes|groups` are)"),
+    ("invalid_argument", r"`(source\[|context\.source`|keys\[|roots_pem`|ca_pem`)"),
+    ("invalid_argument", "`url` must be 1 to|`groups` must be group:"),
     ("invalid_argument", "`certificate_pem`: "),
     # Which fields go with which kind of sink.
     ("invalid_argument", r"`transport\.(framing` is not for|header` (needs a value|must not be))"),
@@ -45,7 +46,7 @@ REASONS = [
     ("invalid_argument", "would do nothing for this issuer|`audiences` needs"),
     # Names that mean something else, or nothing, in this cluster.
     ("invalid_argument", "that does not exist|no machine|cannot authenticate|`operator` is a cluster-wide role"),
-    ("invalid_argument", "must not be `schema`|`machine` names machines"),
+    ("invalid_argument", "must not be `schema`|must not be named `machine`"),
     ("invalid_argument", "this credential is not a session|`(recipient|public_key)` (is not|must be) a valid"),
     ("invalid_argument", "takes too long with these policies"),
     # A JWK may have members of any kind, but no number is larger than a double.
