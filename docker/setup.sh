@@ -1,13 +1,13 @@
 #!/bin/sh
-# Run by docker-compose.yml as root before the nodes: makes what they need to found a cluster by themselves, as
-# files of the host. What is there stays as it is.
+# Run by docker-compose.yml as root before the nodes start: creates the files on the host that automatic bootstrap
+# needs. Existing files are kept.
 set -eu
 folder=$1
 owner=$(stat --format=%u "$folder")
 
 umask 077
 for name in pin secret operators grant; do
-    # An engine that was to mount a file before there was one has made a folder in its place.
+    # A container engine creates a directory when asked to mount a file that does not exist.
     [ ! -d "$folder/$name" ] || rmdir "$folder/$name"
 done
 if [ ! -s "$folder/pin" ]; then
@@ -19,12 +19,12 @@ if [ ! -s "$folder/grant" ]; then
 fi
 chown "$owner" "$folder/operator.pem"
 for name in pin secret operators grant; do
-    # The nodes' group reads it, and nobody else.
+    # Only the owner and the nodes' group may read these files.
     chown "$owner:65532" "$folder/$name"
     chmod 0640 "$folder/$name"
 done
 
-# For each node whose volume is here, a SoftHSM token in it (docker-compose.softhsm.yml).
+# Create a SoftHSM token in each mounted node volume (docker-compose.softhsm.yml).
 for volume in /nodes/*; do
     [ -d "$volume" ] || continue
     node=${volume##*/}
