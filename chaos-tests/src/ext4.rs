@@ -98,7 +98,7 @@ impl Ext4 {
         for disk in disks {
             let path = disk.canary_path();
             let mut file = fs::File::create(&path).expect("the canary file is created");
-            file.write_all("the canary file is written").expect("a witness");
+            file.write_all(b"never synced").expect("the canary file is written");
             canaries.push(path);
         }
         let off = run(Command::new(program).args(disks.iter().map(|disk| &disk.mounted_at)));

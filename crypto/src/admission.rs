@@ -123,7 +123,7 @@ impl GrantFile {
                 "signature" => file.signatures.push(signature(value).map_err(line_error)?),
                 "name" => file.names.extend([value.to_owned()]),
                 "names_signature" => {
-                    file.names_signatures.push(signature(value).map_err(line_error)?)
+                    file.names_signatures.push(signature(value).map_err(line_error)?);
                 }
                 _ => return Err(line_error("`statement = ...` or `signature = ...` is expected")),
             }

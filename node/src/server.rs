@@ -111,7 +111,7 @@ async fn serve_as_member(
     stop: &CancellationToken,
     panicked: &watch::Receiver<Option<String>>,
 ) -> Result<StopReason, ServerError> {
-    let OpenedNode { node, local, api, peers, requests: mut requests } = opened;
+    let OpenedNode { node, local, api, peers, mut requests } = opened;
     reload_on_hangup(node.config.clone(), node.certificate.clone(), node.warnings.clone())?;
     tokio::spawn(watch_log(node.warnings.clone(), stop.clone()));
     let start_mode = match local {
@@ -133,9 +133,9 @@ async fn serve_as_member(
     let draining = drain(node.slot.clone(), member, running);
     if stopped.is_err() || panicked.borrow().is_some() {
         // Bound the drain, which could wait forever for the task that panicked.
-        let _ = timeout(PANIC_DRAIN_TIMEOUT, draining).await;
+        let _ = Box::pin(timeout(PANIC_DRAIN_TIMEOUT, draining)).await;
     } else {
-        draining.await;
+        Box::pin(draining).await;
     }
     let stopped = stopped?;
     match stopped {

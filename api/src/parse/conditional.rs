@@ -1,4 +1,4 @@
-//! Conditional requests (RFC 9110, section 13), whose ETags are revision numbers.
+//! Conditional requests (RFC 9110, section 13), whose `ETags` are revision numbers.
 //!
 //! The precondition of a change is sent to the leader, which checks it atomically with the change.
 //! The precondition of a read is checked against the response.
@@ -93,7 +93,7 @@ enum EntityTags {
 #[derive(Debug, Eq, PartialEq)]
 struct EntityTag {
     is_weak: bool,
-    /// The revision in the ETag, or `None` if this server cannot have issued the tag.
+    /// The revision in the `ETag`, or `None` if this server cannot have issued the tag.
     revision: Option<u64>,
 }
 
@@ -135,7 +135,7 @@ fn title(name: &HeaderName) -> &'static str {
     if *name == IF_MATCH { "If-Match" } else { "If-None-Match" }
 }
 
-/// Parses an ETag list such as `"1", W/"2"`. Empty elements are allowed.
+/// Parses an `ETag` list such as `"1", W/"2"`. Empty elements are allowed.
 fn parse_etag_list(mut text: &[u8]) -> Option<Vec<EntityTag>> {
     let mut tags = Vec::new();
     loop {
@@ -162,7 +162,7 @@ fn parse_etag_list(mut text: &[u8]) -> Option<Vec<EntityTag>> {
     }
 }
 
-/// Parses an ETag as a revision. ETags are compared as text, so `017` does not match revision 17.
+/// Parses an `ETag` as a revision. `ETags` are compared as text, so `017` does not match revision 17.
 fn revision(tag: &[u8]) -> Option<u64> {
     let text = std::str::from_utf8(tag).ok()?;
     text.parse().ok().filter(|revision: &u64| revision.to_string() == text)

@@ -209,7 +209,7 @@ impl Route {
         self.parameters().any(|parameter| parameter.name == DRY_RUN.name)
     }
 
-    /// Whether the route's resource has a revision to use as its ETag. Key versions use their key's
+    /// Whether the route's resource has a revision to use as its `ETag`. Key versions use their key's
     /// revision.
     pub(crate) fn has_revision(&self) -> bool {
         let is_one = ["{policy}", "{issuer}", "{machine}", "{machine}/secrets", "bindings/{id}"];

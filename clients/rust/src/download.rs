@@ -78,7 +78,7 @@ impl Client {
                     Ok(response) => match retry_decision(&response) {
                         RetryDecision::Done => return Ok(Err(response)),
                         RetryDecision::TryNext | RetryDecision::MaybeDone => {
-                            error_response = Some(response)
+                            error_response = Some(response);
                         }
                     },
                     Err(failure) => failures.push((index, failure)),

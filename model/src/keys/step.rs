@@ -55,7 +55,7 @@ impl LifecycleMut<'_> {
         match step {
             LifecycleStep::Suspend => *self.state = KeyState::Suspended,
             LifecycleStep::Disable | LifecycleStep::CancelDestruction => {
-                *self.state = KeyState::Disabled
+                *self.state = KeyState::Disabled;
             }
             LifecycleStep::ScheduleDestruction { at } => {
                 *self.state = KeyState::DestructionScheduled { at: *at };
@@ -63,7 +63,7 @@ impl LifecycleMut<'_> {
             LifecycleStep::Enable => *self.state = self.state_for_phase(),
             LifecycleStep::Activate if *self.phase == Phase::PreActive => self.enter(Phase::Active),
             LifecycleStep::Deactivate if self.phase.compromise().is_none() => {
-                self.enter(Phase::Deactivated)
+                self.enter(Phase::Deactivated);
             }
             LifecycleStep::Compromise { occurred_at, reason }
                 if self.phase.compromise().is_none() =>

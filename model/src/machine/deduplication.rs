@@ -181,7 +181,7 @@ impl<R: Records> ApplyContext<'_, R> {
             }
             match parse::<ExpiryEntry>(&record, &value)? {
                 ExpiryEntry::Operation(operation) => {
-                    self.draft.remove(at::applied_operation(operation))
+                    self.draft.remove(at::applied_operation(operation));
                 }
                 ExpiryEntry::Record(expired_key) => self.expire_record(expired_key)?,
                 ExpiryEntry::IdempotencyKey { by, idempotency } => {

@@ -116,7 +116,7 @@ impl<R: Records> ApplyContext<'_, R> {
         match state_after_tombstone(stored.state, imposed, is_authoritative) {
             None => return Ok(()),
             Some(_) if imposed == TombstoneState::Destroyed => {
-                self.destroy_version(&key, stored.version)?
+                self.destroy_version(&key, stored.version)?;
             }
             Some(state) => drop(self.save_version(&key, KeyVersion { state, ..stored.clone() })?),
         }

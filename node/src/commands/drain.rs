@@ -53,15 +53,15 @@ pub(crate) async fn run(Drain { config, timeout }: Drain) -> ExitCode {
     // Cap the timeout at one year, so that the deadline cannot overflow.
     let limit = Duration::from(timeout).min(Duration::from_hours(365 * 24));
     match wait(&admin, Instant::now() + limit, |reason| {
-        print_stderr(format_args!("waiting: {reason}"))
+        print_stderr(format_args!("waiting: {reason}"));
     })
     .await
     {
         DrainOutcome::Granted => {
-            print_stderr(format_args!("{} can be stopped safely", config.name))
+            print_stderr(format_args!("{} can be stopped safely", config.name));
         }
         DrainOutcome::NoServer(reason) => {
-            print_stderr(format_args!("{} can be stopped: {reason}", config.name))
+            print_stderr(format_args!("{} can be stopped: {reason}", config.name));
         }
         DrainOutcome::TimedOut => {
             let name = config.name;
@@ -136,7 +136,7 @@ mod tests {
         let admin = server(dir.path(), responses);
         let (started_at, mut reported) = (Instant::now(), Vec::new());
         let outcome = wait(&admin, started_at + Duration::from_mins(1), |reason| {
-            reported.push(reason.to_owned())
+            reported.push(reason.to_owned());
         });
         assert_eq!(outcome.await, DrainOutcome::Granted);
         assert_eq!(reported, ["n2"]);

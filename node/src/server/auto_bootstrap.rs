@@ -89,7 +89,7 @@ async fn discover_cluster(
                 }
             }
             BootstrapStep::Wait { reason, cluster_exists } => {
-                report_waiting(node, reason, cluster_exists)
+                report_waiting(node, reason, cluster_exists);
             }
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -127,9 +127,9 @@ fn report_waiting(node: &NodeContext, why: String, cluster_exists: bool) {
     let is_new = node.stage.borrow().note.as_ref() != Some(&why);
     if is_new {
         if cluster_exists {
-            warn!(why, "waiting for a cluster")
+            warn!(why, "waiting for a cluster");
         } else {
-            info!(why, "waiting for a cluster")
+            info!(why, "waiting for a cluster");
         }
     }
     let phase =

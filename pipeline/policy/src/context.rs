@@ -66,7 +66,7 @@ impl Context<'_> {
 
     /// Builds the Cedar context from the `wanted` attributes that exist for this action.
     pub(crate) fn to_cedar(
-        &self,
+        self,
         caller: &Caller,
         right: Right,
         wanted: AttributeSet,

@@ -100,7 +100,7 @@ impl Slice {
                 let statement = &rules.policies()[policy].statements()[statement];
                 match statement.evaluate(evaluator) {
                     Some(true) => {
-                        entries.push(MatchEntry { level, policy, kind: match_kind(statement) })
+                        entries.push(MatchEntry { level, policy, kind: match_kind(statement) });
                     }
                     Some(false) => {}
                     None => {

@@ -70,7 +70,7 @@ impl Statement {
                         literals.push(PrincipalMatcher::One(kind, id.into()));
                     }
                     (Some(EntityKind::Group), id) => {
-                        literals.push(PrincipalMatcher::Group(None, id.into()))
+                        literals.push(PrincipalMatcher::Group(None, id.into()));
                     }
                     (Some(EntityKind::Action), id) => {
                         has_effect_group |= is_effect_group(id);

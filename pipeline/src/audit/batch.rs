@@ -254,7 +254,7 @@ mod tests {
         assert_eq!(seal(&mut queue, 0), Some((1, 1)));
         push_records(&mut queue, RECORDS_MAX);
         (0..9).for_each(|n| {
-            queue.push(record(vec![ReadSetEntry::Absent(vec![n; BYTES_MAX / 2])]), ())
+            queue.push(record(vec![ReadSetEntry::Absent(vec![n; BYTES_MAX / 2])]), ());
         });
         let sealed = [0, 0, 1, 3, 4].map(|steps| seal(&mut queue, steps));
         assert_eq!(sealed, [Some((RECORDS_MAX, 1)), None, Some((2, 2)), Some((2, 2)), None]);

@@ -219,7 +219,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         let (promises, node) = (&self.network.promises, NodeId(self.target));
         match (&response, prev_log_id) {
             (AppendEntriesResponse::Success, _) => {
-                promises.record_ack(node, &vote, last, committed)
+                promises.record_ack(node, &vote, last, committed);
             }
             (AppendEntriesResponse::PartialSuccess(matched), _)
                 if !(prev_log_id..=last).contains(matched) =>
@@ -244,7 +244,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
                 return Err(self.lost_entries());
             }
             (AppendEntriesResponse::HigherVote(peer_vote), _) => {
-                self.validate_term(peer_vote, &vote)?
+                self.validate_term(peer_vote, &vote)?;
             }
             (AppendEntriesResponse::Conflict, _) => {}
         }

@@ -80,7 +80,7 @@ impl SegmentFiles {
                     segments.files.remove(&segments.path(first, extension))?;
                 }
                 COMPLETE_EXT if first + width <= size => {
-                    drop(segments.complete.insert(first, None))
+                    drop(segments.complete.insert(first, None));
                 }
                 COMPLETE_EXT => {
                     segments.files.rename(

@@ -121,7 +121,7 @@ impl AuditService {
                 // Ignore errors: if a segment has missing leaves, the first search that needs its
                 // index builds it.
                 Ok(end.inspect(|end| {
-                    drop(SegmentSummary::load(files, end - 1, &shared.newest_summary))
+                    drop(SegmentSummary::load(files, end - 1, &shared.newest_summary));
                 }))
             });
             let indexed_to = indexed_to.await.ok().flatten();

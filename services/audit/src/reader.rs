@@ -177,7 +177,7 @@ impl AuditReader {
                 cosigned && service.signed_note(false)?.is_some_and(|(size, _)| size >= min_size);
             match service.local.leader().filter(|leader| *leader != service.local.node_id()) {
                 Some(leader) => {
-                    drop(service.call_peer(leader, &AuditPeerRequest::Hurry { cosigned }).await)
+                    drop(service.call_peer(leader, &AuditPeerRequest::Hurry { cosigned }).await);
                 }
                 None => service.request_checkpoint(cosigned),
             }
@@ -204,7 +204,7 @@ impl AuditReader {
             }
             match service.local.leader().filter(|leader| *leader != service.local.node_id()) {
                 Some(leader) => {
-                    drop(service.call_peer(leader, &AuditPeerRequest::HurryWitnesses).await)
+                    drop(service.call_peer(leader, &AuditPeerRequest::HurryWitnesses).await);
                 }
                 None => service.request_witness_update()?,
             }

@@ -197,7 +197,7 @@ impl Subscriber for KeyCache {
         for notification in keys {
             match notification {
                 KeyNotification::Key(key) if key.state != KeyState::Enabled => {
-                    self.drop_key(key.id)
+                    self.drop_key(key.id);
                 }
                 KeyNotification::Version(id) => self.drop_key(*id),
                 KeyNotification::Key(_) | KeyNotification::Used(..) => {}

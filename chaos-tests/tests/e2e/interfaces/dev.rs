@@ -127,7 +127,10 @@ async fn one_node_is_killed_and_restarted() {
     };
     let first = process();
 
-    assert_fails(&run_dev(&["kill", "n4"]).await, "there is no node \"n4\", but n1, n2, n3");
+    assert_fails(
+        &run_dev(&["kill", "n4"]).await,
+        "there is no node \"n4\"; the nodes are n1, n2, n3",
+    );
     assert_succeeds(&run_dev(&["kill", "n2"]).await, "n2 is killed");
     assert_fails(&run_dev(&["kill", "n2"]).await, "n2 is not running");
     let id = cluster.nodes[1].id.to_string();

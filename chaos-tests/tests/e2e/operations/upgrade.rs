@@ -302,12 +302,12 @@ impl LoadClient {
         let created = matches!(&second, Outcome::Refused(code) if code == "already_exists");
         match request {
             LoadRequest::Create(key) if created && first == Outcome::Unknown => {
-                self.report.keys.push(key)
+                self.report.keys.push(key);
             }
             _ if matches!(second, Outcome::Ok(_)) => {}
             LoadRequest::Create(key) => self.failed(format!("create {key}"), first, second),
             LoadRequest::Act(key, action) => {
-                self.failed(format!("{action:?} {key}"), first, second)
+                self.failed(format!("{action:?} {key}"), first, second);
             }
             LoadRequest::Encrypt(key) => self.failed(format!("encrypt with {key}"), first, second),
             LoadRequest::Decrypt(value) => {

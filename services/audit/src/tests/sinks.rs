@@ -65,7 +65,7 @@ impl Fixture {
                 result = tokio::time::timeout(Duration::from_mins(1), caught_up) => result.unwrap(),
             }
         });
-        let file = std::fs::read_to_string(self.node.sink_folder().base.join("s")).unwrap();
+        let file = std::fs::read_to_string(self.node.sink_directory().base.join("s")).unwrap();
         file.lines().map(|line| line.parse().unwrap()).collect()
     }
 }
@@ -172,7 +172,7 @@ fn a_sink_gets_a_gap_record_for_leaves_that_were_pruned_for_space() {
 fn invalid_or_unlisted_destinations_are_rejected() {
     let listed = ["siem.invalid"].map(|host| outbound::AllowedHosts::parse_entry(host).unwrap());
     let fixture = Fixture::start_with(|options| options.hosts.0 = Some(listed.into()));
-    let outside = fixture.node.sink_folder().base.with_file_name("outside");
+    let outside = fixture.node.sink_directory().base.with_file_name("outside");
     let (http, https) = ("http://siem.invalid", "https://siem.invalid");
     for (kind, options, message) in [
         ("file", json!({"path": outside}), "inside the directory"),

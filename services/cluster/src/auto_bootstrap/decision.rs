@@ -115,7 +115,7 @@ fn decide(
                 }
             }
             PeerReport::Responded(BootstrapStage::Member { admits: None, .. }) => {
-                closed = Some(other)
+                closed = Some(other);
             }
             PeerReport::Responded(BootstrapStage::Empty { .. } | BootstrapStage::Returning)
             | PeerReport::Unknown(_) => {}

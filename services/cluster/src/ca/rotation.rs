@@ -102,7 +102,7 @@ impl CaRotation {
                 match self.handles.system.commit(AdvanceAuthority, deadline).await {
                     Ok(()) => tracing::info!("the CA rotation advanced to its next stage"),
                     Err(error) => {
-                        tracing::debug!(%error, "failed to advance the CA rotation; will retry")
+                        tracing::debug!(%error, "failed to advance the CA rotation; will retry");
                     }
                 }
             }

@@ -195,7 +195,7 @@ impl Inner {
                 match self.unwrapper.slot().has_kek(hsm::KekId(epoch.kek.0)).await {
                     Ok(present) => drop(lock(&self.keks_in_slot).insert(epoch.kek, present)),
                     Err(error) => {
-                        tracing::debug!(%error, "cannot check whether the HSM slot holds a KEK")
+                        tracing::debug!(%error, "cannot check whether the HSM slot holds a KEK");
                     }
                 }
             }

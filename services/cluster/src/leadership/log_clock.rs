@@ -70,7 +70,7 @@ impl LogClock {
                             pause = if is_due { BACKLOG_POLL_INTERVAL } else { POLL_INTERVAL };
                         }
                         Err(error) => {
-                            tracing::debug!(%error, "failed to advance the replicated clock")
+                            tracing::debug!(%error, "failed to advance the replicated clock");
                         }
                     }
                 }

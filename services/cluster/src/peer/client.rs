@@ -56,7 +56,7 @@ impl PeerClient {
         loop {
             // A failed read barrier has no side effects, so any error can be retried.
             if let Ok(index) = self.barrier().await {
-                return Ok(self.handles.local.wait_applied(index, deadline).await?);
+                return self.handles.local.wait_applied(index, deadline).await;
             }
             if Instant::now() >= deadline {
                 return Err(Error::NotLeader { leader: None });

@@ -65,7 +65,7 @@ impl Introducer {
                 match introducer.renew_delegation().await {
                     Ok(()) => signed_at = Some(Instant::now()),
                     Err(error) => {
-                        tracing::debug!(%error, "failed to sign this node's delegate key")
+                        tracing::debug!(%error, "failed to sign this node's delegate key");
                     }
                 }
             }

@@ -234,7 +234,7 @@ impl CorruptionFixture {
             }),
             CorruptionKind::Truncation => change(&|bytes| bytes.truncate(case.at)),
             CorruptionKind::Deletion if path.is_dir() => {
-                fs::remove_dir_all(&path).expect("removal succeeds")
+                fs::remove_dir_all(&path).expect("removal succeeds");
             }
             CorruptionKind::Deletion => fs::remove_file(&path).expect("removal succeeds"),
             CorruptionKind::OlderCopy if path.is_dir() => {

@@ -132,7 +132,7 @@ impl KeyService {
         match &outcome {
             Ok(_) => tracing::info!(key = %id, "rotated the key on schedule"),
             Err(reject) => {
-                tracing::info!(key = %id, %reject, "skipped a scheduled rotation because of a concurrent change")
+                tracing::info!(key = %id, %reject, "skipped a scheduled rotation because of a concurrent change");
             }
         }
         Ok(outcome.is_ok())
