@@ -101,8 +101,13 @@ impl Node {
 
     /// Whether the process id still belongs to this node.
     pub(super) fn owns_process_id(&self) -> bool {
-        let line = fs::read(format!("/proc/{}/cmdline", self.process_id)).unwrap_or_default();
-        String::from_utf8_lossy(&line).contains(&*self.config.to_string_lossy())
+        self.command_line_matches() == Some(true)
+    }
+
+    /// Whether the process was started with this node's configuration, or `None` if it is exiting.
+    fn command_line_matches(&self) -> Option<bool> {
+        let line = fs::read_to_string(format!("/proc/{}/cmdline", self.process_id)).ok()?;
+        (!line.is_empty()).then(|| line.contains(&*self.config.to_string_lossy()))
     }
 
     pub(super) fn is_running(&mut self) -> bool {
@@ -121,8 +126,7 @@ impl Node {
         if field("State:\t").is_some_and(|state| state.starts_with(['Z', 'X'])) {
             return field("Threads:\t") == Some("1");
         }
-        let line = fs::read(format!("/proc/{}/cmdline", self.process_id)).unwrap_or_default();
-        !line.is_empty() && !self.owns_process_id()
+        self.command_line_matches() == Some(false)
     }
 
     pub(super) async fn await_exit(&mut self) {
