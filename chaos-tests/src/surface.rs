@@ -164,7 +164,9 @@ fn collect_references(value: &Value, schemas: &Value, names: &mut BTreeSet<Strin
             fields.values().for_each(|value| collect_references(value, schemas, names));
         }
         Value::Array(items) => {
-            items.iter().for_each(|value| collect_references(value, schemas, names));
+            for item in items {
+                collect_references(item, schemas, names);
+            }
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }

@@ -77,7 +77,7 @@ fn a_denial_names_the_required_role() {
     let few = ApiError::from(Error::TooFewSigners { expected: 2, found: 1 });
     assert_eq!(
         status_and_detail(few),
-        (422, "1 of the operators signed the statement, 2 must".to_owned())
+        (422, "1 of the operators signed the statement, but 2 must sign it".to_owned())
     );
 }
 

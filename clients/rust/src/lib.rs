@@ -2,7 +2,7 @@
 //!
 //! ```no_run
 //! use client::Client;
-//! use client::start_echo_proxy::{Bytes64, CreateKey, Decrypt, Encrypt};
+//! use client::wire::{Bytes64, CreateKey, Decrypt, Encrypt};
 //!
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! let client = Client::builder(["kms-1.example", "kms-2.example", "kms-3.example"])
@@ -34,7 +34,7 @@
 //!
 //! # Calls
 //!
-//! [`Client`] has one method per API endpoint. Requests and responses are the types of [`start_echo_proxy`],
+//! [`Client`] has one method per API endpoint. Requests and responses are the types of [`wire`],
 //! whose fields match the JSON. A batch returns one `Result` per item. [`Client::call`] sends any
 //! [`Request`] and also returns the response headers, such as the `ETag`. So do the methods that
 //! accept a `recipient`, because opening a sealed response requires the request id.
@@ -62,7 +62,7 @@
 //!
 //! # Errors
 //!
-//! A rejected request returns an [`Error::Problem`] with a stable [`start_echo_proxy::Code`].
+//! A rejected request returns an [`Error::Problem`] with a stable [`wire::Code`].
 //! [`Error::is_definite`] returns whether the request certainly had no effect. If not, a change may
 //! have been applied: check before you retry it.
 //!

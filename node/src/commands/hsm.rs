@@ -54,9 +54,9 @@ fn probe(HsmOptions { config }: &HsmOptions, global: &GlobalOptions) -> ExitCode
     };
     let verdict = report.verdict();
     let summary = match verdict {
-        ProbeVerdict::Good => "it will serve",
-        ProbeVerdict::Weak => "it will serve, with what is marked weak",
-        ProbeVerdict::Bad => "it will not serve: see what is marked BAD",
+        ProbeVerdict::Good => "the token is usable",
+        ProbeVerdict::Weak => "the token is usable, but has the weaknesses listed above",
+        ProbeVerdict::Bad => "the token is not usable: see the checks marked BAD",
     };
     let serves = verdict != ProbeVerdict::Bad;
     let document = json!({ "serves": serves, "verdict": verdict, "token": report });

@@ -86,7 +86,7 @@ pub(crate) fn created_reply(id: &str, secret: &str) -> HandlerResult {
         id: &'a str,
         token: &'a str,
     }
-    // Borrow the secret, because a copy in `start_echo_proxy::CreatedToken` would not be zeroized.
+    // Borrow the secret, because a copy in `wire::CreatedToken` would not be zeroized.
     let size = id.len() + secret.len() + 32;
     Ok(Reply::secret(&Created { id, token: secret }, size)?.status(StatusCode::CREATED))
 }
