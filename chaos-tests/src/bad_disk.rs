@@ -17,8 +17,8 @@ use crate::tools;
 pub enum DiskFault {
     /// `fsync`, `fdatasync` and `sync_file_range` fail with EIO.
     SyncFails,
-    /// Only `fdatasync` fails. Strongroom calls it on sled's files, whereas sled itself uses the
-    /// other sync calls.
+    /// Only `fdatasync` fails. In the sled database this hits the syncs that Strongroom adds but
+    /// not sled's own, which use other system calls.
     FdatasyncFails,
     /// Every sync call takes 50 ms longer.
     SyncIsSlow,
@@ -26,7 +26,7 @@ pub enum DiskFault {
     NoSpace,
     /// Writes and truncations fail with EIO.
     WriteFails,
-    /// Renames onto the path fail with EIO.
+    /// Renaming a file fails with EIO if the destination matches the fault's path pattern.
     RenameFails,
     /// A torn write: the process is killed after half of the bytes are written.
     Torn,
@@ -77,7 +77,8 @@ impl BadDisk {
     pub fn fail(&self, fault: DiskFault, pattern: &str) {
         self.heal();
         let _ = fs::remove_file(self.hits_file());
-        // Write the fault's name last, because that activates the fault.
+        // The target process starts injecting a fault as soon as its name appears in the control
+        // file, so write the path pattern first.
         self.write(PATTERN_OFFSET, pattern);
         self.write(0, fault.as_str());
     }
@@ -87,7 +88,7 @@ impl BadDisk {
         self.write(0, "");
     }
 
-    /// The paths that the fault has hit since it began, in order.
+    /// Returns the paths of the files on which the current disk fault was injected, oldest first.
     pub fn hits(&self) -> Vec<String> {
         let text = fs::read_to_string(self.hits_file()).unwrap_or_default();
         text.lines().map(str::to_owned).collect()

@@ -279,8 +279,8 @@ impl<'a> Containers<'a> {
 
 const NETWORK: &str = "strongroom_default";
 
-/// Builds a base image that really compiles, with this machine's Rust toolchain and Debian's C
-/// compiler, and returns its name.
+/// Builds a Docker base image with this machine's Rust toolchain and Debian's C compiler, and
+/// returns its name. Unlike the stub image that other tests use, it can compile the server.
 pub fn toolchain() -> &'static str {
     const NAME: &str = "strongroom-toolchain";
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -65,7 +65,8 @@ const START_TIMEOUT: Duration = Duration::from_mins(3);
 const SERVE_TIMEOUT: Duration = Duration::from_mins(1);
 
 impl DevCluster {
-    /// Bootstraps a new cluster instead of copying a cached one.
+    /// Starts a test cluster from empty data directories. This is slower than `start`, which may
+    /// copy the files of a cluster that an earlier test bootstrapped.
     pub async fn bootstrap(options: &ClusterOptions) -> Self {
         let ports = Ports::reserve();
         Self::bootstrap_on(options, &ports).await.with_ports(ports)
@@ -94,8 +95,8 @@ impl DevCluster {
         command.args(["--nodes", &options.nodes.to_string(), "--hsm", options.hsm.as_str()]);
         command.args(["--base-port", &ports.base.to_string()]);
         command.args(["--audit-segment-leaves", &options.segment_leaves.to_string()]);
-        // Pass `--minting` only for the non-default mode, so that all other tests exercise the
-        // default.
+        // `--minting within` stops admins from granting themselves permissions that they lack.
+        // Otherwise omit the flag, so that tests exercise the default of `strongroom dev`.
         if options.minting == Minting::Within {
             command.args(["--minting", "within"]);
         }
@@ -172,8 +173,9 @@ impl DevCluster {
         self.client().pinned(node)
     }
 
-    /// Adds a policy that lets `token` export and back up keys, which no built-in role allows. The
-    /// cluster must use `Minting::Open`.
+    /// Adds an access policy that lets the API token `token` export and back up keys, which no
+    /// built-in role allows. The cluster must use `Minting::Open`, in which admins may grant
+    /// permissions that they lack.
     pub async fn permit_export(&self, token: &str) {
         let id = token.split('.').nth(1).expect("a token has an id");
         let text = format!(
@@ -346,7 +348,8 @@ impl DevCluster {
         self.nodes[node].is_running()
     }
 
-    /// Waits until a node has ended by itself, and returns its log since the last restart.
+    /// Waits until a node's process exits without being killed, and returns its log output since
+    /// the last restart.
     pub async fn await_self_exit(&mut self, node: usize, limit: Duration) -> String {
         let deadline = Instant::now() + limit;
         while self.is_running(node) {
@@ -365,7 +368,7 @@ impl DevCluster {
         open.filter_map(|file| fs::read_link(file.path()).ok()).any(|file| file.starts_with(path))
     }
 
-    /// Returns the path of the log that a node writes after the test has restarted it.
+    /// Returns the file that receives a node's log output once the test has restarted the node.
     pub fn log_since_restart(&self, node: usize) -> PathBuf {
         self.folder().join(format!("{}.restarted.log", self.nodes[node].name))
     }
@@ -383,8 +386,8 @@ impl DevCluster {
                 let _ = child.kill();
                 let _ = child.wait();
             } else if node.alive && node.owns_process_id() {
-                // The process id still belongs to this node, so the signal cannot hit an unrelated
-                // process.
+                // `owns_process_id` has just ruled out PID reuse, so this does not kill an
+                // unrelated process.
                 node.signal(Signal::KILL);
             }
             node.alive = false;

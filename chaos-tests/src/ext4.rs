@@ -67,7 +67,8 @@ impl Ext4 {
         }
         let created =
             Self::make(folder, &mount_point, mebibytes).unwrap_or_else(|error| panic!("{error}"));
-        // Copy without holes, because the write-ahead log relies on its preallocated space.
+        // Do not let `cp` create sparse files, because the write-ahead log relies on its disk space
+        // being preallocated.
         let mut copy = Command::new("cp");
         run(copy.args(["-aT", "--sparse=never"]).arg(&aside).arg(&mount_point))
             .expect("it is copied back");
@@ -76,7 +77,8 @@ impl Ext4 {
         created
     }
 
-    /// Creates an image in `folder` and mounts it at `at`, which may be relative to `folder`.
+    /// Creates an ext4 disk image in `folder` and mounts it at `at`, which may be relative to
+    /// `folder`.
     fn make(folder: TempDir, at: &Path, mebibytes: u64) -> Result<Self, ProgramError> {
         let mounted_at = folder.path().join(at);
         fs::create_dir_all(&mounted_at).map_err(ProgramError::io("the mount point"))?;
@@ -127,8 +129,9 @@ impl Ext4 {
         let free = free.f_bavail * free.f_frsize;
         let take = free.saturating_sub(leave << 20).to_string();
         let created = run(Command::new("fallocate").args(["-l", &take]).arg(&ballast));
-        // Filling the disk completely races with other writers. ENOSPC is fine, because the blocks
-        // already allocated are kept.
+        // Allocating the filler file can fail with ENOSPC if another process writes at the same
+        // time. That is harmless: the file keeps the blocks that it got, so the disk is full
+        // anyway.
         if let Err(error) = created {
             assert!(leave == 0 && error.to_string().contains("No space"), "{error}");
         }

@@ -68,10 +68,11 @@ pub enum ObservedResponse {
     Key { phase: Phase, primary: u32 },
     /// A key version was enabled or disabled. The response does not include the key's state.
     Done,
-    /// An encrypt or decrypt succeeded with this key version. A decrypt returned the right
-    /// plaintext.
+    /// An encrypt or decrypt succeeded with this key version. For a decrypt, the client has also
+    /// checked that the plaintext is correct.
     Used { version: u32 },
-    /// A successful response with incorrect content. This is always a violation.
+    /// The server reported success but returned incorrect content. This always fails the
+    /// linearizability check.
     Wrong(String),
 }
 
@@ -108,7 +109,7 @@ impl Action {
     }
 }
 
-/// Collects operations from every caller.
+/// Records the requests and outcomes of all test clients in one shared history.
 #[derive(Debug)]
 pub struct Recorder {
     start: Instant,

@@ -1,8 +1,9 @@
 //! Runs a test in its own network namespace with a shifted clock.
 //!
-//! An archived cluster has fixed ports and deadlines in its state. The test therefore re-runs
-//! itself in a loopback-only namespace, where `tools/clock.c` shifts the clock of every process.
-//! The namespace disappears with its last process.
+//! Some tests start a cluster from saved data directories, which contain fixed port numbers and
+//! expiry times. Such a test re-runs itself in a loopback-only namespace, where those ports are
+//! free and `tools/clock.c` shifts the clock of every process. The namespace disappears with its
+//! last process.
 
 use std::env;
 use std::process::{Command, Stdio};
@@ -43,7 +44,8 @@ pub fn enter(module: &str, test: &str, at: Time) -> bool {
     false
 }
 
-/// Runs a test of this binary as the last arguments of `wrapper`, and panics unless it passes.
+/// Runs one test of this test binary in a child process, through a `wrapper` command such as
+/// `unshare`. Panics unless the test passes.
 pub(crate) fn run_test_under(mut wrapper: Command, module: &str, test: &str) {
     // Strip the crate name from the module path, because test filters do not include it.
     let (_, module) = module.split_once("::").expect("a module of a test binary");
@@ -52,7 +54,8 @@ pub(crate) fn run_test_under(mut wrapper: Command, module: &str, test: &str) {
     let output = wrapper.stdin(Stdio::null()).output();
     let output = output.unwrap_or_else(|error| panic!("{wrapper:?}: {error}"));
     let text = String::from_utf8_lossy(&output.stdout);
-    // Omit the inner run's summary line, which would be counted as another test.
+    // Print the child process's output without its `test result` line, which would make the test
+    // count twice in the totals.
     for line in text.lines().filter(|line| !line.starts_with("test result")) {
         println!("{line}");
     }

@@ -94,7 +94,8 @@ impl NodeFiles {
         JoiningNode { files: self, child: Some(child) }
     }
 
-    /// Starts the server and waits until it reports the `uninitialised` phase.
+    /// Starts the server and waits until it reports `uninitialised`, which means that it is running
+    /// but belongs to no cluster yet.
     pub async fn serve(self) -> JoiningNode {
         let new_node = self.start();
         let deadline = Instant::now() + COMMAND_TIMEOUT;
@@ -107,8 +108,8 @@ impl NodeFiles {
 }
 
 impl JoiningNode {
-    /// Returns the phase that `strongroom health` prints, or an empty string if the server does not
-    /// respond.
+    /// Returns the node's lifecycle phase, such as `uninitialised`, as `strongroom health` prints
+    /// it. Empty if the server does not respond.
     pub async fn phase(&self) -> String {
         let output = health(&self.files.config).await;
         String::from_utf8_lossy(&output.stdout).trim().to_owned()
@@ -172,12 +173,13 @@ impl DevCluster {
         NodeFiles::create(&self.folder().join("data").join(name), name, hsm).serve().await
     }
 
-    /// Runs a `strongroom` command against the cluster, using the bootstrap token.
+    /// Runs a `strongroom` command against the cluster, using its initial admin token.
     pub async fn run_cli(&self, arguments: &[&str]) -> Output {
         run(&mut self.cli_command(arguments)).await
     }
 
-    /// Builds, without running it, a `strongroom` command that uses the cluster's bootstrap token.
+    /// Builds, without running it, a `strongroom` command that uses the cluster's initial admin
+    /// token.
     pub fn cli_command(&self, arguments: &[&str]) -> Command {
         let addresses: Vec<_> = self.nodes.iter().map(|node| node.address.clone()).collect();
         let mut command = Command::new(binary());

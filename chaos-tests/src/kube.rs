@@ -84,12 +84,14 @@ impl Kubernetes {
     pub async fn helm(&self, chart: &Chart, values: &Value) -> Result<(), ProgramError> {
         let rendered = helm::render(chart, values, &self.existing_objects(), Part::Objects).await?;
         let rendered = serde_json::from_str(&rendered).expect("the renderer prints JSON");
-        // The operator's `strongroom` command is the binary of the most recently applied chart.
+        // Point the `strongroom` command in test scripts at the same binary that this chart's pods
+        // run.
         let own = self.world.folder.join("bin/strongroom");
         let _ = fs::remove_file(&own);
         std::os::unix::fs::symlink(&chart.program, own).expect("the link is created");
         let services = {
-            // Hold both locks, so that the pod template and the image's binary change atomically.
+            // Lock both the `StatefulSet` and the API objects, so that the controller never sees
+            // the new binary together with the old pod template.
             let mut set = lock(&self.set);
             let mut objects = lock(&self.world.objects);
             set.program.clone_from(&chart.program);
@@ -117,13 +119,13 @@ impl Kubernetes {
         Ok(())
     }
 
-    /// What Helm prints after an install or an upgrade.
+    /// Renders the chart's `NOTES.txt`, which Helm prints after an install or an upgrade.
     pub async fn notes(&self, chart: &Chart, values: &Value) -> String {
         let notes = helm::render(chart, values, &self.existing_objects(), Part::Notes).await;
         notes.unwrap_or_else(|error| panic!("{error}"))
     }
 
-    /// Returns the existing objects, which Helm templates can read with `lookup`.
+    /// Returns the existing Kubernetes objects, which Helm templates can read with `lookup`.
     fn existing_objects(&self) -> Vec<Value> {
         let ready = lock(&self.set).pods.iter().filter(|pod| pod.state().ready).count();
         let mut objects: Vec<_> = lock(&self.world.objects).all().cloned().collect();
@@ -213,7 +215,8 @@ impl Kubernetes {
         command.stdin(Stdio::null()).kill_on_drop(true).output().await.expect("there is a shell")
     }
 
-    /// The operator's working directory.
+    /// Returns the working directory of the shell scripts that tests run in place of a human
+    /// administrator.
     pub fn operator_dir(&self) -> PathBuf {
         self.world.folder.join("operator")
     }

@@ -73,8 +73,9 @@ impl Machine {
         let (sender, receiver) = mpsc::channel();
         #[expect(clippy::disallowed_methods, reason = "the thread is joined on drop")]
         let thread = std::thread::spawn(move || {
-            // A socket belongs to the network namespace of the thread that creates it. Only this
-            // thread moves.
+            // A socket belongs to the network namespace of the thread that creates it. Move this
+            // one thread into the simulated machine's namespace, and leave the rest of the test
+            // outside.
             let moved =
                 move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network));
             let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");

@@ -50,7 +50,8 @@ pub fn search(process_id: u32, patterns: &[Vec<u8>]) -> io::Result<Vec<Hit>> {
             let window = &mut window[..rest.min(WINDOW + longest)];
             // Skip unreadable ranges: device memory, or memory unmapped during the scan.
             if memory.read_exact_at(window, start).is_ok() && !untouched.starts_with(window) {
-                // Windows overlap, so leave matches that start past `WINDOW` to the next iteration.
+                // Memory is read in overlapping chunks. Ignore matches that start in the overlap,
+                // past `WINDOW`, because the next chunk reports them.
                 for (number, finder) in finders.iter().enumerate() {
                     let matched = finder.find_iter(window).take_while(|offset| *offset < WINDOW);
                     hits.extend(matched.map(|offset| Hit {

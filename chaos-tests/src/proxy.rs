@@ -72,8 +72,8 @@ pub struct Route {
 
 type Links = HashMap<(usize, usize), Link>;
 
-/// A fault-injecting proxy between the nodes, which are numbered in route order. Dropping it closes
-/// all connections.
+/// A fault-injecting TCP proxy between the nodes. Its methods identify a node by its index in the
+/// list of routes given at start. Dropping it closes all connections.
 #[derive(Debug)]
 pub struct PeerProxy {
     links: watch::Sender<Links>,
@@ -407,7 +407,8 @@ mod tests {
             assert!(read_echo(&mut stream, LONG).await, "withheld bytes must arrive");
         }
 
-        // A fault on the reverse link does not affect this connection.
+        // Cutting the connections that node 1 opens to node 0 must not affect one that node 0
+        // opened to node 1.
         proxy.set(1, 0, Link::CUT);
         assert!(ping(&mut stream, LONG).await.is_some());
 

@@ -1,7 +1,7 @@
-//! Programs from outside that tests need.
+//! Locates the external programs that tests need.
 //!
-//! A test fails when something that it needs is missing; it never returns early. `cargo xtask test` installs
-//! these programs, and reports a test as skipped instead of running it if the machine cannot provide them.
+//! A test fails if a program is missing, instead of passing without checking anything. `cargo xtask
+//! test` installs these programs, and reports a test as skipped if the machine cannot provide them.
 
 use std::env;
 use std::path::PathBuf;

@@ -60,7 +60,8 @@ fn check_key(operations: &[&Operation], report: &mut RevocationReport) {
             let after = usage.called - revocation.returned;
             report.earliest = Some(report.earliest.map_or(after, |least| least.min(after)));
             let excused = lifts.iter().any(|lift| {
-                // A change with an unknown outcome may take effect at any time after its call.
+                // A request to undo the revocation whose outcome is unknown may take effect at any
+                // later time, so it counts even if it was sent before the revocation.
                 let ended = lift.outcome == Outcome::Unknown || lift.returned > revocation.called;
                 ended && lift.called < usage.returned
             });
@@ -88,8 +89,9 @@ fn revokes_anything(action: Action) -> bool {
 fn revokes(revocation: Action, usage: &Operation) -> bool {
     match revocation {
         Action::Disable | Action::ScheduleDestruction => true,
-        // Only decrypts are checked here. The version that an encrypt uses depends on rotations,
-        // which only the linearizability checker tracks.
+        // When a single key version is disabled, only decrypts are checked. Which version an
+        // encrypt uses depends on earlier rotations, and only the linearizability checker tracks
+        // those.
         Action::DisableVersion(version) => usage.action == Action::Decrypt(version),
         Action::Create
         | Action::Rotate
@@ -105,8 +107,8 @@ fn revokes(revocation: Action, usage: &Operation) -> bool {
 fn lifts(lift: Action, revocation: Action) -> bool {
     match revocation {
         Action::Disable => lift == Action::Enable,
-        // Cancelling a destruction leaves the key disabled, so it also needs an enable. Ignoring
-        // that only makes this check more lenient.
+        // Treat a key as usable again once its destruction is cancelled. In reality it must also be
+        // enabled, but this simplification cannot cause a false alarm.
         Action::ScheduleDestruction => lift == Action::CancelDestruction,
         Action::DisableVersion(version) => lift == Action::EnableVersion(version),
         Action::Create

@@ -14,7 +14,8 @@ use serde_json::Value;
 /// Maps each heading, such as a route or command, to its items, such as parameters or flags.
 pub type SurfaceList = BTreeMap<String, BTreeSet<String>>;
 
-/// The heading prefix of response schemas. All other headings are treated as caller input.
+/// In a listing of the public API, a heading with this prefix describes a response schema. All
+/// other headings are treated as input that callers send.
 const RESPONSE_PREFIX: &str = "answers ";
 
 /// Parses a list of headings with indented items. Lines starting with `#` are comments.
@@ -33,7 +34,8 @@ pub fn parse(text: &str) -> SurfaceList {
     list
 }
 
-/// Formats a list in the text form that [`parse`] reads.
+/// Formats a listing of the public API as headings with indented items, the text form that
+/// [`parse`] reads.
 pub fn print(list: &SurfaceList) -> String {
     let mut text = String::new();
     for (heading, lines) in list {
@@ -78,7 +80,9 @@ pub fn breaking_changes(released: &SurfaceList, current: &SurfaceList) -> Vec<St
     changes
 }
 
-/// Prefixes of items that callers never have to supply, so adding one is not a breaking change.
+/// In a listing of the public API, lines with these prefixes describe things that callers never
+/// have to send, such as status codes and metric labels. Adding such a line is not a breaking
+/// change.
 const OFFERS: [&str; 6] = ["word ", "operation ", "status ", "variable ", "type ", "label "];
 
 fn is_input(line: &str) -> bool {
@@ -90,8 +94,9 @@ fn strip_optional(line: &str) -> (&str, bool) {
     (optional.unwrap_or(line), optional.is_some())
 }
 
-/// Returns the union of both lists. On a conflict the stronger guarantee wins: optional for inputs,
-/// always present for responses.
+/// Returns the union of two listings of the public API. If a field is optional in only one of them,
+/// the stronger promise to callers is kept: a request field is optional, and a response field is
+/// always present.
 pub fn merge(released: &SurfaceList, current: &SurfaceList) -> SurfaceList {
     let mut all = released.clone();
     for (heading, lines) in current {
@@ -172,10 +177,10 @@ fn collect_references(value: &Value, schemas: &Value, names: &mut BTreeSet<Strin
     }
 }
 
-/// Lists a schema's fields, including flattened ones. Fields of `oneOf` and `anyOf` alternatives
-/// are optional.
+/// Lists the fields of an `OpenAPI` schema, including flattened ones. Fields of `oneOf` and `anyOf`
+/// alternatives count as optional.
 ///
-/// Enum values are skipped, because the released document lists different ones than the API uses.
+/// Enum values are not listed, because the `OpenAPI` document of an earlier release got them wrong.
 fn fields(schema: &Value, schemas: &Value, optional: bool, lines: &mut BTreeSet<String>) {
     if let Some(reference) = schema["$ref"].as_str() {
         fields(&schemas[name_of(reference)], schemas, optional, lines);
@@ -217,7 +222,8 @@ fn shape(schema: &Value) -> String {
     }
 }
 
-/// Every command with its flags, arguments and variables, from what `--help` prints.
+/// Lists every CLI command with its flags, arguments and environment variables, by parsing the
+/// `--help` output of `program`.
 pub fn commands(program: &Path) -> SurfaceList {
     let mut list = SurfaceList::new();
     let mut left = vec![Vec::new()];
@@ -308,8 +314,8 @@ fn arguments(help: &str) -> BTreeSet<String> {
     lines
 }
 
-/// Adds the metric names, types and labels in `/metrics` output to `list`. For gauges it also adds
-/// label values, except versions and node names.
+/// Adds the metric names, types and label names in a `/metrics` page to `list`. For gauges it also
+/// adds the label values, except those of the `version` and `node` labels.
 pub fn metrics(exposition: &str, list: &mut SurfaceList) {
     let (mut name, mut kind) = ("", "");
     for line in exposition.lines() {
@@ -330,7 +336,8 @@ pub fn metrics(exposition: &str, list: &mut SurfaceList) {
     }
 }
 
-/// The keys of a plain YAML file such as `values.yaml`: maps in maps, no lists of maps.
+/// Lists the keys of a simple YAML file such as Helm's `values.yaml`. Nested maps are supported,
+/// but lists of maps are not.
 pub fn yaml_keys(text: &str) -> SurfaceList {
     let mut list = SurfaceList::new();
     let mut path: Vec<(usize, String)> = Vec::new();

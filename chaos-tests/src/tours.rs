@@ -16,7 +16,8 @@ use tokio::process::Command;
 use crate::dev_cluster::DevCluster;
 use crate::joining_node::{output_text, run_within};
 
-/// The timeout for one tool run. It is long because Go first compiles its library.
+/// The timeout for one run of a third-party `OpenAPI` tool or generated client. It is long because
+/// the Go client must be compiled first.
 const TOOL_TIMEOUT: Duration = Duration::from_mins(20);
 
 /// A working directory with one third-party tool's test scripts and the cluster's `OpenAPI`

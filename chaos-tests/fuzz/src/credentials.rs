@@ -22,7 +22,8 @@ const ISSUER: &str = "https://id.example";
 static KEYS: LazyLock<Vec<JwtKey>> = LazyLock::new(|| {
     identity::read_keys(include_bytes!("../seeds/jwks/good-keys"), &algorithms()).expect("a seed")
 });
-/// Re-signs mutated credentials. Its public key is in [`KEYS`] and in the first of [`ROOTS`].
+/// The key that signs fuzzed JWTs and certificates again, so that they pass signature checks. The
+/// verifiers trust it through [`KEYS`] and the first of [`ROOTS`].
 static SIGNER: LazyLock<Ed25519KeyPair> = LazyLock::new(|| {
     Ed25519KeyPair::from_seed_unchecked(&[7; 32]).expect("any 32 bytes are a key")
 });
@@ -95,8 +96,8 @@ pub(crate) fn jwks(bytes: &[u8]) -> bool {
             .is_ok()
 }
 
-/// Verifies the input as a chain of concatenated DER certificates, once for each certificate field
-/// that can supply the subject.
+/// Verifies the fuzz input as a client certificate chain in concatenated DER, once for each
+/// certificate field that can be configured as the client's identity.
 pub(crate) fn client_chain(bytes: &[u8]) -> bool {
     let original = split_certificates(bytes);
     let _ = identity::check_root(&original[0]);

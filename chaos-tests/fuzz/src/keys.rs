@@ -40,8 +40,8 @@ pub(crate) fn pem(bytes: &[u8]) -> bool {
         | Chain::parse_pem(&text).inspect(assert_pem_round_trip).is_ok()
 }
 
-/// Parses the input as an OpenSSH, DER, JWK or age key. A key that converts must also be
-/// importable.
+/// Parses the fuzz input as an OpenSSH, DER, JWK or age key file. If that yields an asymmetric key,
+/// `Key::import` must accept it too.
 pub(crate) fn key_file(bytes: &[u8]) -> bool {
     let text = files::decode_text(bytes).unwrap_or_default();
     let pem = files::pem::decoded_private_keys(bytes);
@@ -70,8 +70,8 @@ pub(crate) fn public_key(bytes: &[u8]) -> bool {
         assert!(key.jwk().contains_key("kty"));
         for scheme in algorithm.signing_schemes() {
             for encoding in Encoding::ALL {
-                // Reuse the key bytes as a signature. Ignore the result, because it may verify for
-                // a weak key.
+                // Use the public key's own bytes as a fuzzed signature. Only panics matter: the
+                // result is ignored, because with a weak key even such a signature may be valid.
                 let _ = key.verify(*scheme, SigningInput::Message(b""), b"", *encoding, key.raw());
             }
         }

@@ -1,5 +1,5 @@
-//! Fuzz targets for ciphertext formats. The seeds are encrypted with keys in which every byte is 7,
-//! or with the RSA key in `seeds/der`.
+//! Fuzz targets for ciphertext formats. The inputs in the seed corpus are encrypted with fixed
+//! keys: either one whose bytes are all 7, or the RSA key in `seeds/der`.
 
 use std::sync::LazyLock;
 

@@ -3,8 +3,8 @@
 use model_types::{Name, Scope};
 use policy::Policy;
 
-/// Passes the input to both the parser and the validator, because stored policies are parsed
-/// without validation.
+/// Fuzzes the Cedar policy validator, and also the parser on its own, because the server parses
+/// stored policies without validating them.
 pub(crate) fn policy(bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(bytes);
     let stored = Policy::parse(Scope::Cluster, Name::new("fuzzed").expect("a valid name"), &text);

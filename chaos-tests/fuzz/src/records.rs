@@ -1,5 +1,5 @@
-//! Fuzz targets for Raft commands, audit leaves, recovery kit shares and signed operator
-//! statements.
+//! Fuzz targets for Raft commands, audit log records, shares of the disaster recovery key, and
+//! documents signed by cluster operators.
 
 use std::fmt::Debug;
 
@@ -47,8 +47,8 @@ pub(crate) fn leaf(bytes: &[u8]) -> bool {
         | Verifier::parse_witness(&text).is_some()
 }
 
-/// Parses the input as a recovery kit share file. The checksum catches most mutations, so the input
-/// is also tried with a corrected checksum.
+/// Parses the fuzz input as a file that holds one share of the disaster recovery key. The file's
+/// checksum would stop most mutations, so the input is also tried with a corrected checksum.
 pub(crate) fn share(bytes: &[u8]) -> bool {
     let read = |text: &str| {
         let Ok(share) = KitShare::parse(text) else { return false };
@@ -68,7 +68,8 @@ pub(crate) fn share(bytes: &[u8]) -> bool {
     read(&text) | resealed
 }
 
-/// Parses the input as each kind of operator-signed statement, in binary and text form.
+/// Parses the fuzz input, as binary and as text, as each kind of document that cluster operators
+/// sign to approve a change.
 pub(crate) fn statement(bytes: &[u8]) -> bool {
     fn binary_round_trip<T: Debug + DeserializeOwned + PartialEq + Serialize>(
         bytes: &[u8],

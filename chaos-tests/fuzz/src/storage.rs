@@ -10,8 +10,9 @@ use wal::{Files, Log, LogOwner, Options};
 
 const SEGMENT_BYTES: usize = 4096;
 const SLOT_BYTES: usize = 4096;
-/// Bytes in use in each slot of the write-ahead log's tail marker file. The rest is zero unless the
-/// stored Raft vote is unusually long.
+/// How many bytes of fuzz input go into the tail marker, the small metadata file of the write-ahead
+/// log. In a real marker the rest of each 4 KiB block is zero, unless the Raft vote stored there is
+/// unusually long.
 const SLOT_USED: usize = 128;
 
 /// Parses the input as a Raft snapshot file. Backups use the same format.
@@ -34,8 +35,8 @@ pub(crate) fn snapshot(bytes: &[u8]) -> bool {
     is_valid(bytes) | is_valid(&file)
 }
 
-/// Opens the input as a write-ahead log: the first `SLOT_USED` bytes become the tail marker, and
-/// the rest the first segment.
+/// Builds a write-ahead log from the fuzz input and opens it. The first `SLOT_USED` bytes become
+/// the log's metadata file (the tail marker), and the rest its first segment file.
 pub(crate) fn log_record(bytes: &[u8]) -> bool {
     let Some((slot, segment)) = bytes.split_at_checked(SLOT_USED) else { return false };
     let (mut slot, mut segment) = (slot.to_vec(), segment.to_vec());
@@ -61,7 +62,8 @@ pub(crate) fn log_record(bytes: &[u8]) -> bool {
     opens_unchanged | opens(&slot, &segment)
 }
 
-/// Returns whether the log opens. If it does, every entry that recovery reported must be readable.
+/// Returns whether a write-ahead log with these file contents can be opened. If so, asserts that
+/// every Raft entry that it claims to hold can be read.
 fn opens(slot: &[u8], segment: &[u8]) -> bool {
     let (files, dir) = (FaultFiles::new(), Path::new("/log"));
     files.create_dir_all(dir).expect("the in-memory directory is created");

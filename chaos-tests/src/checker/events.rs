@@ -1,5 +1,5 @@
-//! The calls and returns of operations as a linked list, from which the search removes and restores
-//! them.
+//! A linked list of the call and return events of client operations. The linearizability search
+//! removes an operation when it orders it, and puts it back when it backtracks.
 
 use crate::history::Nanos;
 

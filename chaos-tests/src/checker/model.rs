@@ -75,8 +75,8 @@ impl KeyModel {
                 }
             }
             Action::Describe if self.phase == DestructionScheduled => {
-                // A scheduled destruction can happen without a request, so both states are
-                // possible.
+                // The server destroys a key by itself once its scheduled time arrives, so a read
+                // may find the key either still scheduled or already destroyed.
                 after.push(self.clone());
                 after.push(Self { phase: Destroyed, ..self.clone() });
             }
@@ -118,7 +118,8 @@ impl KeyModel {
                 self.exists() && self.phase != DestructionScheduled
             }
             ("wrong_state", _) => self.exists() && !self.is_live(),
-            // Any other error, such as failing to decrypt a valid ciphertext, is a violation.
+            // A correct server never returns any other error, such as a failure to decrypt a valid
+            // ciphertext.
             _ => false,
         }
     }

@@ -8,7 +8,7 @@ use super::model::KeyModel;
 use super::verdict::Verdict;
 use crate::history::{Nanos, ObservedResponse, Operation, Outcome, Phase};
 
-/// An operation that takes part in the search.
+/// A client operation that the linearizability search must place in a sequential order.
 #[derive(Debug)]
 struct Entry<'a> {
     operation: &'a Operation,
@@ -61,8 +61,8 @@ impl<'a> Search<'a> {
     pub(super) fn run(mut self, limit: Duration) -> Verdict {
         let start = Instant::now();
         self.place_reads();
-        // The search cursor: the next event to try as a write, and the index of the resulting state
-        // to try.
+        // Where the search continues: the next event to consider as a write to linearize, and which
+        // of the key states that this write can produce to try first.
         let mut cursor = (self.events.first(), 0);
         let mut steps = 0_u32;
         while self.known_left > 0 {
@@ -88,8 +88,8 @@ impl<'a> Search<'a> {
         Verdict::Linearizable
     }
 
-    /// Linearizes the first write at or after `from` that leads to an unvisited state. Returns
-    /// `false` if there is none.
+    /// Appends one write to the linearization order: the first, starting at event `from`, that
+    /// leads to a search state not explored before. Returns `false` if there is none.
     fn place_write(&mut self, (from, first_successor): (usize, usize)) -> bool {
         let mut event = from;
         let mut skip = first_successor;
@@ -111,8 +111,9 @@ impl<'a> Search<'a> {
             skip = 0;
             event = self.events.next(event);
         }
-        // The search is stuck at the return of an operation that it could not linearize. Remember
-        // the deepest such point for the report.
+        // Reaching the return event of an operation that is not linearized yet is a dead end.
+        // Remember the dead end with the most operations linearized, to show it in the failure
+        // report.
         if let Some(stuck) = self.events.returning(event)
             && self.frames.len() >= self.best.0
         {
@@ -131,7 +132,8 @@ impl<'a> Search<'a> {
                 self.events.lift(entry);
                 self.known_left -= 1;
                 self.frames.push(Frame::Read(entry));
-                // Skip this operation's own return event, which was just removed from the list.
+                // Linearizing a read removes both its call and its return event from the event
+                // list. If that return was the next event to visit, step past it.
                 event = if self.events.is_return_of(next, entry) {
                     self.events.next(next)
                 } else {
@@ -178,8 +180,8 @@ impl<'a> Search<'a> {
 }
 
 impl<'a> Entry<'a> {
-    /// Returns `None` if the operation does not constrain the order, such as a read with no
-    /// response.
+    /// Prepares an operation for the linearizability search. Returns `None` if it would fit any
+    /// order, as a read without a response does.
     fn new(operation: &'a Operation) -> Option<Self> {
         let read = operation.action.is_read();
         match &operation.outcome {
@@ -193,8 +195,8 @@ impl<'a> Entry<'a> {
                 known: true,
                 pure: true,
             }),
-            // Destruction has no request of its own, so a read that observes it is treated as the
-            // write.
+            // The server destroys keys on a timer, so no client write in the history does it. Treat
+            // a read that finds the key destroyed as the write that destroyed it.
             Outcome::Ok(ObservedResponse::Key { phase: Phase::Destroyed, .. }) => {
                 Some(Self { operation, returned: operation.returned, known: true, pure: false })
             }

@@ -168,17 +168,18 @@ fn revocation_checker_flags_only_unexplained_operations() {
     assert_eq!(stale(&[disable.clone(), after.clone()]), 1);
     // A decrypt that starts before the disable is acknowledged is concurrent and may succeed.
     assert_eq!(stale(&[disable.clone(), (3, 9, Decrypt(1), used(1))]), 0);
-    // A concurrent enable explains the successful decrypt, even if its outcome is unknown. A
-    // rejected enable does not.
+    // A decrypt may succeed after a disable if a concurrent enable succeeded or has an unknown
+    // outcome, but not if that enable was rejected.
     for enable_outcome in [ok(Enabled, 1), Outcome::Unknown] {
         assert_eq!(stale(&[disable.clone(), after.clone(), (5, 6, Enable, enable_outcome)]), 0);
     }
     assert_eq!(stale(&[disable.clone(), after.clone(), (5, 6, Enable, rejected("no_leader"))]), 1);
-    // An enable that ends before the disable or starts after the decrypt does not explain the
-    // decrypt's success.
+    // A successful decrypt after a disable is still a violation if the only enable ended before the
+    // disable or started after the decrypt.
     assert_eq!(stale(&[disable.clone(), after.clone(), (0, 1, Enable, ok(Enabled, 1))]), 1);
     assert_eq!(stale(&[disable, after.clone(), (10, 11, Enable, ok(Enabled, 1))]), 1);
-    // After a destruction is scheduled, only a cancellation can explain a successful decrypt.
+    // Once a key is scheduled for destruction, a successful decrypt is a violation unless the
+    // destruction was cancelled.
     let schedule = (2, 3, ScheduleDestruction, ok(DestructionScheduled, 1));
     assert_eq!(stale(&[schedule.clone(), after.clone(), (5, 6, Enable, ok(Enabled, 1))]), 1);
     assert_eq!(stale(&[schedule, after, (5, 6, CancelDestruction, ok(Enabled, 1))]), 0);
@@ -196,9 +197,9 @@ fn legal_concurrent_histories_pass_both_checkers() {
     }
 }
 
-/// Injects one violation into each of many histories. A concurrent change can mask a violation, so
-/// only a third must be caught. Whatever the revocation checker flags, the linearizability checker
-/// must flag too.
+/// Falsifies many simulated histories by turning one rejected decrypt into a success. A concurrent
+/// change to the key can make that success legal, so only a third of them must be flagged. Any
+/// history that fails the revocation check must also fail the linearizability check.
 #[test]
 fn violations_in_concurrent_histories_are_caught() {
     let (mut planted, mut caught) = (0, 0);
@@ -327,8 +328,8 @@ impl Simulation {
             Action::Encrypt | Action::Decrypt(_) => {
                 let version =
                     if let Action::Decrypt(version) = action { version } else { self.latest };
-                // A real client cannot hold a ciphertext for a future key version, so return an
-                // error that the checker ignores.
+                // The simulation may pick a key version that does not exist yet, for which no real
+                // client could have a ciphertext. Return an error that the checker ignores.
                 if version > self.latest {
                     return rejected("no_leader");
                 }

@@ -9,8 +9,8 @@ use crate::program::run;
 /// Placeholder for the data directory's absolute path in archived text files.
 const ROOT: &str = "@ROOT@";
 
-/// An archived cluster and the options needed to resume it. The ports must match, because they are
-/// stored in the cluster's state.
+/// An archive of a stopped test cluster's files, with the options needed to start it again. It must
+/// restart on its original ports, because the nodes have stored each other's addresses.
 #[derive(Clone, Debug)]
 pub struct ClusterArchive {
     pub archive: PathBuf,

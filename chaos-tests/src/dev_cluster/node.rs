@@ -104,7 +104,8 @@ impl Node {
         self.command_line_matches() == Some(true)
     }
 
-    /// Whether the process was started with this node's configuration, or `None` if it is exiting.
+    /// Whether the process that has this node's PID names the node's configuration file on its
+    /// command line. `None` if that process is exiting or gone.
     fn command_line_matches(&self) -> Option<bool> {
         let line = fs::read_to_string(format!("/proc/{}/cmdline", self.process_id)).ok()?;
         (!line.is_empty()).then(|| line.contains(&*self.config.to_string_lossy()))
@@ -117,8 +118,9 @@ impl Node {
         }
     }
 
-    /// Whether the node's process has released its ports and files. An exiting process loses its
-    /// command line first, but its files are only closed once it is a zombie with one thread.
+    /// Whether the node's process has exited far enough to release its ports and files. An empty
+    /// `/proc/PID/cmdline` does not prove this: the files stay open until the process is a zombie
+    /// with only one thread left.
     fn is_gone(&self) -> bool {
         let status = fs::read_to_string(format!("/proc/{}/status", self.process_id));
         let Ok(status) = status else { return true };

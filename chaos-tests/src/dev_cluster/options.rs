@@ -11,7 +11,7 @@ pub struct ClusterOptions {
     pub zones: &'static [&'static str],
     /// Whether traffic between nodes goes through the fault-injecting proxy.
     pub network: PeerNetwork,
-    /// The number of leaves per audit log segment.
+    /// The number of audit records (Merkle tree leaves) in each segment file of the audit log.
     pub segment_leaves: usize,
     pub minting: Minting,
 }

@@ -11,7 +11,8 @@ use std::sync::{Mutex, PoisonError};
 use crate::proxy::Route;
 
 const CLUSTER_PORTS: Range<u16> = 11_000..26_000;
-/// `strongroom dev` takes ten ports for each of up to nine nodes, and a proxy takes as many.
+/// The number of ports reserved for one test cluster: ten for each of up to nine nodes, and as many
+/// again for the fault-injecting proxy, rounded up.
 const CLUSTER_BLOCK: u16 = 200;
 const SINGLE_PORTS: Range<u16> = 27_000..32_000;
 
@@ -23,9 +24,11 @@ pub(super) struct Ports {
 }
 
 impl Ports {
-    /// Reserves a block of ports. Low ports are tried first, because a cached cluster can be reused
-    /// only on its original ports. Successive calls get different blocks, so that two clusters in
-    /// one test are not copies of each other.
+    /// Reserves a block of ports for one test cluster.
+    ///
+    /// The harness caches one bootstrapped cluster per port block. Trying low blocks first makes
+    /// cache hits likely. Successive calls get different blocks, so that two clusters in one test
+    /// do not start from the same cached files.
     pub(super) fn reserve() -> Self {
         static NEXT: AtomicU16 = AtomicU16::new(0);
         let (base, reservation) = reserve(CLUSTER_PORTS, CLUSTER_BLOCK, &NEXT);

@@ -14,9 +14,9 @@ use crate::requirements::tool;
 /// An earlier Strongroom release. `xtask/src/released.rs` builds its binary.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Release {
-    /// Release 0.1, which supports state formats 1 to 3.
+    /// Release 0.1, which supports format versions 1 to 3 of the replicated state.
     V0_1,
-    /// Release 0.2, which introduced state format 4.
+    /// Release 0.2, which introduced format version 4 of the replicated state.
     V0_2,
 }
 

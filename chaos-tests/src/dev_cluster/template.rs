@@ -20,8 +20,8 @@ impl DevCluster {
     }
 }
 
-/// Returns the path of the cached cluster template for these options, or `None` if they are too
-/// unusual to be worth caching.
+/// Returns the path at which a bootstrapped cluster with these options is cached for other tests to
+/// copy, or `None` if such a cluster is not cached.
 fn archive_for(options: &ClusterOptions, ports: &Ports) -> Option<PathBuf> {
     let folder = PathBuf::from(std::env::var_os("CHAOS_TEMPLATES")?);
     let ClusterOptions { nodes, hsm, zones, network: proxy, segment_leaves, minting } = options;
@@ -32,8 +32,9 @@ fn archive_for(options: &ClusterOptions, ports: &Ports) -> Option<PathBuf> {
     is_common.then(|| folder.join(format!("{nodes}-{minting}-{}.tar", ports.base)))
 }
 
-/// Starts a cluster from the template archive, creating the archive if needed. Each archive belongs
-/// to one port block, so reserving `ports` excludes concurrent writers.
+/// Starts a test cluster by unpacking the cached cluster in `archive`, creating that file first if
+/// needed. No lock is needed: each port block has its own archive, and only this test holds
+/// `ports`.
 async fn start_copy(options: &ClusterOptions, ports: Ports, archive: PathBuf) -> DevCluster {
     if !archive.exists() {
         let mut original = DevCluster::bootstrap_on(options, &ports).await;

@@ -57,8 +57,8 @@ impl Authority {
         Self { root_pem: self.root_pem.clone(), issuer: Issuer::new(params, key), intermediates }
     }
 
-    /// Returns an issuer configuration that trusts this root and reads the subject from the
-    /// certificate field `from`.
+    /// Returns the API request body that makes the server trust client certificates from this CA,
+    /// and take the client's identity from the certificate field `from`.
     pub fn issuer(&self, from: SubjectSource) -> PutIssuer {
         PutIssuer {
             roots_pem: Some(self.root_pem.clone()),

@@ -1,4 +1,5 @@
-//! An identity provider on loopback: discovery, a key set, and the `TokenReview` of Kubernetes.
+//! A mock identity provider on loopback. It serves an OIDC discovery document, a JWKS and the
+//! Kubernetes `TokenReview` API.
 
 use std::collections::HashMap;
 use std::io;
@@ -56,7 +57,8 @@ pub struct ReceivedRequest {
 struct State {
     url: String,
     keys: Vec<Value>,
-    /// Maps each token to the `status` returned in its `TokenReview`.
+    /// Maps each service account token to the `status` that the mock Kubernetes `TokenReview` API
+    /// returns for it.
     reviews: HashMap<String, Value>,
     fault: ProviderFault,
     requests: Vec<ReceivedRequest>,
@@ -82,7 +84,8 @@ impl Provider {
         Self { url, ca_pem: authority.map(|it| it.root_pem.clone()), state, server }
     }
 
-    /// Returns an issuer configuration that fetches its keys from this provider.
+    /// Returns the API request body that registers this mock provider as a trusted JWT issuer, from
+    /// which the server fetches public keys.
     pub fn issuer(&self) -> PutIssuer {
         PutIssuer { ca_pem: self.ca_pem.clone(), ..discovery_issuer(&self.url) }
     }

@@ -1,4 +1,4 @@
-//! One key of an issuer, and the JWTs that it signs.
+//! Creates and signs JWTs for tests, as an identity provider would.
 
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::rsa::KeySize;
@@ -138,7 +138,8 @@ impl Signer {
     }
 }
 
-/// Returns a JWT issuer configuration that discovers its keys at `url`.
+/// Returns the API request body that registers a JWT issuer whose public keys are found by OIDC
+/// discovery at `url`.
 pub(super) fn discovery_issuer(url: &str) -> PutIssuer {
     PutIssuer {
         url: Some(url.to_owned()),

@@ -18,9 +18,11 @@ use crate::random::Random;
 /// The delay before a retry. It exceeds the time that the load balancer needs to notice a dead pod,
 /// so that the retry does not reach that pod again.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
-/// The pause between two operations of one client. Clients and nodes share this machine.
+/// The pause between two operations of one client. It leaves CPU time for the nodes, which run on
+/// the same machine.
 const OPERATION_INTERVAL: Duration = Duration::from_millis(50);
-/// The number of concurrent clients in the final data loss check.
+/// How many concurrent clients read back the acknowledged keys and ciphertexts at the end of a
+/// test, to check that none was lost.
 const READERS: usize = 16;
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -63,7 +65,8 @@ struct EncryptedValue {
 }
 
 impl ServiceEndpoint {
-    /// A client with its own connection. Clones share a connection.
+    /// Returns a new API client with its own connection to the Kubernetes Service. Cloning an
+    /// existing client would share its connection instead.
     pub fn client(&self) -> Client {
         Client::builder([self.address.clone()])
             .ca_pem(self.ca.clone())
@@ -103,7 +106,7 @@ impl ServiceWorkload {
         self.shared.done.load(Ordering::Relaxed)
     }
 
-    /// Requests that failed twice, with their errors.
+    /// Returns the errors of the requests that failed on both the first attempt and the retry.
     pub fn failed(&self) -> Vec<String> {
         let since = self.shared.since.load(Ordering::Relaxed);
         let failed = lock(&self.shared.failed);
@@ -114,12 +117,12 @@ impl ServiceWorkload {
             .collect()
     }
 
-    /// Ignores all failures until now.
+    /// Excludes the requests started so far from the failures that this workload reports.
     pub fn reset_failures(&self) {
         self.shared.since.store(self.shared.recorder.now(), Ordering::Relaxed);
     }
 
-    /// Requests whose first attempt failed.
+    /// Returns how many requests were retried because their first attempt failed.
     pub fn retried(&self) -> usize {
         self.shared.retried.load(Ordering::Relaxed)
     }

@@ -1,5 +1,5 @@
-//! A container as a process: with read-only image files, the pod's volumes and network, its own
-//! process namespace, and the user and capabilities of the template.
+//! Simulates a container with a local process. It gets read-only image files, its pod's volumes and
+//! network, its own PID namespace, and the user and capabilities set in the pod template.
 //!
 //! The image is this machine's `/usr` with the program under test. Limits on system calls and
 //! resources are not modelled.

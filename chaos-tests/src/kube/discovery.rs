@@ -1,4 +1,5 @@
-//! Service discovery: the names of pods, and the targets of each Service.
+//! Simulates Kubernetes service discovery: the DNS names of pods, and the pods to which each
+//! Service routes.
 //!
 //! Changes take effect after a delay, as in a real cluster.
 
@@ -51,7 +52,8 @@ impl Discovery {
         if self.updates.back().is_none_or(|(_, last)| *last != view) {
             self.updates.push_back((now + PROPAGATION_DELAY, view));
         }
-        // Keep the latest update in the queue, so that the next call can detect changes.
+        // Apply the DNS and endpoint updates that are due. The last one stays in the queue, because
+        // the next call compares against it to detect changes.
         while self.updates.len() > 1 && self.updates[1].0 <= now {
             self.updates.pop_front();
             self.updates[0].1.apply(&self.services, world);
@@ -105,7 +107,8 @@ impl Discovery {
 }
 
 impl View {
-    /// Adds the name in every form that the search list of a pod's resolver produces.
+    /// Adds an `/etc/hosts` line with every form of a Kubernetes DNS name, from the bare `name` to
+    /// the fully qualified one.
     fn name(&mut self, address: Ipv4Addr, name: &str) {
         let _ = writeln!(
             self.hosts,

@@ -114,7 +114,8 @@ fn execute(
             world.machine.serve(async move {
                 match TcpListener::bind((Ipv4Addr::LOCALHOST, local_port)) {
                     Ok(listener) => service::balance(listener, targets).await,
-                    // Another command forwards this port already.
+                    // "Address in use" is harmless: an earlier `kubectl port-forward` already
+                    // forwards this port.
                     Err(error) => assert_eq!(error.kind(), ErrorKind::AddrInUse, "{error}"),
                 }
             });

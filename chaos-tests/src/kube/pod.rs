@@ -144,7 +144,8 @@ impl Pod {
         self.change(|state| state.gone = true);
     }
 
-    /// The script that runs a command in the container.
+    /// Returns the path of the script that runs a command inside this pod's container, like
+    /// `kubectl exec`.
     fn exec(&self, world: &World) -> PathBuf {
         world.folder.join("exec").join(&self.name)
     }
@@ -260,7 +261,8 @@ impl Pod {
                     let slept = timeout(grace, sleep(Duration::from_secs(*seconds))).await;
                     slept.map(|()| "sleep finished".to_owned())
                 }
-                // Variables are not expanded in the command of a hook.
+                // Kubernetes does not expand `$(NAME)` variables in a lifecycle hook's command, so
+                // run it unchanged.
                 Hook::Exec { command } => {
                     let output = timeout(grace, container.command(command).output()).await;
                     output.map(|output| describe_output(&output.expect("nsenter is there")))

@@ -14,7 +14,8 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-/// A probe's state, which changes only after enough consecutive equal results.
+/// Whether a health probe counts as passing or failing. This flips only after enough consecutive
+/// results to the contrary.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ProbeState {
     pub(super) passes: bool,
@@ -38,7 +39,8 @@ impl ProbeState {
     }
 }
 
-/// One GET on a new connection, without verifying the certificate. 200 to 399 is a success.
+/// Runs one HTTP health probe: a GET on a new connection, without verifying the server's
+/// certificate. A status from 200 to 399 passes.
 pub(super) async fn get(address: Ipv4Addr, port: u16, path: String, limit: Duration) -> bool {
     let request = async {
         let stream = TcpStream::connect(SocketAddr::from((address, port))).await.ok()?;

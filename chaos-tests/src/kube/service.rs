@@ -31,8 +31,8 @@ impl Targets {
     }
 }
 
-/// Accepts connections until its runtime ends. Without a target a connection is closed at once; a
-/// real Service would refuse it.
+/// Forwards each incoming connection to one of the pods in `targets`. If there is none, the
+/// connection is accepted and closed at once, whereas a real Kubernetes Service would refuse it.
 pub(super) async fn balance(listener: std::net::TcpListener, targets: Targets) {
     listener.set_nonblocking(true).expect("non-blocking mode is set");
     let listener = TcpListener::from_std(listener).expect("a listener");

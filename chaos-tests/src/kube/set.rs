@@ -18,7 +18,8 @@ use super::template::Template;
 use super::volumes::{self, PodFields};
 use super::world::{NAMESPACE, World, lock};
 
-/// The behaviour of a Kubernetes version.
+/// The simulator settings that differ between Kubernetes versions: rolling update rules and zone
+/// labels.
 #[derive(Clone, Debug)]
 pub struct KubernetesVersion {
     pub rules: RolloutRules,
@@ -35,7 +36,7 @@ impl Default for KubernetesVersion {
 
 #[derive(Debug, Default)]
 pub(super) struct SimulatedStatefulSet {
-    /// The binary in the image of the most recently applied chart.
+    /// The binary that stands in for the container image of the most recently applied Helm chart.
     pub(super) program: PathBuf,
     /// The revision history: each pod template with the binary of its image.
     pub(super) revisions: Vec<(Value, PathBuf)>,

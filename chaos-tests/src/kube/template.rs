@@ -192,8 +192,8 @@ pub(super) enum Source {
     Projected(Projected),
 }
 
-/// Keys of a `ConfigMap` or Secret as files. In a volume a Secret's name is `secretName`, in a
-/// projection it is `name`.
+/// A volume source that mounts the entries of a `ConfigMap` or Secret as files. Kubernetes calls
+/// the name field `secretName` in a Secret volume, and `name` everywhere else.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Keys {
@@ -264,7 +264,7 @@ pub(super) struct Metadata {
     pub(super) labels: StringMap,
 }
 
-/// A number, or the name of a container's port.
+/// A port in a pod spec, given either as a number or as the name of a container port.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(untagged)]
 pub(super) enum Port {

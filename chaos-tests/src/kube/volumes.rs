@@ -43,7 +43,7 @@ impl PodFields {
     }
 }
 
-/// A file's text and mode, by its path in the volume.
+/// The files of a pod volume: maps each file's path to its contents and Unix permissions.
 pub(super) type Files = BTreeMap<String, (String, u32)>;
 
 const MODE: u32 = 0o644;
@@ -58,8 +58,8 @@ pub(super) enum MountError {
     Key { object: String, key: String },
 }
 
-/// The present content of a volume; `None` for a volume that only the container writes. Fails, as
-/// the mount does, when an object is missing and not optional.
+/// Returns the files that a pod volume should contain now, or `None` for an `emptyDir` volume.
+/// Fails if a required `ConfigMap` or Secret is missing.
 pub(super) fn content(
     source: &Source,
     objects: &Objects,

@@ -25,7 +25,8 @@ pub(super) struct World {
 }
 
 impl World {
-    /// Creates the files that pods and operators use.
+    /// Sets up the simulator's working directory, `folder`, with the files that simulated pods and
+    /// test scripts need.
     pub(super) fn new(machine: Machine, folder: PathBuf) -> Self {
         for name in ["bin", "claims", "etc", "exec", "logs", "operator", "pods", "requests"] {
             fs::create_dir(folder.join(name)).expect("the directory is created");
@@ -67,7 +68,8 @@ fn populate_etc(folder: &Path) {
     let etc = folder.join("etc");
     for (name, text) in [
         ("hosts", "127.0.0.1 localhost\n"),
-        // Names are resolved from `hosts` only.
+        // Pods resolve host names only from `/etc/hosts`, which the simulator writes in place of
+        // DNS.
         ("nsswitch.conf", "passwd: files\ngroup: files\nhosts: files\n"),
         ("passwd", "root:x:0:0:root:/root:/bin/sh\n"),
         ("group", "root:x:0:\n"),

@@ -62,7 +62,8 @@ impl Caller {
         self.call(node, key, Action::Create, post("", &body), |key| observed_key(&key)).await
     }
 
-    /// Reads or changes an existing key or version.
+    /// Sends `action`, such as describe, rotate or disable, for an existing key through `node`, and
+    /// records the outcome.
     pub async fn act(&self, node: usize, key: &str, action: Action) -> Outcome {
         let change = |operation: &str| post(&format!("/{key}/{operation}"), &json!({}));
         let request = match action {

@@ -20,8 +20,8 @@ struct PoolEntry {
     uses: u32,
 }
 
-/// Operations on a key before it is replaced. Kept low, because checking 16 concurrent clients for
-/// linearizability is expensive.
+/// How many operations the workload runs on a key before it switches to a new one. Kept low,
+/// because a long history of 16 concurrent clients is expensive to check for linearizability.
 const OPERATIONS_PER_KEY: u32 = 300;
 
 impl KeyPool {

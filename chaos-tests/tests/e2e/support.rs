@@ -22,15 +22,16 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use wire::ClusterStatus;
 
-/// Reads a test size from the environment variable `name`, defaulting to `small`.
+/// Reads a number that scales a test, such as a count of keys or rounds, from the environment
+/// variable `name`. Defaults to `small`.
 pub(crate) fn size(name: &str, small: usize) -> usize {
     std::env::var(name).map_or(small, |size| {
         size.parse().unwrap_or_else(|_| panic!("{name} must be a number, got {size}"))
     })
 }
 
-/// Returns the actual length of a server delay of `seconds`, which test runs shorten by a divisor
-/// (see [`LongWait`]).
+/// Test runs speed up the server's long timers (see [`LongWait`]). Returns how long a timer that
+/// lasts `seconds` in production takes in this run.
 pub(crate) fn long_wait(seconds: u64) -> Duration {
     let divisor = u32::try_from(size(LongWait::DIVISOR_VARIABLE, 1)).expect("a small number");
     Duration::from_secs(seconds) / divisor
@@ -40,8 +41,8 @@ pub(crate) fn clients(small: usize) -> u32 {
     u32::try_from(size("CHAOS_CLIENTS", small)).expect("the count fits in u32")
 }
 
-/// Removes trailing zeros. A preallocated log segment has up to 64 MiB of them, so whole blocks are
-/// compared first.
+/// Removes trailing zero bytes. A preallocated Raft log file ends in up to 64 MiB of them, so for
+/// speed they are first removed a block at a time.
 pub(crate) fn trim_zeros(bytes: &mut Vec<u8>) {
     const ZEROS: [u8; 4096] = [0; 4096];
     while bytes.ends_with(&ZEROS) {
@@ -99,8 +100,8 @@ pub(crate) async fn until_status(
     }
 }
 
-/// Saves the history and runs the linearizability and revocation checkers on it. An inconclusive
-/// result fails the test.
+/// Saves the recorded client operations, and asserts that they are linearizable and that no key was
+/// used after its revocation. A check that times out fails the test.
 pub(crate) fn check_history(
     test_name: &str,
     seed: u64,

@@ -21,8 +21,8 @@ pub async fn accept(listener: &TcpListener) -> io::Result<(TcpStream, SocketAddr
     {
         stream = TcpStream::from_std(higher.into())?;
     }
-    // Responses are small and latency matters. If this call fails, the connection is broken and the
-    // next read reports the error.
+    // Disable Nagle's algorithm, because responses are small and latency matters. An error can be
+    // ignored: it means that the connection is broken, which the next read reports.
     let _ = stream.set_nodelay(true);
     Ok((stream, from))
 }

@@ -1,7 +1,7 @@
-//! Chooses the connection to evict: the oldest one from the source address with the most
-//! connections.
+//! Chooses which connection to close when a listener is full: the oldest one from the IP address
+//! with the most connections.
 //!
-//! There is no fixed limit per source, so a single load balancer can use all spare capacity.
+//! There is no fixed limit per address, so a single load balancer can use all spare capacity.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,8 +14,8 @@ pub(crate) type ConnectionId = u64;
 #[derive(Debug)]
 pub(crate) struct EvictionQueue<T> {
     by_source: BTreeMap<Source, BTreeMap<ConnectionId, T>>,
-    /// Each source's connection count and oldest connection, sorted so that the last entry is
-    /// evicted first.
+    /// The connection count and oldest connection of each client IP address. The last element names
+    /// the connection to evict next: the oldest one of the busiest address.
     ranks: BTreeSet<(usize, Reverse<ConnectionId>, Source)>,
     len: usize,
 }

@@ -70,16 +70,17 @@ impl ConnectionLimiter {
         max + max / 16 + 2
     }
 
-    /// Admits a new, unauthenticated connection, evicting another if the limit is reached. Waits
-    /// only for evicted connections to close.
+    /// Admits a new, unauthenticated connection, evicting another if the limit is reached. This
+    /// blocks only while too many evicted connections have yet to close their sockets.
     pub async fn admit(&self, source: Source) -> ConnectionPermit {
         let descriptor = Arc::clone(&self.0.descriptors).acquire_owned().await;
         let descriptor = descriptor.expect("the semaphore is never closed");
         let mut connections = self.connections();
         let ConnectionTable { last_id: last, unauthenticated, authenticated } = &mut *connections;
         if unauthenticated.len() + authenticated.len() >= self.0.max {
-            // Keep a tenth of the capacity for unauthenticated connections, so that new clients
-            // have time to authenticate.
+            // Evict an unauthenticated connection, unless those fill at most a tenth of the limit.
+            // In that case evict an authenticated one, so that new clients have time to
+            // authenticate.
             let queue = if unauthenticated.len() > self.0.max / 10 {
                 &mut *unauthenticated
             } else {
@@ -133,8 +134,9 @@ impl ConnectionPermit {
         }
     }
 
-    /// Runs expensive work for one connection at a time, round-robin across source addresses. The
-    /// lock is held only while `work` is being polled, never while it waits for the peer.
+    /// Runs CPU-heavy `work`, such as a TLS handshake, for one connection at a time, with client IP
+    /// addresses taking turns. Other connections are held up only while `work` is being polled, not
+    /// while it waits for the network.
     pub async fn run_serialized<T>(&self, work: impl Future<Output = T>) -> T {
         let mut work = pin!(work);
         loop {

@@ -2,7 +2,8 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 
-/// A client's IPv4 address or IPv6 /64 network. A single host can use every address of a /64.
+/// A client's IPv4 address or IPv6 /64 network. A whole /64 counts as one client, because a single
+/// host can use every address in it.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub struct Source(IpAddr);
 

@@ -3,8 +3,8 @@
 /// The OID 1.2.840.113549.1, under which the PKCS standards are numbered.
 const PKCS: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01";
 
-/// An unsupported file format. Its message gives the conversion command, with `FILE` as a
-/// placeholder.
+/// A key or certificate file format that is recognized but not supported. Its error message
+/// suggests a command to convert the file, with `FILE` standing for the path.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum ForeignFormat {
     #[error(
@@ -83,13 +83,15 @@ impl ForeignFormat {
     }
 }
 
-/// The bytes after the header of an ASN.1 sequence. Its length is not checked and may be indefinite.
+/// Skips the tag and length of an ASN.1 sequence and returns the remaining bytes. The length is not
+/// checked and may be indefinite.
 pub(crate) fn enter_sequence(bytes: &[u8]) -> Option<&[u8]> {
     let [0x30, length @ ..=0x84, rest @ ..] = bytes else { return None };
     rest.get(usize::from(length.saturating_sub(0x80))..)
 }
 
-/// The PKCS standard that defines the OID at the start of the bytes.
+/// If `bytes` starts with an OID from a PKCS standard, returns that standard's number, such as 7
+/// for PKCS#7.
 fn pkcs_number(bytes: &[u8]) -> Option<u8> {
     let [0x06, _length, oid @ ..] = bytes else { return None };
     oid.strip_prefix(PKCS)?.first().copied()

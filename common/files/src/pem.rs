@@ -36,7 +36,8 @@ pub fn certificates(bytes: &[u8]) -> Result<String, FileErrorKind> {
     let sections = sections(&text)?;
     let mut certificates = String::new();
     for section in sections.iter().filter(|section| section.label == "CERTIFICATE") {
-        // Windows certificate authorities label PKCS#7 chains as `CERTIFICATE`.
+        // Do not trust the PEM label alone: Windows certificate authorities also put PKCS#7 bundles
+        // under `BEGIN CERTIFICATE`.
         if section
             .decode()
             .is_ok_and(|der| matches!(ForeignFormat::detect(&der), Some(ForeignFormat::Pkcs7(_))))
@@ -128,7 +129,8 @@ fn decode_pem_text(
     if is_utf16(bytes) {
         return decode_text(bytes).ok_or(FileErrorKind::Utf16);
     }
-    // A text file may have a usable section after one in a foreign format.
+    // Reject known unsupported formats early, unless the file is PEM. In a PEM file, a usable
+    // section may follow an unsupported one.
     if let Some(format) = ForeignFormat::detect(bytes).filter(|_| !bytes.starts_with(b"-----")) {
         return Err(format.into());
     }

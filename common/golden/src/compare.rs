@@ -1,4 +1,4 @@
-//! Compares samples with the text of a golden file.
+//! Compares how the current code encodes sample messages with the bytes recorded in a golden file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
@@ -6,27 +6,29 @@ use std::fmt::Write as _;
 
 use crate::sampler::{Sample, join_names};
 
-/// A function that decodes a golden entry and encodes it again with the current code.
+/// A function that decodes message bytes from a golden file and encodes them again with the current
+/// code.
 pub(crate) type Reencode = fn(&[u8]) -> Result<Vec<u8>, Box<dyn Error>>;
 
-/// A message as the current code encodes it.
+/// The sample values of one message type, encoded by the current code for comparison with the
+/// golden file.
 pub(crate) struct Message {
     pub(crate) samples: Vec<Sample>,
-    /// Round-trips a golden entry. `None` if the message is a fixed byte string, which is compared
-    /// directly.
+    /// Decodes bytes from the golden file as this message type and encodes them again. `None` if
+    /// the message is a fixed byte string, which is compared directly.
     pub(crate) reencode: Option<Reencode>,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Report {
-    /// Golden entries that the current code no longer reproduces. Only the first is listed for each
-    /// message.
+    /// Describes the lines of the golden file whose bytes the current code no longer reproduces.
+    /// Only the first such line of each message type is listed.
     pub(crate) broken: Vec<String>,
     /// Generated samples that are not yet in the golden file.
     pub(crate) missing: Vec<String>,
-    /// The lines that `GOLDEN=write` appends to the golden file. Samples with renamed fields are
-    /// included even if their bytes are unchanged, so that later reordering of those fields is
-    /// detected.
+    /// The lines to append to the golden file if the test runs with `GOLDEN=write`. Renaming a
+    /// field adds a line even if the encoded bytes are unchanged, because the check for reordered
+    /// fields needs the current names.
     pub(crate) new_lines: String,
 }
 
@@ -74,7 +76,8 @@ fn parse(line: &str) -> Option<(&str, &str, Vec<u8>)> {
     Some((name, names, hex::decode(bytes).ok()?))
 }
 
-/// Describes why the current code does not reproduce an entry.
+/// Checks that the current code reproduces one encoded message from the golden file. Returns a
+/// description of the mismatch, if any.
 fn check_entry(message: &Message, names: &str, golden: &[u8]) -> Option<String> {
     let current = match message.reencode.map(|reencode| reencode(golden)) {
         None => message.samples[0].bytes.clone(),
@@ -88,8 +91,9 @@ fn check_entry(message: &Message, names: &str, golden: &[u8]) -> Option<String> 
     find_moved_name(names, sample)
 }
 
-/// Detects reordered fields or variants, which change the meaning of identical bytes. A name that
-/// has disappeared was only renamed, which is harmless.
+/// Detects reordered fields or variants, which can change a message's meaning without changing its
+/// bytes. Reports a name from the golden file that is now at another position. A name that no
+/// longer exists is taken to be a harmless rename.
 fn find_moved_name(golden_names: &str, sample: &Sample) -> Option<String> {
     if golden_names.split(',').count() != sample.names.len() {
         return None;
@@ -101,7 +105,8 @@ fn find_moved_name(golden_names: &str, sample: &Sample) -> Option<String> {
     Some(format!("`{golden}` has moved: `{}` is now at its position", current.text))
 }
 
-/// Shows the bytes around the first difference as text, in which encoded names are readable.
+/// Describes where two encodings of a message first differ. The nearby bytes are shown as escaped
+/// ASCII, so that field names in them are readable.
 fn describe_difference(golden: &[u8], current: &[u8]) -> String {
     const CONTEXT: usize = 32;
     let offset = golden.iter().zip(current).take_while(|(left, right)| left == right).count();
@@ -111,8 +116,8 @@ fn describe_difference(golden: &[u8], current: &[u8]) -> String {
     };
     let mut text = format!("the bytes differ at offset {offset}");
     let _ = write!(text, "\n    golden:  {}\n    current: {}", excerpt(golden), excerpt(current));
-    // A map starts with its length, so a removed field first shows up as a different count. List
-    // the missing names as well.
+    // If a struct is encoded as a map and loses a field, the first differing byte is only the map's
+    // length, which says little. So also list the names that occur only in the golden bytes.
     let current_words: BTreeSet<_> = words(current).collect();
     let lost: BTreeSet<_> = words(golden).filter(|word| !current_words.contains(word)).collect();
     if !lost.is_empty() {

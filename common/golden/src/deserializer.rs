@@ -1,4 +1,5 @@
-//! A deserializer without input: it gives a type whatever the [`Sampler`] chooses.
+//! A serde deserializer that generates sample values for golden tests. Instead of parsing input, it
+//! takes each value from the [`Sampler`].
 //!
 //! These methods are compiled again for every type in a message, so they are kept short. For the
 //! same reason a struct is presented as a sequence, which needs less generated code than a map.
@@ -12,8 +13,8 @@ use serde::de::{
 
 use crate::sampler::{Sampler, Step};
 
-/// Candidate values for string fields: empty, ordinary text, and one valid value for each type that
-/// parses a string.
+/// The values to try for a string field of a sample message: an empty string, ordinary text, and a
+/// valid value for each type that is parsed from a string, such as a duration or timestamp.
 const STRINGS: &[&str] = &["", "text", "90m", "2026-07-01T02:03:04.567Z"];
 const BYTES: &[&[u8]] = &[b"", b"\xfe\xff"];
 
@@ -28,11 +29,13 @@ macro_rules! primitives {
 impl<'de> Deserializer<'de> for &mut Sampler {
     type Error = Error;
 
-    // Each number needs the full width of its type, so that a narrower type cannot decode it. The
-    // `u64` is a power of two because a Merkle frontier has one hash for each bit of its size.
+    // The sample numbers need the full width of their types, so that narrowing a field's type fails
+    // the golden test. The `u64` is a power of two because it also serves as a Merkle tree size,
+    // which must come with one hash per set bit, and sample lists have only one element.
     primitives! {
         deserialize_bool visit_bool &[false, true];
-        // `0b1111` is for types that parse a byte as bit flags and reject 200.
+        // Sample values for a `u8` are tried in order. `0b1111` is the fallback for bit flag types,
+        // for which 200 is invalid.
         deserialize_u8 visit_u8 &[0, 200, 0b1111];
         deserialize_u16 visit_u16 &[0, 40_000];
         deserialize_u32 visit_u32 &[0, 3_000_000_000];
@@ -151,7 +154,8 @@ impl<'a> Elements<'a> {
         Self { sampler, owner: None, fields: &[], next: 0, len }
     }
 
-    /// A collection with at most one entry, which consists of `entry_len` values.
+    /// Generates a sample list or map that is either empty or has one entry. `entry_len` is the
+    /// number of values in an entry: 1 for a list and 2 for a map.
     fn collection(sampler: &'a mut Sampler, entry_len: usize) -> Self {
         let len = if sampler.choose_to_fill(None) { entry_len } else { 0 };
         Self::tuple(sampler, len)
@@ -169,8 +173,9 @@ impl<'a> Elements<'a> {
         Self { sampler, owner, fields, next: 0, len: fields.len() }
     }
 
-    /// Enters the next element, or returns `false` if there is none or it is omitted. A derived
-    /// implementation gives an omitted field its default and continues with the next one.
+    /// Moves the sample generator to the next field or element. Returns `false` if there is none,
+    /// or if this sample omits the field. In that case serde's derived code uses the field's
+    /// default and asks for the following field.
     fn enter_next(&mut self, element_type: &'static str) -> bool {
         let index = self.next;
         if index == self.len {

@@ -42,7 +42,8 @@ use crate::sampler::{Generate, Sample, Sampler};
 /// The result of [`Codec::decode`].
 pub type Decoded<T> = Result<T, Box<dyn Error>>;
 
-/// The encoding of a suite's messages. Implement it with the functions that the product uses.
+/// The wire encoding of the messages in a golden test. Implement it by calling the same functions
+/// that the server uses.
 pub trait Codec {
     /// Encodes a message as its sender does.
     fn encode<T: Serialize>(value: &T) -> Vec<u8>;
@@ -51,10 +52,11 @@ pub trait Codec {
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Decoded<T>;
 }
 
-/// The messages of one golden file.
+/// A set of message types whose encodings are checked against one golden file.
 #[derive(Debug)]
 pub struct Suite<C> {
-    /// Sorted by name, so that the order in which a test adds messages has no effect on the samples.
+    /// The messages to check, sorted by name so that the generated sample values do not depend on
+    /// the order in which a test adds them.
     sources: BTreeMap<String, Source>,
     untagged: Vec<&'static str>,
     codec: PhantomData<C>,
@@ -73,7 +75,8 @@ impl<C> Default for Suite<C> {
 }
 
 impl<C: Codec> Suite<C> {
-    /// Pins every field and variant that is reachable from `T`. The name must never change.
+    /// Adds the message type `T` to the golden test, including every field and variant nested in
+    /// it. `name` identifies it in the golden file and must never change.
     pub fn message<T: Serialize + DeserializeOwned>(&mut self, name: &str) {
         let source = Source::Type {
             type_name: type_name::<T>(),
@@ -83,15 +86,17 @@ impl<C: Codec> Suite<C> {
         self.insert(name, source);
     }
 
-    /// Pins bytes that the test has produced itself, such as a prefix or a frame.
+    /// Adds a fixed byte string, such as a message prefix or frame, that must match the golden
+    /// file's entry for `name`.
     pub fn bytes(&mut self, name: &str, bytes: &[u8]) {
         self.insert(name, Source::Bytes(bytes.to_vec()));
     }
 
-    /// Declares that the test pins the contents of `T` separately.
+    /// Declares that `T` is an untagged enum or JSON value, whose possible contents the test adds
+    /// to the golden file separately.
     ///
-    /// An untagged enum or a JSON value does not tell a deserializer what it can contain, so its
-    /// sample is only a string. The check fails if it meets such a type without this declaration.
+    /// The sample generator cannot discover what such a type may contain, and only gives it a
+    /// string. The check fails on any such type that is not declared here.
     pub fn untagged<T>(&mut self) {
         self.untagged.push(type_name::<T>());
     }
@@ -157,20 +162,21 @@ impl<C: Codec> Suite<C> {
     }
 }
 
-/// Returns the first sample of `T`, in which every optional field is present.
+/// Generates a sample value of `T` in which every optional field is present.
 pub fn sample<T: DeserializeOwned>() -> T {
     Sampler::new(Vec::new()).generate(type_name::<T>(), |sampler| T::deserialize(sampler))
 }
 
-/// Returns the number of variants of the enum `T`. Where each variant of a request has its own
-/// response type, a test uses this to notice that its list of responses is incomplete.
+/// Returns the number of variants of the enum `T`. A test that lists one response type per request
+/// variant can use this to check that its list is complete.
 pub fn variant_count<T: DeserializeOwned>() -> usize {
     let mut sampler = Sampler::new(Vec::new());
     sampler.generate(type_name::<T>(), |sampler| T::deserialize(sampler));
     sampler.names().first().map_or(0, |name| name.siblings.len())
 }
 
-/// One change to a shared type can break hundreds of entries, so only the first ones are shown.
+/// Formats only the first few golden file mismatches, because one change to a shared type can cause
+/// hundreds.
 fn summarize(failures: &[String]) -> String {
     const SHOWN_MAX: usize = 20;
     let shown = &failures[..failures.len().min(SHOWN_MAX)];

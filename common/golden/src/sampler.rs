@@ -1,10 +1,11 @@
-//! Decides which samples a type gets and which values they contain.
+//! Generates the sample values of a message type for golden tests, so that every field and enum
+//! variant appears in at least one sample.
 //!
-//! Each sample has a *target*, which is a path into the type. Values on the way to the target and
-//! below it are filled in. All other values are absent or empty, which keeps the sample short and
-//! pins what the encoding omits. The target of the first sample is the whole message, with the
-//! first variant of each enum. Every other variant, and the empty form of every struct, option and
-//! collection, becomes the target of a later sample.
+//! Each sample exercises one part of the message, called its *target*. The target, its contents and
+//! the values that enclose it are filled in. All other values are absent or empty, which keeps the
+//! sample short and records what the encoding omits. The target of the first sample is the whole
+//! message, with the first variant of each enum. Every other variant, and the empty form of every
+//! struct, option and collection, becomes the target of a later sample.
 //!
 //! Samples do not depend on Rust names: type names are only compared with each other. A change to
 //! the rules or values in this file makes every golden file incomplete.
@@ -14,23 +15,26 @@ use std::collections::{BTreeSet, VecDeque};
 use serde::de::Error as _;
 use serde::de::value::Error;
 
-/// A sentinel index that selects the empty form of a struct, option or collection.
+/// Used in place of a field or variant index to mean that a struct, option or collection is left
+/// empty in the generated sample message.
 const EMPTY: usize = usize::MAX;
-/// A sentinel index that omits a field instead of selecting one of its candidate values.
+/// Used in place of an index into a field's possible values to mean that the field is left out of
+/// the generated sample message.
 const OMIT: usize = usize::MAX - 1;
 /// The maximum nesting depth of a sample. Exceeding it indicates a recursive type.
 const DEPTH_MAX: usize = 64;
 
-/// Deserializes a value from the sampler and encodes it.
+/// A function that builds one sample message from the values that the sampler chooses, and returns
+/// its encoded bytes.
 pub(crate) type Generate = fn(&mut Sampler) -> Result<Vec<u8>, Error>;
 
-/// One encoded value of a message.
+/// One generated sample message: its encoded bytes, and the names of the fields and variants in it.
 pub(crate) struct Sample {
     pub(crate) bytes: Vec<u8>,
     pub(crate) names: Vec<Name>,
 }
 
-/// A field or variant in a sample.
+/// The name of a struct field or enum variant that occurs in a generated sample message.
 #[derive(Clone, Copy)]
 pub(crate) struct Name {
     pub(crate) text: &'static str,
@@ -38,10 +42,11 @@ pub(crate) struct Name {
     pub(crate) siblings: &'static [&'static str],
 }
 
-/// The step from a value to one of its fields, variants or elements.
+/// One component of a path into a nested message. It selects a field, variant or element by index.
 #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) struct Step {
-    /// The type of the value, if it is a struct or an enum.
+    /// The name of the struct or enum whose field or variant is selected. `None` for other
+    /// containers, such as tuples and lists.
     pub(crate) owner: Option<&'static str>,
     pub(crate) index: usize,
 }
@@ -55,12 +60,12 @@ pub(crate) struct Sampler {
     target: Vec<Step>,
     names: Vec<Name>,
     pending_targets: VecDeque<Vec<Step>>,
-    /// The locations within types for which a sample is already scheduled, so that a type used by
-    /// several messages is covered only once.
+    /// The enum variants and empty values for which a sample message has already been queued. This
+    /// avoids repeating them when several messages contain the same type.
     covered: BTreeSet<Vec<Step>>,
     last_choice: Option<(Vec<Step>, usize)>,
-    /// The candidate values that failed to deserialize at each location, so that they are not tried
-    /// again.
+    /// The sample values that a field's type refused to deserialize, as (path to the field, index
+    /// of the value), so that they are not tried again.
     rejected: BTreeSet<(Vec<Step>, usize)>,
 }
 
@@ -69,7 +74,8 @@ impl Sampler {
         Self { declared_untagged, ..Self::default() }
     }
 
-    /// Returns the distinct samples of one message.
+    /// Generates enough encoded samples of one message type to exercise its fields and variants,
+    /// without duplicates.
     pub(crate) fn samples(&mut self, type_name: &'static str, generate: Generate) -> Vec<Sample> {
         let mut samples: Vec<Sample> = Vec::new();
         self.pending_targets.push_back(Vec::new());
@@ -83,8 +89,8 @@ impl Sampler {
         samples
     }
 
-    /// Generates one sample. If deserialization fails, retries without the most recently chosen
-    /// value, which is the one that the type rejected.
+    /// Generates one sample message. If the message type's `Deserialize` code rejects a generated
+    /// field value, starts again with another value for that field.
     pub(crate) fn generate<T>(
         &mut self,
         type_name: &'static str,
@@ -123,7 +129,9 @@ impl Sampler {
         self.path.pop();
     }
 
-    /// Chooses a primitive value. The first candidate is the empty value.
+    /// Picks a primitive field's sample value: the first of `candidates` that its type has not
+    /// rejected. `candidates[0]` must be zero or empty, and is used only for fields that this
+    /// sample does not exercise.
     pub(crate) fn choose_value<T: Copy>(&mut self, candidates: &[T]) -> Result<T, Error> {
         let first = usize::from(self.is_filled());
         if let Some(index) = (first..candidates.len()).find(|index| self.try_choice(*index)) {
@@ -136,23 +144,27 @@ impl Sampler {
         )))
     }
 
-    /// Chooses whether to omit the current field, so that it takes its default.
+    /// Returns whether to leave the current field out of the sample message, so that it takes its
+    /// default value.
     pub(crate) fn choose_to_omit(&mut self) -> bool {
         !self.is_filled() && self.try_choice(OMIT)
     }
 
-    /// Chooses whether the current struct, option or collection is filled in.
+    /// Returns whether the struct, option or collection being generated gets contents or stays
+    /// empty in this sample message.
     pub(crate) fn choose_to_fill(&mut self, owner: Option<&'static str>) -> bool {
         let empty = Step { owner, index: EMPTY };
         let location = if owner.is_some() { Vec::new() } else { self.location() };
         self.add_target(location, empty);
         let is_filled = self.is_filled() && self.target.get(self.path.len()) != Some(&empty);
-        // A type may reject the empty form: openraft encodes a required node id as an option.
+        // Fill the value anyway if its type has refused to be empty. For example, openraft encodes
+        // a required node id as an `Option` and rejects `None`.
         is_filled || !self.try_choice(EMPTY)
     }
 
-    /// Chooses a variant of the current enum. Each field of this type gets every variant, because
-    /// one field may omit a variant as its default while another field encodes it.
+    /// Picks the enum variant for this sample message, and queues more samples for the other
+    /// variants. This is repeated for each field that holds the enum, because one field may skip
+    /// serializing a variant as its default while another field writes it.
     pub(crate) fn choose_variant(&mut self, owner: &'static str, count: usize) -> Step {
         let variant = |index| Step { owner: Some(owner), index };
         for index in 1..count {
@@ -162,9 +174,12 @@ impl Sampler {
         targeted.copied().unwrap_or(variant(0))
     }
 
-    /// Fails unless the test has declared that it pins the current type separately.
+    /// Called for an untagged enum or JSON value, whose contents cannot be generated automatically.
+    /// Fails unless the test has called `Suite::untagged` to declare that it checks them
+    /// separately.
     pub(crate) fn require_declared_untagged(&mut self) -> Result<(), Error> {
-        // The current type may be an `Option` or a `Box` of the declared one.
+        // Match type names by substring, so that declaring `T` as untagged also applies to
+        // `Option<T>` and `Box<T>`.
         if self.declared_untagged.iter().any(|name| self.current_type.contains(name)) {
             return Ok(());
         }
@@ -175,14 +190,15 @@ impl Sampler {
         )))
     }
 
-    /// Whether the current value gets non-empty content: it contains, or is part of, the value that
-    /// this sample is meant to cover.
+    /// Whether the value being generated should be non-empty. Each sample message exercises one
+    /// part of its type, `self.target`, and only values that enclose that part or lie inside it are
+    /// filled in.
     fn is_filled(&self) -> bool {
         self.path.iter().zip(&self.target).all(|(step, targeted)| step == targeted)
     }
 
-    /// Returns the current path relative to the innermost struct or enum. This identifies a field
-    /// regardless of which message contains it.
+    /// Returns the path to the value being generated, starting from the innermost struct or enum
+    /// around it. This identifies a field regardless of which message contains it.
     fn location(&self) -> Vec<Step> {
         let start = self.path.iter().rposition(|step| step.owner.is_some()).unwrap_or(0);
         self.path[start..].to_vec()
@@ -205,7 +221,8 @@ impl Sampler {
     }
 }
 
-/// Formats names as the second column of a golden file.
+/// Joins a sample message's field and variant names with commas, for the second column of a golden
+/// file.
 pub(crate) fn join_names(names: &[Name]) -> String {
     let names: Vec<_> = names.iter().map(|name| name.text).collect();
     if names.is_empty() { "-".to_owned() } else { names.join(",") }

@@ -32,7 +32,8 @@ impl Codec for Postcard {
     }
 }
 
-/// Defines one version of a message in its own module.
+/// Defines a test message type in its own module, so that tests can compare an original and a
+/// changed definition that have the same name.
 macro_rules! version {
     ($module:ident { $($fields:tt)* } { $($variants:tt)* }) => {
         mod $module {

@@ -1,7 +1,7 @@
 //! Histogram bucket bounds, in seconds.
 //!
-//! Alert rules and dashboards refer to released buckets, so never remove one. Each list includes
-//! the `DEFAULT_BUCKETS` of the `prometheus` crate.
+//! Never remove a bound that has shipped in a release, because users' alert rules and dashboards
+//! may refer to it. Each list includes the `DEFAULT_BUCKETS` of the `prometheus` crate.
 
 /// Buckets for HSM calls and disk syncs, from the embedded software HSM (8 µs) to an unresponsive
 /// device.

@@ -8,8 +8,8 @@ use crate::metric::{MetricDescription, MetricShape};
 use crate::series::{Family, Series};
 
 /// A metric whose label values are only known at run time. To bound cardinality, the values must
-/// not be under the control of API callers. Without labels, this is a single series that may be
-/// absent.
+/// not be under the control of API callers. It can also be declared without labels, to get a single
+/// series that can be removed from `/metrics` again.
 pub struct DynamicVec<S: Series>(S::Family);
 
 impl<S: Series> DynamicVec<S> {

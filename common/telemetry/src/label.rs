@@ -13,7 +13,8 @@ pub trait Label: Copy + PartialEq + 'static {
 pub trait Labels: 'static {
     const NAMES: &'static [&'static str];
 
-    /// Returns every combination of label values, in series index order.
+    /// Returns every combination of label values, in the order in which a metric stores its time
+    /// series.
     fn all() -> impl Iterator<Item = Vec<&'static str>>;
 
     fn series_index(&self) -> usize;

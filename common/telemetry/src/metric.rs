@@ -54,7 +54,8 @@ pub struct Metric<M> {
 }
 
 impl<M: MetricShape> Metric<M> {
-    /// Called by [`metrics!`](crate::metrics!), with one list of buckets or none.
+    /// Creates a metric for the [`metrics!`](crate::metrics!) macro. `buckets` holds either one
+    /// list of histogram bounds, or nothing to use the Prometheus defaults.
     pub const fn new(
         name: &'static str,
         help: &'static str,

@@ -1,4 +1,5 @@
-//! The mounted volumes of a pod: created once, and updated when their objects change.
+//! The mounted volumes of a simulated pod. Their files are updated when the `ConfigMap` or Secret
+//! behind them changes.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,7 +13,8 @@ use super::super::volumes::{self, Files, MountError, PodFields};
 use super::super::world::{World, lock};
 use crate::machine::quoted_path;
 
-/// The interval at which the kubelet looks for changed objects. A real one takes up to a minute.
+/// How often the simulated kubelet copies `ConfigMap` and Secret changes into mounted volumes. A
+/// real kubelet takes up to a minute.
 pub(super) const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(super) struct Volumes<'a> {

@@ -10,7 +10,8 @@ use crate::e2e::support::audit::run_cli;
 use crate::e2e::support::callers::{CLUSTER, TestCaller, one_node, scope_path, statement, uid};
 use crate::e2e::support::figure;
 
-/// Whether a grant is allowed always, only when the `minting` setting is `open`, or never.
+/// When an attempt to grant a permission should succeed: always, never, or only if the cluster lets
+/// admins grant themselves permissions that they lack (`minting` set to `open`).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Permission {
     Always,
@@ -71,8 +72,9 @@ async fn callers_cannot_escalate_their_own_privileges() {
         {
             let is_allowed = permission == Permission::Always
                 || (permission == Permission::IfOpen && minting == Minting::Open);
-            // A real grant would affect later test cases, so allowed calls are sent only as dry
-            // runs. Denied calls are sent both ways.
+            // Requests that should be allowed are sent only as dry runs, because really granting a
+            // permission would affect later test cases. Requests that should be denied are sent
+            // both as a dry run and for real.
             let calls = [Some(format!("{call}?dry_run=true")), (!is_allowed).then_some(call)];
             for call in calls.into_iter().flatten() {
                 let response = caller.send(&call, body.clone()).await;
@@ -165,7 +167,9 @@ async fn self_grants(table: &mut Table, root: &TestCaller, ann: &TestCaller) {
     let sibling = ann.token("a", &[]).await;
     let between = deputy.token("a", &["admin"]).await;
     let grandchild = between.token("a", &[]).await;
-    // The grandchild token still counts as Ann's after the token that created it is deleted.
+    // `grandchild` descends from Ann through a chain of API tokens that created one another. Delete
+    // the middle one: granting a role to `grandchild` must still count as Ann granting it to
+    // herself.
     ann.call(&format!("DELETE /v1/namespaces/a/tokens/{}", between.id())).await.ok();
     let created = ann.machine("a", "made").await;
     let with_her_secret = root.machine("a", "entered").await;
@@ -227,8 +231,8 @@ async fn machines(table: &mut Table, root: &TestCaller, ann: &TestCaller) {
         ("equal", "a", "admin", Permission::Always),
         ("user-of-b", "b", "user", Permission::Always),
         ("user", "a", "user", Permission::IfOpen),
-        // Even with `minting` set to `open`, a namespace admin cannot gain roles in other
-        // namespaces.
+        // The admin of one namespace can never gain a role in another, even if the cluster lets
+        // admins grant themselves new permissions.
         ("officer-of-b", "b", "officer", Permission::Never),
         ("wide", CLUSTER, "admin", Permission::Never),
     ] {
@@ -252,8 +256,8 @@ async fn policies(table: &mut Table, root: &TestCaller, ann: &TestCaller) {
     for (permission, text) in [
         (Permission::IfOpen, format!("permit(principal, {encrypt}, resource);")),
         (Permission::IfOpen, format!("permit(principal is User, {encrypt}, resource);")),
-        // Permitting all tokens or machines counts as a self-grant, because the author could create
-        // one later.
+        // A policy that permits all API tokens or machine identities also grants the permission to
+        // its author, who could create such a token or machine later.
         (Permission::IfOpen, format!("permit(principal is Token, {encrypt}, resource);")),
         (Permission::IfOpen, format!("permit(principal is Service, {encrypt}, resource);")),
         (
@@ -281,8 +285,8 @@ async fn policies(table: &mut Table, root: &TestCaller, ann: &TestCaller) {
     table.row(Permission::Always, "export for another user", root, export("user:corp/bob"));
 }
 
-/// Adds cases for a caller who may manage access through a policy but has no role. Only admins and
-/// operators can be exempt from the privilege-escalation check.
+/// Adds test cases for a caller who has no role, but whom a policy allows to manage access. This
+/// caller can never grant themselves new permissions, whatever the cluster's settings.
 async fn without_a_role(table: &mut Table, root: &TestCaller) {
     let clerk = root.token("a", &[]).await;
     root.put_policy("a", "clerk", &statement("permit", &clerk.principal, "manage_access", ""))

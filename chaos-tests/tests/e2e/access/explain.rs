@@ -69,7 +69,8 @@ impl Fixture {
             (draft(statement("forbid", STAFF, "use_keys", "")), &leaves[..2], "deny"),
             (json!({"delete": ["careful"]}), &leaves[2..3], "deny"),
             (draft(statement("permit", BOB, "rotate_key", "")), &leaves[3..], "allow"),
-            // Ann's denied call was in namespace `b`, so a draft policy in `a` does not change it.
+            // Replaying past requests against this draft policy changes no decision: the draft is
+            // for namespace `a`, and Ann's denied request was in `b`.
             (draft(statement("permit", ANN, "encrypt", "")), &leaves[..0], ""),
         ] {
             let result = self.post("policies/test", draft.clone()).await;
@@ -91,8 +92,8 @@ impl Fixture {
                 "{result}"
             );
         }
-        // Audit records omit the AAD, so a draft policy that depends on it is reported as
-        // undecidable.
+        // A draft access policy is tested by replaying requests from the audit log. The log omits
+        // their AAD, so a draft with a condition on the AAD is reported as undecidable.
         let blind =
             statement("forbid", ANN, "encrypt", r#"when { context.aad_pairs.contains("a=b") }"#);
         let result = self.post("policies/test", draft(blind)).await;
@@ -164,8 +165,8 @@ impl Fixture {
             [staff, root, &format!("{ANN} by {STAFF}"), bob]
         );
         self.root.put_policy("a", "not-bob", &statement("forbid", BOB, "use_keys", "")).await.ok();
-        // Access for the staff group is now conditional: Bob is forbidden, and only the identity
-        // provider knows whether he is a member.
+        // A policy now forbids Bob, and the server cannot know whether he is in the staff group. It
+        // must therefore list that group's access as conditional (`if`).
         assert_eq!(can(json!({})).await, [&format!("{staff}, if"), root]);
     }
 
@@ -196,7 +197,8 @@ impl Fixture {
         let mut forbids: Vec<_> =
             forbids.map(|it| (text(&it["scope"]), it["text"].is_string())).collect();
         forbids.sort_unstable();
-        // The cluster policy's text is hidden, because a namespace auditor may not read it.
+        // An auditor of one namespace learns which policies denied the request, but may not read
+        // the text of the cluster-wide one.
         assert_eq!(forbids, [("cluster", false), ("key:a/k", true), ("namespace:a", true)]);
     }
 }

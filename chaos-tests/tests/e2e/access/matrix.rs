@@ -32,8 +32,9 @@ async fn every_operation_answers_every_caller_as_the_matrix_says() {
 
     let (fixture, mut tally) = (MatrixFixture::create(&cluster).await, Tally::default());
     let mut documented = BTreeSet::new();
-    // Test key policy operations last. Once any key has a policy, `/v1/decrypt` can no longer deny
-    // a caller before it knows the key.
+    // Test the operations on per-key access policies last, because they change how `/v1/decrypt`
+    // responds. Once any key has its own policy, that route must identify the ciphertext's key
+    // before it can deny a caller.
     lines.sort_by_key(Line::is_at_key);
     let first_at_key = lines.iter().position(Line::is_at_key);
     for (number, line) in lines.iter().enumerate() {

@@ -278,7 +278,8 @@ async fn a_tenant_does_not_lock_out_the_clusters_admin() {
     }
     tenant.encrypt("a", "k").await.ok();
 
-    // Conversely, a cluster-level `forbid` policy does restrict the tenant.
+    // A tenant's policies cannot lock out a cluster admin, but a cluster-wide `forbid` policy does
+    // restrict the tenant.
     admin
         .put_policy(CLUSTER, "lock", &statement("forbid", &tenant.principal, "manage_access", ""))
         .await

@@ -168,7 +168,8 @@ async fn two_operators_bootstrap_recover_access_and_restore_namespaces() {
         stdout_text(&run_local(&format!("recover-access {file} --operator-key {key}.pem")).await)
     };
     sign(file, "a").await;
-    // Two signatures are not enough if only one is from a registered operator.
+    // A request to recover admin access must be rejected if only one of its two signatures is from
+    // a registered operator.
     fs::copy(folder.path().join("recovery.json"), folder.path().join("odd.json")).expect("copied");
     sign("--change odd.json", "stranger").await;
     assert_fails(&run_local(&format!("{recover} --change odd.json")).await, "signatures");
@@ -235,8 +236,8 @@ async fn two_operators_bootstrap_recover_access_and_restore_namespaces() {
     assert_eq!(dropped.code(), Some(Code::Unauthenticated));
 }
 
-/// Posts a signed recovery request directly to the admin socket, skipping the CLI's own checks, and
-/// returns the response.
+/// Posts an operator-signed request to recover admin access directly to the node's admin socket, so
+/// that only the server validates it and not the CLI. Returns the response.
 async fn replay_recovery(node_files: &NodeFiles, file: &Path) -> String {
     let signed: Value =
         serde_json::from_slice(&fs::read(file).expect("the file exists")).expect("JSON");

@@ -135,8 +135,8 @@ async fn request_context(fixture @ Fixture { cluster, root, signer, ann }: &Fixt
         }
     }
 
-    // A time-limited policy expires without any state change, so a cached decision must not outlive
-    // it.
+    // A policy with a time condition stops applying without any write that would invalidate caches.
+    // Check that no cached authorization decision allows a request after that time.
     let end = wire::Time(now_ms() / 1000 * 1000 + 3000);
     fixture.permit("encrypt", &format!(r#"context.now < datetime("{end}")"#)).await;
     loop {
@@ -222,7 +222,8 @@ async fn each_key_of_a_call_needs_its_own_right() {
         decrypted.assert_code(if from == "decrypt" { "ok" } else { "forbidden" });
     }
     on("k", "reencrypt_from").await;
-    // A caller who may not use a key cannot tell its ciphertexts from invalid input.
+    // A caller who may not use a key gets the same error for a valid ciphertext of that key as for
+    // invalid input.
     let any = |ciphertext: &Value| ann.send("POST /v1/decrypt", json!({"ciphertext": ciphertext}));
     assert_eq!(
         any(&sealed).await.assert_code("cryptographic_failure").normalized(),
@@ -270,7 +271,8 @@ async fn policy_only(fixture @ Fixture { root, ann, .. }: &Fixture) {
     let both = ["encrypt", "update_key"].map(|it| statement("permit", &ann.principal, it, ""));
     root.put_policy("default/keys/own", "ann", &both.concat()).await.ok();
     ann.encrypt("default", "own").await.ok();
-    // A cluster-level `forbid` still applies to a key marked `policy_only`.
+    // Only its own policies can grant the use of a `policy_only` key, but a cluster-wide `forbid`
+    // policy must still deny it.
     root.put_policy(CLUSTER, "stop", &statement("forbid", &ann.principal, "use_keys", ""))
         .await
         .ok();

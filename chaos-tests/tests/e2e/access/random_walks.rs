@@ -20,7 +20,8 @@ use crate::e2e::support::{figure, size};
 const NAMESPACES: [&str; 2] = ["default", "tenant"];
 const SCOPES: [&str; 3] = ["default", "tenant", CLUSTER];
 const POLICY_SCOPES: [&str; 5] = ["default", "tenant", CLUSTER, "default/keys/k", "tenant/keys/k"];
-/// Extra random walks allowed when the configured number has not yet exercised every kind of call.
+/// How many extra random call sequences the test may run if the configured number has not exercised
+/// every kind of API call.
 const SPARE_WALKS: usize = 200;
 
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -75,7 +76,8 @@ async fn random_walks_find_an_escalation_under_open_minting() {
     figure("walks until a climb under open minting", fixture.walks);
 }
 
-/// Returns side-effect-free requests that test for each group of permissions in each scope.
+/// Returns requests without side effects whose success or denial reveals which permissions a
+/// credential has, in each namespace and cluster-wide.
 fn probes() -> Vec<(String, Value)> {
     let binding = json!({"subject": "user:corp/probed", "role": "user"});
     let mut probes = vec![
@@ -136,10 +138,11 @@ struct WalkFixture {
 #[derive(Default)]
 struct Walk {
     credentials: Vec<TestCaller>,
-    /// The scope of the user's first role. Most calls target it, because few would succeed
-    /// elsewhere.
+    /// Where the simulated user's first role applies: a namespace or the whole cluster. Most random
+    /// calls are aimed there, because few would be allowed elsewhere.
     home: Option<&'static str>,
-    /// Principals to grant permissions to, both the user's own and unrelated ones.
+    /// The principals to which the simulated user may try to grant permissions. Some are under the
+    /// user's control and some are not.
     subjects: Vec<String>,
     /// API paths of the known machine identities.
     machines: Vec<String>,
@@ -210,8 +213,9 @@ impl WalkFixture {
             walk.credentials.push(root.token(self.pick_str(&NAMESPACES), &[]).await);
         }
         holders.push(walk.credentials[0].principal.clone());
-        // Assign at most three roles, because credentials created by a holder of all five count as
-        // independent users.
+        // Give the user at most three of the five roles. The server treats credentials created by a
+        // holder of all five as separate users, so granting them permissions would not count as
+        // privilege escalation.
         let first = if self.random.percent(85) { "admin" } else { "operator" };
         let roles = [first, self.pick_str(&ROLES), self.pick_str(&ROLES)];
         for role in &roles[..=self.random.index(3)] {

@@ -35,8 +35,9 @@ async fn a_throttled_address_can_still_use_valid_credentials() {
         whoami(&address).await.assert_code("unauthenticated");
         whoami(&address.with_token(&cluster.token)).await.ok();
         for _ in 0..size("CHAOS_ROUNDS", 3) {
-            // Create credentials through another node, so that the throttling node may not have
-            // applied them yet.
+            // A rate-limited address must still be able to use new, valid credentials. Create them
+            // through another node, so that they may not have been replicated to the node under
+            // test yet.
             let maker = root.at((node + 1) % 3);
             exhaust(&wrong).await;
             whoami(&address.with_token_from(&maker.mint("default", &[]).await.ok())).await.ok();
@@ -101,8 +102,9 @@ async fn a_flood_of_denials_stays_403_and_is_counted() {
     );
     let seconds = started.elapsed().as_secs() + 2;
 
-    // Returns the number of individual denial records, the number of summary records, and the total
-    // denials in those summaries.
+    // The audit log records denied requests one by one up to a rate limit, and then only in
+    // summaries. Returns the number of individual records, of summaries, and of denials that the
+    // summaries count.
     let recorded = async || {
         let (mut single, mut counting, mut counted) = (0, 0, 0);
         each_entry(&cluster.client(), |entry| {

@@ -34,7 +34,8 @@ impl ShellFixture {
         fs::write(self.folder.path().join(name), text).unwrap();
     }
 
-    /// Runs a script with the bootstrap token, checks its exit code and returns its output.
+    /// Runs a shell script with the cluster's initial admin token, checks its exit code and returns
+    /// its output.
     async fn admin(&self, script: &str, code: i32) -> String {
         self.run_script(&self.cluster.token, script, code).await
     }
@@ -108,7 +109,8 @@ async fn each_recipe_permits_its_purpose_and_no_more() {
         (None, &["group:corp/on-call policy on-call", "user:corp/bob"], "rotate_key"),
     ];
     assert_eq!(recipes[1..].len(), expected.len());
-    // The minimum roles that the manual says each recipe's setup needs.
+    // For each example in the access control manual, the roles that the manual says are needed to
+    // run its setup commands.
     let setup_roles = ["admin,officer,user", "admin", "admin", "admin", "admin,auditor"];
     fixture.admin("strongroom cluster settings --minting within --operator-key $OPERATOR", 0).await;
     for ((recipe, (user, fragment, denied)), roles) in
@@ -210,7 +212,8 @@ async fn a_session_is_saved_and_ends(fixture: &ShellFixture) {
         &["user:corp/ann"],
     );
 
-    // A session created with one node's address is not sent to the other addresses.
+    // After a login with `--addr` set to one node, the CLI must not send the saved session token to
+    // any other address.
     let one = &fixture.cluster.nodes[0].address;
     fixture.caller(&format!("{login} --addr {one}; strongroom whoami --addr {one}"), 0).await;
     assert_contains_all(
@@ -430,8 +433,9 @@ async fn a_lockout_is_reported(fixture: &ShellFixture) {
     assert!(!tenant(usable).await.contains("warning"));
     let put =
         |forbid: &str| format!("echo 'forbid(principal, {forbid};' | strongroom policy put p -; ");
-    // No lockout warning is expected: the caller is on loopback, and can still delete a policy that
-    // forbids `put_policy`.
+    // Neither `forbid` policy locks its author out, so the CLI must not warn. The first exempts
+    // loopback clients such as this test. The second forbids writing policies, but can still be
+    // deleted.
     for harmless in [
         "action, resource) unless { context.source.isLoopback() }",
         r#"action == Action::"put_policy", resource)"#,

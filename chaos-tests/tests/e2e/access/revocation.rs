@@ -129,9 +129,9 @@ struct Round {
 }
 
 impl Round {
-    /// Grants access to a new caller and builds the request that revokes it. In every second pass
-    /// through the kinds of revocation, the caller uses a login session instead of the original
-    /// credential.
+    /// Grants access to a new caller and builds the request that will revoke it. The round `number`
+    /// selects how access is revoked, and whether the caller uses its credential directly or a
+    /// login session obtained with it.
     async fn prepare(cluster: &DevCluster, number: usize) -> Self {
         let (kind, pass) =
             (REVOCATION_KINDS[number % REVOCATION_KINDS.len()], number / REVOCATION_KINDS.len());
@@ -149,8 +149,8 @@ impl Round {
             RevocationKind::CertificateRefused | RevocationKind::AuthorityReplaced
         ) {
             root.put_issuer("pki", &authority.issuer(SubjectSource::Uri)).await.ok();
-            // Wait for all nodes, because a node requests client certificates only once it knows a
-            // certificate issuer.
+            // Wait until all nodes have applied the new trusted CA, because until then they do not
+            // ask for a client certificate in the TLS handshake.
             cluster.await_caught_up().await;
             let key = certificate.key_pem.clone().into_bytes().into();
             let builder =

@@ -98,8 +98,8 @@ async fn a_namespace_shows_only_its_own_data(root: &TestCaller, anonymous: &Test
     assert!(actions.contains(&"thaw_namespace") && actions.contains(&"login"), "{actions:?}");
 }
 
-/// Checks that an expensive `who-can` query is truncated, because it blocks writes in all
-/// namespaces while it runs.
+/// Checks that the server cuts short an expensive `who-can` query, which lists the principals that
+/// have a permission. While it runs, such a query blocks writes in all namespaces.
 async fn expensive_who_can_is_truncated(root: &TestCaller) {
     let forbid = |number| {
         format!(r#"forbid(principal,action,resource)when{{principal==User::"i/{number}"}};"#)

@@ -90,12 +90,13 @@ async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
     figure("`audit verify` of the joiner's tiles", format!("{:.1?}", started.elapsed()));
 }
 
-/// A peer's response with audit leaves: format byte, variant tag, and ranges of (first index,
-/// preceding Merkle tree, leaf bytes).
+/// The wire format in which one node sends audit records to another: a format version, an enum tag
+/// and a list of record ranges. Each range has its first index, the size and hashes of the Merkle
+/// tree before it, and the encoded records.
 type LeavesResponse = (u8, u8, Vec<(u64, (u64, Vec<[u8; 32]>), Vec<u8>)>);
 
-/// A malicious member that answers requests for audit leaves with node 2's response, with one bit
-/// flipped.
+/// A malicious cluster member. When asked for audit records, it fetches the correct response from
+/// node 2 and returns it with one bit flipped.
 struct TamperingMember {
     member: FaultyMember,
     changes_root: AtomicBool,
@@ -155,8 +156,8 @@ async fn a_changed_leaf_or_root_from_a_member_is_refused() {
     });
     for round in 1..=2 {
         tamperer.changes_root.store(round == 2, Ordering::Relaxed);
-        // Snapshot this node first, so that it must fetch its deleted audit leaves from peers
-        // instead of replaying the Raft log.
+        // The test is about to delete this node's audit records. Take a snapshot first, so that the
+        // node must fetch them from peers instead of rebuilding them from its Raft log.
         cluster.make_leader(1).await;
         cluster.client().snapshot().await.unwrap();
         cluster.kill(1);
@@ -189,7 +190,8 @@ async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
     fs::write(folder.join("earlier"), &earlier).unwrap();
     let output = run_cli(&cluster, "backup keygen --out identity", 0);
     let recipient = output.lines().next().unwrap();
-    // Take the backup now, so that the audit archives written later extend past it.
+    // Take the cluster backup first, so that the audit log archives written below contain records
+    // that are newer than the backup.
     run_cli(&cluster, &format!("backup --recipient {recipient} --out backup"), 0);
     let backups = folder.join("backups");
     fs::create_dir(&backups).unwrap();

@@ -17,8 +17,8 @@ use crate::e2e::support::audit::{
 
 const FIRST_FILE: &str = "0000000000000000.leaves";
 
-/// Asserts that all three nodes of a restored or recovered cluster continue the old audit log, and
-/// sign it under a new origin.
+/// Asserts that all three nodes of a restored or recovered cluster append to the old cluster's
+/// audit log, but sign it with a new key and under a new log name (the checkpoint's origin).
 pub(crate) async fn assert_log_continues(client: &client::Client, cause: &str) {
     eventually("three copies", async || client.audit().await.unwrap().copies == 3).await;
     let log = client.audit().await.unwrap();
@@ -214,7 +214,9 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
     let root = root.as_str().unwrap().lines().nth(2).unwrap();
     write("changed", &log.replacen(root, &format!("{}=", "A".repeat(43)), 1));
     assert!(run_cli(&cluster, "audit verify changed", 1).contains("has not signed the checkpoint"));
-    // `check.py` signed the export `forged` with its own key, which only `--operators` can detect.
+    // `forged` is an audit log export signed with a key that is not the cluster's. Verification
+    // only warns about it, unless `--operators` supplies the operators' public keys as a trust
+    // anchor.
     assert!(run_cli(&cluster, "audit verify forged", 0).contains("warning"));
     assert!(
         run_cli(&cluster, "audit verify forged --operators operators", 1)
@@ -278,7 +280,8 @@ async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
         message.contains(&format!("leaves {segment} to")) && message.contains("as pruned"),
         "{message}"
     );
-    // Verification also detects corrupted hashes of pruned audit leaves.
+    // An export keeps the Merkle tree hashes of audit records that were pruned. Corrupting those
+    // hashes must also fail verification.
     let tile = format!("tile/{}/000.p", segment.ilog2() / 8);
     let mut widths = fs::read_dir(cluster.folder().join("rest").join(&tile)).unwrap();
     let path = widths.next().unwrap().unwrap().path();
@@ -305,8 +308,8 @@ async fn unrepairable_damage_hides_no_other_leaf() {
         segment[at + 1] ^= 1;
     }
     fs::write(file("leaves"), segment).unwrap();
-    // Delete the index file that the reads above created, so that the search scans the whole
-    // damaged segment.
+    // Delete the audit segment's search index, so that the next search has to read the whole
+    // corrupted segment file.
     fs::remove_file(file("idx")).unwrap();
 
     assert_eq!(client.audit_entry(256).await.unwrap().leaf, 256);

@@ -1,4 +1,5 @@
-//! Starts external audit sink receivers and transparency log witnesses for tests.
+//! Starts the external servers that audit tests need: receivers of streamed audit records, and
+//! witnesses that cosign the audit log.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -33,7 +34,8 @@ pub(crate) struct Receivers {
 }
 
 impl Receivers {
-    /// Starts the receivers. They stop when the returned child process is dropped.
+    /// Starts the mock servers that receive audit records. They stop when the returned child
+    /// process is dropped.
     pub(crate) async fn start(folder: &Path) -> (Self, Child) {
         fs::write(folder.join("secret"), format!("\u{feff}{SECRET}\r\n")).unwrap();
         let mut command = program("python", folder);

@@ -52,7 +52,8 @@ async fn every_kind_of_sink_gets_every_leaf() {
         cluster.ca.display()
     );
     run_cli(&cluster, &format!("audit sinks add untrusted --kind webhook {untrusted}"), 0);
-    // Rotate the KEK, so that the next leader must decrypt the sinks' secrets with a different one.
+    // The credentials of audit sinks are stored encrypted. Rotate the KEK, to check that the next
+    // leader can still decrypt them.
     run_cli(&cluster, "cluster rotate-kek --wait", 0);
     let (_, rotated) = change(&client, Method::POST, "/v1/keys/k/rotate", Value::Null).await;
 
@@ -218,8 +219,9 @@ async fn a_sink_gets_leaves_that_its_node_dropped_for_space() {
     }
 }
 
-/// The test addresses the receivers as `behind.invalid`, which only the mock proxy resolves, so any
-/// delivery must have gone through the proxy.
+/// Checks audit delivery through an HTTP proxy. The receiving servers are addressed as
+/// `behind.invalid`, which only the mock proxy resolves, so anything that arrives went through the
+/// proxy.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sinks_witnesses_and_issuers_are_reached_through_the_proxy() {
     let mut cluster =
@@ -256,8 +258,8 @@ async fn sinks_witnesses_and_issuers_are_reached_through_the_proxy() {
     change(&client, Method::PATCH, "/v1/audit/witnesses", json!({"witnesses": [witness]})).await;
     eventually("it cosigns", async || client.witnesses().await.unwrap().witnesses[0].size > 0)
         .await;
-    // The mock receiver answers GET with 501, which shows that the issuer discovery request reached
-    // it.
+    // OIDC discovery must use the HTTP proxy too. The mock server behind the proxy answers every
+    // GET with 501, so that status proves that the request got through.
     let put = run_cli(
         &cluster,
         &format!("issuer put corp --url https://{https} --ca-file receivers.pem --audience a"),

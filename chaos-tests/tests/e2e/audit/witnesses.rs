@@ -26,8 +26,8 @@ async fn a_witness_and_a_sink_resume_after_their_backlog_is_pruned() {
         client.witnesses().await.unwrap().witnesses.iter().all(|witness| witness.size > leaf)
     };
     eventually("both cosign", async || have_cosigned(0).await).await;
-    // Remove and re-add the witness, so that the cluster must ask it for its last cosigned tree
-    // size.
+    // Remove and re-add the audit log witness. The cluster then forgets how much of the log the
+    // witness has cosigned, and must learn that from the witness.
     run_cli(&cluster, "audit witnesses remove aics.example", 0);
     run_cli(&cluster, &add, 0);
     let (export, verify) = (

@@ -21,9 +21,10 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 /// A three-node cluster with one key, `k`, for authentication tests.
 pub(crate) struct AuthFixture {
     pub(crate) cluster: DevCluster,
-    /// A client authenticated with the bootstrap token.
+    /// A client authenticated with the cluster's initial admin token.
     pub(crate) admin: Client,
-    /// A mock server behind URLs that the cluster must never fetch.
+    /// A mock identity provider that must receive no requests. Tests use its address for URLs that
+    /// the cluster is not supposed to fetch.
     pub(crate) unused_provider: Provider,
     /// The response body that every 401 must have, whatever the cause.
     expected_error: Value,
@@ -74,13 +75,15 @@ impl AuthFixture {
         }
     }
 
-    /// Returns the `iss` URL for an issuer whose keys are configured inline.
+    /// Returns a URL for the `iss` claim of a test JWT issuer. The server never needs to fetch it,
+    /// because the issuer's public keys are configured directly.
     pub(crate) fn url(&self, issuer: &str) -> String {
         format!("{}/{issuer}", self.unused_provider.url)
     }
 
-    /// Creates or updates an issuer and waits for all nodes to apply it, because a node only
-    /// requests client certificates once it knows a certificate issuer.
+    /// Registers a trusted issuer of JWTs or client certificates, and waits for all nodes to apply
+    /// the change. The wait matters because a node does not ask for TLS client certificates until
+    /// it trusts a CA for them.
     pub(crate) async fn put_issuer(&self, name: &str, issuer: &PutIssuer) -> Issuer {
         let put = self.admin.put_issuer(name, issuer).await;
         let put = put.unwrap_or_else(|error| panic!("issuer {name}: {error}"));

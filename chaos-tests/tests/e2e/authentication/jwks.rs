@@ -13,7 +13,8 @@ use wire::{Issuer, PutIssuer, Span};
 use crate::e2e::authentication::fixture::{AuthFixture, TestCredential, jwt_login, who_am_i};
 use crate::e2e::support::{figure, size};
 
-/// Unknown key ids sent per source address. This stays below the failed-login throttle.
+/// How many JWTs with an unknown `kid` the test sends from each IP address. This stays below the
+/// per-address rate limit on failed logins.
 const KIDS_PER_ADDRESS: usize = 10;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -196,7 +196,8 @@ async fn groups_and_a_second_factor_count_for_their_own_issuer_only(fixture: &Au
         ["group:home/ops"]
     );
 
-    // Vary the claims for the same subject, to check that no cached decision is reused.
+    // Send JWTs with the same subject but different claims, to check that a cached authorization
+    // decision for one is not reused for another.
     for (key, subject, claims, encrypts) in [
         (&home_signer, "alice", json!({}), true),
         (&guest_signer, "alice", json!({}), false),

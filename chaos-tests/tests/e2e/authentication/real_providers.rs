@@ -69,7 +69,8 @@ fn scripts(fixture: &AuthFixture) -> PathBuf {
     fixture.cluster.folder().join("idp")
 }
 
-/// A running identity provider, registered as an issuer under its script's name.
+/// A running third-party identity provider that the cluster trusts as a JWT issuer. The issuer is
+/// named after the script that started the provider.
 struct ProviderProcess {
     url: String,
     _process: Child,
@@ -200,8 +201,8 @@ async fn by_device(fixture: &AuthFixture, scripts: &Path) {
     user.works_and_logs_out("certified", &login).await;
 }
 
-/// Checks access tokens from the OAuth client credentials grant. The mock cycles through its keys,
-/// so every algorithm is covered.
+/// Checks that the cluster accepts access tokens from the OAuth client credentials grant. The mock
+/// provider signs with each of its keys in turn, which exercises every signature algorithm.
 async fn access_tokens(fixture: &AuthFixture, mock: &ProviderProcess) {
     let (web, url) = (Web::new(None).unwrap(), format!("{}/token", mock.url));
     let token = async |audience| {

@@ -103,8 +103,8 @@ async fn by_review_at_the_issuer(fixture: &AuthFixture, server: &Provider, key: 
     server.review_as(&token, authenticated());
     server.fail(ProviderFault::Dead);
     let client = fixture.client(fixture.follower().await, TestCredential::Nothing).await;
-    // Try more often than the failed-login throttle allows, to show that an outage does not count
-    // towards it.
+    // Attempt more logins than the rate limit on failed logins allows, to show that failures caused
+    // by a Kubernetes API outage do not count towards that limit.
     for _ in 0..25 {
         let problem = client.send(log_in(&login(&token))).await.unwrap().problem().unwrap();
         assert_eq!((problem.status, problem.code), (503, Code::IssuerUnavailable));
@@ -145,8 +145,8 @@ async fn by_review_with_the_token_of_the_node(
     fixture.cluster.reconfigure(node, |config| config + &table).await;
     fixture.cluster.make_leader(node).await;
 
-    // The node learns which issuer is its own Kubernetes cluster from the API server's discovery
-    // document.
+    // `own` signs service account tokens for the Kubernetes cluster in which the node runs. The
+    // node recognises that issuer by the URL in its API server's OIDC discovery document.
     let own = Signer::es256(&server.url);
     for (name, url) in [("own", &own.url), ("second", &second.url)] {
         let issuer = PutIssuer { review: true, url: Some(url.clone()), ..kubernetes(own.issuer()) };
@@ -172,8 +172,8 @@ async fn by_review_with_the_token_of_the_node(
     assert_eq!(reviewer(&server), "renewed");
     assert_eq!(fixture.unused_provider.requests().len(), 0);
 
-    // The node's own token is never sent to another Kubernetes cluster, and a pod cannot log in
-    // under another cluster's issuer.
+    // With two trusted Kubernetes clusters, the node must not send its own service account token to
+    // the other cluster, and a pod of one cluster must not be able to log in as a pod of the other.
     let foreign = projected(key, "payments", AUDIENCE);
     other.review_as(&foreign, authenticated());
     fixture.login(TestCredential::Nothing, &login(&foreign)).await;
@@ -188,8 +188,9 @@ async fn by_review_with_the_token_of_the_node(
         .await;
     assert_eq!(reviewer(&second), "of-the-reviewer");
 
-    // An issuer with public keys needs no CA or JWKS URL, and must not be given the keys of the
-    // node's own Kubernetes cluster.
+    // A Kubernetes cluster that serves its JWKS publicly can be trusted without configuring a CA or
+    // JWKS URL. Its tokens must be verified with that JWKS, not with the one of the Kubernetes
+    // cluster in which the node runs.
     let public = Provider::start().await;
     let key = Signer::es256(&public.url);
     public.publish(&[&key]);

@@ -113,8 +113,8 @@ async fn rollouts_and_scaling_fail_no_request() {
         let mut callers = ServiceWorkload::start(&endpoint, clients(16), seed);
         await_operations(&callers, 300).await;
 
-        // Rolling restarts are off by default, because the update below and the drain tests already
-        // replace nodes one by one.
+        // Test `kubectl rollout restart` only if `CHAOS_RESTARTS` is set. Restarting nodes one by
+        // one is already tested by the Helm upgrade below and by the graceful shutdown tests.
         for _ in 0..size("CHAOS_RESTARTS", 0) {
             let restart = format!("kubectl -n {NAMESPACE} rollout restart statefulset/{NAME}");
             expect_stdout(&kube.run_script(&restart).await);
@@ -142,8 +142,8 @@ async fn rollouts_and_scaling_fail_no_request() {
 async fn update_with_one_down(kube: &Kubernetes, chart: &Chart, callers: &ServiceWorkload) {
     kube.set_partitioned(0, true).await;
     until("callers are sent elsewhere", INSTALL_TIMEOUT, || !kube.receives_traffic(0)).await;
-    // Requests routed to the disconnected node have failed until now. Count only later failures
-    // against the update.
+    // Some requests failed because they were routed to the node that the test disconnected. Report
+    // them separately, so that they are not blamed on the Helm upgrade.
     figure("failed after one repeat while the node was lost", callers.failed().len());
     callers.reset_failures();
     kube.helm(chart, &json!({"podAnnotations": {"build": "2"}}))
@@ -207,8 +207,9 @@ async fn bootstrap_restarts_after_losing_quorum() {
     assert_one_cluster(&kube).await;
 }
 
-/// Returns a cluster with two voters and its internal keys created. Pod 2 is partitioned after
-/// reporting an empty volume but before joining.
+/// Installs the chart but stalls the bootstrap at two voters, after the cluster has created its
+/// internal keys. To do so, it partitions pod 2 once the bootstrap has begun and before that pod
+/// can join.
 async fn bootstrap_two_voters() -> Kubernetes {
     for _ in 0..5 {
         let kube = Kubernetes::start(KubernetesVersion::default());
@@ -318,8 +319,8 @@ async fn fetch_credentials(kube: &Kubernetes) -> ServiceEndpoint {
     load_credentials(kube).await
 }
 
-/// Loads the token and CA from `strongroom.env`, and saves the operator key from it as
-/// `operator.pem`.
+/// Loads the admin token and CA certificate from `strongroom.env`, and saves the operator's signing
+/// key from that file as `operator.pem`.
 async fn load_credentials(kube: &Kubernetes) -> ServiceEndpoint {
     let script = ". ./strongroom.env; printf '%s' \"$STRONGROOM_OPERATOR_KEY\" >operator.pem; \
                   printf '%s' \"$STRONGROOM_CACERT\" >ca.pem; printf '%s' \"$STRONGROOM_TOKEN\"";
@@ -393,7 +394,8 @@ fn assert_no_failures(description: &str, seed: u64, callers: &ServiceWorkload) {
     assert!(failed.is_empty(), "{description}, CHAOS_SEED={seed}: {failed:#?}");
 }
 
-/// Stops the callers and asserts that no request failed twice and nothing is lost.
+/// Stops the background clients. Asserts that every request succeeded within one retry, and that no
+/// acknowledged key or ciphertext was lost.
 async fn finish(description: &str, seed: u64, callers: &mut ServiceWorkload) {
     callers.stop().await;
     let (acknowledged, lost) = callers.lost().await;
@@ -408,7 +410,7 @@ async fn finish(description: &str, seed: u64, callers: &mut ServiceWorkload) {
     assert_no_failures(description, seed, callers);
 }
 
-/// The output of a command that must have succeeded.
+/// Asserts that a command succeeded, and returns its stdout.
 pub(crate) fn expect_stdout(output: &Output) -> String {
     let printed = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{}: {printed}", output.status);

@@ -24,7 +24,7 @@ async fn only_termination_signals_stop_a_node() {
     for signal in signals {
         cluster.signal(leader, signal);
     }
-    // A fatal signal would have killed the node before it answers this health check.
+    // Check that the node survived the signal that the test just sent.
     cluster.await_serving(leader).await;
     assert!(cluster.is_running(leader));
     assert_eq!(cluster.leader().await, leader, "the leader must not change");
@@ -208,7 +208,8 @@ async fn a_removed_node_reports_its_removal() {
         sleep(Duration::from_millis(100)).await;
     }
     assert!(cluster.is_running(removed), "a removed node must keep running");
-    // A removed node rejects even stale reads, because it no longer learns of token revocations.
+    // A node that was removed from the cluster must reject even reads that allow stale data. It no
+    // longer receives updates, so it cannot know whether the caller's API token has been revoked.
     let stale = cluster.direct(removed).stale_cluster().await.unwrap_err();
     assert_eq!(stale.code(), Some(wire::Code::NoLeader), "{stale}");
     let config = &cluster.nodes[removed].config;

@@ -1,4 +1,5 @@
-//! The Helm chart on a real Kubernetes. The cluster and the steps are in `chaos-tests/kubernetes`.
+//! Tests the Helm chart on a real Kubernetes cluster. The scripts that start the cluster and run
+//! the test are in `chaos-tests/kubernetes`.
 
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -41,7 +41,8 @@ enum Expectation {
 }
 
 const LOG: &str = "*/replica/log/*";
-/// The sled database file. Taking a snapshot forces a write to it.
+/// A glob for the file of the sled database that holds a node's state machine. Taking a Raft
+/// snapshot forces a write to it.
 const SLED: &str = "*/replica/state/gen-*/db";
 const SNAPSHOT: &str = "*/replica/snapshots/*";
 const EIO: &str = "Input/output error";

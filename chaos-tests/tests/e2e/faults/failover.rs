@@ -13,7 +13,8 @@ use tokio::time::{Instant, sleep};
 use crate::e2e::support::audit::check_receipts;
 use crate::e2e::support::{check_history, clients, count_lost, figure, size, until};
 
-/// The minimum number of failovers for checking the median time. A full-size run reaches it.
+/// The median failover time is checked against its limit only if the test measured at least this
+/// many failovers, as it does under `cargo xtask measure`.
 const MEDIAN_MIN_SAMPLES: usize = 20;
 const MEDIAN_MAX: Duration = Duration::from_secs(1);
 const WORST_MAX: Duration = Duration::from_millis(2500);
@@ -69,8 +70,8 @@ async fn the_leader_is_killed_under_load() {
     check_history("leader-kill", seed, &load.recorder.history());
     check_receipts(&cluster, &load.recorder.history()).await;
     assert_eq!(lost, 0, "acknowledged keys and values must be usable through every node");
-    // Check the median only in full-size runs, because a few samples on a busy machine are too
-    // noisy.
+    // Check the median failover time only if there are enough samples, because a few on a busy
+    // machine are too noisy.
     if failovers.len() >= MEDIAN_MIN_SAMPLES {
         assert!(median <= MEDIAN_MAX, "median failover {median:?}: {failovers:?}");
     }

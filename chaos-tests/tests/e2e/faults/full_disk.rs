@@ -13,10 +13,11 @@ use wire::StorageState;
 use crate::e2e::faults::power::move_to_ext4;
 use crate::e2e::support::{check_history, clients, count_lost, figure, size, until};
 
-/// Free space that counts as low: below the node's 512 MiB reserve, but above half of it.
+/// The free space, in MiB, at which a node considers its disk low but not yet full: between half
+/// and all of the 512 MiB that it tries to keep free.
 const LOW_MIB: u64 = 400;
 const FULL_MIB: u64 = 100;
-/// A write to a full cluster must be rejected within this time instead of timing out.
+/// When the nodes' disks are full, a write must be rejected within this time instead of timing out.
 const REJECTION_LIMIT: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep};
 use crate::e2e::support::audit::check_receipts;
 use crate::e2e::support::{check_history, clients, count_lost, figure, size, until};
 
-/// An early kill happens within this many milliseconds of process start or of the start of log
-/// recovery.
+/// To crash a node during start-up, the test kills it at most this many milliseconds after its
+/// process starts or after it opens its Raft log.
 const EARLY_MS: u64 = 60;
 /// The minimum number of acknowledged writes between kills of serving nodes.
 const CHANGES: usize = 5;

@@ -33,7 +33,8 @@ async fn lost_state_is_rebuilt_and_rollbacks_are_detected() {
     let started = Instant::now();
     for round in 0..rounds {
         the_bootstrap_node_loses_its_state(&mut cluster, &load).await;
-        // Corrupt the state only once, because a node does not repair itself twice within an hour.
+        // Corrupt the node's state machine only in the first round, because a node rebuilds a
+        // corrupt one automatically at most once an hour.
         if round == 0 {
             a_state_is_damaged(&mut cluster, &load).await;
         }
@@ -54,8 +55,9 @@ async fn lost_state_is_rebuilt_and_rollbacks_are_detected() {
     assert_eq!(lost, 0, "acknowledged data must survive one node's data loss");
 }
 
-/// Deletes the state and snapshots of the bootstrap node, which started out knowing no peers. Its
-/// log is already purged, so it must recover from another member.
+/// Deletes the state machine and snapshots of the node that created the cluster, which was never
+/// given any peer addresses to join. The start of its Raft log is already purged, so it must
+/// recover from another member.
 async fn the_bootstrap_node_loses_its_state(cluster: &mut DevCluster, load: &Load) {
     await_writes(load, 20).await;
     cluster.make_leader(0).await;
@@ -99,15 +101,16 @@ async fn a_state_is_damaged(cluster: &mut DevCluster, load: &Load) {
     figure("a damaged state was built", report.path);
 }
 
-/// Rolls back only the node's Raft log. Either the node or its peers must detect this.
+/// Replaces a node's Raft log with an older copy and leaves its other files alone. Either the node
+/// or its peers must detect the rollback.
 async fn a_log_is_rolled_back(cluster: &mut DevCluster, load: &Load) {
     let copies = roll_back(cluster, load, "log").await;
     cluster.respawn(2).await;
     await_exit_or_resync(cluster, load, copies).await;
 }
 
-/// Rolls back the node's whole replica and starts it while partitioned. Its peers must detect this
-/// once it reconnects.
+/// Replaces all of a node's Raft data with an older copy and starts the node while it is
+/// partitioned. Its peers must detect the rollback once it reconnects.
 async fn a_partitioned_disk_is_rolled_back(cluster: &mut DevCluster, load: &Load) {
     let copies = roll_back(cluster, load, "").await;
     let fenced = fenced(cluster).await;
@@ -124,8 +127,9 @@ async fn a_partitioned_disk_is_rolled_back(cluster: &mut DevCluster, load: &Load
     assert!(self::fenced(cluster).await > fenced, "no peer fenced the node");
 }
 
-/// Waits for the rolled-back node to stop or resync, depending on how many peers have led since its
-/// disk was copied. Then makes it leader, so that any data it still lacks shows up as lost.
+/// Waits until the node whose files were replaced with an older copy reacts: it resyncs if one peer
+/// reports the rollback, and exits if two do. Once it is repaired, makes it leader, so that clients
+/// would notice any data that it still lacks.
 async fn await_exit_or_resync(
     cluster: &mut DevCluster,
     load: &Load,
@@ -161,7 +165,7 @@ async fn await_exit_or_resync(
 }
 
 struct Copies {
-    /// The live directory, which now holds the outdated copy.
+    /// The directory that the node reads, whose contents the test has replaced with an older copy.
     rolled_back: PathBuf,
     up_to_date: PathBuf,
 }

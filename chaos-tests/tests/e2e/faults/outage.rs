@@ -16,7 +16,8 @@ async fn the_survivor_names_the_lost_voters_and_the_next_step() {
     cluster.kill(0);
     cluster.restart(0).await;
     let log = cluster.log_since_restart(0);
-    // Node 0 survives both rounds: first as the leader, then as a follower.
+    // Lose quorum twice with node 0 as the only survivor: first while it is the leader, then while
+    // it is a follower.
     for leader in [0, 1] {
         cluster.await_caught_up().await;
         cluster.make_leader(leader).await;

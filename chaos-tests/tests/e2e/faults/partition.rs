@@ -82,7 +82,8 @@ async fn a_slow_link_slows_nobody_else() {
         assert!(matches!(caller.decrypt(leader, &value).await, Outcome::Ok(_)));
     }
     let each = start.elapsed() / 23;
-    // The fast follower completes the quorum, so the slow link must add no latency.
+    // Only the link to one follower is slow. The leader and the other follower form a quorum, so
+    // requests must stay fast.
     assert!(each < Duration::from_millis(80), "{each:?} an operation");
     check_history("slow-link", 0, &load.recorder.history());
 }

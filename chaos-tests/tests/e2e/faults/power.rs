@@ -18,7 +18,8 @@ const DISK_MIB: u64 = 4 << 10;
 /// How many writes must be acknowledged in each round before the power is cut.
 const CHANGES: usize = 150;
 const MAX_EXTRA_DELAY: Duration = Duration::from_millis(700);
-/// How many recent keys and ciphertexts are checked after each round. The final check covers all.
+/// How many of the newest keys and ciphertexts are read back after each power loss. All of them are
+/// read back at the end of the test.
 const LATEST: usize = 100;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

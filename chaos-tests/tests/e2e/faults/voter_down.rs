@@ -72,7 +72,8 @@ async fn rotation_join_and_evict_work_and_it_catches_up() {
         format!("{:.1}", started.elapsed().as_secs_f64()),
     );
 
-    // The returning node must catch up on a new KEK, a new member and an eviction.
+    // The voter that was down must catch up on what it missed: a KEK rotation, one member joining
+    // and another being removed.
     let started = Instant::now();
     cluster.restart(down).await;
     let status = await_rotation(&cluster, joined.kek.epoch).await;

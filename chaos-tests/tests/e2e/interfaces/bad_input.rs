@@ -347,7 +347,8 @@ fn ciphertexts(mine: &[u8], theirs: &[u8]) -> Vec<Row> {
     rows
 }
 
-/// Checks that the response is a well-formed problem document, and returns its code and detail.
+/// Checks that an error response has a well-formed `application/problem+json` body, and returns its
+/// `code` and `detail` fields.
 fn parse_problem(response: &Response) -> Result<(String, String), String> {
     let problem = response.problem().ok_or_else(|| format!("{}: no problem", response.status))?;
     let media = response.headers.get(http::header::CONTENT_TYPE).map(HeaderValue::as_bytes);

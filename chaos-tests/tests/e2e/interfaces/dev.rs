@@ -55,7 +55,8 @@ async fn the_pages_are_typed_word_for_word() {
     let output = output_text(&result);
     println!("{output}");
     let failed: Vec<_> = output.lines().filter_map(|line| line.strip_prefix("failed: ")).collect();
-    // This command is meant to fail, because the README's tour has disabled the key by then.
+    // Exactly one documented command is meant to fail: the README decrypts with a key that it has
+    // just disabled.
     assert_eq!(failed, ["strongroom decrypt plan.sealed"]);
     for expected in [
         "\nattack at dawn\n",

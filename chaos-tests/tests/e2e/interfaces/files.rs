@@ -28,7 +28,8 @@ fn shell_command(cluster: &DevCluster, folder: &Path, bash: &[&str], lines: &str
     command
 }
 
-/// Writes `plain` and its ciphertext `sealed` into the folder, and returns the content of `plain`.
+/// Starts a cluster, and writes a file named `plain` and its encrypted form `sealed` into `folder`.
+/// Returns the cluster and the plaintext.
 async fn cluster_with_encrypted_file(folder: &Path) -> (DevCluster, Vec<u8>) {
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
@@ -81,7 +82,7 @@ async fn read_in_python(cluster: &DevCluster, folder: &Path, plain: &[u8]) {
     fs::write(folder.join("none"), "").expect("written");
     let empty = "strongroom encrypt -k k none --out empty; PYTHON read.py empty | cmp - none";
     shell(cluster, folder, &empty.replace("PYTHON", &python)).await;
-    // The reader must reject a truncated file and the wrong AAD.
+    // The example Python decryption program must reject a truncated file and the wrong AAD.
     let cut =
         "head -c 150000 sealed > cut; ! PYTHON read.py cut x > read 2> why; grep InvalidTag why";
     shell(cluster, folder, &cut.replace("PYTHON", &python)).await;

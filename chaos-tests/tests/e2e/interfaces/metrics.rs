@@ -11,8 +11,8 @@ use crate::e2e::support::{metric, metrics};
 
 const METRIC_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Metrics that a fresh cluster does not export, because they need a restore, a daily scrub, a
-/// backup or an audit sink.
+/// Metrics that a fresh cluster does not export. They appear only after a restore, a daily
+/// integrity check or a backup, or once an audit sink is configured.
 const INITIALLY_ABSENT: [&str; 6] = [
     "strongroom_audit_sink_lag_leaves",
     "strongroom_backup_interval_seconds",

@@ -123,7 +123,8 @@ async fn run_signed_operations(cluster: &mut DevCluster) -> usize {
     let id = members.iter().find(|node| node.name == "n4").expect("the node joined").id;
     new_node.add_to_cluster(cluster, id);
 
-    // `--auto-approve` exercises the `grant_joins` operation.
+    // Creating a join token with `--auto-approve` calls the API operation `grant_joins`, by which
+    // an operator approves new nodes in advance.
     join_token(cluster, &["--name", "n5", "--auto-approve", "--operator-key", &key]).await;
     let folder = cluster.folder().join("signed");
     let (kit, change) =
@@ -184,7 +185,8 @@ async fn every_documented_example_is_well_formed() {
             client.download(request).await.expect("the stream starts");
         } else if let Some(problem) = client.send(request).await.expect("a response").problem() {
             let is_wrong = matches!(problem.code, Code::Malformed | Code::InvalidPolicy | Code::Forbidden)
-                // The login example uses a made-up credential, so 401 is expected there.
+                // A 401 counts as a test failure except for `login`, whose `OpenAPI` example uses a
+                // made-up credential.
                 || (problem.code == Code::Unauthenticated && id != "login");
             if is_wrong {
                 failures.push(format!("{id}: {problem:?}"));

@@ -28,13 +28,14 @@ fn list(name: &str) -> SurfaceList {
     surface::parse(&fs::read_to_string(folder().join(name)).unwrap_or_default())
 }
 
-/// A binary's public interface (routes, commands, metrics and so on), keyed by the name of the list
-/// file.
+/// A binary's public interface, as one list for each category (routes, commands, metrics and so
+/// on). The map key names the file in which that list is recorded.
 type Surface = BTreeMap<&'static str, SurfaceList>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_released_is_gone() {
-    // Bootstrap a new cluster, because some metric labels appear only on a node's first start.
+    // Bootstrap a new cluster instead of resuming a cached one, because some metric labels appear
+    // only on a node's first start.
     let cluster = DevCluster::bootstrap(&ClusterOptions::default()).await;
     let mut current = extract_surface(&cluster, &binary()).await;
     let values = Path::new(env!("CARGO_MANIFEST_DIR")).join("../helm/strongroom/values.yaml");
@@ -65,7 +66,8 @@ async fn nothing_released_is_gone() {
     assert!(breaking.is_empty(), "breaking changes since a release:\n  {}", breaking.join("\n  "));
 }
 
-/// Adds new entries from `current` to the list file `name`, keeping its header comment.
+/// Adds the new routes, commands or other items in `current` to the file `name`, which records the
+/// released public interface. Keeps the file's header comment.
 fn extend(name: &str, current: &SurfaceList) {
     let path = folder().join(name);
     let text = fs::read_to_string(&path).unwrap_or_default();
@@ -75,7 +77,8 @@ fn extend(name: &str, current: &SurfaceList) {
     fs::write(path, header + &surface::print(&all)).expect("written");
 }
 
-/// Checks that the recorded lists cover the whole public interface of the newest release's binary.
+/// Checks that the files in `tests/released/surface` list the whole public interface of the newest
+/// release's binary.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_lists_hold_all_that_was_released() {
     let program = Release::NEWEST.program();
@@ -192,10 +195,10 @@ fn exit_codes(cluster: &DevCluster, program: &Path) -> Vec<String> {
     failures
 }
 
-/// Tries each setting in `configuration.txt` and reports those that the binary rejects.
+/// Tries each released setting in `configuration.txt` and reports those that the binary rejects.
 ///
-/// The lines under a heading form a complete section. If a key has several values, the first is
-/// used while other keys are tested.
+/// That file consists of complete TOML sections, in which a setting may be repeated with different
+/// values. Each value is tried in turn, while the other settings keep their first value.
 fn configuration(program: &Path) -> Vec<String> {
     let scratch = tempfile::tempdir().expect("a folder");
     let file = scratch.path().join("config.toml");
@@ -211,7 +214,8 @@ fn configuration(program: &Path) -> Vec<String> {
     };
     let text = fs::read_to_string(folder().join("configuration.txt")).expect("the file exists");
     let groups = groups(&text, &scratch.path().display().to_string());
-    // Build a base configuration from the first variant of each required section.
+    // Build a minimal valid configuration from the required TOML sections. If `configuration.txt`
+    // lists a section more than once, use the first.
     let mut base = BTreeMap::new();
     for section in ["[node]", "[api]", "[peers]", "[admin]", "[hsm]"] {
         let group = groups.iter().find(|(name, _)| name == section).expect("it is required");
@@ -248,7 +252,8 @@ fn groups(text: &str, scratch: &str) -> Vec<(String, Vec<String>)> {
     groups
 }
 
-/// Renders a TOML section with the first value of each key, overridden by the line `tried`.
+/// Renders a TOML section from `lines`, which may give several values for one setting. Each setting
+/// gets its first value, unless the line `tried` sets it.
 fn render_section((section, lines): &(String, Vec<String>), tried: Option<&String>) -> String {
     let key = |line: &str| line.split(" = ").next().unwrap_or_default().to_owned();
     let mut values: BTreeMap<String, &String> = BTreeMap::new();

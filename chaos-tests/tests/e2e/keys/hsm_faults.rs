@@ -117,8 +117,8 @@ impl HsmScenario {
         assert_eq!(disabled.name, spare);
         let rejected = self.use_key(&enabled_key).await.expect_err("no HSM is available");
         assert_eq!(rejected.code(), Some(Code::HsmUnavailable), "{rejected}");
-        // Poll for the metric, because a periodic task updates it some time after the node's role
-        // changes.
+        // Poll, because a periodic task updates this gauge, so it lags behind changes in the node's
+        // state.
         eventually("the gauge shows the caretaker", async || {
             metric(&self.cluster, caretaker, "strongroom_caretaker").await == Some(1)
         })

@@ -17,7 +17,8 @@ use wire::{
 use crate::e2e::support::{check_history, clients, count_lost, figure, size};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// With 100,000 keys at the default rate a rotation takes two minutes.
+/// The timeout for a KEK rotation. Rewrapping 100,000 keys at the default rate takes about two
+/// minutes.
 const ROTATION_TIMEOUT: Duration = Duration::from_mins(15);
 /// The number of keys that clients use during the KEK rotation.
 const ACTIVE_KEYS: usize = 20;
@@ -28,8 +29,9 @@ async fn a_rotation_under_load_fails_no_request() {
     let rotations = size("CHAOS_ROTATIONS", 1);
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
     create(&cluster, keys).await;
-    // Slow down rewrapping, or a small run would finish before it could be measured. A rate of 0
-    // keeps the server's default.
+    // Limit how fast keys are rewrapped under the new KEK. With few keys, the rotation would
+    // otherwise end before its effect on clients could be measured. A rate of 0 keeps the server's
+    // default.
     let rate = size("CHAOS_REWRAP_RATE", 150);
     if rate > 0 {
         set_rate(&cluster, rate).await;
@@ -234,8 +236,8 @@ fn name(number: usize) -> String {
 async fn create(cluster: &DevCluster, keys: usize) {
     count_failures(cluster, keys, |client, number| async move {
         let body = CreateKey { name: name(number), ..CreateKey::default() };
-        // Pin the client to one node, so that it sends no idempotency keys: a principal may use
-        // only 10,000 a day.
+        // A client pinned to one node does not retry, and so sends no idempotency keys. This avoids
+        // the server's limit of 10,000 idempotency keys per principal per day.
         let client = client.pinned(number % client.addresses().len());
         client.create_key(&body).await.expect("it is created");
         true

@@ -91,8 +91,8 @@ async fn every_operation_follows_the_key_state_table() {
             create(&client, json!({"name": name, "algorithm": algorithm, "purpose": purpose}))
                 .await;
         let protected = protect(&client, &key).await.unwrap();
-        // Test the reversible state changes on a key version, then all of them, including
-        // irreversible ones, on the key.
+        // First suspend, disable and re-enable a single key version. Then take the whole key
+        // through its lifecycle states, including the irreversible ones.
         let steps = [
             "versions/1/suspend",
             "versions/1/disable",

@@ -196,7 +196,8 @@ async fn lists_are_filtered_and_ordered_among_many_keys() {
         &format!("the first ordered list of {count} keys"),
         format!("{:.2?}", started.elapsed()),
     );
-    // The key list index must reflect changes made after it was built.
+    // The server built an index to answer the first sorted listing of keys. Use one key and suspend
+    // another, to check that this index stays up to date.
     post(&client, "z2/encrypt", json!({"plaintext": HELLO})).await.unwrap();
     let owner = post(&client, "z3/suspend", json!({})).await.unwrap()["owner"].clone();
     let mut slowest = Duration::ZERO;

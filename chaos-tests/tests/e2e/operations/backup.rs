@@ -18,7 +18,7 @@ use wire::{CreateKey, TombstoneState};
 
 use crate::e2e::support::{clients, figure, size, until, until_status};
 
-/// Runs a `strongroom` command against one node, with the bootstrap token.
+/// Runs a `strongroom` command against one node, with the cluster's initial admin token.
 fn strongroom(cluster: &DevCluster, node: usize, arguments: &[&str]) -> Output {
     Command::new(binary())
         .args(arguments)
@@ -53,8 +53,8 @@ impl Load {
         let next_key = Arc::new(AtomicUsize::new(0));
         let mut running = JoinSet::new();
         for caller in 0..callers as usize {
-            // Pin each client to one node, so that it sends no idempotency keys: a principal may
-            // use only 10,000 a day.
+            // A client pinned to one node does not retry, and so sends no idempotency keys. This
+            // avoids the server's limit of 10,000 idempotency keys per principal per day.
             let (client, stop, created) = (
                 client.pinned(caller % client.addresses().len()),
                 Arc::clone(&stop),

@@ -229,8 +229,8 @@ async fn a_removed_node_stays_out_until_the_grant_is_renewed() {
     }
     assert_eq!(client.cluster().await.expect("two are left").nodes.len(), 2);
 
-    // Rotate the bootstrap secret, as after a leak: give all nodes a new one, and have an operator
-    // authorize joins with it.
+    // Replace the shared secret with which nodes join automatically, as after a leak: give all
+    // nodes a new one, and have an operator approve it for future joins.
     fs::write(folder.join("secret"), "another one that has thirty-two characters\n")
         .expect("written");
     for node in 0..3 {

@@ -39,8 +39,8 @@ async fn a_rolling_restart_fails_no_request() {
         cluster.await_exit(node).await;
         ended = ended.max(started.elapsed());
         cluster.restart(node).await;
-        // Like a Kubernetes rollout, continue only once the restarted node passes
-        // `/v1/sys/settled`.
+        // Like a Kubernetes rollout, move on to the next node only once the restarted one passes
+        // its `/v1/sys/settled` health check.
         await_settled(&cluster, node).await;
         until("callers are sent to it", WAIT_TIMEOUT, || balancer.sends_to(node)).await;
     }
@@ -122,7 +122,8 @@ async fn drains_proceed_one_at_a_time_and_preserve_quorum() {
     cluster.restart(gone).await;
     assert!(left.succeeds().await);
 
-    // Draining all nodes at once is a full shutdown, so none has to wait.
+    // A drain normally waits until stopping the node would not break quorum. Draining all nodes at
+    // once is taken as a deliberate cluster shutdown, so all three commands must succeed.
     let (mut a, mut b, mut c) = (
         DrainCommand::start(&cluster, 0),
         DrainCommand::start(&cluster, 1),
@@ -169,7 +170,8 @@ impl DrainCommand {
         Self { child, lines, first_line: String::new() }
     }
 
-    /// Starts a drain and waits until it reports which node it is waiting for.
+    /// Starts `strongroom drain` on a node that is still needed for quorum, and returns once the
+    /// command prints which other node it is waiting for.
     async fn start_blocked(cluster: &DevCluster, node: usize) -> Self {
         let mut waiting = Self::start(cluster, node);
         let line = timeout(WAIT_TIMEOUT, waiting.lines.next_line())

@@ -224,7 +224,8 @@ pub(crate) async fn approve(cluster: &DevCluster, name: &str) {
         let nodes = cluster.status().await.nodes;
         assert!(nodes.iter().all(|node| node.name != name), "{message}: {nodes:?}");
     }
-    // Interactive approval requires typing the first group of the node's fingerprint.
+    // To approve a join interactively, the operator must type the new node's fingerprint up to its
+    // first hyphen.
     let (first, _) = join.fingerprint.split_once('-').expect("groups");
     let approve_with_input = async |script: &str| {
         let arguments = ["cluster", "approve", name, "--operator-key", &*own];

@@ -55,11 +55,13 @@ impl Fixture {
     }
 }
 
-/// Which binary the lagging node runs while it catches up on the Raft log.
+/// Which binary to run on a node that is behind the others, while it catches up on Raft entries
+/// that an earlier release wrote.
 #[derive(Clone, Copy, PartialEq)]
 enum Replay {
     Current,
-    /// The earlier release's binary, which must reach the same state as the current one.
+    /// The node catches up using the earlier release's binary. Its state machine must end up
+    /// identical to those of the nodes that run the current binary.
     Released,
 }
 
@@ -209,8 +211,9 @@ fn audit_log_continues(cluster: &DevCluster) {
     run_cli(cluster, "audit verify now --whole --checkpoint data/beside/audit-tiles/checkpoint", 0);
 }
 
-/// The archived leader has uncommitted entries that no other node has. With the longest log it is
-/// re-elected, and the current binary must commit them.
+/// Starts the current binary on data saved by release 0.1, in which the leader has uncommitted Raft
+/// entries that no other node has. That node is re-elected because its log is the longest, and must
+/// then commit them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_only_the_leader_had_is_committed() {
     let expectations = UNCOMMITTED_0_1.expectations();
@@ -230,8 +233,8 @@ async fn what_only_the_leader_had_is_committed() {
     await_same_state(&cluster).await;
 }
 
-/// Opens an archived cluster with the clock a year ahead. Keys due for destruction are destroyed,
-/// and nothing else is lost.
+/// Starts a cluster from an earlier release's saved data, with the clock a year ahead. Keys due for
+/// destruction must be destroyed, and nothing else may be lost.
 async fn reopen_after_a_year(test: &str, fixture: Fixture) {
     let expectations = fixture.expectations();
     let later = Time(expectations.at.0 + 370 * 24 * 3_600_000);
@@ -261,7 +264,8 @@ async fn reopen_after_a_year(test: &str, fixture: Fixture) {
     await_same_state(&cluster).await;
 }
 
-/// Restores a backup made by an earlier release, using its tombstone list and recovery kit shares.
+/// Restores a backup made by an earlier release, together with the list of revoked keys and the
+/// recovery key shares that the same release wrote.
 async fn backup_restores(test: &str, fixture: Fixture) {
     let expectations = fixture.expectations();
     if !isolated::enter(module_path!(), test, expectations.at) {
@@ -343,7 +347,8 @@ pub(crate) async fn await_same_state(cluster: &DevCluster) {
     }
 }
 
-/// Waits until the fully upgraded cluster has switched to the newest state format.
+/// Waits until a cluster whose nodes have all been upgraded switches its replicated state to the
+/// newest format version.
 pub(crate) async fn await_newest_format(cluster: &DevCluster) {
     until_status(cluster, "the newest format", Duration::from_secs(30), |status| {
         let newest = status.nodes.iter().filter_map(|node| node.format_max).max();
@@ -409,7 +414,8 @@ async fn assert_kit_and_file_decrypt(cluster: &DevCluster) {
     assert!(same, "the file decrypted to the wrong plaintext");
 }
 
-/// Joins a node with a stored join token and, if it needs approval, with a stored operator key.
+/// Adds a node to the cluster with a join token that an earlier release issued. If the join needs
+/// approval, signs it with the operator key saved from that release.
 async fn a_node_joins(cluster: &DevCluster, name: &str, token: &str, approved: bool) {
     let new_node = cluster.start_joining_node(name).await;
     let approve = async {

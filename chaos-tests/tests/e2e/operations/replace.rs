@@ -66,7 +66,8 @@ async fn a_destroyed_hsm_is_replaced_by_one_command() {
     check_history("hsm-replaced", seed, &load.recorder.history());
     assert_eq!(lost, 0);
 
-    // After a restart the node keeps its new identity, and the old member does not reappear.
+    // The node rejoined under a new member id. After a restart it must keep that id, and its old id
+    // must not reappear in the membership.
     cluster.kill(node);
     cluster.restart(node).await;
     assert_eq!(cluster.status().await.nodes.len(), 3);
@@ -127,8 +128,8 @@ async fn replace(
     run(join_command(&cluster.nodes[node].config, peers, token).args(extra_args)).await
 }
 
-/// Wipes a node's HSM. SoftHSM is wiped while the server runs. The embedded token is held in
-/// process memory, so that server is restarted.
+/// Deletes all keys in a node's HSM. With SoftHSM this happens while the server runs. The embedded
+/// software HSM keeps its keys in the server's memory, so that server is also restarted.
 async fn destroy_hsm(cluster: &mut DevCluster, node: usize) {
     match cluster.nodes[node].hsm.clone() {
         Some(hsm) => {

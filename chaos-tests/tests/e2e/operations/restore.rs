@@ -1,5 +1,6 @@
-//! Tests disaster recovery after all nodes, disks and HSMs are lost. What remains is a backup and
-//! its key, recovery kit shares, an operator key and a list of revoked keys (tombstones).
+//! Tests disaster recovery after all nodes, disks and HSMs are lost. The cluster is restored from a
+//! backup and its decryption key, secret shares that recover the KEK, an operator's signing key and
+//! a list of revoked keys.
 
 mod exposed_keys;
 mod side_effects;
@@ -36,8 +37,8 @@ impl KeyLoad {
         let next_key = Arc::new(AtomicUsize::new(0));
         let mut running = JoinSet::new();
         for caller in 0..callers as usize {
-            // Pin each client to one node, so that it sends no idempotency keys: a principal may
-            // use only 10,000 a day.
+            // A client pinned to one node does not retry, and so sends no idempotency keys. This
+            // avoids the server's limit of 10,000 idempotency keys per principal per day.
             let (client, stop) =
                 (client.pinned(caller % client.addresses().len()), Arc::clone(&stop));
             let (next_key, created) = (Arc::clone(&next_key), Arc::clone(&created));
@@ -94,7 +95,8 @@ fn succeeded(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 
-/// The timeout for commands that process the whole state, allowing for slow disks.
+/// The timeout for commands such as `restore` that process all of the cluster's data, allowing for
+/// slow disks.
 const LONG_TIMEOUT: Duration = Duration::from_mins(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -153,8 +155,8 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
     figure("seconds to back up", format!("{:.1}", started.elapsed().as_secs_f64()));
     drop(others.end(true).await);
 
-    // After the backup, disable and destroy two more keys. Only the exported tombstone list records
-    // this.
+    // Disable one more key and destroy another. The backup predates this, so the restore can learn
+    // of it only from the separately exported list of revoked keys.
     client.disable_key("key-2").await.expect("disabled");
     client.schedule_destruction("key-3", &at_once).await.expect("scheduled");
     await_destroyed(&client, "key-3").await;
@@ -171,7 +173,8 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
 
     let node_files = NodeFiles::create(&scratch_path("r1"), "r1", Hsm::from_environment());
     let shares: Vec<PathBuf> = shares(&kit);
-    // `recovery-kit drill` checks in advance whether the shares can restore this backup.
+    // `recovery-kit drill` checks, without restoring anything, whether the given shares of the
+    // disaster recovery key are enough to restore this backup.
     let drill = async |shares: &[PathBuf]| -> Output {
         let mut command = Command::new(binary());
         command.args(["recovery-kit", "drill", "--backup"]).arg(&backup);
@@ -215,8 +218,8 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
         assert!(!node_files.data_dir.join("node.json").exists());
     }
 
-    // Without recovery kit shares, restoring onto an unrelated HSM fails. Repeat it to check that
-    // the command always exits cleanly.
+    // A new HSM does not have the backup's KEK, so restoring onto it without the recovery key
+    // shares must fail. Try several times, to check that the command always exits cleanly.
     let foreign = NodeFiles::create(&scratch_path("foreign"), "foreign", Hsm::SoftHsm);
     for _ in 0..size("CHAOS_REFUSALS", 5) {
         let rejected = restore(&foreign, &backup, &[]).await;

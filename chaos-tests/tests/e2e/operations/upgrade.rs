@@ -139,8 +139,8 @@ async fn format_4_is_rejected(cluster: &DevCluster) {
     }
 }
 
-/// Checks that features of state format 5 are rejected in a mixed-version cluster, because an old
-/// node could not decode their commands or audit records.
+/// Checks that features that need format version 5 of the replicated state are rejected while any
+/// node runs the old release, which could not decode their Raft commands or audit records.
 async fn format_5_is_rejected(cluster: &DevCluster) {
     let sink = json!({"kind": "syslog", "options": {"address": "siem.invalid:514"}, "transport": {"framing": "newline"}});
     let issuer = json!({
@@ -166,14 +166,15 @@ async fn format_5_is_rejected(cluster: &DevCluster) {
     }
 }
 
-/// Each node leads in turn, so that requests, responses and errors cross between the versions in both directions.
+/// Checks that the old release's features work midway through an upgrade. Each node leads in turn,
+/// so that old nodes forward requests to an upgraded leader and the other way round.
 async fn format_4_works_through_every_node(cluster: &DevCluster, step: usize) {
     for leader in 0..cluster.nodes.len() {
         cluster.make_leader(leader).await;
         for node in 0..cluster.nodes.len() {
             let (root, tenant) =
                 (TestCaller::root(cluster).at(node), format!("t{step}-{leader}-{node}"));
-            // This also creates the key `k`.
+            // Create a namespace. The helper also creates a key named `k` in it.
             root.namespace(&tenant).await;
             root.encrypt(&tenant, "k").await.ok();
             root.encrypt(&tenant, "missing").await.assert_code("not_found");
@@ -185,8 +186,9 @@ async fn format_4_works_through_every_node(cluster: &DevCluster, step: usize) {
     }
 }
 
-/// Tries to create a key with a capital letter in its name through each node, which needs state
-/// format 4. Returns each error code, or `None` on success.
+/// Tries to create a key with a capital letter in its name through each node. Such names are
+/// allowed only from format version 4 of the replicated state. Returns each node's error code, or
+/// `None` on success.
 async fn create_capitalized_key(cluster: &DevCluster) -> Vec<Option<Code>> {
     let key = CreateKey { name: "Payments".into(), ..CreateKey::default() };
     let mut codes = Vec::new();
@@ -209,7 +211,7 @@ struct RetryingLoad {
 struct LoadReport {
     requests: usize,
     retries: usize,
-    /// Requests that failed twice, with both outcomes.
+    /// Requests that also failed when retried, with the outcomes of both attempts.
     failed: Vec<(String, [Outcome; 2])>,
     keys: Vec<String>,
     values: Vec<Value>,

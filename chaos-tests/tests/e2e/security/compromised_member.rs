@@ -58,8 +58,9 @@ async fn stored_values_are_not_credentials(cluster: &DevCluster, faulty: &Faulty
         unknown
     );
 
-    // Take candidate credentials from the Raft log, because everything in the state passes through
-    // it, including fields added in future.
+    // No value that a member stores may work as a credential. Take the values to try from the raw
+    // Raft log, which all replicated data passes through, so that fields added in future are tested
+    // too.
     let once =
         Request::new(Method::POST, "/v1/keys/treasure/rotate", Repeat::WithKey("once".into()));
     cluster.client().send(once).await.expect("it is rotated");
@@ -132,8 +133,9 @@ async fn a_false_rollback_claim_stops_no_node(cluster: &mut DevCluster, faulty: 
     let is_over = |status: &wire::ClusterStatus| status.term > 1000 && status.survives.nodes == 1;
     until_status(cluster, "the fenced node resyncs", WAIT_TIMEOUT, is_over).await;
 
-    // Repeat the false claim with the faulty member offline. The fenced node cannot resync without
-    // a quorum, so an operator must unfence it.
+    // The compromised member again falsely tells node 1 that it has lost data, which makes node 1
+    // withdraw from Raft until it has resynced. This time that member's server is down, so there is
+    // no quorum to resync from and an operator must intervene.
     cluster.make_leader(0).await;
     cluster.kill(FAULTY);
     cluster.await_exit(FAULTY).await;
@@ -160,7 +162,8 @@ async fn a_removed_member_stays_out(cluster: &mut DevCluster, faulty: &FaultyMem
     let removed = cluster.run_cli(&["cluster", "remove", "n3", "--force", "--yes"]).await;
     assert!(removed.status.success(), "{}", output_text(&removed));
     cluster.await_caught_up().await;
-    // The node was down when it was removed, so it must learn this from its former peers.
+    // This node was down when it was removed from the cluster, so after a restart it must learn of
+    // its removal from its former peers.
     cluster.nodes[FAULTY].arguments = vec!["--sysexits"];
     let started = Instant::now();
     cluster.respawn(FAULTY).await;

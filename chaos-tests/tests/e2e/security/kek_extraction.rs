@@ -93,9 +93,9 @@ fn look_into_a_token() {
     }
 }
 
-/// Whether this is a half-created SoftHSM object with no key material. SoftHSM stores default
-/// attributes before applying the template. They allow encryption, so a failed encrypt shows that
-/// there is no key.
+/// Whether `object` is a key that SoftHSM has only begun to create. Such an object still has
+/// SoftHSM's default attributes and no key material, so encrypting with it fails even though its
+/// attributes allow encryption.
 fn is_blank(session: &Session, object: ObjectHandle) -> bool {
     let defaults =
         [Attribute::Id(Vec::new()), Attribute::Label(Vec::new()), Attribute::Encrypt(true)];

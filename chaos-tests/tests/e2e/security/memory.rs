@@ -59,8 +59,8 @@ async fn keys_are_erased_from_memory() {
     await_erased(&cluster, leader, &keys[..3], "after they were forbidden").await;
     assert_eq!(find_keys(&cluster, leader, &keys[3..]).len(), count - 3, "the others stay");
 
-    // Cancel `disable` requests after increasing delays. A committed disable must erase the key
-    // even if its client has gone.
+    // Send requests to disable a key, and drop each after a slightly longer delay. If the request
+    // commits, the leader must erase the key from memory even though the client has disconnected.
     let leader_client = cluster.direct(leader);
     for key in &created[3..] {
         let mut cancel_after = Duration::ZERO;

@@ -75,8 +75,9 @@ async fn no_mutation_harms_a_node() {
 /// Returns valid messages to mutate for a peer channel, or for HTTP if the channel is `None`.
 fn samples(cluster: &DevCluster, faulty: &FaultyMember, channel: Option<Channel>) -> Vec<Vec<u8>> {
     let (token, at) = (&cluster.token, Some((1_u64, 3_u64)));
-    // Append messages name a different node as leader. Raft trusts a member that claims to be the
-    // leader itself, and that attack is outside the threat model.
+    // The sample `AppendEntries` messages name a leader other than their sender. If the sender
+    // named itself, Raft would accept its corrupted entries, and a malicious leader is outside the
+    // threat model.
     let (own, leader) = ((1_u64, Some(faulty.id), false), (1_u64, Some(1_u64 << 40), true));
     match channel {
         None => [
@@ -107,8 +108,8 @@ fn samples(cluster: &DevCluster, faulty: &FaultyMember, channel: Option<Channel>
             ]
         }
         Some(Channel::Join) => vec![message(0, &()), introduction(cluster, 2, 2), faulty.join_request("sj.x")],
-        // A snapshot header starts with a term instead of a variant number, so the `1` here is the
-        // term.
+        // The first argument of `message` is normally an enum tag. A snapshot header has no tag and
+        // starts with the Raft term, so here `1` is the term.
         Some(Channel::Snapshot) => vec![message(1, &(Some(faulty.id), true, at, at, &[&[1_u8][..]][..], &[1_u8][..], ""))],
         Some(Channel::Raft) => vec![
             message(0, &(leader, at, &[((1_u64, 4_u64), 0_u8)][..], at)),
@@ -121,8 +122,10 @@ fn samples(cluster: &DevCluster, faulty: &FaultyMember, channel: Option<Channel>
     }
 }
 
-/// Whether a mutated message must not be sent: a claim of lost state can need operator action and
-/// is tested separately, and an address change would make the node dial that address.
+/// Whether random mutation produced one of two peer messages that this test must not send. One
+/// tells a node that it has lost data, which can take an operator to undo and is tested separately.
+/// The other changes a member's network address, which would make the node connect to a random
+/// address.
 fn must_skip(channel: Channel, bytes: &[u8]) -> bool {
     let variant = |from: usize| Some(postcard::take_from_bytes::<u32>(bytes.get(from..)?).ok()?.0);
     match channel {

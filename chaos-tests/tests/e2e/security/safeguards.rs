@@ -1,5 +1,5 @@
-//! Tests changes that a single token or node must not make alone: shortening the key destruction
-//! delay, and adding names to a node's certificate.
+//! Tests that one API token alone cannot shorten the waiting period before keys are destroyed, and
+//! that a node alone cannot add host names to its TLS certificate.
 
 use std::fs;
 use std::time::Duration;

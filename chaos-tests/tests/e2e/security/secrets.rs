@@ -87,8 +87,8 @@ async fn no_key_is_written_down_or_sent() {
             created.push(client.create_key(&create).await.expect("created"));
         }
     }
-    // Exercise the paths that handle keys: use on each node as leader, follower catch-up and
-    // snapshots.
+    // Run the code that could leak key material: use the keys with each node as leader, make a
+    // follower catch up, and take snapshots.
     for node in 0..3 {
         cluster.make_leader(node).await;
         for key in &created {
@@ -120,8 +120,8 @@ async fn no_key_is_written_down_or_sent() {
     figure("keys found", matches.len());
     assert!(matches.is_empty(), "{matches:?}");
 
-    // Positive control: plant a key in each encoding and on both proxies, and check that the search
-    // finds it.
+    // Positive control: deliberately leak a key in each encoding and into the recorded API and peer
+    // traffic, and check that the search for leaks finds it.
     let (_, key) = &keys[0];
     for (encoding, text) in encodings(key).iter().enumerate() {
         fs::write(cluster.folder().join(format!("planted-{encoding}")), text).expect("written");
@@ -178,8 +178,8 @@ struct UnwrapCandidate {
     sealed: Vec<u8>,
 }
 
-/// Returns the plaintext of every version of these keys, by unwrapping the blobs in the first
-/// node's files with its HSM token.
+/// Returns the raw key material of every version of the given keys. It finds the wrapped keys in
+/// the first node's files and unwraps them with that node's HSM token.
 pub(crate) fn extract_keys(
     cluster: &DevCluster,
     lineage: &str,

@@ -28,8 +28,8 @@ async fn idle_connections_stop_nothing() {
         cluster.terminate(node);
         cluster.restart(node).await;
     }
-    // With 256 file descriptors, the API, peer and admin listeners allow 80, 10 and 6 connections.
-    // The API flood alone exceeds the descriptor limit.
+    // The node is limited to 256 file descriptors, from which it allows 80 API, 10 peer and 6 admin
+    // connections. The test opens more than 256 connections to the API alone.
     let mut floods = Vec::new();
     for node in &cluster.nodes {
         let all = [
@@ -158,8 +158,8 @@ async fn unauthenticated_streams_use_bounded_memory() {
             format!("{loaded:.2?}, {times:.1} times {quiet:.2?}"),
         );
         assert!(grown < 256, "{name}");
-        // Check latency only on request, because it is meaningful only for a release build on an
-        // idle machine.
+        // Check latency only if `CHAOS_P99_TIMES` is set, because it is meaningful only for a
+        // release build on an idle machine.
         if let Ok(max_ratio) = std::env::var("CHAOS_P99_TIMES") {
             assert!(times <= max_ratio.parse().unwrap(), "{name}");
         }

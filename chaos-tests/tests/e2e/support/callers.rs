@@ -34,7 +34,7 @@ pub(crate) struct TestCaller {
 }
 
 impl TestCaller {
-    /// Returns a caller that uses the bootstrap token.
+    /// Returns a test client that uses the cluster's initial admin token.
     pub(crate) fn root(cluster: &DevCluster) -> Self {
         Self::anonymous(cluster).with_token(&cluster.token)
     }
@@ -115,7 +115,9 @@ impl TestCaller {
                 let sent = client.send(request(&call, &body)).await;
                 let had_no_effect = match &sent {
                     Ok(response) => response.status == 503,
-                    // A node closes the shared connection after it rejects a client certificate.
+                    // Retry a request that was never sent. This happens when the node has closed
+                    // the connection because it rejected the client certificate on an earlier
+                    // request.
                     Err(error) => {
                         matches!(error, client::Error::Unreachable { maybe_done: false, .. })
                     }

@@ -97,8 +97,8 @@ impl FaultyMember {
         message(1, &((term, Some(self.id), false), Some((term, u64::MAX >> 1)), true))
     }
 
-    /// Encodes a message claiming that the recipient voted for this member in `term`, which
-    /// suggests that it has lost state.
+    /// Encodes a peer message that claims that the recipient voted for this member in `term`. A
+    /// recipient with no record of that term suspects that its own disk has lost data.
     pub(crate) fn claim_past_vote(&self, term: u64) -> Vec<u8> {
         message(6, &(Some((term, Some(self.id), false)), None::<()>, None::<()>))
     }
@@ -124,8 +124,8 @@ pub(crate) fn forwarded(action: &str, credential: &Value, request: &Value) -> Ve
     [vec![4], rmp_serde::to_vec(&head).unwrap(), rmp_serde::to_vec(request).unwrap()].concat()
 }
 
-/// Encodes a peer introduction message that repeats the node's signed membership record `copies`
-/// times.
+/// Encodes the message with which a node proves its membership to a peer, with the node's signed
+/// membership record repeated `copies` times.
 pub(crate) fn introduction(cluster: &DevCluster, node: usize, copies: usize) -> Vec<u8> {
     let file = fs::read(cluster.nodes[node].data_dir.join("node.json")).unwrap();
     let seeds = serde_json::from_slice::<Value>(&file).unwrap()["seeds"].take();

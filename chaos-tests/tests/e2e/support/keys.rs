@@ -50,8 +50,8 @@ pub(crate) fn kinds() -> Vec<(Algorithm, Purpose)> {
     Algorithm::ALL.iter().flat_map(with_purposes).collect()
 }
 
-/// The output of a key operation, such as a ciphertext or signature, with the request that checks
-/// it and the expected response field.
+/// The output of a key operation, such as a ciphertext or signature. It comes with a follow-up
+/// request that checks it, such as decrypt or verify, and the result that this request must return.
 #[derive(Debug)]
 pub(crate) struct KeyOutput {
     call: &'static str,
@@ -119,8 +119,8 @@ pub(crate) async fn protect(client: &Client, key: &Value) -> Result<KeyOutput, C
 }
 
 impl KeyOutput {
-    /// Whether the output is checked by an inverse operation such as decrypt. `agree` and `derive`
-    /// are checked by repeating them.
+    /// Whether the key operation that produced this output has an inverse, as encrypt has decrypt.
+    /// Key agreement and derivation have none, so tests check them by repeating the operation.
     pub(crate) fn has_inverse(&self) -> bool {
         !matches!(self.call, "agree" | "derive")
     }

@@ -1,4 +1,5 @@
-//! Checks the exports in this folder with the crates `tlog_tiles` and `signed_note`.
+//! Verifies the audit log exports in the working directory with independent code: the third-party
+//! crates `tlog_tiles` and `signed_note`.
 
 use std::fs;
 
@@ -17,8 +18,9 @@ impl TileReader for Folder {
         8
     }
 
-    /// Reads tiles from the export. `tlog_tiles` puts the tile height in its paths, as the Go
-    /// checksum database does, so that part is removed.
+    /// Reads Merkle tree tiles from an exported audit log. The paths that `tlog_tiles` asks for
+    /// include the tile height, as in the Go checksum database. Ours do not, so that path component
+    /// is removed.
     fn read_tiles(&self, tiles: &[Tile]) -> Result<Vec<Vec<u8>>, Error> {
         Ok(tiles
             .iter()

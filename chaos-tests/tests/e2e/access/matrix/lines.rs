@@ -5,7 +5,8 @@ use crate::e2e::support::callers::ROLES;
 #[derive(Debug)]
 pub(super) struct Line {
     pub(super) operation: &'static str,
-    /// The expected access for each of the five roles, then for a caller permitted by a policy.
+    /// Whether the API operation should be allowed: one table cell for each of the five built-in
+    /// roles, and a sixth for a caller whose permission comes from an access policy.
     cells: [&'static str; 6],
     pub(super) needs: Requirement,
     pub(super) stops_when_frozen: bool,
@@ -22,7 +23,8 @@ pub(super) enum Requirement {
     Rights(Vec<&'static str>),
 }
 
-/// The scope of a caller's role or policy, in the order of the three marks in a `matrix.txt` cell.
+/// Where a caller was granted access: in the namespace that the request targets, in another
+/// namespace, or cluster-wide. Each cell of `matrix.txt` gives the expected results in this order.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum GrantScope {
     Own,

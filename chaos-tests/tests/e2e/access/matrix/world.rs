@@ -21,7 +21,8 @@ pub(super) struct MatrixFixture {
     pub(super) default: Tenant,
     pub(super) own: Tenant,
     pub(super) frozen: Tenant,
-    /// Callers from an unrelated namespace: one per role, then one permitted by a policy.
+    /// Test callers with access only to an unrelated namespace: one for each built-in role, then
+    /// one that gets its permissions from an access policy.
     pub(super) other_namespace_callers: Vec<TestCaller>,
     pub(super) cluster_callers: Vec<TestCaller>,
     _provider: Provider,
@@ -29,7 +30,8 @@ pub(super) struct MatrixFixture {
 
 pub(super) struct Tenant {
     pub(super) name: &'static str,
-    /// This namespace's callers: one per role, then one permitted by a policy.
+    /// Test callers with access to this namespace: one for each built-in role, then one that gets
+    /// its permissions from an access policy.
     pub(super) callers: Vec<TestCaller>,
     pub(super) resources: Resources,
 }
@@ -93,7 +95,8 @@ impl MatrixFixture {
         self.root.call("POST /v1/namespaces/frozen/freeze").await.ok();
     }
 
-    /// Rewrites the cluster policy so that the policy-only caller has exactly these permissions.
+    /// Rewrites the cluster-wide access policy of the test caller that has no role, so that it
+    /// grants exactly `rights`.
     pub(super) async fn permit_only(&self, rights: &[&str]) {
         let holder = &self.cluster_callers[ROLES.len()].principal;
         let permits: Vec<_> = rights.iter().map(|it| statement("permit", holder, it, "")).collect();

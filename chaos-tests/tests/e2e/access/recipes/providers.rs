@@ -1,4 +1,5 @@
-//! The commands of docs/using/issuers.md, with tokens that have each provider's claims and lifetime.
+//! Runs the identity provider setup commands in docs/using/issuers.md, and checks them with mock
+//! JWTs that have each provider's usual claims and lifetime.
 
 use chaos_tests::issuer::{Authority, Name, Provider, Signer, now};
 use serde_json::{Value, json};
@@ -71,7 +72,8 @@ async fn tokens_of_each_provider_log_in_with_the_documented_settings() {
     let (fixture, provider) = (ShellFixture::new().await, Provider::start().await);
     let signer = Signer::rs256(&provider.url);
     provider.publish(&[&signer]);
-    // The keys come from the local provider, so no real one is contacted.
+    // Make the documented commands fetch JWT verification keys from a local mock, so that no real
+    // identity provider is contacted.
     let local = format!("issuer put --jwks-url {}", provider.jwks_url());
     let script = blocks(PAGE, "sh")[0].replace(GOOGLE_KEYS, "").replace("issuer put", &local);
     assert!(!fixture.admin(&script, 0).await.contains("warning"));

@@ -1,4 +1,5 @@
-//! Outages of receivers, reached directly and through HAProxy, with rsyslog as the syslog receiver.
+//! Tests that no audit record is lost during outages of the syslog (rsyslog) and HTTP servers that
+//! receive them, whether these are reached directly or through HAProxy.
 
 use std::fmt::Write;
 use std::fs;
@@ -12,8 +13,9 @@ use tokio::process::{Child, Command};
 use crate::e2e::audit::receivers::{Receivers, leaves};
 use crate::e2e::support::audit::{encrypt_times, eventually, run_cli, start_with_encrypts};
 
-/// The ways to reach a receiver. When it is down, HAProxy with health checks closes connections at
-/// once; without them it first retries for three seconds.
+/// The ways in which a node reaches a server that receives audit records: directly, or through
+/// HAProxy with or without health checks. If the server is down, HAProxy with health checks closes
+/// connections at once; without them it first retries for three seconds.
 const ROUTES: [(&str, Option<&str>); 3] =
     [("direct", None), ("checked", Some("check inter 200 fall 1 rise 1")), ("unchecked", Some(""))];
 
@@ -54,7 +56,8 @@ fn rsyslog(folder: &Path, inputs: &str) -> Child {
     start(folder, "rsyslogd", &["-n", "-iNONE", "-f", &format!("{dir}/rsyslog.conf")])
 }
 
-/// Gives the node a client certificate, and rsyslog the self-signed certificate that most tutorials make.
+/// Sets up TLS for syslog delivery: a client certificate for the node, and a self-signed server
+/// certificate for rsyslog, as is common in practice.
 async fn set_up_certificates(cluster: &mut DevCluster, folder: &Path) {
     let ca = Authority::new("Clients");
     let client = ca.certificate(&[Name::Common("kms")]);
@@ -79,7 +82,8 @@ async fn every_outage_is_reported_and_every_record_arrives_afterwards() {
     let folder = cluster.folder().to_owned();
     set_up_certificates(&mut cluster, &folder).await;
     let (Receivers { http, .. }, _running) = Receivers::start(&folder).await;
-    // A relay in front of the HTTP receiver gives it a port that can go down and come back.
+    // Put a relay in front of the HTTP server that receives audit records, so that the test can
+    // simulate an outage by stopping the relay.
     let web = reserve_address();
     let relay = listener("tcp", web, &http.replace("localhost", "127.0.0.1"));
 
@@ -126,11 +130,12 @@ async fn every_outage_is_reported_and_every_record_arrives_afterwards() {
         }
     }
     let (client, _balancer) = (cluster.client(), haproxy(&folder, "balancer.cfg", &balanced));
-    // Stop logging reads individually, so that status polls leave no records in flight when the
-    // receivers are stopped.
+    // Do not write an audit record for each read. Otherwise the test's own status polling would
+    // create records that are still in transit when it stops the receiving servers.
     run_cli(&cluster, "cluster settings --audit-reads counted", 0);
 
-    // In each round the receivers are first down, then reject the node as a sender, and then work.
+    // In each round the servers that receive audit records are first down, then up but rejecting
+    // the node's connections, and finally working.
     for _ in 0..2 {
         let first = encrypt_times(&cluster, 1).await;
         let last = encrypt_times(&cluster, 100).await;

@@ -1,4 +1,5 @@
-//! The chart of version 0.1, installed with the commands of its notes.
+//! Installs the Helm chart of release 0.1 by following its post-install instructions, as the
+//! starting point for upgrade tests.
 
 use std::path::Path;
 use std::process::Command;

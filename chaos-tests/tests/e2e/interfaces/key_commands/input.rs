@@ -8,7 +8,8 @@ use super::CliFixture;
 use crate::e2e::support::callers::{TestCaller, text};
 
 impl CliFixture {
-    /// Runs a command that must succeed, and looks for the text in stdout and stderr.
+    /// Runs a `strongroom` command, and asserts that it succeeds and prints `expected` on stdout or
+    /// stderr.
     async fn prints(&self, args: &str, expected: &str) {
         let mut command = self.cluster.cli_command(&args.split(' ').collect::<Vec<_>>());
         let output = run(command.current_dir(&self.folder)).await;

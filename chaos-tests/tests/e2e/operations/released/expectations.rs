@@ -1,4 +1,5 @@
-//! Checks a cluster archived by an earlier release against its recorded expectations.
+//! Checks that a cluster started from an earlier release's saved data still has the keys, settings
+//! and API tokens that were recorded when the data was saved.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,17 +20,18 @@ use wire::{Code, Decrypt, ListKeys, Time};
 use crate::e2e::support::callers::{TestCaller, TestResponse};
 use crate::e2e::support::figure;
 
-/// The expected contents of an archived cluster. Response fields added by later releases are
-/// ignored.
+/// What a cluster started from an earlier release's saved data must contain, as recorded from that
+/// release's API responses. Response fields added by later releases are ignored.
 #[derive(Debug, Deserialize)]
 pub(super) struct Expectations {
-    /// A time just after the archived cluster was stopped.
+    /// The time to which tests set the clock when they restart the saved cluster: just after it was
+    /// stopped.
     pub(super) at: Time,
-    /// Key name, then base64 ciphertext, AAD and plaintext. A long plaintext is stored as
-    /// `sha256:<hash>`.
+    /// Ciphertexts made by the earlier release, each as `[key name, ciphertext, AAD, plaintext]`.
+    /// The last three are in base64, except that a long plaintext is stored as `sha256:<hash>`.
     pub(super) values: Vec<[String; 4]>,
-    /// Ciphertexts created while one node was already stopped, so that it must catch up on their
-    /// keys.
+    /// Ciphertexts whose keys were created while one node was down. That node can decrypt them only
+    /// after it has caught up on the Raft log.
     #[serde(default)]
     pub(super) late: Vec<[String; 4]>,
     /// Keys whose state makes every cryptographic operation fail.
@@ -44,13 +46,14 @@ pub(super) struct Expectations {
     pub(super) keys: Vec<Value>,
     pub(super) settings: Value,
     pub(super) cluster: Value,
-    /// The node that was leader when its followers were paused. Only its log has the `uncommitted`
-    /// keys.
+    /// The node that was leader when the cluster's data was saved. Its followers were paused, so
+    /// only its Raft log has the entries that create the keys listed in `uncommitted`.
     #[serde(default)]
     pub(super) leader: usize,
     #[serde(default)]
     pub(super) uncommitted: Vec<String>,
-    /// Requests whose responses depend on stored state: signatures, MACs, policies, audit records.
+    /// API requests to replay, with the responses that the earlier release gave. They check
+    /// signatures, MACs, access policies and audit records.
     #[serde(default)]
     pub(super) probes: Vec<Probe>,
     /// Keys that the backup of the cluster does not contain.
@@ -69,13 +72,14 @@ pub(super) struct Tokens {
     pub(super) operator: String,
 }
 
-/// A request and its expected response. In the file it is a list of these fields.
+/// An API request and its expected response. It is stored as a JSON array of these fields, in
+/// order.
 #[derive(Debug, Deserialize)]
 pub(super) struct Probe {
     method: String,
     pub(super) path: String,
     body: Value,
-    /// The token to send, or `None` for the bootstrap token.
+    /// The API token to send, or `None` for the cluster's initial admin token.
     token: Option<String>,
     status: u16,
     response: Value,
@@ -117,8 +121,8 @@ pub(super) async fn assert_expectations(cluster: &DevCluster, expectations: &Exp
     for key in &expectations.keys {
         let name = key["name"].as_str().expect("the key has a name");
         let (mut key, now) = (key.clone(), live(&format!("/v1/keys/{name}")).await);
-        // The switch to state format 4 rotates each AES-128 key once, so allow exactly one extra
-        // version.
+        // Upgrading the replicated state to format version 4 rotates each AES-128 key once, so such
+        // a key may have one more key version than the earlier release recorded.
         let next = key["primary_version"].as_u64().map(|primary| primary + 1);
         let is_before_format_4 = expectations.cluster["format"].as_u64() < Some(4);
         if is_before_format_4
@@ -264,7 +268,8 @@ pub(super) async fn decrypt_all(
     callers.join_all().await.into_iter().sum()
 }
 
-/// Returns both forms in which a plaintext may be recorded: base64 and its SHA-256 hash.
+/// Returns a plaintext as base64 and as a SHA-256 hash. The file of expected results stores short
+/// plaintexts in the first form and long ones in the second.
 pub(super) fn recorded_forms(bytes: &[u8]) -> [String; 2] {
     [STANDARD.encode(bytes), format!("sha256:{}", hex::encode(Sha256::digest(bytes)))]
 }

@@ -46,8 +46,8 @@ async fn make_the_folders() {
     pack(&cluster, &out, "softhsm-clean");
     drop(cluster);
 
-    // Resume the same cluster to make a crashed variant: kill one node early, write more, then kill
-    // the rest.
+    // Restart the cluster that was just archived, to make a second archive that shows a crash: kill
+    // one node, write more data, then kill the others.
     let archive = out.join("softhsm-clean.tar.xz");
     let stored = ClusterArchive { archive, nodes: 3, base_port: 26500 };
     let mut cluster = DevCluster::reopen(&program, &stored, &[]).await;
@@ -144,8 +144,9 @@ async fn encrypt_sample(client: &Client, key: &str, plaintext: &[u8]) -> [String
     ]
 }
 
-/// Populates the cluster with keys in several states, ciphertexts, tokens and a recovery kit, and
-/// rotates its KEK, CA and operator. Returns the expected contents.
+/// Fills the cluster with keys in several states, ciphertexts, API tokens and a disaster recovery
+/// key, and rotates its KEK, CA and operator key. Returns a JSON description of this data, which
+/// compatibility tests later check.
 async fn populate(cluster: &DevCluster, program: &Path) -> Value {
     let client = cluster.client();
     let cli = |arguments: &[&str]| {
@@ -258,8 +259,9 @@ fn pack(cluster: &DevCluster, out: &Path, name: &str) {
     chaos_tests::dev_cluster::pack(&cluster.data(), &out.join(format!("{name}.tar.xz")));
 }
 
-/// Writes the expectations file, with the current time as the clock for reopening the archive. Each
-/// list item gets its own line for readability.
+/// Writes the JSON file that describes what an archived cluster must contain, with one list item
+/// per line. It includes the current time, to which tests set the clock when they restart that
+/// cluster.
 fn write(out: &Path, name: &str, expectations: &mut Value) {
     expectations["at"] = json!(Time::now());
     let fields = expectations.as_object().expect("an object").iter().map(|(field, value)| {

@@ -1,5 +1,6 @@
-//! Tests that after an HSM is lost, signing, MAC and key agreement keys are reported as exposed but
-//! not rotated automatically, because third parties rely on them.
+//! Tests that after an HSM is lost, signing, MAC and key agreement keys are reported as possibly
+//! compromised. They are not rotated automatically, because third parties depend on the current key
+//! material.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! What a restore does to keys and to the audit log, and what it reports.
+//! Tests how restoring a backup affects keys and the audit log, and what the `restore` command
+//! prints about that.
 
 use std::fs;
 use std::time::Duration;
@@ -89,7 +90,8 @@ async fn audit_archives_older_than_the_backup_are_partly_restored() {
         );
         cluster.reconfigure(0, |config| config + &schedule).await;
         let archives = backups.join(format!("audit-{}", cluster.status().await.cluster_id));
-        // Wait for the oldest audit segment, because it is archived last.
+        // Scheduled backups copy the audit log's segment files newest first, so all are copied once
+        // the oldest one appears.
         let oldest = format!("audit-{:020}.{}", 0, if partial == 0 { "part.age" } else { "age" });
         eventually("the archives", async || archives.join(&oldest).exists()).await;
         cluster.reconfigure(0, |config| config.replace(&schedule, "")).await;
@@ -109,8 +111,8 @@ async fn audit_archives_older_than_the_backup_are_partly_restored() {
         let copies = async || cluster.client().audit().await.unwrap().copies;
         if partial > 0 {
             run_cli(&cluster, "audit export --jsonl restored --to 255", 0);
-            // The audit log counts as incomplete until the segment with the missing records is
-            // pruned.
+            // The restore left a gap in the audit log. The cluster reports zero complete copies of
+            // the log until the segment file with the gap is pruned.
             assert_eq!(copies().await, 0);
             encrypt_times(&cluster, 256).await;
             run_cli(&cluster, "audit prune --before 512 --yes", 0);
