@@ -27,8 +27,8 @@ pub async fn issuer(admin: &Client, name: &str) -> (Provider, Signer) {
     (provider, key)
 }
 
-/// Sends a POST request without an idempotency key, because each principal has a limited quota of
-/// them.
+/// Sends a POST request without an idempotency key. The server limits the idempotency keys per
+/// principal, and populating a large cluster would exceed that limit.
 pub async fn post(client: &Client, path: &str, body: &Value) -> Value {
     let response = client.call(Request::usage(path).json(body).expect("the body serializes")).await;
     response.unwrap_or_else(|error| panic!("{path}: {error}")).value

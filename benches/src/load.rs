@@ -56,7 +56,8 @@ pub enum Workload {
     Same(Request),
     /// Each connection is assigned one of these requests and repeats it.
     Each(Arc<[Request]>),
-    /// A new request each time, made from a unique name.
+    /// Builds a different request each time, by calling this function with a unique string to use
+    /// as a key name.
     New(Arc<dyn Fn(String) -> Request + Send + Sync>),
 }
 
@@ -209,7 +210,8 @@ impl Workload {
         Self::Same(Request::json(&target.token, path, body))
     }
 
-    /// Returns a workload that builds each request from a unique name.
+    /// Returns a workload that builds each request by calling `make` with a unique string to use as
+    /// a key name.
     pub fn new(make: impl Fn(String) -> Request + Send + Sync + 'static) -> Self {
         Self::New(Arc::new(make))
     }

@@ -76,7 +76,8 @@ impl AddressBook for PeerDiscovery {
         serde_json::from_slice::<(String, Vec<u8>)>(&peer_info).ok().map(|(address, _)| address)
     }
 
-    /// Reports no members, so that the measured startup time includes no queries to peers.
+    /// Returns an empty list. A starting replica queries every listed member, which would distort
+    /// the measured startup time.
     fn members(&self) -> Vec<NodeId> {
         Vec::new()
     }
@@ -176,8 +177,8 @@ fn blob(number: u64, version: u32) -> Vec<u8> {
     (0..).flat_map(|part| id(u64::from(version) << 8 | part, number)).take(BLOB_BYTES).collect()
 }
 
-/// Wraps a change in a command, as if a client had requested it. `number` determines the operation
-/// ID and must be unique.
+/// Wraps a state machine change in a Raft command, as if a client had requested it. `number` must
+/// be unique, because the command's ID is derived from it.
 fn client_command(number: u64, change: Change) -> Command {
     Command {
         at: now(),
@@ -218,8 +219,9 @@ pub fn begin_audit() -> [Command; 2] {
         .map(|change| Command { by: Principal::Cluster, ..client_command(u64::MAX, change) })
 }
 
-/// Builds the command that records `count` encryptions. Unless `is_counted`, they are marked as
-/// failed, which still produces audit leaves but skips the usage counters.
+/// Builds a Raft command that adds `count` encryptions to the audit log. If `is_counted` is false,
+/// they are marked as failed, so that applying the command does not update the key's usage
+/// counters.
 pub fn encryptions(number: u64, key: u64, count: u64, is_counted: bool) -> Command {
     let (roles, namespace, policies, anchors, valid_until) = Default::default();
     let by = Principal::Token(TokenId(id(4, 1)));

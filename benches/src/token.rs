@@ -95,7 +95,7 @@ impl BenchToken {
         serde_json::from_slice(&text).expect("JSON")
     }
 
-    /// Opens the token through `hsm::Slot`, as a node does.
+    /// Opens the HSM token through `hsm::Slot`, the same wrapper that the server uses.
     ///
     /// # Panics
     ///

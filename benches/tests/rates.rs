@@ -16,8 +16,8 @@ fn encrypt_rate_reports_its_figures() {
     );
 }
 
-/// The benchmark itself asserts that its policies are enforced and that every invalid token gets a
-/// 401.
+/// Smoke-tests the authorization benchmark, which has its own assertions: Cedar policies must be
+/// enforced, and every invalid API token must get a 401.
 #[test]
 fn access_cost_reports_its_figures() {
     let figures = [
@@ -29,7 +29,8 @@ fn access_cost_reports_its_figures() {
     assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_access-cost")), &figures);
 }
 
-/// The benchmark itself asserts which principals may encrypt and how many items each list returns.
+/// Smoke-tests the benchmark with many principals, which has its own assertions on who may encrypt
+/// and on how many items each list endpoint returns.
 #[test]
 fn access_scale_reports_its_figures() {
     let figures = ["from the start after a kill to the first encryption", "resident MiB at most"];

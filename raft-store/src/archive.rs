@@ -32,22 +32,23 @@ pub fn write(files: &AuditFiles, leaves: Range<u64>, target: &mut impl Write) ->
     Ok(())
 }
 
-/// Iterates over the verified leaf batches of an archive, newest first, skipping leaves that are
-/// newer than the backup.
+/// Reads an archived segment of the audit log in batches, newest first, and verifies them against a
+/// Merkle root stored in a backup. Leaves added after the backup was taken are skipped.
 ///
-/// Yields nothing if the archive ends before the backup's part of the segment does, because there
-/// is then no trusted hash to verify against.
+/// Verification works backwards from the last leaf under that root, so the reader yields nothing if
+/// the archive ends before that leaf.
 #[derive(Debug)]
 pub struct ArchiveReader<R> {
     source: BufReader<R>,
-    /// The leaves still to be read. `root` is the segment's Merkle root at the end of this range.
+    /// The indexes of the audit leaves still to be read. The `root` field is the Merkle root that
+    /// these leaves must hash to.
     remaining: Range<u64>,
     root: Option<Hash>,
 }
 
 impl<R: Read> ArchiveReader<R> {
-    /// Opens the archive of the segment that starts at leaf `first`. The backup's `head` and
-    /// `records` supply the trusted hashes.
+    /// Opens the archive of the audit log segment that starts at leaf index `first`. `head` and
+    /// `records` come from a backup, and supply the Merkle root that the archive must match.
     pub fn new(
         mut source: R,
         first: u64,
@@ -69,8 +70,8 @@ impl<R: Read> ArchiveReader<R> {
         Ok(Self { source: BufReader::new(source), remaining: start..end.min(size), root })
     }
 
-    /// Returns all leaf batches, oldest first, without verifying them against the backup. They must
-    /// not be stored in a replica.
+    /// Returns all batches of audit leaves in the archive, oldest first, without checking their
+    /// Merkle hashes. They could be forged, so they must not be stored in a replica.
     pub fn unverified(mut self) -> io::Result<Vec<LeafBatch>> {
         let mut batches = Vec::new();
         while !self.source.fill_buf()?.is_empty() {

@@ -11,8 +11,8 @@ use crate::config::Config;
 use crate::leaves::{ExtraLeaves, LeafBatch, LeafError, LeafStore, stored_root};
 use crate::state::StateStore;
 
-/// A handle to a replica's audit log files. Its methods take the state's read lock, so calling them
-/// while holding a `View` can deadlock.
+/// A handle to a replica's audit log files. Its methods take the state machine's read lock. A
+/// `View` holds the same lock, so calling them while holding one can deadlock.
 #[derive(Clone, Debug)]
 pub struct AuditFiles(pub(crate) Arc<StateStore>);
 
@@ -53,8 +53,8 @@ impl AuditFiles {
         })
     }
 
-    /// Returns the Merkle hash of a subtree, from the state if it is stored there and otherwise
-    /// from the leaves.
+    /// Returns the hash of a subtree of the audit log's Merkle tree. Uses the hash in the
+    /// replicated state if there is one, and otherwise computes it from the audit files.
     pub fn hash_of(&self, subtree: Subtree) -> Result<Hash, LeafError> {
         let last = subtree.leaves().end - 1;
         let segment = self.0.leaves().segment_of(last);
@@ -64,8 +64,9 @@ impl AuditFiles {
         }
         let local_subtree =
             Subtree { index: subtree.index % (1 << (segment.level - subtree.level)), ..subtree };
-        // If the leaf is missing, use the first batch after the gap: each batch stores the hashes
-        // of the subtrees to its left.
+        // If this node lacks the subtree's last leaf, read the next batch of leaves that it does
+        // have. Each batch stores the hashes of the complete subtrees before it, which may include
+        // the wanted one.
         let hole =
             self.holes(last..segment.leaves().end).into_iter().find(|hole| hole.contains(&last));
         let stored_leaf = hole.map_or(last, |hole| hole.end.min(segment.leaves().end - 1));
@@ -96,8 +97,8 @@ impl AuditFiles {
         self.0.leaves().sync_files().map_err(|error| self.fatal_on_sync_error(error.into()))
     }
 
-    /// Treats a failed fsync as fatal. The same fsync covers this node's own newest leaves, and a
-    /// retry would falsely report success.
+    /// Stops the node if the error is a failed fsync of the audit files. The kernel may have
+    /// dropped recently written audit leaves, and a second fsync would falsely report success.
     fn fatal_on_sync_error(&self, leaf_error: LeafError) -> LeafError {
         if matches!(&leaf_error, LeafError::Io(error) if error.kind() == io::ErrorKind::Other) {
             self.0.fatal().raise(leaf_error.to_string());
@@ -171,8 +172,9 @@ impl DoubleEndedIterator for LeafBatches<'_> {
     }
 }
 
-/// Stores audit leaves in a replica that was just seeded with `records`, and returns the ranges
-/// still missing. `source` must yield each segment's batches newest first.
+/// Writes audit leaves into a replica that was just restored from `records`, and returns the ranges
+/// of leaf indexes still missing. For each audit log segment, `source` must yield the batches
+/// newest first.
 ///
 /// Missing leaves are not an error, because neither a corrupt archive nor low disk space may block
 /// a recovery.

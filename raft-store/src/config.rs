@@ -18,7 +18,8 @@ pub struct Config {
     pub audit_disk: Option<PathBuf>,
     pub node: NodeId,
     pub cluster: ClusterId,
-    /// The ID of the cluster's history, used as the HMAC key of the state digest.
+    /// The cluster's lineage ID, which distinguishes its data from that of unrelated clusters. It
+    /// is the HMAC key of the digest that replicas compute over their records.
     pub lineage: Lineage,
     pub heartbeat: Duration,
     /// The range of the random election timeout. A follower waits this long in addition to the
@@ -27,9 +28,9 @@ pub struct Config {
     pub election_max: Duration,
     /// The size of each write-ahead log segment file.
     pub segment_bytes: u64,
-    /// A snapshot is built when the log written since the last one, or sled's size, exceeds both
-    /// this value and half the last snapshot's size. While the log is idle, the threshold is
-    /// divided by eight.
+    /// The size threshold for building a snapshot. A build starts when the Raft log since the last
+    /// snapshot, or the sled database, exceeds both this value and half the last snapshot's size.
+    /// While the log is idle, an eighth of that size is enough.
     pub snapshot_log_bytes: u64,
     /// The size of sled's cache. sled has been observed to use twice this much memory.
     pub sled_cache_bytes: u64,
@@ -48,8 +49,8 @@ pub struct Config {
     /// The time over which the background scrubber spreads one corruption check of all records and
     /// snapshots.
     pub scrub_interval: Duration,
-    /// How long the write-ahead log must be idle before it records its current end in the tail
-    /// marker, which recovery uses to detect lost entries.
+    /// How long the write-ahead log must be idle before it saves its end position in a separate
+    /// file. Recovery compares the log with that position to detect lost entries.
     pub log_idle_mark: Duration,
     /// The file system used for all I/O, except for the files that sled opens itself.
     pub files: Arc<dyn Files>,

@@ -74,7 +74,8 @@ pub(crate) struct DiskBudget {
 }
 
 impl DiskBudget {
-    /// Creates the budget and measures the free space in `dir`, which must exist.
+    /// Creates a tracker for the free disk space in `dir`, which must exist, and takes a first
+    /// measurement.
     pub(crate) fn new(dir: &Path, space: Arc<dyn FreeSpace>, reserve: u64) -> io::Result<Self> {
         let free_bytes = space.free_bytes(dir)?;
         let state = classify(StorageState::Ok, free_bytes, reserve);
@@ -112,8 +113,8 @@ impl DiskBudget {
     }
 
     /// Whether this node and a quorum have disk space for the audit records of cryptographic
-    /// operations. These may use a quarter of the reserve; the rest is for revocations and
-    /// membership changes.
+    /// operations. Those records may use a quarter of the emergency disk reserve; the rest is kept
+    /// for revocations and membership changes.
     pub(crate) fn has_space_for_operations(&self) -> bool {
         let has_space = |disk: &DiskStatus| {
             disk.state == StorageState::Ok || disk.free_bytes >= operations_threshold(self.reserve)
@@ -134,8 +135,8 @@ impl DiskBudget {
 
     /// Measures free disk space, and logs transitions between `ok`, `low` and `full`.
     pub(crate) fn measure(&self) -> DiskStatus {
-        // Reset the counter before measuring. Writes accepted from now on may be missed by this
-        // measurement, so they stay counted until the next one.
+        // Reset the count of recently written bytes before measuring free space, not after. The
+        // measurement may miss concurrent writes, so those must remain in the count.
         let spent = self.spent.swap(0, Ordering::Relaxed);
         let free_bytes = match self.free_bytes() {
             Ok(free_bytes) => free_bytes,
@@ -172,8 +173,8 @@ impl DiskBudget {
         DiskStatus { state: classify(state, free_bytes, self.reserve), free_bytes }
     }
 
-    /// Whether the leader and a quorum have disk space for a change of this size. If so, charges
-    /// the bytes to the budget.
+    /// Whether the leader and a quorum have disk space for a command of this size. If so, deducts
+    /// it from the estimated free space.
     pub(crate) fn admit_change(&self, may_use_reserve: bool, bytes: u64) -> bool {
         let needed = if may_use_reserve { StorageState::Low } else { StorageState::Ok };
         let state = self.storage().state.min(self.voters().quorum_state());
@@ -196,10 +197,11 @@ impl DiskBudget {
         true
     }
 
-    /// Charges bytes written outside the Raft log, such as a received snapshot, to the budget.
+    /// Deducts bytes written outside the Raft log, such as a received snapshot, from the estimated
+    /// free disk space.
     pub(crate) fn count_written(&self, bytes: u64) {
-        // These bytes are written only once, so cancel out the write amplification factor that is
-        // applied to the counter.
+        // The free-space estimate multiplies `spent` by `WRITE_AMPLIFICATION`. These bytes reach
+        // the disk only once, so divide by that factor first.
         self.spent.fetch_add(bytes / WRITE_AMPLIFICATION, Ordering::Relaxed);
     }
 
@@ -235,8 +237,8 @@ fn full_threshold(reserve: u64) -> u64 {
     reserve / 2
 }
 
-/// Classifies free space as ok, low or full. To avoid flapping, the state improves only when the
-/// threshold is exceeded by one eighth.
+/// Classifies free disk space as ok, low or full. To avoid flapping, a disk returns to a better
+/// class only once its free space is one eighth above that class's threshold.
 fn classify(before: StorageState, free: u64, reserve: u64) -> StorageState {
     let reaches = |threshold: u64, from_below: bool| {
         free >= if from_below { threshold + threshold / 8 } else { threshold }

@@ -181,10 +181,13 @@ fn open_store(
             OpenError::NoState { reason: read_error.to_string() }
         }
     })?;
-    // Sync the state now, because the log may later be purged up to its index.
+    // Sync the recovered state machine to disk now. From here on its applied index is assumed to be
+    // durable, and the Raft log may be purged up to it.
     let synced = generations.sync(loaded.number, &loaded.tree);
     synced.map_err(OpenError::io(generations.path(loaded.number)))?;
-    // If a snapshot is newer than the state, openraft installs it at startup.
+    // If a snapshot is newer than the state machine, openraft installs it instead of replaying the
+    // log entries in between. The audit leaves of those entries will not be regenerated, so they
+    // must be kept.
     let is_behind = snapshots.newest().is_some_and(|file| file.index() > loaded.meta.index());
     let extra_leaves = if is_behind { ExtraLeaves::Keep } else { ExtraLeaves::Truncate };
     let leaves = LeafStore::open(config, &View::new(&loaded), extra_leaves)

@@ -83,7 +83,8 @@ impl Replica {
         self.0.subscribers.add(subscriber);
     }
 
-    /// Returns a read-only handle to the records, which can outlive this `Replica`.
+    /// Returns a read-only handle to the replicated key-value state. The handle can outlive this
+    /// `Replica`.
     pub fn state(&self) -> StateReader {
         StateReader(Arc::clone(&self.0.store))
     }
@@ -178,7 +179,7 @@ impl Replica {
         self.0.snapshots.quarantined()
     }
 
-    /// The state of this node's disk.
+    /// Returns this node's free disk space and whether it counts as ok, low or full.
     pub fn storage(&self) -> DiskStatus {
         self.0.budget.storage()
     }
@@ -218,16 +219,18 @@ impl Replica {
         self.0.handler.fence_state.watch()
     }
 
-    /// Lifts the fence at an operator's request, and returns the peer whose data-loss report was
-    /// overruled. The node still never votes again in the reported terms.
+    /// At an operator's request, lets this node vote and acknowledge entries again although a peer
+    /// reported that it has lost data. Returns that peer. The node first advances its term, so that
+    /// it cannot vote twice in a term whose vote it lost.
     pub fn lift_fence(&self) -> BoxFuture<'_, io::Result<Option<NodeId>>> {
         Box::pin(async move {
             let (raft, fence_state) = (&self.0.raft, &self.0.handler.fence_state);
             let mut overruled = None;
             while let Some(reason) = fence_state.current() {
                 fence_state.overrule(reason.by);
-                // Skip the current term too, because its leader may rely on entries that this node
-                // has lost.
+                // Advance past both the term of the reportedly lost vote and the current term. This
+                // deposes the current leader, which may still count on entries that this node
+                // acknowledged and then lost.
                 skip_to_term(raft, reason.term.max(term(raft)) + 1).await?;
                 fence_state.lift(&reason)?;
                 overruled = Some(reason.by);
@@ -236,7 +239,8 @@ impl Replica {
         })
     }
 
-    /// Stops Raft, makes everything durable and closes it. Other clones only get errors afterwards.
+    /// Stops Raft, then syncs and closes the log and the state machine. Other clones of this handle
+    /// only get errors afterwards.
     pub fn stop(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             self.0.store.leaves().close();

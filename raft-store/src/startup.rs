@@ -323,8 +323,8 @@ fn publish(report: &RecoveryReport) {
     tracing::info!(?report, "the replica is recovered");
 }
 
-/// Fails if the disk is too full for recovery, which writes markers and may rebuild the state. A
-/// half-finished write would look like corruption.
+/// Fails if the disk is too full for startup recovery, which writes to the Raft log's files and may
+/// rebuild the state machine. Running out of space midway would leave files that look corrupt.
 fn check_free_space(config: &Config) -> Result<(), OpenError> {
     const RESERVE_DIVISOR: u64 = 32;
     let (dir, needed) = (config.dir.clone(), config.reserve_bytes / RESERVE_DIVISOR);

@@ -12,11 +12,11 @@ use model::{Change, KeyNotification, Receipt};
 pub trait Subscriber: Send + Sync {
     fn applied(&self, _change: &Change, _receipt: &Receipt) {}
 
-    /// Called with the keys whose records a batch of log entries wrote, whatever the kind of
-    /// change.
+    /// Called after each batch of log entries with the KMS keys that it modified in any way.
     fn touched(&self, _keys: &[KeyNotification]) {}
 
-    /// Called with new audit leaves and the index of the first one, before the records are updated.
+    /// Called with the audit leaves that a batch of log entries produced and the index of the first
+    /// leaf, before the batch's state changes become visible.
     fn appended(&self, _first: u64, _leaves: &[u8]) {}
 
     /// Called after a snapshot has replaced the state, so any record may have changed.

@@ -38,8 +38,8 @@ pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId::new_term_index(term, index)
 }
 
-/// Returns the index of a log ID, or 0 for `None`. The only real entry at index 0 is the one that
-/// bootstraps the cluster.
+/// Returns the index of a log ID, or 0 for `None`. The result is also 0 for the cluster's initial
+/// membership entry, which carries no command.
 pub(crate) fn index_of(position: Option<&LogId>) -> u64 {
     position.map_or(0, LogId::index)
 }

@@ -30,7 +30,8 @@ struct Bug {
     sizes: BTreeMap<String, String>,
 }
 
-/// Runs the tests of the named bugs, or of all bugs if `names` is empty.
+/// Checks that each named bug from `xtask/bugs.toml` makes its test fail when injected. Checks all
+/// bugs if `names` is empty.
 pub(crate) fn find(names: &[String]) -> Outcome {
     let bugs = bugs()?;
     if let Some(unknown) = names.iter().find(|name| !bugs.contains_key(*name)) {
@@ -39,7 +40,8 @@ pub(crate) fn find(names: &[String]) -> Outcome {
     tools::system_packages(&tools::TEST_PACKAGES)?;
     let (source, readers) = (copy(&bugs)?, tools::audit_readers()?);
     let (server, tests) = build(&source, &bugs)?;
-    // Runs the bug's test. Returns the location of the panic if the test fails.
+    // Runs the test that should detect `bug`, with the injected bug named by `switch` enabled.
+    // Returns the location of the panic if the test fails.
     let run = |bug: &Bug, switch: &str| -> Outcome<Option<String>> {
         let folder = source.join(bug.package.as_deref().unwrap_or(E2E_PACKAGE));
         let mut test = program(&tests[&folder], &["--exact", &bug.test]);
@@ -70,7 +72,8 @@ fn bugs() -> Outcome<BTreeMap<String, Bug>> {
         .map_err(|error| Failure(format!("xtask/bugs.toml: {error}")))
 }
 
-/// Returns the contents of `file` with its bugs injected.
+/// Returns the contents of `file` after applying the deliberate bugs that `xtask/bugs.toml` defines
+/// for it.
 fn with_bugs(file: &str, bugs: &BTreeMap<String, Bug>) -> Outcome<Vec<u8>> {
     let mut bytes = fs::read(root().join(file))?;
     for (name, Bug { find, put, .. }) in bugs.iter().filter(|(_, bug)| bug.file == file) {
@@ -101,11 +104,12 @@ fn copy(bugs: &BTreeMap<String, Bug>) -> Outcome<PathBuf> {
     Ok(source.canonicalize()?)
 }
 
-/// Builds the copy. Returns the server and each package's test binary, keyed by the package's
-/// folder.
+/// Builds the copy of the source that has the injected bugs. Returns the server binary and each
+/// package's test binary, keyed by package folder.
 ///
-/// The build reuses this checkout's compiled dependencies. Turning overflow checks off gives our
-/// own crates different file names, so cargo never confuses them with the checkout's.
+/// The build shares this checkout's target directory to reuse dependencies. Overflow checks are
+/// turned off only to change cargo's artifact hashes, so that the buggy crates do not overwrite the
+/// normal ones.
 fn build(
     source: &Path,
     bugs: &BTreeMap<String, Bug>,

@@ -7,15 +7,16 @@ use crate::shell::{Failure, Outcome, cargo, read, run};
 /// Builds the `strongroom` binary and returns its path.
 pub(crate) fn build_server(profile: &str) -> Outcome<PathBuf> {
     let mut build = cargo(&["build", "--workspace", "--bin", "strongroom", "--profile", profile]);
-    // Building the tests too gives the libraries the features of `cargo test --workspace`, so they
-    // are compiled only once. Release builds leave those features out.
+    // In the test profile, pass `--tests` so that cargo enables the same dependency features as
+    // `cargo test --workspace`, and a later test run need not recompile. Release builds must not
+    // have those features.
     run(build.args((profile == "test").then_some("--tests")))?;
     let folder = if profile == "test" { "debug" } else { profile };
     Ok(target_directory()?.join(folder).join("strongroom"))
 }
 
-/// Builds a benchmark. `cargo run` would select different features from the server's and rebuild
-/// all dependencies.
+/// Builds a benchmark binary and returns its path. This is used instead of `cargo run`, which would
+/// enable different dependency features than the server build and so recompile everything.
 pub(crate) fn build_bench(name: &str) -> Outcome<PathBuf> {
     run(&mut cargo(&["build", "--workspace", "--bin", name, "--release"]))?;
     Ok(target_directory()?.join("release").join(name))
@@ -58,8 +59,8 @@ mod tests {
 
     use super::*;
 
-    /// If the features differ, `cargo xtask test` recompiles the dependencies that `cargo dev` has
-    /// built.
+    /// The `cargo dev` alias and the tests must enable the same features on every dependency.
+    /// Otherwise `cargo xtask test` recompiles what `cargo dev` has already built.
     #[test]
     fn cargo_dev_builds_every_crate_with_the_features_of_the_tests() {
         let crates = |selection: &[&str]| -> BTreeSet<String> {

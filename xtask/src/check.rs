@@ -1,4 +1,5 @@
-//! `check`: all static checks. `fix`: the corrections that tools can make.
+//! Implements `cargo xtask check`, which runs all static checks, and `cargo xtask fix`, which
+//! applies clippy's suggestions and formats the code.
 
 use std::time::Instant;
 

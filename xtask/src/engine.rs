@@ -1,9 +1,11 @@
-//! Runs Debian's Docker engine for the tests of containers.
+//! Runs a private Docker daemon, from Debian's packages, for the container tests.
 //!
-//! It has its own folder and namespaces (network, mounts, processes). So it changes neither the
-//! machine's firewall nor another engine, and ends with everything that it started. No image is
-//! pulled: the base is made from Debian's packages. The tests find the engine by `DOCKER_HOST` and
-//! enter its network, which has the published ports, by `CHAOS_ENGINE_NETWORK`.
+//! The daemon has its own data folder and its own network, mount and PID namespaces. It therefore
+//! affects neither the host's firewall nor another Docker daemon, and its containers die with it.
+//! The base image is built from Debian packages instead of being pulled.
+//!
+//! Tests find the daemon through `DOCKER_HOST`. To reach published ports, they enter the network
+//! namespace named by `CHAOS_ENGINE_NETWORK`.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -33,7 +35,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A private Docker engine. Dropping it stops the engine and all its containers.
 #[derive(Debug)]
 pub(crate) struct Engine {
-    /// `unshare`, whose child is the first process in the engine's namespaces.
+    /// The `unshare` process that created the Docker daemon's namespaces. Its child is PID 1 inside
+    /// them.
     unshare: Child,
     /// The `slirp4netns` process through which containers reach the package registries. It needs no
     /// route or firewall rule on the host.
@@ -55,7 +58,8 @@ impl Engine {
         fs::create_dir_all(&folder)?;
         println!("Starting a Docker engine in {}", folder.display());
         let log = File::create(folder.join("dockerd.log"))?;
-        // However this process ends, `unshare` is killed and ends its child, the engine.
+        // Set a parent-death signal, so that `unshare` and the Docker daemon below it are killed
+        // even if xtask crashes.
         let mut command = program("setpriv", &["--pdeathsig", "KILL", "unshare"]);
         command.args(["--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child=TERM"]);
         command.args([
@@ -160,8 +164,8 @@ impl Drop for Engine {
     }
 }
 
-/// The prefix of an engine's folder name. The process id follows, so that stale folders can be
-/// recognized.
+/// The name prefix of the Docker daemon's data folder. xtask's process ID is appended, so that
+/// folders left by dead processes can be recognized.
 const PREFIX: &str = "strongroom-engine-";
 const SOCKET: &str = "docker.sock";
 
@@ -182,7 +186,8 @@ fn remove(name: &str) -> Outcome {
     let root = Path::new("/sys/fs/cgroup");
     let hierarchies = fs::read_dir(root).into_iter().flatten().flatten().map(|entry| entry.path());
     for hierarchy in hierarchies.chain([root.to_path_buf()]) {
-        // The control groups are empty by now. Image builds leave an extra one, `buildkit`.
+        // Remove the `buildkit` cgroup that image builds leave behind, so that its parent cgroup
+        // can be removed. No processes remain in either.
         let _ = fs::remove_dir(hierarchy.join(name).join("buildkit"));
         let _ = fs::remove_dir(hierarchy.join(name));
     }
@@ -212,7 +217,8 @@ fn base() -> Outcome<PathBuf> {
         pack.args(unwanted.map(|path| format!("--exclude=./{path}")));
         run(pack.arg("--file").arg(&fresh).arg("--directory").arg(&root).arg("."))?;
         fs::remove_dir_all(&root)?;
-        // Renamed last, so that the file is always complete.
+        // Rename the archive into place only once it is complete, so that an interrupted run leaves
+        // no partial file in the cache.
         fs::rename(fresh, &base)?;
     }
     Ok(base)

@@ -50,7 +50,8 @@ fn run_one(built: &Path, target: &str, seconds: u32) -> Outcome {
     fs::create_dir_all(&corpus)?;
     println!("{target}: {seconds} s, see {}", log.display());
     let mut engine = program(built.join("debug/examples/engine"), &[]);
-    // libFuzzer writes new inputs to the first folder and only reads the seeds.
+    // Pass the corpus folder before the checked-in seed folder, because libFuzzer writes new inputs
+    // to the first folder that it is given.
     engine
         .arg(corpus)
         .arg(root().join("chaos-tests/fuzz/seeds").join(target))

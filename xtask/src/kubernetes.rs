@@ -1,4 +1,5 @@
-//! Installs the programs of the real Kubernetes that `chaos-tests/kubernetes` starts.
+//! Installs the binaries that the tests in `chaos-tests/kubernetes` need to run a real Kubernetes
+//! cluster.
 
 use std::ffi::OsString;
 use std::fs;
@@ -6,7 +7,8 @@ use std::fs;
 use crate::shell::{Failure, Outcome, on_path};
 use crate::tools;
 
-/// The version of curl is that of the chart's `test.image`.
+/// The conda-forge packages for the Kubernetes tests. curl is pinned to the version in the Helm
+/// chart's `test.image` value.
 const CONDA_PACKAGES: [&str; 6] = [
     "kubernetes-server=1.34.3",
     "kubernetes-client=1.34.3",

@@ -44,14 +44,15 @@ enum Command {
     },
     /// Installs what the tests need, builds the server, and runs the tests
     Test(test::Options),
-    /// Puts the bugs of xtask/bugs.toml into a copy of the source; a test must find each
+    /// Injects the bugs listed in xtask/bugs.toml into a copy of the source, and checks that a test
+    /// detects each
     Bugs {
-        /// Only the bugs with these names
+        /// The bugs from xtask/bugs.toml to inject (default: all)
         names: Vec<String>,
     },
     /// Fuzzes the parsers of untrusted input
     Fuzz {
-        /// Only these folders of chaos-tests/fuzz/seeds
+        /// The fuzz targets to run, named like the folders in chaos-tests/fuzz/seeds (default: all)
         targets: Vec<String>,
         /// How long to fuzz each target
         #[arg(long, env = "FUZZ_SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..))]
@@ -64,7 +65,8 @@ enum Command {
         #[arg(long)]
         list: bool,
         name: Option<String>,
-        /// Overrides of the sizes in xtask/measurements.toml, as NAME=VALUE
+        /// Overrides for the measurement's size parameters in xtask/measurements.toml, as
+        /// NAME=VALUE
         sizes: Vec<String>,
     },
 }

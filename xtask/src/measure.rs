@@ -21,12 +21,13 @@ use crate::{openapi, released, tools};
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Measurement {
-    /// What the run shows, in one line.
+    /// A one-line description of the measurement, which is printed in its report.
     description: String,
     /// The cargo command, without `cargo`.
     #[serde(default)]
     cargo: Vec<String>,
-    /// Other entries to run instead of a command. Each writes its own report.
+    /// The names of other measurements to run, if this one is a group with no command of its own.
+    /// Each writes its own report.
     #[serde(default)]
     parts: Vec<String>,
     /// Environment variables that set the size of the run.
@@ -44,17 +45,18 @@ enum Need {
     Etcd,
     /// The Kryoptic software HSM, passed as `KRYOPTIC_MODULE`.
     Kryoptic,
-    /// The programs of all releases.
+    /// The measurement needs the `strongroom` binaries of all earlier releases.
     Released,
-    /// A Docker engine, as for the tests.
+    /// The measurement needs a private Docker daemon.
     Engine,
     /// OpenAPI client generators and schemathesis.
     Openapi,
-    /// Verifiers, a witness and receivers for the audit log.
+    /// The measurement needs the third-party tools that verify, cosign and parse the audit log.
     AuditReaders,
     /// Third-party identity providers, which need Node.js.
     IdentityProviders,
-    /// The build without an audit log, passed as `STRONGROOM_UNAUDITED`.
+    /// The measurement needs a server binary built without audit logging. Its path is passed in
+    /// `STRONGROOM_UNAUDITED`.
     Unaudited,
 }
 
@@ -85,7 +87,8 @@ pub(crate) fn measure(name: &str, overrides: &[String]) -> Outcome {
             return Err(Failure(format!("{name} has no size {size}")));
         }
     }
-    // Read before the run, because the sources may change meanwhile.
+    // Record the Git commit for the report now, because the checkout may change during a long
+    // measurement.
     let commit = commit()?;
     let (figures, took) = if measurement.parts.is_empty() {
         run_command(name, measurement)?
@@ -115,7 +118,7 @@ pub(crate) fn measure(name: &str, overrides: &[String]) -> Outcome {
 /// The figures that a run reported, and how long it took.
 type RunResult = (Vec<(String, String)>, Duration);
 
-/// Runs every part, even if an earlier one fails.
+/// Runs each of the named measurements, even if an earlier one fails.
 fn run_parts(parts: &[String]) -> Outcome<RunResult> {
     let (start, mut figures, mut failures) = (Instant::now(), Vec::new(), Vec::new());
     for part in parts {
@@ -142,7 +145,8 @@ fn run_command(name: &str, measurement: &Measurement) -> Outcome<RunResult> {
     };
     command.envs(&measurement.sizes);
     if measurement.cargo.iter().any(|word| word.starts_with("e2e::")) {
-        // Two clusters on one machine would distort each other's figures.
+        // Run one test at a time, because concurrent test clusters would distort each other's
+        // measurements.
         command.env("RUST_TEST_THREADS", "1");
     }
     command.env("STRONGROOM_PYTHON", tools::python()?);
@@ -162,8 +166,8 @@ fn run_command(name: &str, measurement: &Measurement) -> Outcome<RunResult> {
             Need::Unaudited => command.env("STRONGROOM_UNAUDITED", build_unaudited()?),
         };
     }
-    // Build the server last, because the builds above write to the same path. xtask commands build
-    // their own.
+    // Build the server last, because building one of its variants above overwrites the same binary.
+    // Skip this if the measurement runs another xtask command, which builds the server itself.
     if measurement.cargo[0] != "xtask" {
         command.env("STRONGROOM_BIN", build_server("release")?);
     }
@@ -178,7 +182,7 @@ fn run_command(name: &str, measurement: &Measurement) -> Outcome<RunResult> {
     Ok((figures, start.elapsed()))
 }
 
-/// All measurements by name, in the order of the file.
+/// Reads the measurements and their names from `xtask/measurements.toml`, in file order.
 fn measurements() -> Outcome<Vec<(String, Measurement)>> {
     let text = fs::read_to_string(root().join("xtask/measurements.toml"))?;
     let measurements: BTreeMap<String, Spanned<Measurement>> = toml::from_str(&text)
@@ -239,13 +243,16 @@ mod tests {
         }
     }
 
-    /// A filter that matches no test passes, so a stale test name would go unnoticed.
+    /// Checks that the end-to-end tests named in `xtask/measurements.toml` exist. `cargo test`
+    /// succeeds when its filter matches nothing, so it would not report an outdated name.
     #[test]
     fn every_named_e2e_test_exists() {
         for (name, measurement) in
             measurements().expect("xtask/measurements.toml is part of the checkout")
         {
-            // The server is always a release build. A test that measures no time need not be one.
+            // A measurement's command must use `--release`, unless it is a test or an xtask
+            // command. A test that measures no timings can be a debug build, because the server
+            // that it starts is always a release build.
             let has_command = measurement
                 .cargo
                 .iter()

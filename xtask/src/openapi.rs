@@ -25,7 +25,7 @@ pub(crate) fn tools() -> Outcome<[(&'static str, PathBuf); 3]> {
     ])
 }
 
-/// openapi-generator, as one jar.
+/// Installs openapi-generator if necessary, and returns the path of its JAR file.
 fn generator() -> Outcome<PathBuf> {
     let home = cache()?.join("tools");
     let jar = home.join(format!("openapi-generator-cli-{GENERATOR_VERSION}.jar"));
@@ -42,7 +42,8 @@ fn generator() -> Outcome<PathBuf> {
     Ok(jar)
 }
 
-/// The folder of the programs `schemathesis` and `python`.
+/// Installs schemathesis into a Python virtual environment, and returns the folder with its
+/// `schemathesis` and `python` executables.
 fn schemathesis() -> Outcome<PathBuf> {
     let requirements = "chaos-tests/tours/schemathesis/requirements.txt";
     let python = venv_of("tools/schemathesis", &[requirements])?;

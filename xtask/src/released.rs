@@ -1,7 +1,7 @@
-//! Builds the program of a release once, from its commit. The tests upgrade clusters of it.
+//! Builds and caches the `strongroom` binaries of earlier releases, for the upgrade tests.
 //!
-//! Its stored data and its public surface are in `chaos-tests/tests/released`. The source comes
-//! from this clone, and only the program is kept of the build.
+//! Each is built from its commit in this Git clone, and only the binary is kept. Samples of each
+//! release's stored data and lists of its public interfaces are in `chaos-tests/tests/released`.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -14,7 +14,7 @@ use crate::build::target_directory;
 use crate::shell::{Failure, Outcome, cargo, program, read, root, run, run_and_capture};
 use crate::tools;
 
-/// The commits of the releases.
+/// The Git commits from which earlier releases are built.
 pub(crate) const V0_1: &str = "cfb7c3656e6853090def4e033eb532323dc3cd21";
 pub(crate) const V0_2: &str = "0935000c35435b00f6e6d61259efb976588c1f80";
 
@@ -41,7 +41,8 @@ pub(crate) fn build(commit: &str) -> Outcome<(String, PathBuf)> {
         fs::remove_dir_all(&source)?;
     }
     fs::create_dir_all(&source)?;
-    // Cargo reports canonical paths, which `compile` compares with this one.
+    // Canonicalize the source path, because `compile` compares it with the canonical paths in
+    // cargo's output.
     let source = source.canonicalize()?;
     let archive = source.with_extension("tar");
     let mut export = program("git", &["archive", "--format=tar", "--output"]);
@@ -55,11 +56,12 @@ pub(crate) fn build(commit: &str) -> Outcome<(String, PathBuf)> {
     Ok((variable, cached))
 }
 
-/// Builds in the target directory of this checkout, to reuse the compiled dependencies.
+/// Compiles an earlier release in this checkout's target directory, to reuse the compiled
+/// dependencies.
 ///
-/// Our own crates have the same names in both versions, and cargo would confuse them. Without overflow
-/// checks the released ones get other file names; for dependencies that setting is fixed.
-/// The released ones are removed afterwards.
+/// The release's crates have the same names as the current ones. Turning off their overflow checks
+/// changes cargo's artifact hashes, so that they do not overwrite the current artifacts.
+/// Dependencies keep their setting. The release's artifacts are deleted afterwards.
 fn compile(source: &Path, cached: &Path) -> Outcome {
     copy_dev_profile(&source.join("Cargo.toml"))?;
     let mut made = Vec::new();
@@ -67,8 +69,8 @@ fn compile(source: &Path, cached: &Path) -> Outcome {
     let mut command = cargo(&arguments);
     command.arg("--message-format=json-render-diagnostics").current_dir(source);
     command.env("CARGO_TARGET_DIR", target_directory()?);
-    // Our own build enables this feature. Without it, everything that depends on tokio would be
-    // recompiled.
+    // Enable the same tokio feature as the current checkout's build, so that the old release can
+    // reuse the compiled crates that depend on tokio.
     command.args(["--features", "tokio/test-util"]);
     command.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_OVERFLOW_CHECKS", "false");
     run_and_capture(&mut command, |line| {

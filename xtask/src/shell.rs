@@ -23,8 +23,8 @@ impl From<io::Error> for Failure {
     }
 }
 
-/// The root of the checkout in which `cargo xtask` was typed. This program may have been built in another
-/// one, when both have the same target folder.
+/// Returns the root of the checkout in which `cargo xtask` was run. It is determined at run time,
+/// because checkouts that share a target directory can also share one xtask binary.
 pub(crate) fn root() -> PathBuf {
     let here = std::env::var_os("CARGO_MANIFEST_DIR");
     let here = here.map_or_else(|| PathBuf::from(env!("CARGO_MANIFEST_DIR")), PathBuf::from);

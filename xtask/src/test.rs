@@ -17,12 +17,14 @@ use crate::engine::Engine;
 use crate::shell::{Failure, Outcome, cargo, is_root, program, read, run_and_inspect};
 use crate::tools;
 
-/// Shortens the server's long waits: `model/types/src/long_wait.rs`.
+/// During tests, the server's long fixed delays are divided by this factor. See
+/// `model/types/src/long_wait.rs`.
 const WAIT_DIVISOR: &str = "3";
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Add the tests that need root, containers, released programs or large third-party clients
+    /// Also run the tests that need root, containers, binaries of earlier releases or large
+    /// third-party clients
     #[arg(long)]
     full: bool,
     /// Run only the tests whose names contain one of these
@@ -37,7 +39,8 @@ pub(crate) fn test(options: &Options) -> Outcome {
     tools::system_packages(&tools::TEST_PACKAGES)?;
     build_server("test")?;
     let plan = Plan::provide(list(&options.filters)?, options.full);
-    // Building a released program replaces ours in the target directory. This puts it back.
+    // Build the server again, because the previous step may have built an earlier release, which
+    // overwrites the binary in the target directory.
     let server = build_server("test")?;
     let prepared = start.elapsed();
 
@@ -48,7 +51,7 @@ pub(crate) fn test(options: &Options) -> Outcome {
     fs::create_dir_all(&folder)?;
     let mut command = nextest("run", &options.filters)?;
     command.args(["--filterset", &plan.filterset()]);
-    // Most tests of clusters wait for much of their time.
+    // Run two tests per core, because cluster tests spend much of their time waiting.
     let threads = 2 * std::thread::available_parallelism().map_or(1, usize::from);
     command.env("NEXTEST_TEST_THREADS", threads.to_string()).args(&options.nextest_arguments);
     command.envs(plan.variables).env("STRONGROOM_BIN", server);
@@ -82,20 +85,23 @@ pub(crate) fn test(options: &Options) -> Outcome {
     if passed { Ok(()) } else { Err(Failure("tests failed, or none ran".into())) }
 }
 
-/// Which tests run, and with what. A test is named `binary test`.
+/// The tests to run or skip, and the environment that they need. Each test is identified by its
+/// binary's name and its own name, separated by a space.
 #[derive(Default)]
 struct Plan {
     tests: BTreeSet<String>,
     variables: Variables,
-    /// The reason for each test that this machine cannot run.
+    /// Maps each test that this machine cannot run to the reason.
     cannot_run: BTreeMap<String, String>,
     only_in_full: BTreeSet<String>,
-    /// It runs until the plan is dropped.
+    /// The Docker daemon for the container tests, if any are selected. Dropping it stops the
+    /// daemon.
     engine: Option<Engine>,
 }
 
 impl Plan {
-    /// Installs only what these tests need.
+    /// Installs the tools that `tests` need, and returns which tests can run and which must be
+    /// skipped.
     fn provide(tests: BTreeSet<String>, full: bool) -> Self {
         let mut plan = Self { tests, ..Self::default() };
         for Requirement { tier, tests, provide } in REQUIREMENTS {
@@ -118,7 +124,7 @@ impl Plan {
         plan
     }
 
-    /// Excludes the tests that do not run, in nextest's filter language.
+    /// Returns a nextest filter expression that excludes the skipped tests.
     fn filterset(&self) -> String {
         let excluded = self.only_in_full.iter().chain(self.cannot_run.keys());
         excluded
@@ -135,7 +141,7 @@ fn nextest(subcommand: &str, filters: &[String]) -> Outcome<Command> {
     Ok(command)
 }
 
-/// Does not print the command line, because its filterset is long.
+/// Runs nextest without printing its command line, which contains a very long test filter.
 fn run_nextest(command: &mut Command) -> Outcome {
     let status = command.status()?;
     if status.success() { Ok(()) } else { Err(Failure(format!("cargo nextest failed: {status}"))) }

@@ -11,7 +11,8 @@ const CARGO_DENY_VERSION: &str = "0.19.0";
 const CARGO_NEXTEST_VERSION: &str = "0.9.132";
 /// Must match the version in `xtask/kryoptic/Cargo.toml`.
 const KRYOPTIC_VERSION: &str = "1.5.4";
-/// Needed by bindgen, which generates the bindings of OpenSSL.
+/// The pip package that provides libclang. Building the Kryoptic software HSM needs it to generate
+/// OpenSSL bindings with bindgen.
 const LIBCLANG: &str = "libclang==18.1.1";
 
 /// The system packages that the tests need, each with a program that shows whether it is installed.
@@ -47,7 +48,8 @@ pub(crate) fn cargo_nextest() -> Outcome<PathBuf> {
     cargo_tool("cargo-nextest", CARGO_NEXTEST_VERSION)
 }
 
-/// Installs conda-forge's build if `micromamba` is on the path. Otherwise compiles it, which takes some minutes.
+/// Installs a cargo tool at this version and returns its path. Uses conda-forge's binary if
+/// `micromamba` is on the path, and otherwise compiles the tool, which takes some minutes.
 fn cargo_tool(name: &str, version: &str) -> Outcome<PathBuf> {
     let home = cache()?.join("tools").join(format!("{name}-{version}"));
     let tool = home.join("bin").join(name);
@@ -89,7 +91,8 @@ pub(crate) fn kryoptic() -> Outcome<PathBuf> {
     let python = make_venv(&venv, &[LIBCLANG])?;
     let libclang = "import clang, os; print(os.path.join(list(clang.__path__)[0], 'native'))";
     let libclang = read(&mut program(python, &["-c", libclang]))?;
-    // The package libclang has no compiler headers.
+    // Locate the system C compiler's built-in headers for bindgen, because pip's libclang package
+    // does not include them.
     let headers = read(&mut program("cc", &["-print-file-name=include"]))?;
     let manifest = root().join("xtask/kryoptic/Cargo.toml");
     let target = home.join("target");
@@ -102,7 +105,8 @@ pub(crate) fn kryoptic() -> Outcome<PathBuf> {
     Ok(module)
 }
 
-/// The Python of a virtual environment with what the checks and the tests need.
+/// Returns the Python interpreter of a virtual environment with the packages for the Helm chart
+/// checks and the Python test scripts.
 pub(crate) fn python() -> Outcome<PathBuf> {
     venv_of("venv", &["helm/requirements.txt", "chaos-tests/tours/python/requirements.txt"])
 }
@@ -124,7 +128,8 @@ pub(crate) fn audit_readers() -> Outcome<[(&'static str, PathBuf); 2]> {
     ])
 }
 
-/// The Python for the client's own checks and tests, and for the cross-check, which uses the client.
+/// Returns the Python interpreter of a virtual environment for linting and testing the Python
+/// client, and for the scripts in `chaos-tests/crosscheck`, which use that client.
 pub(crate) fn client_python() -> Outcome<PathBuf> {
     venv_of(
         "venv-client",
@@ -182,7 +187,8 @@ pub(crate) fn identity_providers() -> Outcome<(&'static str, PathBuf)> {
     Ok(("STRONGROOM_IDP_MODULES", node_modules("idp", "chaos-tests/idp")?))
 }
 
-/// A `node_modules` in the cache that holds exactly what the lock file in `scripts` names.
+/// Installs the npm packages from the `package-lock.json` in the folder `scripts` into the cache,
+/// and returns the path of the resulting `node_modules`.
 pub(crate) fn node_modules(name: &str, scripts: &str) -> Outcome<PathBuf> {
     let (home, source) = (cache()?.join("tools").join(name), root().join(scripts));
     let wanted = fs::read_to_string(source.join("package-lock.json"))?;
@@ -205,7 +211,8 @@ pub(crate) fn etcd() -> Outcome<PathBuf> {
     unpacked("etcd-server", "etcd")
 }
 
-/// Prometheus' own tool, which checks the alerts and the dashboard.
+/// Returns the path of Prometheus' `promtool`, which is used to check the alert rules and the
+/// dashboard's queries.
 pub(crate) fn promtool() -> Outcome<PathBuf> {
     unpacked("prometheus", "promtool")
 }
@@ -243,8 +250,9 @@ pub(crate) fn unpack(package: &str, file: &str) -> Outcome<PathBuf> {
     Ok(found)
 }
 
-/// Installs each of these Debian packages whose program is neither on the path nor in `/usr/sbin`. A package
-/// without a program is named with the absolute path of one of its files.
+/// Installs the Debian packages that are missing. Each package is paired with a file that shows
+/// whether it is installed: either a program to look for on the path and in `/usr/sbin`, or an
+/// absolute path.
 pub(crate) fn system_packages(packages: &[(&str, &str)]) -> Outcome {
     let is_installed = |file: &str| on_path(file) || Path::new("/usr/sbin").join(file).exists();
     let missing = packages.iter().filter(|(_, file)| !is_installed(file));

@@ -31,7 +31,8 @@ struct BenchCluster {
     tokens: Vec<String>,
 }
 
-/// The condition that a permit policy puts on the AAD, in addition to source address and key label.
+/// What the benchmark's Cedar `permit` policies require of a request's AAD. They always check the
+/// client's IP address and the key's label as well.
 #[derive(Clone, Copy, PartialEq)]
 enum AadCondition {
     Any,
@@ -56,8 +57,9 @@ async fn main() -> ExitCode {
     report_thresholds(&thresholds, principals >= PRINCIPALS_FULL)
 }
 
-/// Returns the ratio of requests per CPU second with policies to that with roles only, and the
-/// roles-only cluster for reuse.
+/// Benchmarks encryption on two clusters, one authorized by Cedar policies and one by built-in
+/// roles. Returns the first's requests per CPU second divided by the second's, and the second
+/// cluster for further measurements.
 async fn measure_policy_cost(
     name: &str,
     nodes: usize,
@@ -117,8 +119,9 @@ impl BenchCluster {
         Self { cluster, admin, ids, tokens }
     }
 
-    /// Gives each token a permit policy, a forbid policy and a role that cannot encrypt. The
-    /// remaining role bindings go to unrelated users and groups.
+    /// Gives each API token a Cedar `permit` policy, a `forbid` policy and a role that does not
+    /// allow encryption. Also binds roles to unrelated users and groups, up to `BENCH_BINDINGS`
+    /// bindings in total.
     async fn grant_permissions(&self, aad: AadCondition) {
         for (number, id) in self.ids.iter().enumerate() {
             self.put_permit(number, LOOPBACK, aad).await;
@@ -214,8 +217,9 @@ fn body(aad: &str) -> Value {
     json!({"plaintext": Bytes64(vec![7; 64]), "aad": Bytes64(aad.into())})
 }
 
-/// Returns the relative difference in median 401 latency between an unknown token and a wrong
-/// secret, on the leader or a follower, whichever is larger.
+/// Measures whether the latency of a 401 reveals that an API token exists. Compares the median for
+/// an unknown token with that for a known token with a wrong secret, on the leader and on a
+/// follower. Returns the larger relative difference.
 async fn auth_timing_difference(mut side: BenchCluster) -> f64 {
     // Disable throttling of failed logins, which would return 429 after the first twenty.
     for node in 0..side.cluster.nodes.len() {
@@ -257,8 +261,8 @@ async fn timing_difference_on(name: &str, node: &LoadTarget, token: &str) -> f64
     difference
 }
 
-/// Shuffles an encoded token part into a different one that still parses. The first and last
-/// characters stay, because they may contain padding bits.
+/// Shuffles the characters of an API token's ID or secret, to get a wrong value that still parses.
+/// The first and last characters stay in place, because they may contain padding bits.
 fn shuffled(text: &str, random: &mut Random) -> String {
     let mut characters: Vec<_> = text.chars().collect();
     for at in 2..characters.len() - 1 {

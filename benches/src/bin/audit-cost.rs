@@ -19,8 +19,8 @@ use chaos_tests::dev_cluster::{DevCluster, binary};
 use serde_json::{Value, json};
 use wire::Bytes64;
 
-/// The throughput threshold applies only if the median fsync is faster than this. On a slower disk,
-/// the disk limits throughput.
+/// The slowest median fsync, in microseconds, at which the benchmark still enforces its minimum
+/// throughput. On a slower disk, the result would reflect the disk and not the server.
 const SYNC_US_MAX: f64 = 500.0;
 
 #[tokio::main]
@@ -48,8 +48,8 @@ async fn measure_audit_cost(audited: &DevCluster) -> [ThresholdResult; 4] {
     println!(
         "FIGURE 64 callers: p50 of fdatasync, of a commit round = {sync_us:.0} us, {round_us:.0} us"
     );
-    // The histogram buckets are wide, so the interpolated median may be too lenient. Use the mean
-    // if it is lower.
+    // The median commit latency is interpolated from wide histogram buckets and may be
+    // overestimated. Use the mean latency instead if it is lower.
     let [seconds, count] = ["sum", "count"]
         .map(|it| sum(&metrics(audited), &format!("strongroom_audit_commit_seconds_{it}")));
     println!("FIGURE 64 callers: mean of a commit round = {:.0} us", 1e6 * seconds / count);

@@ -24,8 +24,8 @@ use wire::Bytes64;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const THRESHOLD_PERCENT: f64 = 3.0;
-/// Encryptions per batch. This is conservative: 64 clients produce larger batches, in which
-/// counting costs less per operation.
+/// The number of encryptions recorded per Raft log entry. A cluster with 64 clients batches more,
+/// which makes usage counting cheaper per encryption, so this value overestimates the cost.
 const OPERATIONS_PER_BATCH: u32 = 32;
 const KEY: u64 = 1;
 

@@ -15,7 +15,8 @@ use benches::report::{ResultRow, Spread, rate, server_cpu_us, table};
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
 use wire::{Bytes64, Ciphertext, CreateKey, Decrypt, Encrypt, Key, Plaintext, SecretBase64};
 
-/// This executable also runs the baseline server, so it uses the same allocator as the real server.
+/// Use the same allocator as the real server for a fair comparison, because this executable also
+/// acts as the baseline server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -57,8 +58,8 @@ async fn main() {
 
     let mut plan = Vec::new();
     for (name, target) in &subjects {
-        // Create the key once per cluster. The leader-only target shares the three-node cluster,
-        // and the baseline needs no key.
+        // Skip key creation for two targets: "bare" is the baseline server, which has built-in
+        // keys, and "via the leader" reuses the three-node cluster, which already has the key.
         if !matches!(*name, "bare" | "three nodes, via the leader") {
             let key = CreateKey { name: KEY_NAME.to_owned(), ..CreateKey::default() };
             let _: Key = target.post_json("/v1/keys", &key).await;

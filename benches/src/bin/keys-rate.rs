@@ -15,7 +15,8 @@ use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use serde_json::{Value, json};
 use wire::{BATCH_MAX, Bytes64};
 
-/// This executable also runs the baseline server, so it uses the same allocator as the real server.
+/// Use the same allocator as the real server for a fair comparison, because this executable also
+/// acts as the baseline server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

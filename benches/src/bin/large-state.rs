@@ -154,8 +154,8 @@ fn scale_config(sizes: &BenchParams) -> impl FnOnce(&mut Config) + use<> {
     }
 }
 
-/// Returns a counter of command numbers that are unique across phases. Operation IDs are derived
-/// from them.
+/// Returns a counter for numbering Raft commands, with a separate range for each benchmark phase.
+/// The numbers must be unique because each command's ID is derived from its number.
 fn numbers(phase: u64) -> AtomicU64 {
     AtomicU64::new(phase << 40)
 }
@@ -328,8 +328,8 @@ async fn load(
             due = ticks.tick() => {
                 let (node, numbers) = (Arc::clone(node), Arc::clone(numbers));
                 creates.spawn(async move {
-                    // These key numbers are higher than those created initially, so the names do
-                    // not collide.
+                    // Name the new key after the counter value. The counter starts above the
+                    // numbers of the preloaded keys, so the name is unused.
                     let number = next(&numbers);
                     commit_command(&node, create_key(number, number)).await;
                     due.elapsed()
@@ -401,8 +401,8 @@ async fn run_learner(discovery: &PeerDiscovery, dir: &Path, sizes: &BenchParams)
 async fn rotate(discovery: &PeerDiscovery, sizes: &BenchParams) {
     let (node, numbers, _) = reopen(discovery, sizes, 4).await;
     let keys = sizes.keys;
-    // Stride through the keys, so that no key is rotated by two writers at once. One of them would
-    // be rejected.
+    // Visit the keys with a large stride, so that concurrent tasks rotate different keys. Of two
+    // concurrent rotations of the same key, one would be rejected.
     let stride = (7919..8000).find(|stride| !keys.is_multiple_of(*stride));
     let stride = stride.expect("some stride does not divide the key count");
     let elapsed = commit_concurrently(&node, "rotate", sizes.rotations, move |number| {

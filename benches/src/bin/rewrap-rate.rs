@@ -75,8 +75,8 @@ async fn create(cluster: &DevCluster, keys: usize) {
     let next = Arc::new(AtomicUsize::new(0));
     let mut callers = JoinSet::new();
     for _ in 0..32 {
-        // Use the direct client, which sends no idempotency keys. A principal may use only 10,000
-        // of them per day.
+        // Use a client that sends no idempotency keys, because the server allows each principal
+        // only 10,000 per day and this loop may send more requests.
         let (client, next) = (cluster.direct(0), Arc::clone(&next));
         callers.spawn(async move {
             loop {
@@ -132,8 +132,8 @@ async fn await_retirement(cluster: &DevCluster) {
     }
 }
 
-/// Creates two KEKs, and saves a typical wrapped key (32 bytes, with 120 bytes of AAD) for the
-/// baseline process.
+/// Creates two KEKs, and saves a typical wrapped key (32 bytes, with 120 bytes of AAD) to a file.
+/// The child process that measures raw HSM speed uses it as input.
 async fn prepare(token: &BenchToken) {
     let slot = token.slot(1).await;
     for kek in [OLD_KEK, NEW_KEK] {

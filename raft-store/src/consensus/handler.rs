@@ -144,8 +144,9 @@ impl RaftHandler {
                 self.check_candidate(from, &request)?;
                 self.promises.record_vote(from, &request.vote);
                 if request.leadership_transfer && !self.is_transfer_target(&request.vote).await {
-                    // The leader did not transfer leadership to this candidate. Treat the request
-                    // as a normal one, which is denied during the leader's lease.
+                    // The candidate claims a leadership transfer that the leader did not announce.
+                    // Clear the flag, so that openraft denies the vote while the current leader's
+                    // lease lasts.
                     request.leadership_transfer = false;
                 }
                 encode_response(self.withhold_if_fenced(self.raft()?.vote(request)).await?)
@@ -166,8 +167,9 @@ impl RaftHandler {
             RaftMessage::LeaderConfirmation => Ok(encode(&self.confirm_leadership().await?).into()),
             RaftMessage::Storage => Ok(encode(&self.budget.storage()).into()),
             RaftMessage::Promised => {
-                // Unblock the peer. It will compare its disk with the votes and acknowledgements in
-                // this response, and stop voting if it has lost any.
+                // If the peer was being ignored for having lost log entries, stop ignoring it. This
+                // response lists its past votes and acknowledgements, and the peer will stop voting
+                // by itself if its disk lacks any of them.
                 self.promises.unblock(from);
                 Ok(encode(&self.promises.get(from)).into())
             }
@@ -183,9 +185,9 @@ impl RaftHandler {
         }
     }
 
-    /// Describes the newest snapshot to a peer that wants to fetch one. If entries were applied
-    /// since, also triggers a new snapshot for the peer's next attempt, because the current one may
-    /// end before the peer's log begins.
+    /// Describes this node's newest snapshot to a peer that needs one to rebuild its state. If
+    /// entries were applied since that snapshot, also starts building a new one, in case the peer
+    /// finds this one too old and asks again.
     async fn offer(&self) -> Option<SnapshotOffer> {
         let newest = self.snapshots.newest();
         let last_index = newest.as_ref().map_or(0, SnapshotFile::index);
@@ -215,8 +217,9 @@ impl RaftHandler {
         })
     }
 
-    /// Whether this node still has the votes and acknowledged entries that peer `from` has seen
-    /// from it. If not, the node is fenced.
+    /// Whether this node's disk still has the votes and acknowledged log entries that peer `from`
+    /// remembers receiving from it. If not, this node is fenced: it stops voting and acknowledging
+    /// entries.
     fn holds_promised(&self, from: NodeId, promised: &PeerPromises) -> bool {
         let check = self.fence_state.check_report(from, promised);
         check.map_err(|error| self.fatal.raise(error.to_string())) == Ok(PromiseCheck::Passed)
@@ -310,8 +313,8 @@ impl RaftHandler {
             upload_id = *number;
         });
         let superseded = async {
-            // Waiting for a newer upload cannot fail, because this handler owns the watch channel's
-            // sender.
+            // Wait until a newer snapshot upload supersedes this one. The wait cannot fail, because
+            // this handler keeps the watch channel's sender alive.
             let _ = newest.wait_for(|number| *number != upload_id).await;
         };
         let receiving = async {
@@ -344,8 +347,9 @@ impl RaftHandler {
         temporary: TemporaryFile,
         body: &mut UploadBody,
     ) -> Result<TemporaryFile, PeerRejection> {
-        // The closure owns `temporary`: if this future is dropped, the file may still be created
-        // later, and must then be removed.
+        // Move `temporary`, the guard that deletes the file, into the blocking task. That task
+        // keeps running if this future is dropped, and would otherwise create a file that is never
+        // deleted.
         let created = run_blocking(move || {
             let file = FileWriter::create(temporary.snapshots.disk(), &temporary.path)?;
             Ok((temporary, file))

@@ -39,7 +39,8 @@ enum LeadershipStatus {
     QuorumLost(VoterSets),
 }
 
-/// The voter sets, each of which must supply a majority for a quorum, and this node's own ID.
+/// This node's ID and the cluster's voters: one set, or two during joint consensus. A quorum needs
+/// a majority of each set.
 struct VoterSets {
     own_id: u64,
     sets: Vec<BTreeSet<u64>>,

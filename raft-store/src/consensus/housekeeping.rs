@@ -1,5 +1,5 @@
-//! Periodic work: measures the disk, asks the voters about theirs, publishes metrics, and decides
-//! when to build a snapshot and how far to purge the log.
+//! A replica's periodic maintenance: checks free disk space locally and on the other voters,
+//! publishes metrics, triggers snapshots and purges the Raft log.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,7 +38,8 @@ const IDLE_GROWTH_BYTES: u64 = 64 << 10;
 /// empty.
 const SLED_BYTES_MIN: u64 = 16 << 20;
 
-/// Low disk space never reduces the log size that triggers a snapshot below this value.
+/// A lower bound on the amount of Raft log growth that triggers a snapshot when disk space is low.
+/// It keeps a nearly full node from building snapshots constantly.
 const LOG_BYTES_MIN: u64 = 8 << 20;
 
 pub(crate) struct Housekeeping {
@@ -182,17 +183,18 @@ impl Housekeeping {
         Ok(())
     }
 
-    /// Whether to build a snapshot, which allows purging the log and emptying sled. The threshold
-    /// grows with the last snapshot's size to bound write amplification. It is lower when the log
-    /// is idle or disk space is low.
+    /// Whether it is time to build a snapshot, based mainly on how much the Raft log has grown
+    /// since the last one. The required growth rises with the last snapshot's size, to bound write
+    /// amplification, and is lower when the log is idle or disk space is low.
     fn is_snapshot_due(&self, is_idle: bool) -> bool {
         let snapshot_bytes = self.snapshots.newest().map_or(0, |file| file.bytes);
         let limit = self.snapshot_log_bytes.max(snapshot_bytes / 2);
         let limit = if is_idle { limit / 8 } else { limit };
         let limit = limit.min((self.budget.space_for_operations() / 4).max(LOG_BYTES_MIN));
         let log = self.log_size.since_snapshot();
-        // A large sled triggers a snapshot only if the log has also grown. Otherwise the snapshot
-        // would not shrink it.
+        // A snapshot also empties the sled database, so build one if sled's files are large.
+        // Require some Raft log growth too, because without new entries a snapshot would free
+        // nothing.
         let tree_grew = log > limit / 16 && self.store.sled_bytes() > limit.max(SLED_BYTES_MIN);
         log > limit || tree_grew || self.store.has_many_runs()
     }

@@ -23,7 +23,8 @@ pub(crate) struct LeaderWatch {
     pub(crate) contact: Arc<LeaderContact>,
     /// After this long without contact, the leader is reported as unknown.
     pub(crate) contact_timeout: Duration,
-    /// The disk budget, whose voter list this task updates when membership or leadership changes.
+    /// Tracks whether a quorum of voters has free disk space. This task updates its list of voters
+    /// when membership or leadership changes.
     pub(crate) budget: Arc<DiskBudget>,
     pub(crate) fatal: FatalSignal,
     /// Whether the replica is shutting down.

@@ -22,8 +22,8 @@ const READ_STEP: u64 = 64;
 #[derive(Clone, Debug)]
 pub(crate) struct LogStore {
     log: wal::Log,
-    /// The state store, whose durable index is checked before each log purge. `None` in tests of
-    /// the log alone.
+    /// The state machine's storage. Log entries may be purged only after it has synced their
+    /// effects to disk. `None` in tests of the log alone.
     store: Option<Arc<StateStore>>,
 }
 

@@ -23,8 +23,9 @@ pub(crate) enum RaftMessage {
     /// Asks which votes and log acknowledgements the receiver has seen from the sender. The
     /// response is a [`PeerPromises`].
     Promised,
-    /// Reports the votes and acknowledgements that the sender has seen from the receiver. The
-    /// response says whether the receiver still has them on disk; if not, it fences itself.
+    /// Lists the votes and log acknowledgements that the sender has received from the recipient.
+    /// The recipient responds whether its disk still has them. If not, it stops voting and
+    /// acknowledging entries.
     CheckPromises(PeerPromises),
     /// Asks for the metadata and size of the receiver's newest snapshot, if it has one.
     SnapshotOffer,

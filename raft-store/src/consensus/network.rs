@@ -39,9 +39,9 @@ use crate::storage::files::FileReader;
 use crate::storage::files::run_blocking;
 use crate::types::{TypeConfig, Vote};
 
-/// The minimum timeout for an `AppendEntries` RPC that carries entries. openraft allows only one
-/// heartbeat interval, so a follower with a slow disk would be sent the same entries forever. A
-/// dead follower is detected by its broken connection instead.
+/// The minimum timeout for an `AppendEntries` RPC that carries entries. openraft's own timeout is
+/// one heartbeat interval, so RPCs to a follower with a slow disk would time out and be resent
+/// forever. A dead follower is detected by its broken connection instead.
 const APPEND_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 pub(crate) const SNAPSHOT_TIMEOUTS: UploadTimeouts = UploadTimeouts {
@@ -195,8 +195,8 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         self.check_not_blocked(option.hard_ttl()).await?;
         let min_index = self.network.min_send_index.load(Ordering::Relaxed);
         if request.entries.last().is_some_and(|last| last.log_id.index() < min_index) {
-            // The error makes openraft replan. It then sends a snapshot instead of entries that are
-            // due to be purged.
+            // This follower still needs entries that are about to be purged. Fail the RPC, so that
+            // openraft restarts replication to it and sends a snapshot instead.
             tracing::warn!(
                 node = self.target,
                 "a member replicates too slowly: sending a snapshot instead"

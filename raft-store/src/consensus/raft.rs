@@ -17,15 +17,17 @@ pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 pub(crate) fn raft_config(config: &Config) -> Result<openraft::Config, OpenError> {
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let heartbeat = config.heartbeat.max(config.election_min * 19 / 20);
-    // openraft checks its timers about five times per heartbeat interval, so an election can start
-    // up to one tick late.
+    // Estimate the period of openraft's timer tick, about a fifth of the heartbeat interval. An
+    // election can start one tick late, so the tick is subtracted from the maximum election timeout
+    // below.
     let tick = (heartbeat / 5).min(config.election_max.saturating_sub(config.election_min) / 4);
     openraft::Config {
         cluster_name: config.cluster.to_string(),
         // In effect this is the heartbeat response timeout. The `heartbeats` module sets the actual
         // sending rate.
         heartbeat_interval: millis(heartbeat),
-        // Send every heartbeat, so that missing ones mean that the leader is unreachable.
+        // Do not let openraft skip heartbeats, because followers treat a silent leader as
+        // unreachable.
         heartbeat_min_interval: Some(0),
         election_timeout_min: millis(config.election_min),
         // openraft also uses the maximum election timeout as the leader's lease.
@@ -37,8 +39,8 @@ pub(crate) fn raft_config(config: &Config) -> Result<openraft::Config, OpenError
         enable_leader_restore: Some(false),
         // The entry limit can be high, because `LogStore` also limits each RPC by size.
         max_payload_entries: 1024,
-        // The housekeeping task triggers snapshots and purges instead, based on log size and the
-        // retained snapshots.
+        // Disable openraft's automatic snapshots. The `housekeeping` module decides when to build a
+        // snapshot and purge the log, based on sizes in bytes.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         backoff: "20ms 40ms 80ms ...500ms".into(),

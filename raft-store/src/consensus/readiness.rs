@@ -38,7 +38,8 @@ impl Readiness {
         if self.reached.load(Ordering::Relaxed) {
             return true;
         }
-        // A leader receives no commit index and needs none: its own log has every committed entry.
+        // A follower must catch up to the commit index that a leader sent it. A leader needs no
+        // such target, because its own log has every committed entry.
         let committed = match self.committed.get() {
             Some(committed) => *committed,
             None if progress.is_leader => 0,

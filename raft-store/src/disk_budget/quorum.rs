@@ -50,8 +50,9 @@ impl VoterDisks {
             .all(|voter_set| voter_set.iter().filter(counts).count() > voter_set.len() / 2)
     }
 
-    /// Returns the best disk state that a majority in every voter set reaches. Voters that have not
-    /// reported count as `Ok`, and so does this node, whose disk the caller checks.
+    /// Returns the best free-space level (ok, low or full) that a quorum of voters has. Voters that
+    /// have not reported count as `Ok`. So does this node, because the caller checks the local disk
+    /// separately.
     pub(crate) fn quorum_state(&self) -> StorageState {
         let majority_state = |voter_set: &BTreeSet<u64>| {
             let mut states: Vec<StorageState> = voter_set

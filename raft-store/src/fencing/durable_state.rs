@@ -20,7 +20,8 @@ impl DurableState {
     }
 
     pub(crate) fn vote(&self) -> Option<Vote> {
-        // Decode errors can be ignored here, because a log with a corrupt vote fails to open.
+        // Decoding cannot fail here: startup has already decoded the stored vote, and fails if it
+        // is corrupt.
         self.log.state().vote.and_then(|vote| decode(&vote).ok())
     }
 
@@ -41,8 +42,8 @@ impl DurableState {
                 cast_vote.voted_for, cast_vote.term
             ));
         }
-        // Check acknowledged entries only if the leader is unchanged, because a later leader may
-        // legitimately have truncated them.
+        // Require the entries that this node acknowledged to be on disk only if it still follows
+        // the leader that sent them. A later leader may legitimately have truncated them.
         let accepted = promised
             .accepted
             .filter(|(leader, _)| vote.is_some_and(|vote| is_same_leader(&vote, leader)))

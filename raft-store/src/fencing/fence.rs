@@ -62,8 +62,8 @@ pub(crate) enum PromiseCheck {
 #[derive(Debug)]
 pub(crate) struct FenceState {
     reason: watch::Sender<Option<FenceReason>>,
-    /// Peers whose data-loss reports an operator has overruled. This lock also serializes changes
-    /// to the fence.
+    /// The peers whose claims that this node has lost data are ignored, at an operator's request.
+    /// This lock is also held while fencing or unfencing the node.
     overruled: Mutex<BTreeSet<NodeId>>,
     durable: DurableState,
     invalid_messages: Arc<InvalidMessageMonitor>,
@@ -98,8 +98,9 @@ impl FenceState {
         self.reason.borrow().is_some()
     }
 
-    /// Checks the disk against the votes and acknowledgements that peer `by` has seen from this
-    /// node, and fences the node if any are missing. The node must stop if this returns an error.
+    /// Checks that this node's disk has the votes and log acknowledgements that peer `by` remembers
+    /// receiving from it. If any are missing, bars this node from voting and acknowledging entries.
+    /// The node must stop if this returns an error.
     pub(crate) fn check_report(
         &self,
         by: NodeId,
@@ -109,7 +110,8 @@ impl FenceState {
         let mut promised = *promised;
         if let Err(reason) = check_promised(&promised, term_of(self.durable.vote())) {
             self.invalid_messages.record(by, reason);
-            // Ignore only the invalid vote. The peer's report about log entries may still be true.
+            // The peer claims that this node voted in an implausible term. Discard that claim, but
+            // still check the log entries that the peer says this node acknowledged.
             promised.vote = None;
         }
         let overruled = self.overruled();
@@ -134,18 +136,21 @@ impl FenceState {
         Ok(PromiseCheck::Fenced)
     }
 
-    /// Ignores data-loss reports from this peer until the process exits.
+    /// Ignores this peer's claims that the local node has lost votes or log entries, until the
+    /// process exits.
     pub(crate) fn overrule(&self, node: NodeId) {
         tracing::warn!(%node, "an operator is lifting the fence, overruling this member's report of lost data");
         self.overruled().insert(node);
     }
 
-    /// Lifts the fence, unless a newer data-loss report has replaced the given one.
+    /// Lets this node vote and acknowledge entries again, provided that `fence_reason` is still the
+    /// current reason for barring it. Does nothing if a peer has reported a further data loss
+    /// meanwhile.
     pub(crate) fn lift(&self, fence_reason: &FenceReason) -> io::Result<()> {
         let _changing = self.overruled();
         if self.current().as_ref() == Some(fence_reason) {
-            // No fsync is needed: if the fence file reappears after a power loss, the fence is
-            // simply lifted again.
+            // Delete the file that marks this node as fenced. No fsync is needed: if the file
+            // reappears after a power loss, the node only repeats its resync with the leader.
             remove_if_exists(&*self.files, &self.path)?;
             self.reason.send_replace(None);
             tracing::warn!(by = %fence_reason.by, "this node is no longer fenced: it votes and acknowledges log entries again");

@@ -35,12 +35,12 @@ impl InvalidMessageMonitor {
         }
     }
 
-    /// Advances this node's term by the maximum allowed jump if it has rejected a term as too high
+    /// Raises this node's term by `TERM_JUMP_MAX` if it has rejected a peer's term as too far ahead
     /// and then finds no leader.
     ///
-    /// By repeated jumps, a faulty member can push the terms of correct members so far apart that
-    /// they reject each other. This task closes the gap, slowly enough that term numbers last for
-    /// centuries.
+    /// Members reject terms more than that limit above their own. By raising some members' terms
+    /// repeatedly, a faulty member can make correct members reject each other. This task closes the
+    /// gap, slowly enough that term numbers last for centuries.
     pub(crate) async fn close_term_gaps(
         self: Arc<Self>,
         raft: Raft,

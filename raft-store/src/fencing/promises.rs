@@ -68,8 +68,8 @@ impl PromiseTracker {
             }
             Some(_) | None => Some((*vote, last)),
         };
-        // Both log IDs come from the same leader's log, so the lower one is both committed and
-        // stored on the member.
+        // The acknowledged position and the commit position refer to the same leader's log, so the
+        // lower of the two is both committed and stored on the follower.
         let stored_commit = committed.map(|committed| committed.min(last));
         promised.held = promised.held.max(stored_commit);
     }
@@ -98,17 +98,18 @@ impl PromiseTracker {
         self.members().entry(member).or_default().blocked = true;
     }
 
-    /// Stops ignoring a member, because it is about to check its own disk for lost votes and
-    /// entries.
+    /// Resumes Raft traffic with a member that was ignored for having lost log entries. Called when
+    /// the member is about to check its own disk, after which it stops voting by itself if data is
+    /// missing.
     pub(crate) fn unblock(&self, member: NodeId) {
         if let Some(member) = self.members().get_mut(&member) {
             member.blocked = false;
         }
     }
 
-    /// Stops ignoring a member that reports no missing data, and forgets its committed position. If
-    /// an operator overrode the member's check, it may still lack committed entries, which the next
-    /// leader resends.
+    /// Resumes Raft traffic with a member that was ignored for having lost log entries and now
+    /// reports that nothing is missing. Also forgets which committed entries it had stored: if an
+    /// operator told it to ignore the loss, it lacks them until the next leader resends them.
     pub(crate) fn unblock_and_reset(&self, member: NodeId) {
         if let Some(member) = self.members().get_mut(&member) {
             (member.blocked, member.promised.held) = (false, None);
@@ -130,7 +131,8 @@ fn raise_vote(promised: &mut PeerPromises, vote: &Vote) {
     }
 }
 
-/// Compares only term and candidate: a vote stays the same vote once its candidate is elected.
+/// Whether two votes have the same term and candidate. Ignores the flag that openraft sets on a
+/// vote once its candidate is elected.
 pub(crate) fn is_same_leader(one: &Vote, other: &Vote) -> bool {
     one.leader_id() == other.leader_id()
 }

@@ -43,7 +43,7 @@ pub(crate) struct ResyncTask {
     pub(crate) fatal: FatalSignal,
 }
 
-/// Why an attempt to lift this node's fence failed.
+/// Why a node that may have lost data failed to resync with its peers, and so still may not vote.
 #[derive(Debug, Error)]
 enum ResyncError {
     #[error("node {0} does not respond")]
@@ -113,9 +113,9 @@ impl ResyncTask {
         (vote.committed && confirmation.vote == vote).then_some(confirmation)
     }
 
-    /// Catches up with the leader's log, fetching a snapshot if necessary. Replication alone may
-    /// not be enough: a fenced node sends no acknowledgements, so the leader keeps resending the
-    /// same batch.
+    /// Catches up with the leader's log, downloading a snapshot if necessary. Normal replication
+    /// may stall: this node withholds acknowledgements while it is suspected of data loss, so the
+    /// leader keeps resending the same entries.
     async fn catch_up(
         &self,
         LeaderConfirmation { vote, last, .. }: &LeaderConfirmation,
@@ -148,8 +148,9 @@ impl ResyncTask {
         if self.durable.holds_durably(last) { Ok(()) } else { Err(ResyncError::Behind) }
     }
 
-    /// Ensures that this node cannot vote again in a term in which it reportedly voted. Following a
-    /// leader of that term or a later one already guarantees this.
+    /// Ensures that this node cannot vote twice in a term for which, according to its peers, it
+    /// cast a vote that it has since lost. Nothing needs doing if it already follows a leader of
+    /// that term or a later one.
     async fn skip_voted_terms(
         &self,
         reason: &FenceReason,

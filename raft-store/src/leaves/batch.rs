@@ -5,14 +5,15 @@ use std::ops::Range;
 use merkle_log::{Frontier, bundle};
 use serde::{Deserialize, Serialize};
 
-/// Consecutive audit leaves from one segment.
+/// Consecutive leaves from one segment of the audit log.
 ///
-/// A trusted Merkle root at the end of the batch verifies both the leaves and the root at its
-/// start. Batches are therefore copied from newest to oldest.
+/// Given a trusted Merkle root for the end of a batch, a reader can verify its leaves and derive
+/// the root for the end of the previous batch. Batches are therefore copied from newest to oldest.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct LeafBatch {
     pub first: u64,
-    /// The Merkle frontier of the segment's leaves that precede this batch.
+    /// The Merkle frontier (the roots of the complete subtrees) of all earlier leaves in the same
+    /// audit log segment.
     pub before: Frontier,
     pub bundle: Vec<u8>,
 }
@@ -45,7 +46,8 @@ impl LeafBatch {
         }
     }
 
-    /// Returns the segment's Merkle frontier just before leaf `end`.
+    /// Returns the Merkle frontier (the roots of the complete subtrees) of this audit log segment's
+    /// leaves with an index below `end`.
     pub fn tree_before(&self, end: u64) -> Frontier {
         let mut tree = self.before.clone();
         self.leaves().take_while(|(index, _)| *index < end).for_each(|(_, leaf)| tree.push(leaf));

@@ -56,9 +56,10 @@ impl LeafFrame {
         Ok(frames)
     }
 
-    /// Returns the offset at which new frames can be appended, given that the file is intact up to
-    /// `known`. The offset lies past the declared end of any truncated frame, because a scan would
-    /// skip frames written inside it.
+    /// Returns the file offset at which to append the next frame of audit leaves, given that the
+    /// file is intact up to `known`. If a crash left a partly written frame, the offset lies past
+    /// that frame's declared length, because readers skip that many bytes and would miss a frame
+    /// written there.
     pub(super) fn append_offset(file: &dyn DataFile, known: u64) -> io::Result<u64> {
         Ok(Self::headers(file, known)?
             .iter()

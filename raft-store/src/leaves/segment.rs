@@ -8,8 +8,8 @@ use merkle_log::Hash;
 
 use super::frame::LeafFrame;
 
-/// The frames of an audit segment, sorted by last leaf. They may overlap, because leaves are
-/// rewritten after a crash.
+/// The headers of the frames (on-disk batches of audit leaves) in one segment file, sorted by last
+/// leaf index. Their leaf ranges may overlap, because leaves are written again after a crash.
 #[derive(Debug, Default)]
 pub(super) struct FrameIndex(pub(super) Vec<LeafFrame>);
 
@@ -23,9 +23,9 @@ impl FrameIndex {
         later.iter().find(|frame| frame.first <= leaf).copied()
     }
 
-    /// Drops frames that belong to a different audit log, because their final Merkle root matches
-    /// neither the trusted root nor the start of the next frame. A frame just before a gap cannot
-    /// be checked this way, and is kept until the gap is filled.
+    /// Drops frames (on-disk batches of audit leaves) that break the hash chain. The Merkle root at
+    /// a frame's end must equal the `trusted` root or the root at the start of the next frame. A
+    /// frame followed by missing leaves cannot be checked, and is kept until they are restored.
     pub(super) fn retain_chained(&mut self, trusted: Option<(u64, Hash)>) {
         let (mut roots, mut has_forked) = (BTreeMap::from_iter(trusted), false);
         self.0.reverse();

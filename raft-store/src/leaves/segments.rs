@@ -29,10 +29,11 @@ const BLOCK_BYTES: u64 = 4_096;
 /// What to do at startup with audit leaves on disk that are newer than the state machine.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum ExtraLeaves {
-    /// Discard the extra leaves. Replaying the Raft log regenerates them.
+    /// Discard audit leaves that are newer than the state machine's applied index. Replaying the
+    /// Raft log regenerates them.
     Truncate,
-    /// Keep the extra leaves. A newer snapshot is about to be installed, so log replay will not
-    /// regenerate them.
+    /// Keep audit leaves that are newer than the state machine's applied index. A snapshot is about
+    /// to be installed, which skips the log entries that would regenerate them.
     Keep,
 }
 
@@ -117,7 +118,8 @@ impl SegmentFiles {
         {
             used = frame.end_offset();
             let Some(batch) = frame.read(&*file, segment) else { continue };
-            // The audit log size recorded in the state may fall in the middle of a frame.
+            // This frame holds more audit leaves than the state machine has applied. Verify only
+            // those below `size`, because the trusted Merkle root includes no others.
             if frame.end > size {
                 if batch.tree_before(size).root() != root {
                     continue;
@@ -127,8 +129,8 @@ impl SegmentFiles {
             frames.add(frame);
         }
         frames.retain_chained(trusted);
-        // Truncate the file only if no audit leaves are missing. Otherwise its tail may hold the
-        // only remaining data of those leaves.
+        // Cut off the unused end of the segment file only if all expected audit leaves were found.
+        // Otherwise that end may hold a damaged copy of the missing leaves, possibly the only one.
         if extra_leaves == ExtraLeaves::Truncate && frames.holes(segment..size).is_empty() {
             file.shrink_to(used)?;
         }
@@ -234,7 +236,8 @@ impl SegmentFiles {
             frames.retain_chained(None);
             self.mark_corrupt(segment)?;
         }
-        // Syncing closes the files, which bounds the number of open descriptors.
+        // Segment files stay open until they are synced. Sync once more than two are open, to bound
+        // the number of file descriptors.
         if self.unsynced.len() > 2 { self.sync() } else { Ok(()) }
     }
 

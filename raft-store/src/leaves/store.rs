@@ -32,8 +32,9 @@ pub enum LeafError {
     Io(#[from] io::Error),
 }
 
-/// Looks up a trusted Merkle hash in the replicated state, which stores those of whole segments and
-/// larger subtrees.
+/// A callback that looks up the trusted hash of a subtree of the audit log's Merkle tree. The
+/// hashes come from the replicated state, which has them only for subtrees that span at least one
+/// whole segment file.
 pub(crate) type RootLookup<'a> = &'a dyn Fn(Subtree) -> Option<Hash>;
 
 pub(crate) fn is_disk_full(error: &io::Error) -> bool {
@@ -46,7 +47,8 @@ pub(crate) fn stored_root(records: &impl Records, subtree: Subtree) -> Option<Ha
 
 #[derive(Debug)]
 pub(crate) struct LeafStore {
-    /// Lock order: take this lock before `tail`, and never while holding the state's lock.
+    /// The audit log's segment files. To avoid deadlock, take this lock before `tail`, and never
+    /// while holding the state machine's lock.
     segments: Mutex<SegmentFiles>,
     tail: Mutex<LeafBuffer>,
     is_closing: AtomicBool,
@@ -63,8 +65,8 @@ impl LeafStore {
         Ok(Self { segments: segments.into(), tail: tail.into(), is_closing: false.into() })
     }
 
-    /// Buffers new audit leaves. Returns the index of the first one, and their byte range within
-    /// everything appended since startup.
+    /// Buffers new audit leaves in memory. Returns the index of the first one, and the running
+    /// total of appended bytes before and after this call.
     pub(crate) fn append(&self, head: &AuditHead, leaves: &[u8]) -> (u64, Range<u64>) {
         let mut tail = self.tail();
         let (first, before) = (tail.size, tail.bytes);
@@ -72,8 +74,8 @@ impl LeafStore {
         (first, before..tail.bytes)
     }
 
-    /// Continues the audit log at the size recorded in a newly installed snapshot. The skipped
-    /// leaves are treated as missing.
+    /// Moves the end of the local audit log forward to match a newly installed snapshot. Snapshots
+    /// contain no audit leaves, so the leaves in between are marked as missing on this node.
     pub(crate) fn resume(&self, records: &impl Records) -> io::Result<()> {
         self.sync()?;
         let mut segments = self.segments();
@@ -98,8 +100,9 @@ impl LeafStore {
         Ok(())
     }
 
-    /// Makes all audit leaves durable. On a full disk it waits for space, because the state must
-    /// not become durable before the leaves, and a full disk must not stop the node.
+    /// Writes and syncs all buffered audit leaves. On a full disk it blocks until space is freed.
+    /// Failing would stop the node, and skipping the sync would let the state machine's durable
+    /// position get ahead of the audit files.
     pub(crate) fn sync(&self) -> io::Result<()> {
         self.tail().close();
         loop {
@@ -200,8 +203,9 @@ impl LeafStore {
 
     fn segments(&self) -> MutexGuard<'_, SegmentFiles> {
         let mut segments = self.segments.lock().unwrap_or_else(PoisonError::into_inner);
-        // The segment size is unknown until the first leaf is applied. It is copied here because
-        // the state machine must not wait for the `segments` lock.
+        // Refresh the number of leaves per segment file from the in-memory buffer, which learns it
+        // when the first leaf is applied. The state machine does not set it directly, because it
+        // must not wait for the `segments` lock.
         segments.width = 1 << self.tail().level;
         segments
     }

@@ -15,7 +15,7 @@ pub(super) struct LeafBuffer {
     /// The base-2 logarithm of the number of leaves per segment.
     pub(super) level: u32,
     pub(super) size: u64,
-    /// The Merkle frontier of the newest segment.
+    /// The Merkle frontier (the roots of the complete subtrees) of the audit log's newest segment.
     pub(super) tree: Frontier,
     open: LeafBatch,
     /// Finished batches waiting to be written, each with the segment's Merkle root at its end.
@@ -32,12 +32,13 @@ impl LeafBuffer {
         Self { level, size, tree, open, closed: VecDeque::new(), bytes: 0 }
     }
 
-    /// Appends leaves that the state machine has already hashed into `head`, splitting them into
-    /// batches. The Merkle root at the last tile boundary is taken from `head`; other batch
-    /// boundaries require hashing the leaves again.
+    /// Appends audit leaves to the buffer, splitting them into batches and recording the Merkle
+    /// root at the end of each. `head` is the audit log's Merkle tree with these leaves already
+    /// added. Its hashes are reused where possible, to avoid hashing the leaves again.
     pub(super) fn extend(&mut self, head: &AuditHead, leaves: &[u8]) {
         self.level = head.segment_level;
-        // With 65,536 leaves per segment, each batch is one Merkle tile of 256 leaves.
+        // A batch holds up to `2^height` audit leaves, the square root of the segment size: 256
+        // leaves for a segment of 65,536.
         let height = self.level / 2;
         let (mut unhashed, mut count) = (bundle::leaves(leaves), 0);
         for leaf in bundle::leaves(leaves) {

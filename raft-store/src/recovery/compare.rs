@@ -1,8 +1,8 @@
-//! Asks the peers which votes and acknowledgements they have seen from this node, to detect a disk
-//! that was rolled back.
+//! At startup, asks the peers which votes and log acknowledgements they have received from this
+//! node, to detect a disk that was rolled back.
 //!
-//! A peer can be wrong, so the node starts fenced if one peer reports a loss, and fails to start if
-//! two do.
+//! One peer can be wrong, so if only one reports a loss, the node starts fenced: it neither votes
+//! nor acknowledges entries. If two do, it fails to start.
 //!
 //! Unreachable peers are skipped, because a node must be able to start alone. A loss that only they
 //! know of goes undetected.

@@ -1,7 +1,9 @@
-//! Opens the state, or rebuilds it if it is corrupt or ends before the log begins.
+//! Opens the state machine's database, or rebuilds it if it is corrupt or needs Raft log entries
+//! that have been purged.
 //!
-//! A rebuild starts from the newest local snapshot that leaves no gap before the log. Failing that,
-//! it replays the whole log or fetches a peer's snapshot. The corrupt state is quarantined.
+//! A rebuild starts from the newest local snapshot that the remaining log can continue. Failing
+//! that, it replays the whole log or fetches a peer's snapshot. The corrupt database is
+//! quarantined.
 
 use std::io;
 use std::time::Duration;
@@ -35,7 +37,8 @@ pub(super) fn open_state(
 ) -> Result<(OpenGeneration, RecoveryPath, Option<String>), OpenError> {
     let purged = log.state().purged.map_or(0, |purged| purged.index);
     let current = match generations.current() {
-        // A corrupt `CURRENT` file is not fatal, because the state can be rebuilt without it.
+        // The `CURRENT` file, which names the active sled directory, is corrupt. This is not fatal:
+        // the state machine can be rebuilt from a snapshot and the Raft log.
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
             tracing::error!(%error, "the file state/CURRENT is damaged");
             None
@@ -65,8 +68,9 @@ pub(super) fn open_state(
         }
     };
     tracing::error!(generation = number, %why, "the state is damaged and will be rebuilt");
-    // If the state's directory is gone, an interrupted startup has already quarantined it. Do not
-    // count that as a second corruption.
+    // If the corrupt sled directory is gone, an interrupted startup has already quarantined it.
+    // Skip the check for repeated corruption, which would count the same incident twice and refuse
+    // to start.
     if exists {
         if generations.quarantined_within(REPEAT_CORRUPTION_WINDOW) > 0 {
             let quarantine = generations.quarantine_dir().to_path_buf();
@@ -79,7 +83,7 @@ pub(super) fn open_state(
     Ok((loaded, path, Some(why)))
 }
 
-/// Creates an empty state and makes it the current one.
+/// Creates an empty database for the state machine, and records it as the active one.
 pub(super) fn empty(generations: &Generations) -> Result<OpenGeneration, OpenError> {
     let path = generations.path(0);
     let created = generations.create_empty();

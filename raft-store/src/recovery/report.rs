@@ -32,6 +32,7 @@ pub struct RecoveryReport {
     pub last_log_index: u64,
     /// The peers that responded when this node checked for lost votes and log entries.
     pub compared_with: Vec<NodeId>,
-    /// The peer whose report of lost data caused this node to start fenced.
+    /// The peer, if any, that reported at startup that this node has lost a vote or a log entry.
+    /// The node then starts fenced: it neither votes nor acknowledges entries.
     pub doubted_by: Option<NodeId>,
 }

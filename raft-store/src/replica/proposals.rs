@@ -78,8 +78,9 @@ impl Replica {
             }
             let _proposing = self.0.proposal_lock.read().await;
             loop {
-                // Check for a newly elected leader before proposing, because a quorum may confirm
-                // it just after the proposal is rejected.
+                // A newly elected leader rejects proposals until a quorum has responded to it, and
+                // those are retried below. Test for that case before proposing, because it may no
+                // longer hold when the rejection arrives.
                 let is_new_leader = self.is_unconfirmed_leader();
                 match self.propose_once(term, proposal.clone(), deadline).await {
                     // A newly elected leader accepts nothing until a quorum has answered it.

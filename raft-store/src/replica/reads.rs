@@ -41,8 +41,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Runs the closure on a consistent view of the records. No entries are applied meanwhile.
-    /// Nested calls can deadlock.
+    /// Runs the closure on a consistent view of the replicated state. It holds a read lock, so no
+    /// log entries are applied meanwhile and nested calls can deadlock.
     pub fn read<T>(&self, read_fn: impl FnOnce(&View<'_>) -> T) -> T {
         self.0.store.read(read_fn)
     }

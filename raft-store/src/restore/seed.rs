@@ -20,7 +20,7 @@ use crate::types::{Membership, SnapshotMeta, Vote, log_id};
 /// The number of records read per scan.
 const PAGE_RECORDS: usize = 1_024;
 
-/// The record count, size and digest of a newly seeded replica.
+/// The number, total size and digest of the records in a replica created by a restore.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct SeedSummary {
     pub records: u64,

@@ -49,7 +49,8 @@ impl SurvivingReplica {
         };
         let effects = read().map_err(OpenError::io(&config.dir))?;
         if let Some((head, leaves)) = &effects.leaves {
-            // This only buffers the audit leaves in memory; the files are not changed.
+            // Buffer the audit leaves of the unapplied log entries in memory. The stopped replica's
+            // audit files are not changed.
             store.leaves().append(head, leaves);
         }
         let known: Option<LogId> =

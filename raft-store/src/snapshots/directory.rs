@@ -1,5 +1,5 @@
-//! Manages the snapshot directory. It retains the two newest verified snapshots, and the base
-//! snapshot that the live state reads from.
+//! Manages the snapshot directory. It retains the two newest verified snapshots, plus the base
+//! snapshot, from which the running state machine reads all records that have not changed since.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,8 @@ use crate::types::{SnapshotMeta, TypeConfig, index_of};
 /// either is recoverable.
 const RETAINED_SNAPSHOTS: usize = 2;
 
-/// A snapshot that was verified. Hold a clone of this while reading from its file.
+/// A handle to a verified snapshot file. Hold a clone while reading the file, so that the cleanup
+/// of old snapshots does not truncate it.
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotFile {
     pub(crate) path: PathBuf,
@@ -42,7 +43,8 @@ pub(crate) struct SnapshotDirectory {
     key: DigestKey,
     /// The retained snapshots, in ascending order of log index.
     files: Mutex<Vec<SnapshotFile>>,
-    /// The snapshot that the live state reads from. It is retained even when newer ones exist.
+    /// The snapshot file from which the running state machine reads its unchanged records. It is
+    /// retained even when newer snapshots exist.
     base: Mutex<Option<PathBuf>>,
     temporaries: AtomicU64,
     retained_count: AtomicUsize,
@@ -54,7 +56,8 @@ pub(crate) enum QuarantineOutcome {
     /// The snapshot had already been deleted in favour of a newer one.
     AlreadyRemoved,
     Moved,
-    /// The snapshot was not moved, because the live state reads from it.
+    /// The corrupt snapshot was not quarantined, because the running state machine still reads
+    /// records from that file.
     InUse,
 }
 
@@ -148,8 +151,8 @@ impl SnapshotDirectory {
     /// Opens the newest snapshot. As long as the [`SnapshotFile`] is held, the stream can be read
     /// to its end, even if the snapshot is removed meanwhile.
     pub(crate) fn open_newest(&self) -> io::Result<Option<(SnapshotFile, FileReader)>> {
-        // Holding the lock keeps the file from being deleted before it is opened: `remove_outdated`
-        // must first take it off this list.
+        // Hold the lock on the snapshot list until the file is open. `remove_outdated` needs the
+        // same lock before it can delete a snapshot.
         let files = self.files();
         let open =
             |file: &SnapshotFile| Ok((file.clone(), FileReader::new(self.disk.open(&file.path)?)?));
@@ -191,13 +194,14 @@ impl SnapshotDirectory {
         self.files().iter().find(|file| file.name() == name).cloned()
     }
 
-    /// Reads a file to its end, checks it, and returns its description.
+    /// Reads and verifies a whole snapshot file, and returns a handle with its metadata.
     pub(crate) fn verify(&self, path: &Path) -> io::Result<SnapshotFile> {
         SnapshotFile::verify(self.disk(), path, self.origin, &self.key)
     }
 
-    /// Rereads one chunk of a snapshot, or after the last chunk its header and footer. An error
-    /// means damage. Returns whether there is more to read.
+    /// Verifies chunk number `chunk` of a snapshot file, or the header and footer if that number is
+    /// past the last chunk. Returns whether more remains to be verified. An error means that the
+    /// file is corrupt.
     pub(crate) fn recheck(&self, file: &SnapshotFile, chunk: usize) -> io::Result<bool> {
         match file.contents.chunks.get(chunk) {
             Some(location) => read_chunk(&*self.disk.open(&file.path)?, location).map(|_| true),
@@ -206,8 +210,9 @@ impl SnapshotDirectory {
         }
     }
 
-    /// Moves a corrupt snapshot to the quarantine directory, unless the live state reads from it.
-    /// In that case the state itself is corrupt.
+    /// Moves a corrupt snapshot to the quarantine directory. If the running state machine reads its
+    /// records from that file, the file stays, and the caller must treat the state machine as
+    /// corrupt too.
     pub(crate) fn quarantine(&self, damaged: &SnapshotFile) -> QuarantineOutcome {
         let base = self.base.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let mut files = self.files();

@@ -42,7 +42,8 @@ pub(crate) type Chunk = Vec<Record>;
 /// The number of records per chunk. Looking up one record reads its whole chunk.
 pub(crate) const CHUNK_RECORDS: usize = 64;
 
-/// A larger block is treated as corrupt, since a chunk holds 64 records of at most a few KiB each.
+/// The maximum size of a block in a snapshot file. A larger length indicates corruption, because a
+/// block holds at most 64 records of a few KiB each.
 const BLOCK_BYTES_MAX: u32 = 64 << 20;
 
 /// An index entry with a chunk's first key and file position, so that a lookup reads only that
@@ -61,7 +62,8 @@ pub(crate) struct ChunkLocation {
 pub(crate) struct SnapshotIndex {
     /// One index entry per chunk, in key order.
     pub(crate) chunks: Vec<ChunkLocation>,
-    /// The digest, count and size of the snapshot's records. The other fields are unset.
+    /// The digest, count and total size of the snapshot's records. The log position and membership
+    /// in this `StateMeta` are unset.
     pub(crate) totals: StateMeta,
     last: Vec<u8>,
 }
@@ -127,8 +129,8 @@ impl SnapshotWriter {
         Ok(())
     }
 
-    /// Returns the digest, count and size of the records written so far. The other fields are
-    /// unset.
+    /// Returns the digest, count and total size of the records written so far. The log position and
+    /// membership in the result are unset.
     pub(crate) fn totals(&self) -> &StateMeta {
         &self.totals
     }
@@ -284,7 +286,8 @@ fn block(source: &mut impl Read, hash: &mut Sha256) -> io::Result<(u8, Vec<u8>)>
     Ok((head_read[0], body))
 }
 
-/// Reads and checks a whole snapshot, and returns its description and contents.
+/// Reads and verifies a whole snapshot file. Returns its Raft metadata and an index of its chunks
+/// of records.
 pub(crate) fn verify(
     files: &dyn Files,
     path: &Path,
@@ -334,7 +337,6 @@ impl SnapshotIndex {
             first.get_or_insert(name);
             self.totals.update_totals(key, name, None, Some(value));
         }
-        // Empty chunks are skipped.
         if let Some(first) = first {
             let length = u32::try_from(body.len()).map_err(io::Error::other)?;
             self.chunks.push(ChunkLocation { first: first.into(), offset, length, ordinal });
@@ -343,7 +345,7 @@ impl SnapshotIndex {
     }
 }
 
-/// Rereads and checks one chunk.
+/// Reads one chunk of records from a snapshot file and verifies its checksum.
 pub(crate) fn read_chunk(file: &dyn DataFile, location: &ChunkLocation) -> io::Result<Vec<u8>> {
     let mut block = vec![0; HEAD_BYTES + location.length as usize];
     file.read_exact_at(&mut block, location.offset)?;

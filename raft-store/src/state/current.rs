@@ -1,5 +1,5 @@
-//! The `CURRENT` file, which names the active sled directory (the generation) and its base
-//! snapshot.
+//! The `CURRENT` file, which says where the state machine's data is: in a snapshot file, plus a
+//! sled directory with the changes since that snapshot.
 
 use std::fmt;
 

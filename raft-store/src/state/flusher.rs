@@ -1,7 +1,8 @@
-//! The one thread that makes the state durable.
+//! The background thread that flushes the state machine's changes to disk.
 //!
-//! sled's `flush` does not sync on Linux, and two asynchronous flushes at a time have been observed
-//! to deadlock. So a single thread flushes and syncs for all callers.
+//! sled's blocking `flush` does not fsync on Linux, and concurrent calls to its asynchronous flush
+//! have been observed to deadlock. This thread therefore does all flushes, one at a time, and
+//! follows each with an fsync.
 
 use std::io;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -28,7 +29,8 @@ pub(super) fn start(
         for request in requests {
             let Some(flushed) = flush(&request) else { return };
             if let FlushRequest::Flush(done) = request {
-                // The caller may have stopped waiting.
+                // Ignore a send error, which only means that the requester no longer waits for the
+                // flush.
                 let _ = done.send(flushed);
             }
         }

@@ -1,7 +1,7 @@
-//! A point-in-time view of the records that stays readable while the state changes.
+//! A point-in-time view of the state machine's records, which stays readable while writes continue.
 //!
-//! The on-disk layers are immutable, and the view has its own copy of their deletion bitmaps.
-//! Reading it takes no lock and puts no burden on writers.
+//! The view shares the immutable on-disk data, and copies the bitmaps that mark records in it as
+//! overwritten or deleted. Reading it takes no lock and does not slow writers.
 
 use model::{Record, StateReadError};
 
@@ -12,11 +12,13 @@ use crate::storage::state_meta::StateMeta;
 
 #[derive(Debug)]
 pub(crate) struct FrozenState {
-    /// The state's metadata when the view was taken.
+    /// The state machine's applied log ID, membership and digest when this point-in-time view was
+    /// taken.
     pub(crate) meta: StateMeta,
-    /// The number of the sled directory that was active when the view was taken.
+    /// Identifies the sled directory (`gen-<n>`) that the state machine was using when this
+    /// point-in-time view was taken.
     pub(super) generation: u64,
-    /// The number of the last sorted run that had been flushed when the view was taken.
+    /// The sequence number of the last memtable flush before this point-in-time view was taken.
     pub(super) run: u32,
     pub(super) layers: Vec<Layer>,
     /// A copy of the changes that had not been flushed yet.

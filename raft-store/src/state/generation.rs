@@ -43,7 +43,7 @@ pub(crate) struct Generations {
     quarantine: PathBuf,
     cache_bytes: u64,
     key: DigestKey,
-    /// The number to give the next sled directory.
+    /// The sequence number for the next sled directory, which will be named `gen-<n>`.
     next: AtomicU64,
 }
 
@@ -97,7 +97,8 @@ impl Generations {
         let current = CurrentPointer::parse(&text);
         let current =
             current.ok_or_else(|| corruption_error("the file state/CURRENT is malformed"))?;
-        // Never reuse the number in `CURRENT`, even if its directory has been quarantined.
+        // Number new sled directories above the one that the `CURRENT` file names. That directory
+        // may have been quarantined, and a new one with its number would be mistaken for it.
         self.next.fetch_max(current.number + 1, Ordering::Relaxed);
         Ok(Some(current))
     }
@@ -114,7 +115,8 @@ impl Generations {
         write_durably(&*self.disk, &self.path(number).join(CORRUPT_MARKER), reason.as_bytes())
     }
 
-    /// Opens a sled directory and its base snapshot, and verifies all records.
+    /// Opens a sled directory together with the snapshot that its changes apply to, and verifies
+    /// all records.
     pub(crate) fn open(
         &self,
         current: &CurrentPointer,
@@ -160,8 +162,8 @@ impl Generations {
             .path(&path)
             .cache_capacity(self.cache_bytes)
             .mode(sled::Mode::HighThroughput)
-            // Disable sled's background flush, which does not report errors. The flusher thread
-            // does the job.
+            // Disable sled's periodic flush, which does not report errors. This crate flushes from
+            // its own thread instead.
             .flush_every_ms(None);
         let deadline = Instant::now() + LOCK_WAIT;
         loop {
@@ -178,12 +180,14 @@ impl Generations {
         }
     }
 
-    /// Creates a sled directory for an empty state, without activating it.
+    /// Creates a sled directory for an empty state machine. A restart uses it only after `activate`
+    /// has been called.
     pub(crate) fn create_empty(&self) -> io::Result<OpenGeneration> {
         self.create(None, StateMeta::default())
     }
 
-    /// Creates and syncs a sled directory that uses `snapshot` as its base, without activating it.
+    /// Creates and syncs a sled directory that will hold the changes made after `snapshot`. A
+    /// restart uses it only after `activate` has been called.
     pub(crate) fn create_from_snapshot(
         &self,
         snapshot: &SnapshotFile,
@@ -265,8 +269,8 @@ impl Generations {
     }
 }
 
-/// After a crash, a leftover `snap.*.generating` makes sled refuse to open. Without that file it
-/// reads its whole log instead.
+/// Deletes the partial `snap.*.generating` files that sled can leave after a crash, and that keep
+/// it from opening. sled then recovers from its own internal log.
 fn remove_torn_snapshots(disk: &dyn Files, path: &Path) -> io::Result<()> {
     let names = match disk.list(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

@@ -15,7 +15,8 @@ use crate::snapshots::{CHUNK_RECORDS, ChunkLocation, SnapshotFile, read_chunk};
 use crate::state::chunk::ParsedChunk;
 use crate::state::run::{self, RunIndex};
 
-/// The sizes of the direct-mapped chunk caches for a snapshot and for a sorted run.
+/// How many chunks of records are cached in memory for a snapshot file and, in the next constant,
+/// for each memtable flushed to sled. Both caches are direct-mapped.
 const SNAPSHOT_SLOTS: usize = 256;
 const RUN_SLOTS: usize = 64;
 /// The number of records that a scan first reads from a layer. Each further read doubles it.
@@ -42,10 +43,10 @@ enum LayerSource {
     Run { tree: sled::Db, number: u32, contents: Arc<RunIndex> },
 }
 
-/// A cached chunk, with its number.
+/// A cached chunk of records, paired with the chunk's position in its layer.
 type CachedChunk = (usize, Arc<ParsedChunk>);
 
-/// A record found in a layer.
+/// The result of looking up a key in one on-disk layer of the LSM tree.
 pub(super) struct LayerRecord {
     pub(super) ordinal: u64,
     pub(super) value: Vec<u8>,
@@ -69,8 +70,9 @@ impl Layer {
         Ok(Self { body: Arc::new(LayerData { source, records, cache }), hidden: vec![0; words] })
     }
 
-    /// Copies this sorted run into another sled database as run `number`. Calls `visit` with every
-    /// key, including deleted keys.
+    /// Copies this layer, which must be a sorted run (a flushed memtable), into another sled
+    /// database under sequence number `number`. Calls `visit` with every key, including deleted
+    /// keys.
     pub(super) fn copy_to(
         &self,
         tree: &sled::Db,
@@ -141,8 +143,9 @@ impl Layer {
         Ok((!self.is_hidden(ordinal)).then(|| LayerRecord { ordinal, value: value.to_vec() }))
     }
 
-    /// Iterates in key order over the live records with `prefix`, starting at key `start`. `wanted`
-    /// is the most that the caller will consume, and limits the first read.
+    /// Iterates in key order over the records with `prefix` from key `start` on, skipping
+    /// overwritten and deleted ones. `wanted` is the most records that the caller will consume, and
+    /// is used to avoid reading too far ahead.
     pub(super) fn iter_from<'a>(
         &'a self,
         prefix: &'a [u8],
@@ -237,7 +240,8 @@ impl Layer {
         self.chunk_index().partition_point(|location| *location.first <= *key).checked_sub(1)
     }
 
-    /// Returns the position of the first live record at or after `ordinal`.
+    /// Returns the position of the first record at or after position `ordinal` that has not been
+    /// overwritten or deleted.
     fn next_live(&self, ordinal: u64) -> u64 {
         let (mut word, bit) = bit_position(ordinal);
         // Invert the bitmap to find live records, masking out positions before `ordinal`.

@@ -18,7 +18,8 @@ impl LogSize {
         self.applied.load(Ordering::Relaxed)
     }
 
-    /// Records a finished snapshot. `applied` is the byte count from when its build began.
+    /// Restarts the count of log growth after a snapshot has been built. `applied` is the total
+    /// size of the commands that had been applied when the build began.
     pub(crate) fn snapshot_taken(&self, applied: u64) {
         self.in_snapshot.fetch_max(applied, Ordering::Relaxed);
     }

@@ -153,8 +153,9 @@ pub(crate) fn evaluate_batch(
             let (effects, outcome) =
                 model::apply(&records, (term_of(Some(&entry.log_id)), index), &command)?;
             if let (Some(to), Ok(_)) = (command.change.switches_to(), &outcome) {
-                // Stop if the new state format is unsupported. Skipping the entry would make this
-                // replica diverge.
+                // This entry upgrades the cluster's state format version. Stop if this release does
+                // not support the new version, because skipping the entry would make this replica
+                // diverge.
                 model::check_format_supported(to, format_max)
                     .map_err(|newer| StateReadError(newer.to_string()))?;
             }

@@ -1,7 +1,7 @@
-//! Reads and updates the open state, which is structured like an LSM tree.
+//! Reads and updates the state machine's key-value data, which is structured like an LSM tree.
 //!
-//! Each record is live in exactly one location: the memtable, the memtable being flushed, or one
-//! on-disk layer. A write hides the record in its previous location.
+//! Each key's current value is in exactly one place: the memtable, the memtable being flushed, or
+//! one on-disk layer. A write marks the key's previous value as superseded.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,27 +19,29 @@ use crate::storage::corruption::Corruption;
 use crate::storage::digest::DigestKey;
 use crate::storage::state_meta::{META_KEY, StateMeta};
 
-/// The length of the key prefix that marks a tombstone in state formats 1 and 2. The deleted key
-/// follows it.
+/// The length of the prefix that marks a sled key as a tombstone, in databases written by older
+/// releases (state format versions 1 and 2). The rest of the sled key is the deleted key.
 const TOMBSTONE_PREFIX_LEN: usize = 2;
 
-/// An open sled directory with its base snapshot and memtable. Its records always match the digest
-/// in its metadata.
+/// The state machine's open database: a snapshot file, a sled directory with the changes since that
+/// snapshot, and a memtable with unflushed changes. Every write also updates a digest of all
+/// records.
 #[derive(Debug)]
 pub(crate) struct OpenGeneration {
     pub(crate) number: u64,
     pub(crate) tree: sled::Db,
-    /// The on-disk layers, oldest first: the base snapshot, if any, then the sorted runs.
+    /// The on-disk layers of the LSM tree, oldest first: a snapshot file, if any, then one sorted
+    /// run for each memtable flushed since.
     layers: Vec<Layer>,
     /// The memtable that is currently being flushed to sled.
     flushing: Option<Flushing>,
     memtable: Memtable,
-    /// The number of the newest sorted run.
+    /// The sequence number of the newest sorted run, that is, of the last memtable flushed to sled.
     run: u32,
     /// Incremented whenever a flush moves records, so that stale record locations can be detected.
     moves: u64,
     pub(crate) meta: StateMeta,
-    /// The state metadata as last written to sled.
+    /// The applied log ID, membership and record digest as last written to sled.
     pub(super) stored_meta: StateMeta,
 }
 
@@ -76,8 +78,8 @@ enum RecordLocation {
 }
 
 impl OpenGeneration {
-    /// Creates a state with no changes on top of `base`. The metadata must be durable and match
-    /// `base`.
+    /// Creates a database whose only records are those of the snapshot `base`, if any. `state_meta`
+    /// must describe that snapshot and already be synced to sled.
     pub(super) fn new(
         number: u64,
         tree: sled::Db,
@@ -242,8 +244,8 @@ impl OpenGeneration {
         Ok(staged)
     }
 
-    /// Applies prepared changes and their metadata in memory. After a crash they are replayed from
-    /// the Raft log.
+    /// Applies a write that `stage` has prepared to the memtable. Nothing is written to disk: after
+    /// a crash, the write is replayed from the Raft log.
     pub(super) fn apply_staged(
         &mut self,
         changes: Changes,
@@ -290,7 +292,7 @@ impl OpenGeneration {
         }
     }
 
-    /// Returns the sorted runs that are newer than run number `run`.
+    /// Returns the sorted runs (flushed memtables) with a sequence number above `run`.
     pub(super) fn runs_after(&self, run: u32) -> &[Layer] {
         let before = run as usize + usize::from(self.base().is_some());
         self.layers.get(before..).unwrap_or_default()
@@ -301,8 +303,8 @@ impl OpenGeneration {
         self.memtable.keys().cloned().collect()
     }
 
-    /// Copies a sorted run from another sled directory, and hides the records that it supersedes in
-    /// the base snapshot.
+    /// Copies a sorted run (a flushed memtable) from another sled database into this one. Records
+    /// with the same keys in this database's snapshot are marked as superseded.
     pub(super) fn copy_run(&mut self, run: &Layer) -> Result<(), StateReadError> {
         let (Some((base, _)), number) = (self.layers.split_first_mut(), self.run + 1) else {
             return Err(StateReadError(
@@ -315,15 +317,16 @@ impl OpenGeneration {
         Ok(())
     }
 
-    /// Marks the records with these keys as superseded in the base snapshot.
+    /// Marks these keys as overwritten or deleted in the underlying snapshot, so that reads ignore
+    /// the snapshot's values for them.
     pub(super) fn hide(&mut self, names: &BTreeSet<Vec<u8>>) -> Result<(), StateReadError> {
         let base = self.layers.first_mut();
         base.map_or(Ok(()), |base| names.iter().try_for_each(|name| base.hide_key(name)))
     }
 
-    /// Takes over the memtable, metadata and deletion bitmaps of `before`, the state being
-    /// replaced. Its sorted runs after `run` must already be copied, and the changed keys hidden in
-    /// the base snapshot.
+    /// Completes the switch to a new snapshot by taking the memtable, metadata and deletion bitmaps
+    /// from `before`, the database being replaced. The caller must already have called `copy_run`
+    /// for each sorted run numbered above `run`, and `hide` for all keys changed since.
     pub(super) fn take_over(&mut self, before: &mut Self, run: u32) -> Result<(), StateReadError> {
         for (new_layer, old_layer) in self.layers.iter_mut().skip(1).zip(before.runs_after(run)) {
             new_layer.copy_hidden_from(old_layer);

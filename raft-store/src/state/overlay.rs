@@ -63,8 +63,9 @@ impl<'a, R: Records> Overlay<'a, R> {
         if let Some(cached) = scanned.get(&scan_key).filter(enough) {
             return Ok(cached.records.iter().take(limit).cloned().collect());
         }
-        // Read ahead: when log entries delete the records they scan, each following entry has to
-        // scan further.
+        // If the cached scan result was too short, read at least twice as many records this time.
+        // When each log entry in a batch deletes the first records of a range, the next one must
+        // scan further, and would otherwise always miss the cache.
         let read_ahead = scanned
             .get(&scan_key)
             .map_or(limit, |cached| limit.max(cached.limit.saturating_mul(2)));

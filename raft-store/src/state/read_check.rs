@@ -1,19 +1,23 @@
-//! Debug builds only: panics on a re-entrant read, which deadlocks as soon as a writer is waiting.
+//! In debug builds, panics if a thread takes the state machine's read lock while already holding
+//! it. Such a nested read deadlocks whenever a writer is waiting for the lock.
 
 use std::cell::Cell;
 
 thread_local! {
-    /// The address of the store that this thread is reading; 0 for none.
+    /// The memory address of the `StateStore` whose read lock this thread holds, or 0 if it holds
+    /// none.
     static READING: Cell<usize> = const { Cell::new(0) };
 }
 
 pub(super) struct ReentrancyGuard {
-    /// The address of another store that this thread was already reading, restored on drop.
+    /// The value of the thread-local `READING` before this guard was created. Dropping the guard
+    /// writes it back.
     before: usize,
 }
 
 impl ReentrancyGuard {
-    /// Marks `store` as being read until the result is dropped.
+    /// Records that this thread holds the read lock of `store` until the returned guard is dropped,
+    /// and panics if it already does. Returns `None` in release builds.
     pub(super) fn begin<T>(store: &T) -> Option<Self> {
         if !cfg!(debug_assertions) {
             return None;

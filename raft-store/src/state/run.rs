@@ -29,13 +29,15 @@ const RECORDS: u8 = 1;
 /// The maximum size of one sled value, unless a single record is larger. A sled leaf page holds up
 /// to 16 values and must stay below 128 KiB, or sled moves it to a file that it never syncs.
 const PART_BYTES: usize = 4000;
-/// The number of values per sled write batch. A sorted run is complete only after its last batch.
+/// The number of values per sled write batch when flushing a memtable. A flush can take several
+/// batches, and recovery discards it unless the last one was written.
 const PARTS_PER_BATCH: usize = 64;
 
 /// The in-memory index of a sorted run: chunk locations, Bloom filter and record count.
 #[derive(Debug)]
 pub(super) struct RunIndex {
-    /// One index entry per chunk of the run. The `offset` fields are unused.
+    /// One index entry for each chunk of records in this sorted run. The chunks are stored in sled
+    /// and not in a file, so the entries' file offsets are unused.
     pub(super) chunks: Vec<ChunkLocation>,
     pub(super) filter: BloomFilter,
     pub(super) records: u64,
@@ -134,8 +136,8 @@ fn parts(
     })
 }
 
-/// Copies a sorted run into another sled database, calling `visit` with every key. The copy survives
-/// a restart only after the target's next flush updates its last-run number.
+/// Copies a sorted run (a flushed memtable) into another sled database, calling `visit` with every
+/// key. A restart discards the copy as incomplete until the next memtable flush to that database.
 pub(super) fn copy(
     (tree, number): (&sled::Db, u32),
     (target, as_number): (&sled::Db, u32),
@@ -164,8 +166,9 @@ pub(super) fn read_chunk(tree: &sled::Tree, number: u32, part: usize) -> io::Res
     Ok(body.ok_or_else(|| corruption_error("a chunk is missing"))?.to_vec())
 }
 
-/// Iterates over records and tombstones stored one per sled key, as releases with state formats 1
-/// and 2 wrote them. The first flush replaces them with a sorted run.
+/// Iterates over data in the layout of older releases (state format versions 1 and 2), which used
+/// one sled key per record or tombstone. The first memtable flush converts it to the current,
+/// chunked layout.
 pub(super) fn legacy_records(
     tree: &sled::Tree,
 ) -> impl Iterator<Item = sled::Result<LegacyRecord>> + use<> {

@@ -24,8 +24,9 @@ impl ScrubPass {
         Self { generation, read_upto: None, totals: StateMeta::default() }
     }
 
-    /// Updates the scan's digest if the changed record has already been scanned. Called for every
-    /// write, under the store's lock.
+    /// Keeps the background corruption scan consistent with a concurrent write: if the scan has
+    /// already passed the changed record, its running digest is updated to the new value. Called
+    /// for every write, under the state machine's lock.
     pub(super) fn record_change(
         &mut self,
         key: &DigestKey,

@@ -39,8 +39,9 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
 
     async fn build_snapshot(&mut self) -> io::Result<RaftSnapshot> {
         let (store, snapshots) = (Arc::clone(&self.store), Arc::clone(&self.snapshots));
-        // Read the log size before taking the view, so that entries applied in between count
-        // towards the next snapshot.
+        // Read the count of applied log bytes before capturing the state for this snapshot. Entries
+        // applied in between then count towards triggering the next snapshot, instead of being
+        // missed.
         let applied = self.log_size.applied();
         let built = run_blocking(move || build(&store, &snapshots, &store.freeze()?)).await;
         let file = match built {
@@ -56,8 +57,8 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             }
         };
         self.log_size.snapshot_taken(applied);
-        // Flush the state, because the log may now be purged up to this snapshot. The flush also
-        // durably records the snapshot as the state's new base.
+        // Sync the state machine to disk, because the Raft log may now be purged up to this
+        // snapshot. This also persists its switch from the previous snapshot file to the new one.
         self.store.flush().await?;
         let (store, snapshots) = (Arc::clone(&self.store), Arc::clone(&self.snapshots));
         let base_updated = run_blocking(move || {
@@ -69,8 +70,8 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     }
 }
 
-/// Returns an empty placeholder for an abandoned build. openraft reads only its metadata and sees
-/// no progress, whereas an error would stop Raft.
+/// Returns an empty snapshot to hand to openraft when a build is abandoned. Returning an error
+/// would stop Raft, whereas openraft ignores a snapshot that is no newer than its current one.
 fn empty_snapshot() -> RaftSnapshot {
     let meta = SnapshotMeta::default();
     let file = SnapshotFile {

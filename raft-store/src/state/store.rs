@@ -32,13 +32,14 @@ use crate::types::term_of;
 /// The memtable is flushed when it reaches this size, which bounds the log replay after a crash.
 const MEMTABLE_BYTES_MAX: usize = 24 << 20;
 
-/// The state is also flushed after this many bytes of audit leaves, because cryptographic
-/// operations grow the log but hardly fill the memtable.
+/// The state machine is flushed each time this many bytes are added to the audit log, to bound Raft
+/// log replay after a crash. The memtable's size limit is not enough, because log entries that only
+/// add audit records hardly fill the memtable.
 const LEAVES_SYNCED_BYTES: u64 = 64 << 20;
 /// Buffered audit leaves are written to their files each time this many bytes accumulate.
 const LEAVES_WRITTEN_BYTES: u64 = 1 << 20;
-/// This many sorted runs trigger a snapshot, because a lookup of a missing key must check every
-/// run.
+/// A snapshot is built once this many flushed memtables (sorted runs) have accumulated. The
+/// snapshot merges them, which matters because a lookup of a missing key must check every run.
 const RUNS_MAX: usize = 16;
 
 /// Read access to a replica's records, without the rest of the replica.
@@ -60,8 +61,9 @@ pub(crate) struct StateStore {
     leaves: LeafStore,
     /// The last applied log index whose effects would survive a power loss.
     durable: AtomicU64,
-    /// The sled directory number stored in the `CURRENT` file. Flushes and directory switches take
-    /// this lock, always before `inner`.
+    /// The number of the sled directory that a restart would open, as recorded in the `CURRENT`
+    /// file. This lock is held while flushing or switching directories, and must be taken before
+    /// `inner`.
     durable_generation: Mutex<u64>,
     fatal: FatalSignal,
     /// The progress of the background corruption scan. Lock order: after `inner`.
@@ -74,8 +76,8 @@ pub(crate) struct StateStore {
 #[derive(Debug)]
 struct StoreInner {
     loaded: OpenGeneration,
-    /// The keys written while the state is being moved to a new base snapshot. `None` at other
-    /// times.
+    /// While the store is switching to a newly built snapshot file, collects the keys written
+    /// meanwhile, whose values in that snapshot are outdated. `None` at other times.
     changed_keys: Option<BTreeSet<Vec<u8>>>,
 }
 
@@ -160,8 +162,8 @@ impl StateStore {
         first
     }
 
-    /// Atomically applies the changes and the new metadata, updating the digest. Only the state
-    /// machine calls this, never concurrently.
+    /// Atomically writes the record changes and the applied position of a batch of log entries, and
+    /// updates the digest of all records. Only the state machine calls this, never concurrently.
     pub(crate) fn commit(
         &self,
         changes: Changes,
@@ -191,8 +193,9 @@ impl StateStore {
     /// Checks the next `records` records for corruption, and returns whether the scan is complete.
     /// An error means that the state is corrupt.
     pub(crate) fn scrub(&self, records: usize) -> Result<bool, Corruption> {
-        // Block flushes: during one, the metadata in sled is newer than the in-memory copy it is
-        // compared with.
+        // Take the lock that blocks flushes. This check compares the metadata in sled with an
+        // in-memory copy, and the two differ briefly during a flush, which would look like
+        // corruption.
         let _flush_guard = self.durable_generation();
         let inner = self.inner();
         let OpenGeneration { number, tree, meta: state_meta, stored_meta: stored, .. } =
@@ -246,12 +249,14 @@ impl StateStore {
         let mut durable_generation = self.durable_generation();
         self.make_durable(&mut durable_generation)?;
         let frozen = self.inner().loaded.freeze();
-        // Sync the audit leaves, because a restart from this snapshot would not regenerate them.
+        // Sync the audit files before building a snapshot. A restart from the snapshot skips the
+        // log entries that it includes, so it could not regenerate their audit leaves.
         self.leaves.sync()?;
         Ok(frozen)
     }
 
-    /// Whether the sled directory that `frozen` was taken from is still the active one.
+    /// Whether the store still uses the same sled directory as when the point-in-time view `frozen`
+    /// was taken. Installing a snapshot replaces the directory.
     pub(crate) fn is_current(&self, frozen: &FrozenState) -> bool {
         self.inner().loaded.number == frozen.generation
     }
@@ -268,8 +273,9 @@ impl StateStore {
         let old = std::mem::replace(&mut inner.loaded, loaded);
         drop(inner);
         self.durable.fetch_max(index, Ordering::AcqRel);
-        // The open sled directory differs from the one in `CURRENT` if the state moved to a new
-        // snapshot since the last flush. Delete both.
+        // Delete the replaced sled directories: the one that was open, and the one that the
+        // `CURRENT` file named. They differ if a snapshot build switched directories and no flush
+        // has updated that file yet.
         let old_number = old.number;
         drop(old);
         self.generations.remove(before);
@@ -277,7 +283,8 @@ impl StateStore {
         Ok(())
     }
 
-    /// Returns the path of the base snapshot that the state reads from.
+    /// Returns the path of the snapshot file from which the store reads all records that have not
+    /// changed since that snapshot.
     pub(crate) fn base(&self) -> Option<PathBuf> {
         self.inner().loaded.base().map(|file| file.path.clone())
     }

@@ -8,8 +8,8 @@
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
-/// The HMAC key of the state digest. It is the cluster's lineage ID, so that unrelated clusters
-/// have different digests even for equal records.
+/// The HMAC key for the digest of all replicated records. It comes from the lineage ID, which is
+/// different for unrelated clusters, so that their digests differ even if their records are equal.
 #[derive(Clone)]
 pub(crate) struct DigestKey(Hmac<Sha256>);
 

@@ -30,7 +30,8 @@ pub(crate) fn read(files: &dyn Files, path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Like `create_dir_all`, with the new entry made durable.
+/// Like `create_dir_all`, but also syncs the parent directory so that the new directory survives a
+/// crash.
 pub(crate) fn make_dir(files: &dyn Files, dir: &Path) -> io::Result<()> {
     files.create_dir_all(dir)?;
     dir.parent().map_or(Ok(()), |parent| files.sync_dir(parent))

@@ -61,8 +61,9 @@ impl Scrubber {
         }
     }
 
-    /// Returns the delay before each step that spreads one scrub over the configured interval. The
-    /// first step waits too, because startup has just verified everything.
+    /// Returns how long to sleep before each step of the corruption scan, so that a full scan takes
+    /// the configured interval. The scan also sleeps before its first step, because startup has
+    /// just verified the data.
     fn pause(&self) -> Duration {
         let state_steps = 1 + self.store.meta().records / STEP_RECORDS as u64;
         let snapshot_steps: usize =
@@ -75,7 +76,8 @@ impl Scrubber {
             sleep(pause).await;
             let store = Arc::clone(&self.store);
             let step = run_blocking(move || {
-                // sled panics on some kinds of damage.
+                // Catch panics and treat them as corruption, because sled panics on some kinds of
+                // corrupt data.
                 let step = panics::contain(|| store.scrub(STEP_RECORDS));
                 Ok(step.unwrap_or_else(|_| Err(Corruption::new("sled panicked"))))
             });
@@ -83,7 +85,8 @@ impl Scrubber {
                 Ok(Ok(false)) => {}
                 Ok(Ok(true)) => return Ok(()),
                 Ok(Err(reason)) => return Err(reason),
-                // The runtime is shutting down.
+                // The blocking task was cancelled because the runtime is shutting down. Wait to be
+                // dropped instead of reporting corruption.
                 Err(_) => std::future::pending().await,
             }
         }

@@ -70,8 +70,8 @@ async fn changes_are_rejected_only_if_a_quorum_lacks_space() {
     }
     assert_eq!(replicas[2].status().last_log_index, before, "a full disk must accept no entries");
 
-    // With node 2 low on space but not full, a quorum can still store revocations, though not new
-    // keys.
+    // Make node 2's disk low but not full. A quorum then has space for revocations, which may use
+    // the emergency disk reserve, but not for new keys, which may not.
     cluster.set_free_space(2, LOW);
     wait_for_reported_state(leader, 2, StorageState::Low).await;
     let rejected = leader.propose(create_key(20), test_deadline()).await;

@@ -35,7 +35,8 @@ fn tar(arguments: &[&str], archive: &Path, dir: &Path) {
     assert!(done.expect("tar starts").success(), "tar {arguments:?}");
 }
 
-/// Creates a single-node cluster from the golden data directory of this state format.
+/// Creates a single-node cluster from the checked-in data directory that was written with this
+/// version of the storage format.
 fn golden_cluster(format: u16) -> TestCluster {
     let cluster = TestCluster::new(1);
     let data_dir = cluster.dir(1);

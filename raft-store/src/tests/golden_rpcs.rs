@@ -1,7 +1,8 @@
-//! Pins every field and variant of the messages between replicas, with generated samples.
+//! Golden tests that detect any change to the encoding of messages between replicas, using
+//! generated samples of every field and variant.
 //!
-//! [`super::messages`] pins handwritten values, which also show that openraft still gives the same
-//! meaning to the same bytes.
+//! [`super::messages`] does the same with handwritten values, which also show that openraft still
+//! gives the same meaning to the same bytes.
 
 use golden::{Codec, Decoded, Suite};
 use openraft::raft::{
@@ -37,7 +38,8 @@ fn raft_messages_match_the_golden_file() {
         10,
         "add the response of the new request below"
     );
-    // A pre-vote has the same response as a vote. A part of a snapshot is returned as raw bytes.
+    // Two responses need no sample below: the pre-vote response has the same type as the vote
+    // response, and snapshot chunks are returned as raw bytes.
     suite.message::<AppendEntriesResponse<TypeConfig>>("append.response");
     suite.message::<VoteResponse<TypeConfig>>("vote.response");
     suite.message::<TransferLeaderResponse<TypeConfig>>("transfer_leader.response");

@@ -38,7 +38,7 @@ async fn interrupted_membership_change_is_completed() {
         voters == [BTreeSet::from([NodeId(1), NodeId(2)])]
     })
     .await;
-    // A further membership change now succeeds.
+    // Now that the cluster has left the joint configuration, it accepts another membership change.
     let all = [1, 2, 3].map(NodeId).into();
     replicas[0].set_voters(all, test_deadline()).await.expect("the voters are set");
 }

@@ -69,7 +69,8 @@ async fn rolled_back_member_recovers_lost_entries() {
     replace(&cluster.dir(3).join("log"), &stale_copy.join("log"));
     assert_rolled_back(cluster.open(3).await.err(), "its own state");
 
-    // Roll back the whole directory. Only the leader's record of acknowledgements reveals this.
+    // Roll back node 3's whole data directory. Its files are then consistent with each other, so
+    // the loss shows only because the leader remembers which entries node 3 acknowledged.
     replace(&cluster.dir(3), &stale_copy);
     let (third, report) = cluster.open(3).await.expect("one loss report does not prevent startup");
     assert_eq!(report.compared_with, [NodeId(1), NodeId(2)]);
@@ -125,7 +126,8 @@ async fn lost_vote_is_reported_by_the_leader_it_elected() {
     replace(&cluster.dir(3), &stale_copy);
     assert_eq!(cluster.open(3).await.expect("startup succeeds").1.doubted_by, Some(NodeId(2)));
 
-    // The node stays fenced after a restart, even if no peer repeats the data-loss report.
+    // A node that was barred from voting for having lost data stays barred after a restart, even if
+    // no peer reports the loss again.
     cluster.kill(3);
     cluster.hide_members(true);
     assert_eq!(cluster.open(3).await.expect("startup succeeds").1.doubted_by, Some(NodeId(2)));

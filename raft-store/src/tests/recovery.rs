@@ -39,7 +39,8 @@ fn current(dir: &Path) -> PathBuf {
     dir.join(format!("state/gen-{:06}", number.expect("a number")))
 }
 
-/// Flips a bit in every 97th byte, which hits records, since sled stores them uncompressed.
+/// Corrupts a file by flipping a bit in every 97th byte. That is dense enough to hit stored
+/// records, which sled does not compress.
 fn damage(file: &Path) {
     let mut bytes = fs::read(file).expect("read succeeds");
     let length = bytes.len();
@@ -211,7 +212,8 @@ async fn snapshots_are_consistent_under_concurrent_writes() {
     write_until_purged(&replica, last + 600).await;
     drop(replica);
     with_timeout(10, cluster.stop(1)).await;
-    // An inconsistent snapshot would fail verification during this restart.
+    // Restart the node to check the snapshots built above: startup verifies every snapshot against
+    // its digest.
     let (_, report) = reopen(&mut cluster).await;
     assert_eq!(report.path, RecoveryPath::Whole);
 }

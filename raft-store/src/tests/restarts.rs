@@ -155,7 +155,8 @@ impl DamagedReplica {
         })
     }
 
-    /// Writes the snapshot in parts, like the real fetcher.
+    /// Simulates downloading a peer's snapshot, using several writes so that a simulated kill can
+    /// interrupt it.
     fn fetch(&self, snapshots: &SnapshotDirectory) -> io::Result<()> {
         let temporary = snapshots.temporary_path();
         let mut file = FileWriter::create(snapshots.disk(), &temporary)?;

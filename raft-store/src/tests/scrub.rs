@@ -79,8 +79,8 @@ async fn corrupt_state_is_detected_and_rebuilt() {
     );
 }
 
-/// Builds two snapshots and waits until the newer one is the state's base. Returns their paths,
-/// oldest first.
+/// Builds two snapshots and waits until the state machine reads its records from the newer one.
+/// Returns their paths, oldest first.
 async fn two_snapshots(cluster: &TestCluster, replica: &Replica) -> Vec<PathBuf> {
     for number in 1..=2 {
         replica.propose(create_key(number), test_deadline()).await.expect("the proposal commits");

@@ -135,8 +135,9 @@ proptest! {
                     apply_to_model(&mut model, &changes);
                     let built = build(&rig.store, &rig.snapshots, &frozen).expect("the snapshot is built");
                     prop_assert_eq!(rig.store.base(), Some(built.path));
-                    // Flush in only half of the cases, to also cover a switch of base snapshot that
-                    // is not yet durable.
+                    // The store's switch to the new snapshot file becomes durable at the next
+                    // flush. Flush in only half of the cases, so that later steps are tested both
+                    // before and after that point.
                     if limit % 2 == 0 {
                         rig.store.flush_now().expect("flush succeeds");
                         rig.snapshots.set_base(rig.store.base());
@@ -190,7 +191,8 @@ fn scan_skips_deleted_prefix() {
     fixture.close();
 }
 
-/// A write prepared against one base snapshot must not use its stale record positions in the next.
+/// Switching the store to a new snapshot file moves its records. A concurrent write that looked up
+/// record positions before the switch must not use them afterwards.
 #[test]
 fn repeated_rebase_during_writes() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -335,7 +337,8 @@ fn partial_run_is_discarded() {
     };
     assert!(before > 5 && after == 2 * before, "{before}, {after}");
     let mut fixture = StoreFixture::open(dir.path());
-    // Flush a shorter sorted run under the same number, to check that no leftover chunks reappear.
+    // The next flush reuses the sequence number of the interrupted one. Make it smaller, to check
+    // that the interrupted flush's leftover data does not reappear.
     fixture.commit(&[(numbered_key(7), None)].into());
     fixture.close();
     let fixture = StoreFixture::open(dir.path());

@@ -52,7 +52,8 @@ impl FreeSpace for FakeDisk {
     }
 }
 
-/// The reserved disk space of each test node. A test's log takes only a few MiB.
+/// The disk space that each test node reserves for critical writes. It can be small, because a
+/// test's Raft log takes only a few MiB.
 pub(super) const RESERVE: u64 = 8 << 20;
 const AMPLE_FREE_BYTES: u64 = 1 << 40;
 

@@ -84,7 +84,8 @@ async fn only_an_intact_snapshot_is_installed() {
         .await;
     assert!(files_with_suffix(&dir, ".snapshot").is_empty());
 
-    // An upload that stalls is superseded by the next one, and the disk never holds two.
+    // A new snapshot upload cancels a stalled one, so the follower never has two partial snapshot
+    // files on disk.
     let stalled =
         stream::iter(sender.pieces().into_iter().take(half_count)).chain(stream::pending());
     let intact = async {

@@ -28,7 +28,7 @@ pub(crate) enum FrameKind {
     Request = 1,
     Response = 2,
     Rejection = 3,
-    /// The service panicked: the outcome is unknown.
+    /// The server's request handler panicked, so the request may or may not have taken effect.
     Failure = 4,
     Ping = 5,
     Pong = 6,
@@ -47,14 +47,16 @@ pub(crate) struct Frame {
     pub(crate) payload: Bytes,
 }
 
-/// The payload of [`FrameKind::Welcome`].
+/// The server's limits on frame size and concurrent calls. It sends them in its first frame,
+/// [`FrameKind::Welcome`].
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub(crate) struct Welcome {
     pub(crate) frame_bytes_max: u32,
     pub(crate) calls_max: u32,
 }
 
-/// Reads frames from a stream. Payloads share the read buffer, unless they must be zeroized.
+/// Reads frames from a stream. Payloads are normally zero-copy slices of the read buffer. Those
+/// that may contain secrets are copied out, so that they can be zeroized.
 #[derive(Debug)]
 pub(crate) struct FrameReader<R> {
     stream: R,
@@ -71,13 +73,14 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Self { stream, buffer, frame_bytes_max, idle_timeout, wipes: false, last_seen: None }
     }
 
-    /// Enables zeroization if the channel carries credentials or plaintext. The read buffer is then
-    /// wiped immediately, and each payload when it is dropped.
+    /// Enables zeroization if the channel carries credentials or plaintext. Each payload is then
+    /// zeroized in the read buffer as soon as it is copied out, and the copy is zeroized on drop.
     pub(crate) fn zeroize_for(self, channel: Channel) -> Self {
         Self { wipes: channel.carries_secrets(), ..self }
     }
 
-    /// Makes every successful read update the member's last-seen time.
+    /// Sets the timestamp that tracks when data last arrived from this peer. Every successful read
+    /// updates it.
     pub(crate) fn with_last_seen(self, last_seen: Option<LastSeen>) -> Self {
         Self { last_seen, ..self }
     }

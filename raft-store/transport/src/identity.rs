@@ -24,8 +24,8 @@ pub trait Identity: Send + Sync + 'static {
 /// The current members and their public keys. It is consulted for every handshake and request, so
 /// it must be fast.
 pub trait Roster: Send + Sync + 'static {
-    /// Returns the member that owns this public key, either as its identity key or as its fallback
-    /// key.
+    /// Returns the member that owns this public key. It can be the member's identity key, or the
+    /// fallback key that the member uses for TLS during an HSM outage.
     fn node(&self, spki: &[u8]) -> Option<NodeId>;
     /// Returns a member's public identity key.
     fn spki(&self, node: NodeId) -> Option<Vec<u8>>;

@@ -69,7 +69,8 @@ impl Default for Options {
 
 impl Options {
     pub(crate) fn check(&self) -> Result<(), SetupError> {
-        // The length of a frame has 32 bits and includes nine bytes of its header.
+        // Keep the payload size limit well within a frame's 32-bit length field, which also counts
+        // nine header bytes.
         if !(64..=1 << 30).contains(&self.frame_bytes_max) {
             return Err(SetupError::Options("frame_bytes_max must be 64 bytes to 1 GiB"));
         }

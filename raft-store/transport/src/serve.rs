@@ -123,8 +123,9 @@ impl PeerServer {
         let (close, stop) = (CancellationToken::new(), self.stop.clone());
         let _entry = member.map(|node| self.inbound.register(node, close.clone()));
         let session = PeerSession { roster, channel: lane, spki, close, stop };
-        // Check membership again now that the connection is registered. A removal just before the
-        // registration would not have closed it.
+        // Check again that the peer is a member. Removing a member closes only its registered
+        // connections, so a removal between the handshake and the registration above would have
+        // missed this one.
         let (frame_bytes_max, calls_max, non_member) = match session.caller() {
             Some(PeerCaller::Member(_)) => (options.frame_bytes_max, options.calls_max, None),
             Some(PeerCaller::NonMember { .. }) => {

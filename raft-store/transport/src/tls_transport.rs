@@ -74,9 +74,9 @@ impl Transport for TlsTransport {
                     offered.iter().map(|name| name.escape_ascii().to_string()).collect();
                 let error =
                     format!("the peer offers {names:?}, this node speaks {:?}", Channel::ALL);
-                // Continue the handshake with any channel's configuration, so that rustls sends the
-                // `no_application_protocol` alert. A client that offers no ALPN would not trigger
-                // the alert, so it is just disconnected.
+                // The client offered no supported ALPN protocol. Continue the handshake anyway, so
+                // that rustls sends it the `no_application_protocol` alert. A client that offers no
+                // ALPN at all would not trigger that alert, so it is just disconnected.
                 if !offered.is_empty() {
                     let _ = start.into_stream(self.server(Channel::Raft)).await;
                 }

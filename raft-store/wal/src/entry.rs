@@ -19,8 +19,9 @@ pub struct Options {
     pub identity: LogOwner,
     /// The size of each segment file. A larger entry gets a segment sized to fit.
     pub segment_bytes: u64,
-    /// How long the log must be idle before its durable end is recorded in the tail marker file.
-    /// The delay is five times longer after a batch of 4 KiB or more.
+    /// How long the log must be idle before it saves its end position in the tail marker, a
+    /// separate file that recovery uses to detect lost entries. The delay is five times longer
+    /// after a batch of 4 KiB or more.
     pub idle_mark: Duration,
     /// The payload size limit of the cache of recent entries. Entries not yet on disk are kept
     /// regardless.
@@ -70,7 +71,8 @@ pub struct RecoveredLog {
     pub last: Option<(u64, u64)>,
     /// Index of the first readable entry.
     pub first: Option<u64>,
-    /// Bytes of an unfinished batch, removed from the end.
+    /// The number of bytes that recovery discarded from the end of the log, because a crash had
+    /// left them partly written.
     pub trimmed_bytes: u64,
 }
 
@@ -88,7 +90,7 @@ pub struct LogState {
 /// Write counters since the log was opened, and the current number of segments.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// The number of segment fsyncs. Those of the tail marker file are counted in `marks`.
+    /// The number of fsyncs of the log's segment files.
     pub syncs: u64,
     pub marks: u64,
     pub appended: u64,

@@ -19,13 +19,15 @@ pub(crate) struct SegmentHeader {
     pub(crate) identity: LogOwner,
     pub(crate) sequence: u64,
     pub(crate) salt: u64,
-    /// Size of the whole file. A shorter file has lost data.
+    /// The size of the segment file when it was created. If the file is now shorter, it has lost
+    /// data.
     pub(crate) bytes: u64,
     /// Whether the file was newly zero-filled, as opposed to recycled from an old segment.
     pub(crate) fresh: bool,
 }
 
-/// An error from decoding a segment header or the tail marker.
+/// An error from decoding a segment file's header or the tail marker, the file that records how far
+/// the log is durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HeaderError {
     Damaged(&'static str),
@@ -61,8 +63,8 @@ impl SegmentHeader {
     }
 }
 
-/// Writes the checksum of a segment header or tail marker into bytes 12..16, where every format
-/// version keeps it.
+/// Computes the checksum of an encoded segment header or tail marker (the log's saved end position)
+/// and stores it in bytes 12..16. That location is the same in every version of the file format.
 pub(crate) fn write_checksum(bytes: &mut [u8]) {
     bytes[12..16].fill(0);
     let crc = crc32c::crc32c(bytes);
@@ -229,7 +231,8 @@ mod tests {
         }
     }
 
-    /// Every later version must read what version 1 wrote.
+    /// Pins the bytes of version 1 of the log's file format, which all later releases must be able
+    /// to read.
     #[test]
     fn the_bytes_of_version_1_stay_as_they_are() {
         let identity = LogOwner { cluster: *b"0123456789abcdef", node: 5 };

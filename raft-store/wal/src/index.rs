@@ -109,8 +109,8 @@ impl EntryIndex {
         self.cached_from = self.cached_from.max(self.first);
     }
 
-    /// Removes the oldest entries from memory until `limit` bytes remain. Entries that are not on
-    /// disk yet stay.
+    /// Evicts the oldest entries from the cache until it holds at most `limit` bytes. Entries not
+    /// yet written to disk are never evicted.
     pub(crate) fn evict(&mut self, limit: usize) {
         while self.cached_bytes > limit && self.cached_from < self.end() {
             let at =

@@ -16,11 +16,12 @@ use crate::metadata::LogMetadata;
 use crate::segment::{Segment, SegmentPool};
 use crate::tail::{TailFile, TailMarker};
 
-/// A batch of at least this size indicates heavy load, under which the next batch may take a while
-/// to fill.
+/// A write batch of at least this size indicates heavy load. The log then waits longer before it
+/// treats a pause between batches as being idle.
 const BUSY_BYTES: usize = 4 << 10;
-/// After a large batch, the idle delay before syncing the tail marker is multiplied by this factor.
-/// Otherwise every batch would cost two fsyncs.
+/// After a large batch, the log waits this many times longer before it considers itself idle. An
+/// idle log syncs its end position to a separate file, so mistaking the pauses under heavy load for
+/// idleness would double the fsyncs.
 const BUSY_IDLE_FACTOR: u32 = 5;
 
 /// A segment in use, and the highest entry index ever written to it. The segment is kept until the
@@ -49,11 +50,12 @@ pub(crate) struct Journal {
     /// A new commit position, to be written with the next batch.
     committed: Option<Vec<u8>>,
     buffer: Vec<u8>,
-    /// Offset in the last segment at which the buffer begins.
+    /// The offset in the newest segment file at which the buffered records will be written.
     end: u64,
     /// Everything below this offset in the last segment is durable.
     synced: u64,
-    /// The segment number and offset last written to the tail marker file.
+    /// The log's end position (segment number and offset) as last saved in the tail marker, the
+    /// file that tells recovery how far the log is durable.
     marked: (u64, u64),
     synced_at: Instant,
     was_busy: bool,
@@ -65,8 +67,8 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    /// Creates a journal whose last segment is durable up to offset `end`. After a recovery, call
-    /// `finish_recovery` next to update the tail marker.
+    /// Creates a journal that appends to the newest segment file, which must be durable up to
+    /// offset `end`. When reopening an existing log, call `finish_recovery` next.
     pub(crate) fn new(
         pool: SegmentPool,
         tail: TailFile,
@@ -96,8 +98,9 @@ impl Journal {
         }
     }
 
-    /// Completes recovery by writing the log's end to both copies of the tail marker. If `ended`,
-    /// the last segment is full, so a new one is started first.
+    /// Completes recovery by saving the log's end position in the tail marker file, which keeps two
+    /// copies of it. `ended` means that the newest segment is already closed, in which case a new
+    /// one is started first.
     pub(crate) fn finish_recovery(&mut self, ended: bool) -> io::Result<()> {
         if ended {
             self.make_segment(0)?;
@@ -157,7 +160,8 @@ impl Journal {
         Ok(mem::take(&mut self.written))
     }
 
-    /// Syncs pending records, and records the log's end in both copies of the tail marker.
+    /// Syncs pending records, then saves the log's end position in the tail marker file, so that
+    /// the next startup can detect any lost record.
     pub(crate) fn close(&mut self) -> io::Result<()> {
         self.put_committed()?;
         if !self.buffer.is_empty() {
@@ -269,8 +273,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Recycles the segments that hold only purged entries. Both copies of the tail marker are
-    /// updated first, so that neither refers to a removed segment.
+    /// Recycles the segment files that hold only purged entries. First updates both copies of the
+    /// tail marker, which tells recovery which segments must exist.
     fn recycle(&mut self) -> io::Result<()> {
         let Some(upto) = self.metadata.purged.as_ref().map(|purged| purged.index) else {
             return Ok(());

@@ -73,8 +73,8 @@ impl Log {
         });
     }
 
-    /// Saves the vote. When `done` is called, the vote is durable in both the log and the tail
-    /// marker file.
+    /// Saves the Raft vote. When `done` is called, the vote is durable both in the log and in a
+    /// separate file, the tail marker.
     pub fn save_vote(&self, vote: Vec<u8>, done: WriteCallback) {
         self.submit(done, |state, done| {
             if let Err(error) = check_size(&vote, VOTE_BYTES_MAX) {
@@ -175,8 +175,9 @@ impl Log {
                             Some(entry) if entry.index == index && entry.term == term => {
                                 entries.push(entry);
                             }
-                            // The entry was purged meanwhile, and its segment may have been
-                            // recycled.
+                            // The entry was removed from the log during this read, and its segment
+                            // file may have been reused. That is not corruption, so restart the
+                            // read.
                             Some(_) | None if !self.holds(index, id) => continue 'again,
                             Some(_) | None => return Err(ReadError::Damaged { index }),
                         }
@@ -235,8 +236,8 @@ impl Log {
         self.0.shared.lock().stats
     }
 
-    /// Writes all queued requests, updates the tail marker and stops the writer thread, closing the
-    /// log for all clones. Must not be called from a completion callback.
+    /// Writes all queued requests, saves the log's end position and stops the writer thread,
+    /// closing the log for all clones. Must not be called from a completion callback.
     pub fn close(self) -> Result<(), WriteError> {
         self.0.stop()
     }
@@ -266,8 +267,8 @@ impl Log {
         Ok(Self(Arc::new(LogInner { shared, writer: Mutex::new(Some(writer)) })))
     }
 
-    /// Queues the write that `prepare` returns. It runs under the lock, so that writes reach the
-    /// disk in the order in which readers saw them.
+    /// Calls `prepare` to update the in-memory log, and queues the disk write that it returns. Both
+    /// happen under one lock, so that writes reach the disk in the order in which readers saw them.
     fn submit(
         &self,
         done: WriteCallback,
@@ -299,7 +300,8 @@ impl LogInner {
         self.shared.wake();
         let writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner).take();
         match writer {
-            // A callback may hold the last handle, and a thread cannot join itself.
+            // Skip the join if this is the writer thread itself, which happens when a completion
+            // callback drops the last handle to the log.
             Some(writer) if writer.thread().id() == thread::current().id() => Ok(()),
             Some(writer) => writer.join().unwrap_or(Err(WriteError::Closed)),
             None => Err(WriteError::Closed),
@@ -333,7 +335,6 @@ fn load(location: &EntryLocation, length: usize) -> io::Result<Option<Entry>> {
 }
 
 fn clamp(range: (Bound<u64>, Bound<u64>), index: &EntryIndex) -> RangeInclusive<u64> {
-    // An empty range; `RangeInclusive` has no other way to express it.
     #[expect(clippy::reversed_empty_ranges, reason = "the range is intentionally empty")]
     let empty = 1..=0;
     let (Some(first), Some((last, _))) = (index.first(), index.last()) else { return empty };

@@ -17,8 +17,8 @@ use crate::metadata::LogMetadata;
 use crate::segment::{Segment, SegmentPool, is_spare, segment_path, segment_sequence};
 use crate::tail::{TailFile, TailMarker};
 
-/// Creates an empty log. The tail marker file is written last, so a partly created log cannot be
-/// opened.
+/// Creates an empty log. The `tail` file, without which a log cannot be opened, is written last, so
+/// that a partly created log is never used.
 pub(crate) fn create(dir: &Path, options: &Options) -> Result<Journal, OpenError> {
     let files = &options.files;
     let io = |source| OpenError::Io { path: dir.to_owned(), source };
@@ -107,9 +107,9 @@ pub(crate) fn open(
 struct TailRepair {
     end: u64,
     ended: bool,
-    /// The offset from which the segment is rewritten. After an earlier failed fsync, pages past
-    /// the tail marker may be readable but not on disk, and no later fsync would write them.
-    /// Trimmed records are overwritten with zeros, so that they cannot become valid again.
+    /// The offset from which recovery rewrites the newest segment file. Records not known to be
+    /// synced are written again, because after a failed fsync they may exist only in the page
+    /// cache. Discarded records are overwritten with zeros, so that they cannot become valid again.
     rewrite_at: u64,
     rewrite: Vec<u8>,
     trimmed_bytes: u64,
@@ -135,8 +135,8 @@ struct ScannedSegment {
     bytes: Vec<u8>,
     /// Offset of the first byte after the last valid record.
     end: u64,
-    /// The offset after the first record, which is always durable because it is synced before the
-    /// file is renamed into place.
+    /// The offset just past the segment's first record. That record cannot be torn, because a new
+    /// segment file is synced before it gets its final name.
     start: u64,
     ended: bool,
 }
@@ -164,8 +164,9 @@ impl<'a> LogReplay<'a> {
         let end = to_usize(scanned.end);
         let mut trimmed_upto = end;
         if !scanned.ended {
-            // Scan past the first bad record. If a later valid record shows that the bad one had
-            // been synced, this is corruption and not a torn write.
+            // Look for valid records after the first invalid one. Each record stores how far the
+            // file was synced when it was written. If that is past the invalid record, the damage
+            // is corruption and not a torn write.
             let mut offset = end + 8;
             while offset < scanned.bytes.len() {
                 let rest = &scanned.bytes[offset..];
@@ -297,7 +298,8 @@ impl<'a> LogReplay<'a> {
                 }
             }
             RecordKind::Entry => {
-                // Check against both the index and the metadata. They disagree if a truncation
+                // The entry's log index must follow the last entry according to both the in-memory
+                // entry table and the log's metadata. The two can disagree if a corrupt truncation
                 // record named a nonexistent entry.
                 let next_indexed = self.index.last().map(|(last, _)| last + 1);
                 if [self.metadata.next_index(), next_indexed]

@@ -39,8 +39,8 @@ pub(crate) fn segment_sequence(name: &str) -> Option<u64> {
     name.strip_prefix("segment-")?.strip_suffix(".wal")?.parse().ok()
 }
 
-/// Whether this is a preallocated spare file. Recovery deletes these, because after a failed fsync
-/// their zeros may not be on disk.
+/// Whether `name` is a spare file, one that is preallocated to become a log segment. Recovery
+/// deletes spares, because a failed fsync may have left them only partly zero-filled on disk.
 pub(crate) fn is_spare(name: &str) -> bool {
     name.starts_with("spare-")
 }

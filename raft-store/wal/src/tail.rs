@@ -24,8 +24,8 @@ pub(crate) const VOTE_BYTES_MAX: usize = 2048;
 pub(crate) struct TailMarker {
     /// The sequence number of the oldest segment in use.
     pub(crate) oldest: u64,
-    /// The sequence number of the newest segment. `salt` identifies its file, which is durable up
-    /// to `offset`.
+    /// The sequence number of the newest segment file. The next two fields are the random salt in
+    /// that file's header and the offset up to which it is durable.
     pub(crate) sequence: u64,
     pub(crate) salt: u64,
     pub(crate) offset: u64,
@@ -122,8 +122,9 @@ impl TailFile {
         self.file.sync_data()
     }
 
-    /// Overwrites both marker copies in turn, so that neither refers to a segment that is about to
-    /// be removed.
+    /// Writes `marker` to both of the copies in the tail marker file, one after the other. Recovery
+    /// may fall back to either copy, so both must be updated before a log segment that they name is
+    /// removed.
     pub(crate) fn write_twice(&mut self, marker: &TailMarker) -> io::Result<()> {
         self.write(marker)?;
         self.write(marker)

@@ -201,7 +201,8 @@ fn write(
     let mut outcome = Ok(());
     for operation in operations {
         let (put, done) = match operation {
-            // After an error, only collect the callbacks of the rest of the batch.
+            // An earlier write in this batch failed. Skip the remaining writes, but keep their
+            // callbacks so that they receive the error.
             operation if outcome.is_err() => {
                 callbacks.extend(operation.into_done().map(|done| (done, Ok(()))));
                 continue;

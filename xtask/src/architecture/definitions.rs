@@ -44,7 +44,7 @@ impl<'ast> Visit<'ast> for Reader {
         if let Item::Mod(module) = item {
             self.add(&module.ident);
         } else if let Some(name) = defined(item).filter(|_| !matches!(item, Item::Fn(_))) {
-            // `visit_signature` records the names of functions and methods.
+            // Functions are excluded here because `visit_signature` records their names.
             self.add(name);
         }
         visit::visit_item(self, item);

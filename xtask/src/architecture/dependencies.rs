@@ -8,7 +8,8 @@ use super::finding::Finding;
 use crate::build::metadata;
 use crate::shell::Outcome;
 
-/// The folders of the product, from top to bottom. A crate may depend on its own layer and lower ones.
+/// The product's source folders as architectural layers, highest first. A crate may depend only on
+/// crates in its own layer or a lower one.
 const LAYERS: [&str; 11] = [
     "node",
     "clients",
@@ -29,7 +30,8 @@ const TOOLS: [&str; 4] = ["benches", "chaos-tests", "services/fixture", "xtask"]
 const SERVICES: &[&str] =
     &["services/access", "services/audit", "services/cluster", "services/keys"];
 
-/// Dependencies that are forbidden although they point down: from, to, and the reason.
+/// Crate dependencies that are forbidden even though the layer order would allow them. Each tuple
+/// lists the dependent folders, the folders they must not use, and the reason.
 const FORBIDDEN: [(&[&str], &[&str], &str); 5] = [
     (
         &["api", "protocols"],
@@ -81,7 +83,8 @@ fn violation(from: &str, to: &str) -> Option<&'static str> {
     if is_in(to, &TOOLS) {
         return Some("it is a test tool");
     }
-    // Clients may use the crates nested in these two folders, but not the folders' own crates.
+    // Client crates must not depend on the server-side `api` and `model` crates. They may use
+    // crates in subfolders of those two, such as `model/types`.
     if is_in(from, &["clients"]) && ["api", "model"].contains(&to) {
         return Some("clients use only the public API");
     }

@@ -6,7 +6,7 @@ use std::fmt;
 pub(super) struct Finding {
     /// A path relative to the root of the checkout.
     file: String,
-    /// Counted from 1, or `None` if the finding is about the whole file.
+    /// The 1-based line number of the violation, or `None` if it concerns the whole file.
     line: Option<usize>,
     message: String,
 }

@@ -1,7 +1,8 @@
-//! Checks that the files and symbols mentioned in the contributors' pages exist.
+//! Checks that the files and Rust symbols mentioned in the contributor documentation exist.
 //!
-//! A page names a path in backticks, from the root or short (`authorize.rs`), and a symbol as
-//! `path:symbol`, as `` `symbol` in `path` `` or as `` `symbol` (`path`) ``.
+//! A path is recognized in backticks, either in full or without its leading folders
+//! (`authorize.rs`). A symbol is recognized as `path:symbol`, as `` `symbol` in `path` `` or as ``
+//! `symbol` (`path`) ``.
 
 use super::Sources;
 use super::definitions::definitions;
@@ -10,7 +11,8 @@ use super::finding::Finding;
 pub(super) const PAGES: [&str; 3] =
     ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/internals/design.md"];
 
-/// `files` are all files of the checkout, `sources` the text of the Rust files.
+/// Reports each file or symbol that a documentation page mentions but that does not exist. `files`
+/// lists all files in the repository, and `sources` holds the text of the Rust files.
 pub(super) fn findings(
     page: &str,
     text: &str,

@@ -5,7 +5,8 @@ use syn::{GenericArgument, ItemMod, PathArguments, PathSegment, Type};
 
 use super::finding::Finding;
 
-/// Command-line commands are exempt: their errors are only shown to a person.
+/// The folders of CLI code, which may use `String` as an error type because its errors are only
+/// printed.
 const COMMANDS: [&str; 2] = ["clients/cli/src/", "node/src/commands"];
 
 pub(super) fn findings(path: &str, text: &str) -> Vec<Finding> {

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 const SLOWEST_SHOWN: usize = 10;
 
-/// A line that `.config/time-test.sh` wrote.
+/// One test's outcome and duration, as recorded by the wrapper script `.config/time-test.sh`.
 #[derive(Debug, PartialEq)]
 pub(super) struct TestResult {
     test: String,
@@ -14,7 +14,7 @@ pub(super) struct TestResult {
     cpu_seconds: f64,
 }
 
-/// Returns the results with the slowest first.
+/// Parses one test result per line, and returns them with the slowest test first.
 pub(super) fn parse(lines: &str) -> Vec<TestResult> {
     let parse_line = |line: &str| {
         let [status, wall, user, system, test] = line.splitn(5, ' ').collect::<Vec<_>>()[..] else {
@@ -47,7 +47,8 @@ pub(super) fn slowest(results: &[TestResult]) -> String {
     format!("The slowest tests:\n{slowest}All tests used {:.0} s of CPU time.", cpu.abs())
 }
 
-/// A selected test without a result has failed: it crashed, timed out or was never started.
+/// Counts the passed and failed tests. A selected test with no recorded result counts as failed,
+/// because it crashed, timed out or never started.
 pub(super) fn count(selected: &BTreeSet<String>, results: &[TestResult]) -> Counts {
     let with = |passed: bool| -> BTreeSet<&String> {
         results.iter().filter(|result| result.passed == passed).map(|it| &it.test).collect()
@@ -57,7 +58,8 @@ pub(super) fn count(selected: &BTreeSet<String>, results: &[TestResult]) -> Coun
     Counts { passed, failed: selected.len() - passed, skipped: 0 }
 }
 
-/// Returns the closing lines, and whether the run has passed. In a strict run, a test that cannot run fails.
+/// Returns the summary to print after a test run, and whether the run passed. If `strict` is set,
+/// tests that this machine cannot run count as failed instead of skipped.
 pub(super) fn conclude(
     mut counts: Counts,
     cannot_run: &BTreeMap<String, String>,
@@ -86,7 +88,8 @@ pub(crate) struct Counts {
 }
 
 impl Counts {
-    /// Adds a closing line of `cargo test`, such as `test result: ok. 3 passed; 0 failed; 1 ignored; ...`
+    /// Adds the counts from a `cargo test` summary line, such as `test result: ok. 3 passed; 0
+    /// failed; 1 ignored; ...`, to the totals.
     pub(crate) fn add(&mut self, line: &str) {
         let Some((_, counts)) =
             line.strip_prefix("test result: ").and_then(|rest| rest.split_once(". "))

@@ -1,6 +1,8 @@
-//! What tests need from the machine, and which of them run only with `--full`.
+//! Lists the tools and privileges that tests need, and which tests run only with `cargo xtask test
+//! --full`.
 //!
-//! A test that is missing here fails when its requirement is not met, so a mistake cannot turn into a pass.
+//! Tests never skip themselves. If a test is left out of this list by mistake, it fails on a
+//! machine that lacks what it needs.
 
 use std::ffi::OsString;
 
@@ -20,15 +22,19 @@ pub(super) enum Tier {
 
 pub(super) struct Requirement {
     pub(super) tier: Tier,
-    /// Parts of the names of the tests that need it.
+    /// A test has this requirement if its name contains one of these strings.
     pub(super) tests: &'static [&'static str],
-    /// Installs or checks it. The error tells the user what is missing.
+    /// Installs the required tool or checks for the required privilege, and returns environment
+    /// variables for the tests. An error tells the user what is missing.
     pub(super) provide: fn(&mut Option<Engine>) -> Outcome<Variables>,
 }
 
-/// The full tier comes first, so that the default tier installs nothing for the tests that it leaves out.
+/// All test requirements, in the order in which they are processed. Those that apply only with
+/// `--full` come first, so that a default run drops their tests before installing anything else for
+/// them.
 pub(super) const REQUIREMENTS: [Requirement; 14] = [
-    // Loop devices, device files, and the namespaces of simulated hosts and of the Kubernetes model.
+    // These tests need root to create loop devices, device files, or the Linux namespaces that
+    // simulate hosts and Kubernetes pods.
     Requirement {
         tier: Tier::Full,
         tests: &[
@@ -154,7 +160,8 @@ fn variables(
     pairs.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
 }
 
-/// Only trying shows whether the kernel, or the container around us, allows a namespace.
+/// Checks that this process may create Linux namespaces, by running `unshare` with these arguments.
+/// The kernel or an enclosing container may forbid it.
 fn unshare(arguments: &[&str]) -> Outcome<Variables> {
     let output = program("unshare", arguments).output();
     let why = match output {

@@ -1,4 +1,6 @@
-//! Switches the state to a new base snapshot while writes continue.
+//! Switches the state machine to a newly built snapshot while writes continue. Its data consists of
+//! a base snapshot plus later changes in sled, so the switch lets it drop the changes that the new
+//! snapshot includes.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -9,7 +11,8 @@ use crate::snapshots::SnapshotFile;
 use crate::state::freeze::FrozenState;
 use crate::state::open_generation::OpenGeneration;
 
-/// Once at most this many changed keys remain, the rebase finishes under the write lock.
+/// The switch to a new snapshot catches up with concurrent writes in rounds. Once a round has at
+/// most this many changed keys, writes are blocked and the switch completes.
 const FINAL_BATCH_KEYS: usize = 64;
 
 impl StateStore {
@@ -32,15 +35,15 @@ impl StateStore {
         moved.map(drop)
     }
 
-    /// Brings `next` up to date and makes it the live state. Returns `false` if another snapshot
-    /// was installed meanwhile.
+    /// Copies the writes made since `frozen` into `next`, a database based on the new snapshot, and
+    /// makes it the active database. Returns `false` if another snapshot was installed meanwhile.
     fn switch_to(&self, frozen: &FrozenState, mut next: OpenGeneration) -> io::Result<bool> {
         {
             let mut flush_guard = self.durable_generation();
             self.make_durable(&mut flush_guard)?;
             let mut inner = self.inner_mut();
-            // Start tracking changed keys, beginning with those in the memtable. Earlier changes
-            // are in the sorted runs.
+            // Start tracking the keys whose values in the new snapshot are outdated, beginning with
+            // those in the memtable. Changes already flushed to sled are copied separately below.
             inner.changed_keys = Some(inner.loaded.memtable_keys());
         }
         let mut adopted = frozen.run;
@@ -53,7 +56,8 @@ impl StateStore {
                 }
                 inner.loaded.runs_after(adopted).to_vec()
             };
-            // Once all sorted runs are copied, keep the lock so that no flush adds another.
+            // Once every flushed memtable has been copied to the new database, keep holding the
+            // flush lock, so that no more are flushed to the old one.
             if runs.is_empty() {
                 break flush_guard;
             }
@@ -67,8 +71,9 @@ impl StateStore {
         let old = loop {
             let mut inner = self.inner_mut();
             let names = inner.changed_keys.replace(BTreeSet::new()).unwrap_or_default();
-            // Finish under the write lock if few changed keys remain or the backlog has stopped
-            // halving.
+            // Block writers and complete the switch to the new snapshot if few changed keys remain.
+            // Also do so if this round did not halve their number, because the loop might never
+            // catch up.
             if names.len() <= FINAL_BATCH_KEYS || names.len() > before / 2 {
                 next.hide(&names).map_err(io::Error::other)?;
                 next.take_over(&mut inner.loaded, frozen.run).map_err(io::Error::other)?;

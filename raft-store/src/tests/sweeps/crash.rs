@@ -151,8 +151,8 @@ async fn check_recovery(
     twice.map(drop).map_err(|reason| format!("after a crash in the recovery: {reason}"))
 }
 
-/// Whether a crash during creation left no replica. It must leave a complete replica or none, and a
-/// new replica in the same directory must not inherit any data.
+/// Returns whether the directory holds no replica, after a crash during replica creation. Fails if
+/// it holds a partial replica, or if a new replica created there inherits old data.
 fn is_absent(config: &Config) -> Result<bool, String> {
     match recovery::open(config, &FatalSignal::new(), &recovery::no_peers) {
         Err(OpenError::Absent(_)) => {}
@@ -162,7 +162,8 @@ fn is_absent(config: &Config) -> Result<bool, String> {
             return Ok(false);
         }
     }
-    // Creating a new replica here usually fails, because the directory is not empty.
+    // Files left by the crash usually prevent creating a new replica in this directory. If creation
+    // does succeed, the new replica must be empty.
     if let Ok(created) = recovery::create(config, &FatalSignal::new()) {
         let node = NodeStorage::new(created, config);
         let fresh = node.store.meta().applied.is_none() && node.wal.state().vote.is_none();
@@ -172,8 +173,9 @@ fn is_absent(config: &Config) -> Result<bool, String> {
     Ok(true)
 }
 
-/// Crashes at every file operation while a corrupt state is quarantined and rebuilt. The next
-/// startup must resume the rebuild, and not count it as a second corruption.
+/// Crashes at every file operation while a corrupt state machine is quarantined and rebuilt. The
+/// next startup must resume the rebuild, and not mistake it for repeated corruption, which would
+/// keep the node from starting.
 #[test]
 fn crash_during_rebuild_is_not_a_second_corruption() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -373,7 +375,8 @@ const SKIPPED_SYNCS: [(SkippedSync, SkippedSyncEffect); 10] = [
     // Skip syncing the audit files before the applied index becomes durable.
     (SkippedSync::FileData("audit/"), SkippedSyncEffect::Loss),
     (SkippedSync::Directory("audit"), SkippedSyncEffect::Loss),
-    // Skip syncing the `CURRENT` file or its directory. The state can be rebuilt without it.
+    // Skip syncing the `CURRENT` file, which names the active sled database, or its directory.
+    // Losing it only forces a rebuild from a snapshot and the log.
     (SkippedSync::FileData("state/"), SkippedSyncEffect::Rebuild),
     (SkippedSync::Directory("state"), SkippedSyncEffect::Rebuild),
     // Skip syncing sled's files when the state is flushed.

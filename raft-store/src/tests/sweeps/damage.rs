@@ -55,8 +55,9 @@ impl AddAssign<&VerdictCounts> for VerdictCounts {
 
 type CaseResults = Vec<(CorruptionCase, Verdict)>;
 
-/// Samples every `stride`-th case, and at least one, per file kind and corruption type. Returns the
-/// part assigned to test cluster number `cluster`.
+/// Selects the corruption cases for test cluster number `cluster`. Takes every `stride`-th case,
+/// and at least one, for each combination of file kind and corruption type, and divides them among
+/// the parallel clusters.
 fn sample(
     cases: Vec<CorruptionCase>,
     stride: u64,
@@ -70,7 +71,8 @@ fn sample(
     let mut taken = Vec::new();
     for ((kind, damage), group) in groups {
         let first = random.below(stride.min(group.len() as u64));
-        // Spread similar cases over the test clusters, whose files differ slightly.
+        // Start each group of corruption cases at a different test cluster, so that similar cases
+        // run against slightly different files.
         let shift = kind.len() as u64 + damage as u64;
         let mine = |at: u64| at % stride == first && (at / stride + shift) % clusters == cluster;
         taken.extend((0..).zip(group).filter(|(at, _)| mine(*at)).map(|(_, case)| case));
@@ -133,8 +135,9 @@ fn corruption_is_repaired_or_rejected() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// Shows that the corruption test can fail: a rolled-back node that does not query its peers starts
-/// with acknowledged entries missing.
+/// A negative control for the corruption tests. If a node's disk is rolled back and its startup
+/// check with the peers is disabled, the harness must detect that it runs without entries that it
+/// acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollback_goes_undetected_without_peers() {
     let mut fixture = CorruptionFixture::new().await;

@@ -55,7 +55,8 @@ impl SkippedSync {
     }
 }
 
-/// Strips the replica's own directory from a path relative to the root.
+/// Converts a path relative to the simulated disk's root into one relative to the replica's data
+/// directory.
 fn strip_replica_dir(inner: &Path) -> &Path {
     let mut parts = inner.components();
     parts.next();

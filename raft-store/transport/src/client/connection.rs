@@ -20,8 +20,9 @@ use crate::error::{CallError, NotSent, PeerRejection, ResponseLost};
 use crate::frame::{Frame, FrameKind, invalid};
 use crate::link::{Reader, Writer};
 
-/// The size limit for one batch of requests. If the connection breaks, requests still in the queue
-/// are known to be unsent.
+/// The maximum number of request bytes taken from the queue for one write. If the connection
+/// breaks, those requests have an unknown outcome, while the ones still queued can safely be
+/// retried.
 const BATCH_BYTES: usize = 256 << 10;
 /// How long to keep reading after a write error, to collect responses that the peer sent before
 /// closing.
@@ -278,8 +279,9 @@ async fn write_requests(
             () = shared.queued.notified() => {}
             _ = pings.tick() => writer.write_frame(0, FrameKind::Ping, &[]).await?,
         }
-        // Yield so that other callers can queue their requests. Tokio runs this task right after
-        // the first one, which would defeat batching.
+        // Yield so that other callers can add their requests to this batch. Tokio runs this writer
+        // task as soon as the first request is queued, so each write would otherwise carry only
+        // one.
         if shared.state().waiting.len() > 1 {
             tokio::task::yield_now().await;
         }

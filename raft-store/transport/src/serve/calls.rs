@@ -133,8 +133,9 @@ async fn write_responses(
 ) -> io::Result<()> {
     let mut batch = Vec::new();
     while queue.recv_many(&mut batch, QUEUED_RESPONSES_MAX).await > 0 {
-        // If other calls are running (each holds a sender, as does the reader), yield so that their
-        // responses join this batch. Tokio would otherwise run this task after every single call.
+        // If other calls are still running, yield so that their responses can share this write.
+        // Each running call holds a clone of the queue's sender, and the request reader holds one
+        // more. Without the yield, Tokio would run this task after every single call.
         if queue.sender_strong_count() > 1 {
             tokio::task::yield_now().await;
             batch.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(QUEUED_RESPONSES_MAX));

@@ -56,8 +56,9 @@ impl HandshakeLimiter {
 impl PendingHandshake {
     /// Runs the TLS handshake, or returns `None` if a newer connection evicts this one.
     ///
-    /// The server signs before it authenticates the client, using the HSM that also unwraps keys.
-    /// To protect the HSM, unknown addresses share one signature at a time.
+    /// Each handshake costs an HSM signature before the client is authenticated. To keep a flood
+    /// from starving key unwrapping in the same HSM, only one such signature runs at a time for all
+    /// non-member addresses.
     pub(super) async fn run<T>(self, handshake: impl Future<Output = T>) -> Option<T> {
         let handshake = async {
             if self.is_from_member {

@@ -1,7 +1,8 @@
 //! An in-process transport for tests, without sockets or TLS.
 //!
-//! Each side sends its public key unauthenticated, provided that its key can currently sign.
-//! Membership is still checked, so everything after the handshake behaves as it does over TLS.
+//! In the handshake, each side sends its public key without proving ownership. As with TLS, the
+//! handshake fails if a side's private key cannot sign, and cluster membership is checked.
+//! Everything after the handshake is the same as over TLS.
 
 use std::collections::HashMap;
 use std::fmt;

@@ -39,7 +39,8 @@ pub(super) const UPLOAD_TIMEOUTS: UploadTimeouts =
 /// A test service that echoes, waits, hangs, panics or rejects, depending on the request text.
 pub(super) struct ScriptedService {
     pub(super) calls: AtomicUsize,
-    /// Each permit releases one blocked "wait" request or one upload chunk.
+    /// Lets a test pause the service. Each added permit lets it answer one request with the text
+    /// "wait", or read one upload chunk.
     pub(super) gate: Semaphore,
     pub(super) uploads: mpsc::UnboundedSender<Result<usize, UploadAborted>>,
 }

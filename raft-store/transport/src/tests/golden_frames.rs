@@ -1,4 +1,5 @@
-//! Pins the bytes of the transport: protocol names, frames, and the payloads that it encodes itself.
+//! Golden tests that detect any change to the transport's wire format: ALPN names, frames and
+//! control payloads.
 
 use std::time::Duration;
 

@@ -100,7 +100,8 @@ fn corruption_of_a_closed_log_is_detected_or_harmless() {
 #[test]
 fn damage_above_the_marker_trims_the_last_batch_at_most() {
     let (disk, log) = sample_log();
-    // Append two batches beyond the durable position recorded in the tail marker.
+    // Append two more batches that the tail marker (the file that records how far the log is
+    // durable) does not include yet.
     write_and_wait(&log, Change::Append((34..=35).map(|index| entry(index, 3, 40)).collect()));
     let marked = LogModel::of(&log);
     write_and_wait(&log, Change::Append((36..=38).map(|index| entry(index, 3, 40)).collect()));
@@ -116,8 +117,9 @@ fn damage_above_the_marker_trims_the_last_batch_at_most() {
     damage(&disk, |image, description, _| {
         if let Some(actual) = try_open(image, description) {
             if description.contains("zeros") {
-                // A zeroed range can silently drop both batches after the tail marker, but nothing
-                // before it.
+                // Zeroing the last two batches (five entries) can look like a torn write, because
+                // the log has not yet recorded them as durable. Recovery may drop those entries,
+                // but no earlier ones.
                 assert!(actual.entries.len() >= intact.entries.len() - 5, "{description}");
                 assert!(
                     actual.vote == intact.vote && actual.purged == intact.purged,
@@ -150,8 +152,9 @@ fn files_of_another_log_are_rejected() {
         let image = disk.after_restart();
         image.put(path, twin.bytes(path).unwrap());
         let actual = try_open(&image, "a twin's segment");
-        // An older segment from the other log can go unnoticed if its metadata matches. The newest
-        // cannot, because the tail marker records its salt.
+        // Swapping in a segment file from another log must be detected for the newest segment,
+        // whose random salt is also stored in the `tail` file. For older segments, the swap can go
+        // unnoticed if their metadata matches.
         let newest =
             disk.paths().iter().filter(|path| path.to_str().unwrap().contains("segment")).max()
                 == Some(path);

@@ -39,8 +39,9 @@ fn run(disk: &FaultFiles, steps: &[Step], seed: u64) -> RunRecord {
             while outstanding > 0 {
                 outstanding -= 1;
                 match outcomes.recv().expect("done is called") {
-                    // Saving the commit position completes immediately, so it does not show that
-                    // earlier writes are durable.
+                    // A completed write shows that all earlier writes are durable too. The
+                    // exception is saving the commit position, which completes without waiting for
+                    // the disk.
                     (number, Ok(())) => {
                         if !matches!(run.changes[number - 1], Change::Committed(_)) {
                             run.acknowledged = run.acknowledged.max(number);
@@ -86,8 +87,9 @@ impl RunRecord {
         outcomes
     }
 
-    /// Whether the recovered commit position is valid: no older than the last one saved before an
-    /// acknowledged append or vote.
+    /// Whether recovery may return this commit position. Commit positions are written lazily with
+    /// the next append or vote, so it must be at least as new as the last one that an acknowledged
+    /// append or vote followed.
     fn may_be_committed(&self, committed: Option<&Vec<u8>>) -> bool {
         let written = self.changes[..self.acknowledged]
             .iter()

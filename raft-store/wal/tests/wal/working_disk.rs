@@ -106,8 +106,8 @@ fn tail_marker_is_delayed_after_a_large_batch() {
     assert!(started_at.elapsed() >= 5 * idle);
 }
 
-/// Whether the tail marker covers this entry, detected by erasing the entry in a copy and seeing if
-/// the log fails to open.
+/// Whether the log's tail marker file records entry `index` as durable. Tests this by erasing the
+/// entry in a copy of the disk: the log then fails to open only if the entry was recorded.
 fn marker_covers(disk: &FaultFiles, index: u64) -> bool {
     let image = disk.after_restart();
     let path = dir().join("segment-0000000001.wal");

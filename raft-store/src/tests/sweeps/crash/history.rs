@@ -27,8 +27,8 @@ pub(super) enum Step {
     Vote,
     Flush,
     Snapshot,
-    /// Applies this many entries during a snapshot build, so they must be carried over when the
-    /// snapshot becomes the state's base.
+    /// Builds a snapshot and applies this many log entries during the build. Their changes must
+    /// survive when the state machine switches to the new snapshot.
     Rebase(u64),
     /// Installs a leader's snapshot while a local snapshot is being built.
     InstallDuringBuild,
@@ -96,7 +96,8 @@ pub(super) struct StorageModel {
     pub(super) created: bool,
     pub(super) vote: u64,
     pub(super) purged: Option<u64>,
-    /// The term and payload number of each log entry, by index.
+    /// Maps each log index to the entry's term and the number from which its test payload is
+    /// generated.
     pub(super) entries: BTreeMap<u64, (u64, u64)>,
     /// Everything before this index is committed; later entries are not.
     pub(super) committed: u64,

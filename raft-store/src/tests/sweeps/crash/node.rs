@@ -24,13 +24,13 @@ use crate::types::{Entry, Proposal, log_id};
 /// The number of log entries in the crash-free reference run, and so the most that any test run may
 /// write.
 pub(super) const ENTRIES_MAX: u64 = 400;
-/// The reference run saves a snapshot at this interval of entries. Tests install these as if sent
-/// by a leader.
+/// The number of log entries between the snapshots saved by an initial crash-free run. The crash
+/// tests install those snapshots as if a leader had sent them.
 pub(super) const LEADER_SNAPSHOT_EVERY: u64 = 20;
 /// The log index of the entry that produces audit leaf 0. Each later entry produces one more leaf.
 pub(super) const FIRST_AUDITED_INDEX: u64 = 3;
-/// An offset added to the payload numbers of entries that are never committed, to keep them
-/// distinct.
+/// Test payloads are generated from a number. This offset is added for entries that will never
+/// commit, so that they differ from the committed entries at the same index.
 pub(super) const UNCOMMITTED: u64 = 1_000_000;
 
 pub(super) fn config(disk: &SimulatedDisk, root: &Path, idle_mark: Duration) -> Config {

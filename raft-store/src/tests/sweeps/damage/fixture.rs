@@ -147,7 +147,8 @@ impl CorruptionFixture {
         write(&first, &mut next, keys / 2, purged).await;
         wait_until("the node catches up", || caught_up(&victim, &first)).await;
         wait_until("the node purges its log", || victim.status().purged_index > purged).await;
-        // If the member caught up by snapshot, it lacks some audit leaves. Fill them in first.
+        // Snapshots contain no audit leaves, so a member that caught up by snapshot lacks some.
+        // Copy them from the leader, so that its files are complete before the test corrupts them.
         leaves::verify_and_repair(&victim.audit(), &first.audit()).expect("nothing is damaged yet");
         victim.audit().write_sidecar(0, leaves::SIDECAR).expect("write succeeds");
         drop(victim);
@@ -216,7 +217,8 @@ impl CorruptionFixture {
         cases
     }
 
-    /// Applies the damage to a copy of the member's files.
+    /// Restores the stopped member's data directory from the intact copy, then corrupts it as
+    /// `case` describes.
     pub(super) fn damage(&self, case: &CorruptionCase) {
         self.restore();
         let dir = self.cluster.dir(VICTIM);
@@ -289,8 +291,8 @@ impl CorruptionFixture {
         verdict
     }
 
-    /// Waits for the member's fence to lift, and checks that it has recovered its lost term and
-    /// entries by then.
+    /// Waits until a member that was barred from voting for having lost data may vote again. Checks
+    /// that it has recovered its lost term and log entries by then.
     async fn check_resync(&self, victim: &Replica, report: &RecoveryReport) -> Verdict {
         wait_until("the fence is lifted", || fenced_by(victim).is_none()).await;
         let status = victim.status();
