@@ -20,8 +20,8 @@ impl DurableState {
     }
 
     pub(crate) fn vote(&self) -> Option<Vote> {
-        // Decoding cannot fail here: startup has already decoded the stored vote, and fails if it
-        // is corrupt.
+        // Ignore decode errors: the write-ahead log verifies the stored vote's checksum at startup,
+        // and fails to open if the vote is corrupt.
         self.log.state().vote.and_then(|vote| decode(&vote).ok())
     }
 

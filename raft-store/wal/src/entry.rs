@@ -90,7 +90,8 @@ pub struct LogState {
 /// Write counters since the log was opened, and the current number of segments.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// The number of fsyncs of the log's segment files.
+    /// The number of fsyncs of the log's segment files. `marks` counts those of the separate file
+    /// that records the log's end position.
     pub syncs: u64,
     pub marks: u64,
     pub appended: u64,
