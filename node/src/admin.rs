@@ -20,7 +20,8 @@ pub(crate) use client::{AdminClient, AdminClientError};
 pub(crate) use error::AdminError;
 pub(crate) use server::{ALREADY_MEMBER, AdminRequest, AdminState, LifecycleState, spawn};
 
-/// The phase of a node that has a member's data, but a different HSM than that member had.
+/// The lifecycle phase that a node reports when its data directory belongs to a cluster member, but
+/// its HSM is not the one that this member joined with.
 pub(crate) const AWAITING_REPLACEMENT: &str = "awaiting_replacement";
 
 /// The phase of a node whose HSM rejected the PIN.
@@ -38,7 +39,8 @@ pub(crate) struct NodeView {
     /// The node's lifecycle phase, as in `GET /v1/sys/health`.
     pub(crate) phase: String,
     pub(crate) node_id: Option<u64>,
-    /// The fingerprint of the node's two public keys, which an operator checks before approving it.
+    /// The fingerprint of the node's public identity and wrapping keys. An operator checks it
+    /// before approving the node's request to join.
     pub(crate) fingerprint: String,
     /// The reason why a join is still pending, or failed.
     pub(crate) note: Option<String>,
@@ -53,14 +55,16 @@ pub(crate) struct NodeView {
     pub(crate) removed: bool,
 }
 
-/// The statement that operators must sign to bootstrap a cluster.
+/// The document that describes a new cluster's first member. Operators sign it to authorize
+/// bootstrapping the cluster.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct BootstrapStatement {
     /// The bytes to sign, in base64.
     pub(crate) statement: String,
     pub(crate) fingerprint: String,
-    /// Whether the server accepts the `minting` field; older ones reject it. If not, the cluster
-    /// starts with `minting = open`.
+    /// Whether the server's bootstrap request supports `minting`, the setting that controls whether
+    /// admins may grant themselves more roles. Older servers reject that field, and create a
+    /// cluster that allows it (`minting = open`).
     #[serde(default)]
     pub(crate) takes_minting: bool,
 }
@@ -70,9 +74,10 @@ pub(crate) struct BootstrapStatement {
 pub(crate) struct BootstrapRequest {
     /// The operators' Ed25519 public keys, in base64.
     pub(crate) operators: Vec<String>,
-    /// The number of operators that must sign a statement.
+    /// The number of operator signatures that the new cluster requires for an approval, such as
+    /// admitting a member.
     pub(crate) threshold: u16,
-    /// The operators' signatures over the bootstrap statement, in base64.
+    /// The operators' signatures that authorize bootstrapping the cluster, in base64.
     pub(crate) signatures: Vec<String>,
     /// Whether admins may grant themselves roles that they lack. Defaults to `within`, which
     /// forbids it.
@@ -80,8 +85,8 @@ pub(crate) struct BootstrapRequest {
     pub(crate) minting: Option<Minting>,
 }
 
-/// The result of bootstrapping a cluster. This is the only time that its bootstrap token is
-/// revealed.
+/// The result of bootstrapping a cluster. It contains the cluster's first API token, whose secret
+/// cannot be retrieved again.
 #[derive(Clone, Deserialize, Serialize)]
 pub(crate) struct BootstrapResponse {
     pub(crate) node_id: u64,
@@ -95,12 +100,14 @@ pub(crate) struct BootstrapResponse {
     pub(crate) addresses: Vec<String>,
 }
 
-/// A request from `strongroom init` to take ownership of an automatically bootstrapped cluster.
+/// A request from `strongroom init` to a cluster that bootstrapped itself: one step in installing
+/// the user's operator keys and fetching the first API token.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum ClaimRequest {
     Look,
-    /// Requests the statements to sign in order to make these keys the cluster's operators.
+    /// Asks for the documents that must be signed to install the given public keys as the cluster's
+    /// operator keys.
     Prepare {
         /// The new operators' Ed25519 public keys, in base64.
         operators: Vec<String>,
@@ -117,9 +124,10 @@ pub(crate) enum ClaimResponse {
     Stewardship {
         /// Whether the cluster still uses the temporary operator key generated during bootstrap.
         made: bool,
-        /// Whether expected members are admitted without manual approval.
+        /// Whether the nodes listed in the `[bootstrap]` configuration can join without an
+        /// operator's approval.
         admits: bool,
-        /// The expected members that have not joined yet.
+        /// The nodes listed in the `[bootstrap]` configuration that have not joined yet.
         #[serde(default)]
         missing: Vec<String>,
     },
@@ -128,8 +136,9 @@ pub(crate) enum ClaimResponse {
     Founding(BootstrapResponse),
 }
 
-/// The base64 statements that operators must sign. A field is `None` if that statement is not
-/// needed.
+/// The documents, in base64, that new operators sign to take over a cluster that bootstrapped
+/// itself. `operators` installs their keys, and `grant` lets the configured nodes join without
+/// approval. Each is `None` if it is not needed.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct ToSign {
     pub(crate) operators: Option<String>,
@@ -139,12 +148,14 @@ pub(crate) struct ToSign {
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct Takeover {
     pub(crate) to_sign: ToSign,
-    /// Signatures over the operator change, in base64, one per operator.
+    /// Signatures over the document that installs the new operator keys, in base64, one per
+    /// operator.
     pub(crate) operators: Vec<String>,
     pub(crate) grant: Vec<String>,
 }
 
-/// The values that operators must sign to authorize the next `recover-access`.
+/// What `strongroom recover-access` needs in order to build a request for operators to sign: the
+/// cluster's ids, the request's sequence number and the current operator keys.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct NextRecovery {
     pub(crate) lineage: Lineage,

@@ -48,16 +48,16 @@ pub(crate) enum Command {
     Restore(restore::Restore),
     /// Wait until the local node can be stopped safely
     Drain(drain::Drain),
-    /// Print the phase of the local node; exits with 0 if it is serving
+    /// Print the lifecycle phase of the local node; exits with 0 if it is serving
     Health(health::Health),
     /// Show or set the log level of the local node
     LogLevel(log_level::LogLevel),
-    /// Let a fenced node vote again, overriding a member's report that it lost votes or entries
+    /// Let a node vote again after a member reported that it lost Raft votes or log entries
     ///
-    /// A fenced node ("in doubt") recovers by itself once all other voters respond and have a
-    /// leader, so bring them back first if you can. Use this command only if that is impossible and
-    /// you know that the data directory was neither damaged nor restored from a copy. If the
-    /// member's report is right, acknowledged changes can be lost.
+    /// Such a node is fenced ("in doubt"): it does not vote. It recovers by itself once all other
+    /// voters respond and have a leader, so bring them back first if you can. Use this command only
+    /// if that is impossible and you know that the data directory was neither damaged nor restored
+    /// from a copy. If the member's report is right, acknowledged changes can be lost.
     EndDoubt(end_doubt::EndDoubt),
     /// Check the HSM slot of the local node
     #[command(subcommand)]

@@ -37,7 +37,8 @@ pub(crate) use hsm::{HsmConfig, Token};
 pub(crate) use log::{LogConfig, LogFormat};
 pub(crate) use proxies::ProxyConfig;
 
-/// The minimum disk reserve. Half of it must fit two log segments.
+/// The smallest allowed setting for the disk space that a node keeps free. It is chosen so that two
+/// Raft log segment files fit in half of that space.
 const RESERVE_MIN: u64 = 256 << 20;
 /// The minimum interval between scans for disk corruption. A shorter one would keep the disk
 /// constantly busy.
@@ -57,7 +58,8 @@ pub(crate) struct Config {
     /// A file with the zone name, read at startup if `zone` is not set.
     pub(crate) zone_file: Option<PathBuf>,
     pub(crate) data_dir: PathBuf,
-    /// The newest state format version that this node accepts, which caps cluster upgrades.
+    /// The newest format version of the replicated data that this node accepts. The cluster does
+    /// not upgrade its data beyond this version.
     pub(crate) format_max: u16,
     pub(crate) api: Endpoint,
     /// Additional host names to include in the API certificate that the cluster issues.
@@ -78,7 +80,8 @@ pub(crate) struct Config {
     /// Limits for the cache of unwrapped keys, which is used while this node is leader.
     pub(crate) cache: CacheOptions,
     pub(crate) raft: RaftTimes,
-    /// The disk space to keep free, in bytes. Changes are rejected below it.
+    /// The disk space to keep free, in bytes. Write requests are rejected when less than this is
+    /// available.
     pub(crate) reserve: u64,
     pub(crate) audit: audit_log::AuditConfig,
     /// The duration of one full pass of the background scan for disk corruption.
@@ -181,7 +184,8 @@ impl Config {
         }
     }
 
-    /// Returns the keys of suspiciously long durations, with their parsed values.
+    /// Returns the names and values of the duration settings that are so long that they are
+    /// probably typos.
     fn suspicious_durations(&self) -> Vec<(&'static str, String)> {
         let interval = self.backup.as_ref().map(|backup| ("backup.interval", backup.interval));
         let spans = [

@@ -19,8 +19,8 @@ pub(crate) use node_file::{LocalMembership, REPLICA};
 /// A marker file that exists during an automatic bootstrap or join. After a crash, it causes the
 /// partial data to be discarded.
 const UNFINISHED: &str = "unfinished";
-/// The directory that keeps one copy of a removed node's data for inspection while the node
-/// rejoins.
+/// The subdirectory to which a node moves its old data after it is removed from the cluster. The
+/// data stays there for inspection until the node has rejoined.
 const FORMER: &str = "former";
 /// The data directory's mode: only the server's user may access the state, log and admin socket.
 const PRIVATE_MODE: u32 = 0o700;
@@ -45,7 +45,8 @@ impl DataDir {
         if !ours && entries.any(|entry| entry.is_ok_and(|entry| !is_harmless(&entry.file_name()))) {
             return Err(DataDirError::NotADataDir(path.to_path_buf()));
         }
-        // This fails on a volume that belongs to another user, as with `fsGroup` in Kubernetes.
+        // Make the data directory private. If another user owns it, as with `fsGroup` in
+        // Kubernetes, that fails, so restrict our own subdirectories instead.
         if fs::set_permissions(path, Permissions::from_mode(PRIVATE_MODE)).is_err()
             && let Err(error) = protect_subfolders(path)
         {
@@ -74,7 +75,8 @@ impl DataDir {
         self.path.join(&local.replica)
     }
 
-    /// Returns whether the default replica directory exists, regardless of `node.json`.
+    /// Returns whether the default directory for Raft data exists, even if `node.json` is missing
+    /// or names another directory.
     pub(crate) fn has_replica(&self) -> bool {
         self.path.join(REPLICA).exists()
     }
@@ -133,8 +135,9 @@ impl DataDir {
             fs::remove_dir_all(&former).map_err(io(&former))?;
         }
         DirBuilder::new().mode(PRIVATE_MODE).create(&former).map_err(io(&former))?;
-        // Write the `unfinished` marker first: without it, a replica with no `node.json` prevents
-        // startup.
+        // Create the `unfinished` marker file before moving `node.json` away. After a crash in
+        // between, the marker tells the next start to discard the leftover Raft data; without it,
+        // the node would refuse to start.
         let file = self.path.join(FILE);
         self.mark_unfinished()?;
         fs::rename(&file, former.join(FILE)).map_err(io(&file))?;
@@ -147,8 +150,9 @@ impl DataDir {
 
     /// Discards a failed bootstrap, returning the directory to its initial state.
     pub(crate) fn discard_bootstrap(&self) -> Result<(), DataDirError> {
-        // In this order, a crash leaves either an intact member or partial data that the next start
-        // removes.
+        // Create the `unfinished` marker file before deleting `node.json`. A crash at any point
+        // then leaves either a complete data directory, or marked leftovers that the next start
+        // deletes.
         self.mark_unfinished()?;
         remove(&self.path.join(FILE))?;
         self.clear_unfinished()
@@ -193,8 +197,9 @@ impl DataDir {
         }
     }
 
-    /// Switches the node from member `before` to member `now`, and moves the old data aside without
-    /// deleting it. The rename of `node.json` is the atomic step.
+    /// Replaces the node's stored cluster membership `before` with `now`, and moves the old Raft
+    /// data aside without deleting it. The switch takes effect atomically when `node.json` is
+    /// replaced.
     pub(crate) fn replace_member(
         &self,
         before: &LocalMembership,
@@ -204,7 +209,7 @@ impl DataDir {
         self.back_up_node_file_as(&suffix)?;
         self.write(now)?;
         match self.rename_replica(before, &suffix) {
-            // The old replica may itself have been lost.
+            // If the old Raft data directory no longer exists, there is nothing to move aside.
             Err(DataDirError::Io { path, source })
                 if source.kind() == std::io::ErrorKind::NotFound =>
             {
@@ -239,8 +244,9 @@ impl DataDir {
     }
 }
 
-/// In a shared directory, removes world access from this user's subdirectories. Secret files and
-/// new replica directories are already created private.
+/// Removes world access from the subdirectories that this user owns. It is the fallback for a data
+/// directory that cannot itself be made private. Secret files and new replica directories are
+/// already created private.
 fn protect_subfolders(path: &Path) -> std::io::Result<()> {
     for entry in fs::read_dir(path)? {
         let entry = entry?;

@@ -1,5 +1,6 @@
-//! `[hsm.environment]`: PKCS#11 modules read environment variables, some of them while they are
-//! loaded. They are applied by executing this program again with them set, before any thread runs.
+//! Sets the environment variables configured in `[hsm.environment]` for the PKCS#11 module. Some
+//! modules read them as soon as they are loaded, so the program re-executes itself with the
+//! variables set, before it starts any thread.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -43,7 +43,8 @@ pub(crate) fn with_command_groups(root: Command) -> Command {
     let mut template = String::from("{about-with-newline}\n{usage-heading} {usage}\n\n");
     let _ = writeln!(template, "{style}Commands:{style:#}");
     for (title, names) in GROUPS {
-        // Clap aligns and wraps each list as the help of a command that has only this group.
+        // Build a temporary clap command that has only this group's subcommands, and render its
+        // help, so that clap aligns and wraps the list for us.
         let commands = names.iter().filter_map(|name| root.find_subcommand(name));
         let list = Command::new(title)
             .subcommands(commands.enumerate().map(|(order, it)| it.clone().display_order(order)))

@@ -142,7 +142,8 @@ fn filter(level: &str) -> Result<EnvFilter, LoggingError> {
     EnvFilter::try_new(all).map_err(|_| LoggingError::Level)
 }
 
-/// Translates a filter directive that names a crate as releases 0.1 and 0.2 did.
+/// Replaces a crate name from releases 0.1 and 0.2 in a log filter directive with the current name,
+/// so that old filters keep working: `edge=debug` becomes `gateway=debug`.
 fn with_current_crate_name(directive: &str) -> String {
     let directive = directive.trim();
     let (name, rest) =

@@ -54,7 +54,8 @@ fn main() -> ExitCode {
     });
     let written = match parsed {
         Err(error) => {
-            // Parse again with the full help layout, which is too costly to build for every command.
+            // Help or a usage error must be printed, so parse again with the grouped help layout.
+            // The first parse omits that layout because it is too slow to build on every run.
             let program = help::with_command_groups(program());
             let program = if error.use_stderr() { cli::with_plain_usage(program) } else { program };
             return commands::usage(&program.try_get_matches().err().unwrap_or(error));
@@ -93,7 +94,8 @@ mod tests {
         [(path.clone(), command.clone())].into_iter().chain(inner.collect::<Vec<_>>()).collect()
     }
 
-    /// Clap shares one value between arguments with the same id, even if their flags differ.
+    /// A subcommand's option must not reuse the id of a different global option, because clap would
+    /// give both the same value.
     #[test]
     fn no_argument_has_the_id_of_a_global_one_under_another_flag() {
         let global = <cli::GlobalOptions as clap::Args>::augment_args(clap::Command::new("global"));

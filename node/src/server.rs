@@ -124,7 +124,8 @@ async fn serve_as_member(
     let stopped = {
         let future = pin!(wait_for_stop(&node, &member, requests, sysexits, stop));
         match panics::contain_future(future).await {
-            // After a fatal replica error, skip the drain and stop as if crashed.
+            // A fatal Raft or storage error skips the graceful shutdown: the node stops as if it
+            // had crashed.
             Ok(ended) => Ok(ended?),
             Err(panicked) => Err(ServerError::Panicked(panicked.0)),
         }
@@ -132,7 +133,8 @@ async fn serve_as_member(
     let local = member.local_membership.clone();
     let draining = drain(node.slot.clone(), member, running);
     if stopped.is_err() || panicked.borrow().is_some() {
-        // Bound the drain, which could wait forever for the task that panicked.
+        // Put a time limit on the graceful shutdown, which could otherwise wait forever for the
+        // task that panicked.
         let _ = Box::pin(timeout(PANIC_DRAIN_TIMEOUT, draining)).await;
     } else {
         Box::pin(draining).await;

@@ -90,7 +90,8 @@ pub(crate) fn kind(config: &Config) -> HsmKind {
     }
 }
 
-/// Returns the configured token's settings, and an optional warning to show in `status`.
+/// Returns the settings for opening the configured HSM token, and an optional warning to show in
+/// `strongroom status`.
 pub(crate) fn token(
     config: &Config,
     pin_policy: RejectedPinPolicy,

@@ -91,8 +91,9 @@ impl ApiCertificate {
         let possession = PossessionVerifier(provider.signature_verification_algorithms);
         let builder =
             ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-        // Use separate session caches: a client that resumed an older session would never be asked
-        // for its certificate.
+        // Build two TLS configurations, with and without client certificates, each with its own
+        // session cache. With a shared cache, a client could resume a session from before
+        // certificates were requested, and never be asked for one.
         let [plain, with_client_auth] = [
             builder.clone().with_no_client_auth(),
             builder.with_client_cert_verifier(Arc::new(possession)),

@@ -52,9 +52,9 @@ pub enum Command {
         #[arg(long)]
         proof: bool,
     },
-    /// Print the tag that replaces a value, such as an `aad`, in audit records
+    /// Print the keyed hash that audit records contain in place of a value, such as an `aad`
     Tag {
-        /// The value to compute the tag for
+        /// The value whose keyed hash is printed
         text: String,
     },
     /// Export the audit log to a file or a directory
@@ -221,7 +221,9 @@ impl Search {
 async fn tail(client: &Client, after: Option<u64>) -> Result<(), CliError> {
     let size = match client.namespace_name() {
         Some(_) => None,
-        // An auditor of only the `default` namespace is not allowed to read the log's status.
+        // Fetch the audit log's size, but continue without it if that is forbidden: a caller who
+        // may audit only the `default` namespace can stream records, but cannot read the status of
+        // the whole log.
         None => match client.audit().await {
             Err(error) if error.code() == Some(wire::Code::Forbidden) => None,
             log => Some(log?.size),
@@ -254,8 +256,8 @@ async fn tail(client: &Client, after: Option<u64>) -> Result<(), CliError> {
                 buffer.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
             for line in String::from_utf8_lossy(buffer.drain(..complete_len).as_slice()).lines() {
                 let leaf = serde_json::from_str::<AuditEntry>(line).map_err(CliError::local)?.leaf;
-                // Gaps are normal when tailing one namespace, so only warn when tailing the whole
-                // log.
+                // A gap in the record indexes means that records were pruned. Warn only when
+                // streaming the whole log, because a single namespace's records always have gaps.
                 if size.is_some() && leaf.saturating_sub(last) > 1 {
                     notice(format!("warning: leaves {} to {} were pruned", last + 1, leaf - 1));
                 }

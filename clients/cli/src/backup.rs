@@ -1,7 +1,7 @@
-//! The `backup` commands: download an encrypted backup, generate backup keys, and export
-//! tombstones.
+//! The `backup` commands: download an encrypted backup, generate backup keys, and export the list
+//! of revoked keys that a restore must not revive.
 //!
-//! A node creates and encrypts the backup; this crate cannot open it. `backup verify` needs the
+//! A node creates and encrypts the backup; this crate cannot decrypt it. `backup verify` needs the
 //! storage layer, so the `node` crate implements it.
 
 use std::io::Write;
@@ -39,7 +39,8 @@ pub enum Command {
         #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
         out: PathBuf,
     },
-    /// Write a signed list of all compromised, disabled and destroyed keys, which `restore` applies
+    /// Write a signed list of all compromised, disabled and destroyed keys, so that `restore` does
+    /// not make them usable again
     Tombstones(Tombstones),
 }
 

@@ -192,7 +192,8 @@ async fn measure(
             *all.errors.entry(error).or_default() += count;
         }
     }
-    // Requests that were due before the end may finish after it.
+    // Use the actual elapsed time if it exceeds the planned duration, because the last requests may
+    // finish after the benchmark's scheduled end.
     let elapsed = measured.elapsed().max(end - measured);
     Ok((all, elapsed))
 }

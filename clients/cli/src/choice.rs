@@ -5,7 +5,8 @@ macro_rules! one_of {
     ($type:ty) => {
         crate::choice::one_of!($type, |_| true)
     };
-    // Hidden values are still accepted, so that the server can explain why they do not apply.
+    // This form hides the enum values that `$is_shown` rejects from help and completions. They are
+    // still parsed, so that a user who passes one gets the server's more specific error.
     ($type:ty, $is_shown:expr) => {{
         use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
         let is_shown: fn($type) -> bool = $is_shown;

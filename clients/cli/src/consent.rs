@@ -1,4 +1,4 @@
-//! Collects operator signatures for sensitive changes that a token alone cannot authorize.
+//! Collects operator signatures for sensitive changes that an API token alone cannot authorize.
 
 use std::path::{Path, PathBuf};
 
@@ -39,8 +39,8 @@ pub(crate) struct SignerOptions {
 }
 
 impl SignerOptions {
-    /// Returns whether retrying with operator signatures could succeed. The key files are read only
-    /// if so.
+    /// Returns whether a request should be retried with operator signatures: it was denied, and the
+    /// user supplied operator key files.
     pub(crate) fn can_retry_signed(&self, error: &client::Error) -> bool {
         error.code() == Some(Code::Forbidden) && !self.operator_keys.is_empty()
     }
@@ -66,7 +66,8 @@ struct SignatureFile {
     signatures: Vec<Bytes64>,
 }
 
-/// Returns `patch` with signatures from `keys` and those already collected in `file`.
+/// Adds operator signatures to a settings change: new ones made with `keys`, and any that other
+/// operators already saved in `file`.
 pub async fn sign(
     client: &Client,
     patch: SettingsPatch,
@@ -79,7 +80,8 @@ pub async fn sign(
     Ok(SettingsPatch { statement: Some(statement), signatures: Some(signatures), ..patch })
 }
 
-/// Builds and signs a statement that authorizes `allows`. Returns the statement and its signatures.
+/// Signs, with operator keys, an authorization for the sensitive changes listed in `allows`.
+/// Returns the signed bytes and the signatures.
 pub(crate) async fn sign_overrides(
     client: &Client,
     allows: Vec<SafeguardOverride>,
@@ -99,8 +101,9 @@ pub(crate) async fn sign_overrides(
     collect(&wanted, keys, file)
 }
 
-/// Signs `wanted`, or the matching statement already in `file`. Returns the statement and all
-/// signatures concatenated.
+/// Signs the authorization `wanted` with each operator key. If `file` already holds an equivalent
+/// authorization from other operators, adds the signatures to that one instead. Returns the signed
+/// bytes and all signatures, concatenated.
 pub fn collect(
     wanted: &SettingsStatement,
     keys: &[OperatorKey],
@@ -124,7 +127,8 @@ pub fn collect(
     Ok((signed.statement, signatures))
 }
 
-/// Reads the statement from a signature file without verifying it.
+/// Reads the proposed change from a file in which operators collect signatures, without verifying
+/// it.
 pub fn read_statement(file: &Path) -> Result<SettingsStatement, CliError> {
     Ok(open(file)?.1)
 }

@@ -32,8 +32,8 @@ fn finish(command: Command, path: &str) -> Command {
     })
 }
 
-/// Fixes each command's usage line, so that errors do not list options that were set through the
-/// environment.
+/// Gives each command a constant usage line. By default, the usage line in clap's errors includes
+/// options that were set through environment variables, which the user never typed.
 pub fn with_plain_usage(mut root: Command) -> Command {
     root.build();
     plain(root)

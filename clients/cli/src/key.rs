@@ -65,8 +65,8 @@ pub enum Command {
     Deactivate(lifecycle::Deactivate),
     /// Permanently mark a key or version as compromised
     Compromise(lifecycle::Compromise),
-    /// Accept the risk to a key after a lost HSM, a restore or a recovery, so that `status` stops
-    /// listing it
+    /// Acknowledge that a lost HSM, a restore or a recovery may have exposed a key, so that
+    /// `status` stops listing it
     ///
     /// Requires the policy action `update_key`.
     AcceptExposure {
@@ -93,7 +93,8 @@ pub enum Command {
     Backup(transfer::Backup),
     /// Restore one key from a file written by `key backup`
     Restore(transfer::Restore),
-    /// Print the public key that another cluster needs to back up a key for this one
+    /// Print this cluster's public key for key backups; another cluster encrypts a key to it so
+    /// that the key can be restored here
     BackupRecipient,
     /// Print a certificate signing request, signed by a key
     Csr(certificate::Csr),

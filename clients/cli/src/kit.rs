@@ -1,7 +1,8 @@
-//! `recovery-kit`: creates, lists, drops and tests recovery kits.
+//! The `recovery-kit` commands. A recovery kit is a key pair that can recover the cluster's KEKs if
+//! every HSM is lost. Its private key is split into secret shares.
 //!
-//! The private key of a kit exists on this machine only: from the creation until the shares are written,
-//! and during a drill. The cluster receives the public key only.
+//! The whole private key exists only on this machine, while a kit is created or tested. The cluster
+//! receives only the public key.
 
 mod drill;
 mod shares;
@@ -39,7 +40,7 @@ pub enum Command {
     /// Create a recovery kit, split it into share files, and register its public key with the
     /// cluster
     Create(Create),
-    /// List the recovery kits and the KEK epochs that each can recover
+    /// List the recovery kits, and the KEK generations (epochs) that each can recover
     List,
     /// Remove a recovery kit, so that it cannot recover future KEKs
     Drop {
@@ -49,7 +50,7 @@ pub enum Command {
         #[arg(long, short)]
         yes: bool,
     },
-    /// Test that share files can recover every KEK epoch, in the cluster or in a backup
+    /// Test that a recovery kit's share files can recover every KEK, in the cluster or in a backup
     Drill(Drill),
 }
 
@@ -62,10 +63,10 @@ impl Command {
 
 #[derive(Args, Debug)]
 pub struct Create {
-    /// The number of shares
+    /// The number of secret shares to split the recovery kit's private key into
     #[arg(long, value_name = "N", default_value_t = 5)]
     shares: u8,
-    /// How many shares are needed to restore the kit
+    /// How many secret shares are needed to reconstruct the recovery kit's private key
     #[arg(long, value_name = "M", default_value_t = 3)]
     threshold: u8,
     /// The directory for the share files; created if it is missing
@@ -74,7 +75,8 @@ pub struct Create {
     /// The name of the recovery kit
     #[arg(long, default_value = "recovery-kit")]
     name: String,
-    /// Use a spare HSM in place of shares: its public enrolment key, in DER or PEM
+    /// Use a spare HSM as the recovery kit, instead of share files: its public key from `hsm
+    /// enrolment-key`, in DER or PEM
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with_all = ["out", "shares", "threshold"])]
     public_key: Option<PathBuf>,
     /// An operator's private key; repeat for each signer
@@ -105,7 +107,7 @@ pub struct CreatedKit {
     pub id: String,
     pub name: String,
     pub fingerprint: String,
-    /// The share files, one for each holder.
+    /// The files with the secret shares of the recovery kit's private key, one for each holder.
     pub files: Vec<PathBuf>,
 }
 
@@ -221,7 +223,8 @@ pub async fn create_kit(
         File::open(out)
             .and_then(|dir| dir.sync_all())
             .map_err(|error| CliError::in_file(out, error))?;
-        // Register the kit only if its shares can be read back from disk.
+        // Before registering the recovery kit with the cluster, check that its private key can be
+        // reconstructed from the share files just written.
         let last = files.iter().rev().take(usize::from(*threshold));
         let restored = combine(last)?;
         if restored.public() != kit.public() {
@@ -251,7 +254,8 @@ pub async fn create_kit(
     Ok(created_kit(kit, files))
 }
 
-/// Fetches the cluster's lineage id, which operator signatures are bound to.
+/// Fetches the cluster's lineage id, an identifier that stays the same across restores. Operators
+/// include it in what they sign, so that a signature is not valid for an unrelated cluster.
 async fn lineage(client: &Client) -> Result<Lineage, CliError> {
     let lineage = client.cluster().await?.lineage_id;
     Lineage::parse(&lineage)
@@ -270,8 +274,8 @@ async fn pin(
     Ok(client.pin_recovery_kit(&body).await?)
 }
 
-/// Waits until the cluster has encrypted the active KEK for the kit. The kit stays registered after
-/// a timeout.
+/// Waits until the cluster has encrypted its active KEK to the recovery kit's public key. If the
+/// wait times out, the kit stays registered.
 async fn wait_for_escrow(client: &Client, kit: &RecoveryKit) -> Result<(), CliError> {
     let deadline = Instant::now() + ESCROW_TIMEOUT;
     notice("the kit is registered; waiting until the active KEK is encrypted for it");

@@ -138,7 +138,7 @@ pub enum Command {
     /// Manage recovery kits, which restore the keys when every HSM is lost
     #[command(subcommand)]
     RecoveryKit(Box<kit::Command>),
-    /// Back up the whole state, or verify a backup
+    /// Back up all of the cluster's data, or verify a backup
     Backup(Box<backup::Backup>),
     /// Read, export and verify the audit log
     #[command(subcommand)]

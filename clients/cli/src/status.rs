@@ -23,7 +23,7 @@ pub struct Status {
     /// Exit with 2 if the cluster cannot serve, would not survive the loss of a node, or has exposed keys
     #[arg(long)]
     pub check: bool,
-    /// Show what the nodes know without a leader; this may be out of date
+    /// Show each node's own view of the cluster, which needs no leader but may be out of date
     #[arg(long, conflicts_with = "check")]
     pub stale: bool,
     /// With `--stale`: the local node's configuration file, to also query its admin socket
@@ -77,8 +77,9 @@ pub(crate) async fn run(
         None => return Err(nodes::unreachable(&nodes).into()),
     };
     let (check, loss) = (view.check(), view.quorum_report());
-    // Show access warnings even to an admin who may not read the cluster status, but skip them for
-    // `--check`, which runs unattended.
+    // Decide whether to fetch the access-control warnings. A 403 for the cluster status still
+    // proves that the caller is authenticated, and may be an admin who should see them. `--check`
+    // skips them because it runs unattended.
     let is_authenticated = match &view {
         StatusView::Current(_) => true,
         StatusView::Stale(..) => false,
@@ -96,7 +97,8 @@ pub(crate) async fn run(
             nodes.extend(nodes::query_others(&nodes, &cluster, global).await?);
             Some(*cluster)
         }
-        // Omit a stale status: scripts assume that the `cluster` field comes from the leader.
+        // Without `--stale`, do not output a cluster status that came from a non-leader: scripts
+        // assume that the `cluster` field is current.
         StatusView::Stale(stale_status, error) => {
             // The nodes' warnings may explain why there is no leader.
             attention::warnings(&stale_status).for_each(notice);

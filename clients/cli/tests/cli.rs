@@ -113,7 +113,7 @@ fn statement(name: &str, identity: u8) -> Vec<u8> {
     bytes
 }
 
-/// The expected fingerprint of the join statement for node "n4".
+/// The fingerprint that the CLI must compute for the join request of the mock node "n4".
 const FINGERPRINT: &str = "svooo-lunlr-bug3k-bqvuq-e7ajq-edln4-y3k7o-sbrbj-ytict-kkoly";
 
 const BACKUP: &[u8] = b"what a node would send";
@@ -126,7 +126,8 @@ async fn handle_request(
     let body = request.into_body().collect().await.unwrap().to_bytes();
     let body: Value = serde_json::from_slice(&body).unwrap_or_default();
     if path == "/v1/cluster/backup" {
-        // With two recipients, announce one byte too many to simulate a truncated download.
+        // A test asks for a truncated download by naming two backup recipients. The mock then
+        // announces a `Content-Length` that is one byte too large.
         let length = BACKUP.len() + body["recipients"].as_array().unwrap().len() - 1;
         // `map_frame` hides the body's size hint, so that hyper sends our `content-length`.
         let backup = Full::new(Bytes::from_static(BACKUP)).map_frame(|frame| frame);
@@ -239,7 +240,8 @@ async fn truncated_backup_leaves_no_file() {
     assert_eq!(names(), ["ca.pem", "one", "two"]);
     assert_exit_code(node.run(&["backup", "-r", first, "--out", &file]).await, 0);
     assert_eq!(fs::read(&file).unwrap(), BACKUP);
-    // These fail because the output exists, the recipient is missing, and the recipient is invalid.
+    // The next three `backup` commands must fail: the output file exists, no recipient key is
+    // given, and the recipient key is invalid.
     assert_exit_code(node.run(&["backup", "-r", first, "--out", &file]).await, 1);
     assert_exit_code(node.run(&["backup", "--out", &path("other")]).await, 1);
     assert_exit_code(node.run(&["backup", "-r", "age1", "--out", &path("other")]).await, 1);
@@ -253,8 +255,8 @@ async fn approval_signs_only_a_statement_with_the_right_fingerprint() {
     fs::write(node.path("operator.pem"), operator.to_pem().as_bytes()).unwrap();
     let key = node.path("operator.pem").to_str().unwrap().to_owned();
     let approve = ["cluster", "approve", "--operator-key", &key];
-    // These fail because the node is ambiguous, the name is unknown, or the fingerprint does not
-    // match.
+    // The next `cluster approve` commands must fail: it is unclear which waiting node is meant, the
+    // node name is unknown, or the fingerprint does not match.
     assert_exit_code(node.run(&[&approve[..], &["--yes"]].concat()).await, 1);
     assert_exit_code(node.run(&[&approve[..], &["n6", "--yes"]].concat()).await, 1);
     assert_exit_code(node.run(&[&approve[..], &["n5", "--yes"]].concat()).await, 1);

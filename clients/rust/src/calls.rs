@@ -66,8 +66,8 @@ impl Client {
         Box::pin(async move { self.response(request?).await?.json() })
     }
 
-    /// Sends a request and returns the response with its headers, because opening a sealed response
-    /// requires the request id.
+    /// Sends a request and returns the parsed response with its headers. If the response is
+    /// encrypted to a recipient's public key, the request id header is needed to decrypt it.
     fn value_with_head<T: DeserializeOwned>(
         &self,
         request: Result<Request, Error>,
@@ -120,8 +120,9 @@ impl Client {
         }
     }
 
-    /// Builds a mutating request. A client pinned to one node never retries, so it omits the
-    /// idempotency key: each principal may have only a limited number of live ones.
+    /// Builds a mutating request, normally with an idempotency key. A client that is pinned to one
+    /// node never retries, so it sends no such key. This saves quota: the cluster remembers only a
+    /// limited number of idempotency keys per caller.
     fn change_request(&self, method: Method, path: impl Into<String>) -> Result<Request, Error> {
         match self.pinned {
             Some(_) => Ok(Request::new(method, path, Repeat::Never)),

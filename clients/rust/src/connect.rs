@@ -30,10 +30,11 @@ pub(crate) type Http = hyper_util::client::legacy::Client<Connector, Full<Bytes>
 /// A client of one cluster. Clones are cheap and share their connections.
 #[derive(Clone)]
 pub struct Client {
-    /// The connection pool. It is replaced when certificates change, because TLS presents a
-    /// certificate only in a full handshake.
+    /// The HTTP client with its connection pool. It is rebuilt when the certificate files change,
+    /// because open connections and resumed TLS sessions would keep using the old certificates.
     pub(crate) http: Arc<Reloading<Http>>,
-    /// A reloading or renewing credential, used unless `headers` has a fixed token.
+    /// The source of a bearer token that can change: a token file or a login session. It is ignored
+    /// if `headers` already has an `Authorization` header.
     pub(crate) credential: Option<Credential>,
     pub(crate) nodes: Arc<[String]>,
     /// The index of the node that responded last, which is tried first.
@@ -92,8 +93,8 @@ impl Client {
         Self { pinned: Some(index.min(self.nodes.len() - 1)), ..self.clone() }
     }
 
-    /// Returns a client that tries the address at `index` (modulo their number) first, and tracks
-    /// its preferred node separately.
+    /// Returns a client that first tries the node address at `index`, wrapping around if it is out
+    /// of range. Unlike a clone, it remembers on its own which node responded last.
     #[must_use]
     pub fn starting_at(&self, index: usize) -> Self {
         Self {
@@ -131,11 +132,11 @@ impl Client {
         client
     }
 
-    /// Returns a client for the keys, tokens, machines, bindings, policies and audit records of a
-    /// namespace. This also applies to [`Client::call`] and [`Client::send`]. Cluster-wide calls
-    /// are unaffected.
+    /// Returns a client whose calls operate in the given namespace, including those made with
+    /// [`Client::call`] and [`Client::send`]. This covers keys, tokens, machines, bindings,
+    /// policies and audit records; cluster-wide calls are unaffected.
     ///
-    /// A token created with this client has all its roles bound to that namespace, even if it is
+    /// The roles of a token created with this client apply only in that namespace, even if it is
     /// `default`.
     #[must_use]
     pub fn in_namespace(&self, name: impl AsRef<str>) -> Self {

@@ -50,8 +50,8 @@ impl SharedSession {
     }
 
     pub(crate) fn store(&self, bearer: HeaderValue, expires_at: Time) {
-        // If the local clock is so far ahead that the session looks expired, skip early renewal and
-        // rely on a 401.
+        // If the local clock is so far ahead that a new login session already looks expired, do not
+        // schedule a renewal. The client then logs in again only when the server responds with 401.
         let lifetime = expires_at.0.checked_sub(Time::now().0).map(Duration::from_millis);
         let renew_at = lifetime.map(|lifetime| Instant::now() + lifetime * 9 / 10);
         *self.state() = SessionState { bearer: Some(bearer), renew_at };

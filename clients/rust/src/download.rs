@@ -15,8 +15,9 @@ use crate::retry::{
 };
 use crate::{Client, Error, Request, Response};
 
-/// How long to wait for the response headers. The node first builds the whole file, which is slow
-/// for a large state. A dead node is detected sooner, at the connection level.
+/// How long to wait for a download's response headers. It is long because the node builds the whole
+/// file, such as a large backup, before it responds. A dead node is detected sooner, at the
+/// connection level.
 const HEADER_TIMEOUT: Duration = Duration::from_mins(11);
 /// The maximum wait between two chunks of the response body.
 const CHUNK_TIMEOUT: Duration = Duration::from_mins(1);

@@ -13,7 +13,8 @@ pub enum Error {
     Unreachable {
         /// The last failure of each address.
         tried: Vec<String>,
-        /// Whether a request was sent and not answered, so that its change may have happened.
+        /// Whether some attempt was sent but got no response, in which case the cluster may have
+        /// applied the request.
         maybe_done: bool,
     },
     /// The response does not conform to the API.

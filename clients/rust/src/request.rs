@@ -70,7 +70,8 @@ impl Request {
         Ok(Self::new(method, path, Repeat::WithKey(hex::encode(key))))
     }
 
-    /// Sets the body. The encoded bytes are wiped when the request is dropped.
+    /// Serializes `body` as the request's JSON body. The buffer is zeroized when the request is
+    /// dropped.
     pub fn json(mut self, body: &impl Serialize) -> Result<Self, Error> {
         let bytes = serde_json::to_vec(body)
             .map_err(|error| Error::Local(format!("cannot encode the request: {error}")))?;
@@ -78,7 +79,7 @@ impl Request {
         Ok(self.header(http::header::CONTENT_TYPE, HeaderValue::from_static("application/json")))
     }
 
-    /// Sets the body without checking it.
+    /// Sets the request body to raw bytes, which need not be valid JSON.
     #[must_use]
     pub fn raw(mut self, content_type: &'static str, body: impl Into<Bytes>) -> Self {
         self.body = body.into();

@@ -44,13 +44,15 @@ struct RetryRound {
     /// The most recent retryable error response.
     error_response: Option<Response>,
     failures: Vec<(usize, AttemptError)>,
-    /// Whether an attempt, of this round or an earlier one, may have made the change.
+    /// Whether any attempt so far may have been applied by the cluster, including attempts from
+    /// earlier passes over the nodes.
     maybe_done: bool,
 }
 
 impl RetryRound {
-    /// Returns the final response. A 401 or 403 becomes `outcome_unknown` if an earlier attempt may
-    /// have succeeded, because that attempt may have revoked the caller's own token.
+    /// Returns the response to give to the caller. A 401 or 403 is changed to `outcome_unknown` if
+    /// an earlier attempt may have been applied: a request that revokes the caller's own token
+    /// would succeed once, and then be denied on retry.
     fn final_response(&self, response: Response) -> Response {
         let is_denied =
             [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&response.status);
@@ -93,11 +95,12 @@ impl Client {
             if let Some(outcome) = self.try_all(request, deadline, &mut round).await {
                 return outcome;
             }
-            // Keep the previous round's error response: it is more informative than a timeout.
+            // If no node responded in this pass over the nodes, keep the error response from the
+            // previous pass, which is more informative than a timeout.
             round.error_response = round.error_response.take().or(before.error_response);
             if round.failures.is_empty() {
-                // The deadline may have passed before any attempt, so keep the previous round's
-                // failures.
+                // The deadline can expire before this pass over the nodes makes any attempt. Report
+                // the previous pass's failures in that case.
                 round.failures = before.failures;
             }
             let wake = Instant::now() + retry_delay(round.error_response.as_ref(), backoff);
@@ -113,8 +116,8 @@ impl Client {
         }
     }
 
-    /// Tries each node in turn until a response is final. Returns `None` if another round may
-    /// succeed.
+    /// Sends the request to each node in turn, until one gives a response that should not be
+    /// retried. Returns `None` if none did.
     async fn try_all(
         &self,
         request: &Request,
@@ -259,7 +262,7 @@ pub(crate) async fn read_response(
 pub(crate) enum RetryDecision {
     /// The response is final: do not retry.
     Done,
-    /// Nothing happened, and another attempt may succeed.
+    /// The request had no effect, and may succeed on the next node.
     TryNext,
     /// The request may or may not have taken effect.
     MaybeDone,
@@ -276,8 +279,8 @@ pub(crate) fn retry_decision(response: &Response) -> RetryDecision {
     }
 }
 
-/// Returns whether a 503 came from a node and not from a proxy. A proxy also returns 503 when the
-/// connection breaks after it forwarded the request.
+/// Returns whether a 503 came from a cluster node, which guarantees that the request had no effect.
+/// A proxy's 503 does not: the proxy may have forwarded the request before its connection broke.
 fn is_from_node(response: &Response) -> bool {
     response.headers.contains_key(wire::header::NODE)
         || response.problem().is_some_and(|problem| problem.status == response.status.as_u16())

@@ -14,8 +14,8 @@ use crate::credential::{Credential, SharedSession, bearer};
 use crate::reloading::credential_file;
 use crate::{Answered, Client, Error, Repeat, Request, Response};
 
-/// The health endpoint never triggers a login: it must work without a quorum, and a login needs
-/// one.
+/// The path of the health endpoint. Requests to it never trigger an automatic login, because
+/// logging in needs a Raft quorum and health checks must work without one.
 const HEALTH: &str = "/v1/sys/health";
 
 impl Client {
@@ -89,9 +89,9 @@ impl Client {
         Ok(session)
     }
 
-    /// Logs in again if `response` rejected the session, and returns whether to resend the request.
-    /// This is safe for changes too: if an earlier attempt may have succeeded, the response is
-    /// `outcome_unknown` instead.
+    /// Logs in again if `response` rejected the session token, and returns whether to resend the
+    /// request. Resending cannot apply a change twice: if an earlier attempt may have been applied,
+    /// the retry code has already turned the 401 into `outcome_unknown`.
     pub(crate) async fn reauthenticate(
         &self,
         session: Option<&SharedSession>,
@@ -115,8 +115,8 @@ impl Client {
     ) -> Result<HeaderValue, Error> {
         match session.bearer() {
             None => self.replace_session(session, None, deadline).await,
-            // Renew early. If that fails, the call still has the old session and half of its time
-            // limit.
+            // The session expires soon, so log in again, using at most half of the call's time
+            // limit. If that fails, continue with the old session, which is still valid.
             Some(old) if session.claim_early_renewal() => {
                 let half = deadline - self.deadline / 2;
                 Ok(self.replace_session(session, Some(&old), half).await.unwrap_or(old))

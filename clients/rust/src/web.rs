@@ -147,8 +147,8 @@ impl Web {
 
     fn send(&self, request: http::Request<Full<Bytes>>, proxy: Option<Proxy>) -> ResponseFuture {
         let mut http = hyper_util::client::legacy::Client::builder(TokioExecutor::new());
-        // Do not reuse connections: polls are seconds apart, just when servers tend to close idle
-        // ones.
+        // Disable connection reuse. The OAuth device flow polls every few seconds, which is about
+        // when servers close idle connections, so a reused connection could fail mid-request.
         http.pool_max_idle_per_host(0);
         let Some(Proxy { uri, authorization }) = proxy else {
             return http.build(self.connector.clone()).request(request);

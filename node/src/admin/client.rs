@@ -103,9 +103,9 @@ impl AdminClient {
         }
     }
 
-    /// Waits until the node is ready, so that a script can call it right away: a new member gets
-    /// its certificate shortly after it starts serving. Times out silently, because the node is a
-    /// member either way.
+    /// Waits until a node that just became a member is ready for API calls. It receives its TLS
+    /// certificate a moment after it starts serving, and a script's next call could fail before
+    /// then. A timeout is ignored, because the node has become a member either way.
     pub(crate) async fn await_ready(&self) {
         let deadline = Instant::now() + READY_TIMEOUT;
         let is_ready = |node: NodeView| node.phase == "serving" && node.ready != Some(false);
@@ -147,8 +147,9 @@ impl AdminClient {
         self.call(Method::POST, "/v1/retry-pin", &()).await
     }
 
-    /// Lets a fenced node vote again. Returns the member whose report of lost data was overridden,
-    /// or `None` if the node was not fenced.
+    /// Lets the node vote in Raft again after it was fenced, that is, barred from voting because a
+    /// peer reported that it had lost votes or log entries. Returns that peer's id, or `None` if
+    /// the node was not fenced.
     pub(crate) async fn unfence(&self) -> Result<Option<u64>, AdminClientError> {
         self.call(Method::POST, "/v1/end-doubt", &()).await
     }

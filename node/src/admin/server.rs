@@ -30,8 +30,8 @@ pub(crate) struct LifecycleState {
     pub(crate) phase: &'static str,
     pub(crate) node_id: Option<u64>,
     pub(crate) note: Option<String>,
-    /// For a node that is not a member yet: whether a rolling deployment may proceed to the next
-    /// node.
+    /// Whether `GET /v1/sys/settled` succeeds while this node is not yet a cluster member.
+    /// Deployment tools wait for that endpoint before they restart the next node.
     pub(crate) settled: bool,
     /// Whether the node is ready to receive API requests.
     pub(crate) ready: bool,
@@ -43,14 +43,15 @@ pub(crate) enum AdminRequest {
     Prepare(oneshot::Sender<Result<BootstrapStatement, AdminError>>),
     Bootstrap(BootstrapRequest, oneshot::Sender<Result<BootstrapResponse, AdminError>>),
     Join(Join, oneshot::Sender<Result<(), AdminError>>),
-    /// A step in taking ownership of an automatically bootstrapped cluster.
+    /// One step of `strongroom init` on a cluster that bootstrapped itself, such as installing the
+    /// user's operator keys or fetching the first API token.
     Claim(ClaimRequest, oneshot::Sender<Result<ClaimResponse, AdminError>>),
     /// Asks whether the node can safely stop. `drain` repeats this until it can.
     Drain(oneshot::Sender<Result<DrainResponse, AdminError>>),
     /// Retries the HSM login with a PIN that was rejected before.
     RetryPin(oneshot::Sender<Result<(), AdminError>>),
-    /// Overrides the member that reports that this node lost Raft votes or entries. The reply is
-    /// that member's id.
+    /// Lets this node vote again although a peer reports that it has lost Raft votes or log
+    /// entries. The reply is that peer's id.
     Unfence(oneshot::Sender<Result<Option<u64>, AdminError>>),
     NextRecovery(oneshot::Sender<Result<NextRecovery, AdminError>>),
     /// Creates a token with every role, authorized by operator signatures.

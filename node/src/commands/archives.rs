@@ -1,8 +1,8 @@
-//! `restore --audit`: loads the audit log archives that belong to a backup.
+//! `restore --audit`: restores the audit log from archive files, one per log segment.
 //!
-//! A backup records the hash of each audit log segment at that time. An archive that ends earlier
-//! cannot be verified against that hash, so its records are saved to a separate file instead of the
-//! restored log.
+//! Each archive is verified against the segment's hash in the backup. An archive that lacks the
+//! segment's newest records cannot match that hash, so its records go to a separate file instead of
+//! the restored log.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -25,9 +25,11 @@ const UNVERIFIED_FILE: &str = "audit-unverified.jsonl";
 pub(super) struct AuditArchives {
     /// The lowest audit leaf index in any verified archive.
     pub(super) oldest: u64,
-    /// The archive files, keyed by the first leaf index of their segment.
+    /// The audit log's archive files, one per log segment, keyed by the index of the segment's
+    /// first record.
     files: BTreeMap<u64, PathBuf>,
-    /// The keys in `files` of the archives that end before the backup does.
+    /// The audit archives that cannot be verified, because they lack records that existed when the
+    /// backup was taken. Each value is a key of the `files` map.
     outdated: Vec<u64>,
     identities: Identities,
     head: AuditHead,
@@ -64,7 +66,8 @@ impl AuditArchives {
             .collect();
         let is_right_folder = folder != requested_folder || !archives.is_empty();
         archives.retain(|it| (log.minimum >> level << level..size).contains(&it.first));
-        // Sort so that a segment's complete archive overrides a partial one in the map.
+        // An audit log segment may have both a partial and a complete archive file. Sorting puts
+        // the complete one last, so that it wins when the files are collected into a map.
         archives.sort();
         let files = archives.iter().map(|it| (it.first, folder.join(it.name()))).collect();
         let mut result = Self { oldest: size, files, outdated: Vec::new(), identities, head };
@@ -100,8 +103,8 @@ impl AuditArchives {
         Ok(Some(result))
     }
 
-    /// Saves the audit records of archives that end before the backup to a file in `directory`, and
-    /// warns about the records that are missing.
+    /// Handles audit archives that are too incomplete to be verified against the backup: writes
+    /// their records to a separate file in `directory`, and warns about the missing records.
     pub(super) fn save_unverified(
         &self,
         directory: &Path,

@@ -102,7 +102,8 @@ pub(crate) fn identities(identity: &Path) -> Result<Identities, String> {
     let to_error =
         |path: &Path, error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
     let secret = files::read(identity).map_err(|read_error| read_error.to_string())?;
-    // Check for an encrypted identity file first, because it would not decode as text.
+    // Detect a private key file that is itself encrypted with age. Do this before decoding the file
+    // as text, which would fail with a less helpful error.
     if secret.starts_with(b"age-encryption.org/") {
         Err(to_error(identity, &IdentityError::Encrypted))
     } else {
@@ -111,8 +112,8 @@ pub(crate) fn identities(identity: &Path) -> Result<Identities, String> {
     }
 }
 
-/// Checks that a backup's records belong to the cluster in its header, and use a state format that
-/// this version can read.
+/// Checks that a backup's data belongs to the cluster named in the backup's header, and has a
+/// format version that this program can read.
 pub(crate) fn check_cluster(
     cluster: Option<Cluster>,
     summary: &BackupSummary,
@@ -126,7 +127,7 @@ pub(crate) fn check_cluster(
     Ok(cluster)
 }
 
-/// Reads the cluster record and counts the user-created keys.
+/// Reads the cluster's metadata from a backup's data, and counts the user-created keys.
 fn summarize(records: &View<'_>) -> Result<(Option<Cluster>, KeyCounts), model::StateReadError> {
     Ok((view::cluster(records)?, KeyCounts::count(records)?))
 }

@@ -1,5 +1,5 @@
-//! `strongroom end-doubt`: lets a fenced node vote again, overriding the member that reports that
-//! it lost Raft state.
+//! `strongroom end-doubt`: a node stops voting when a peer reports that it has lost Raft votes or
+//! log entries. This command overrides that report and lets the node vote again.
 
 use std::path::PathBuf;
 use std::process::ExitCode;

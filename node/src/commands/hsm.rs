@@ -18,10 +18,11 @@ use crate::slot;
 pub(crate) enum Hsm {
     /// Check whether Strongroom can use the HSM token, and list its weaknesses
     Probe(HsmOptions),
-    /// Print the public enrolment key of the token, for a recovery kit in a spare HSM; the key is created
-    /// if it is missing
+    /// Print the HSM's public wrapping key, to register a spare HSM as a recovery kit; the key is
+    /// created if it is missing
     EnrolmentKey(HsmOptions),
-    /// Retry a rejected PIN from the PIN file; run this after you change or unlock the token's PIN
+    /// Log in to the HSM again with the PIN that it rejected earlier; run this after you change or
+    /// unlock the PIN on the HSM
     RetryPin(HsmOptions),
 }
 

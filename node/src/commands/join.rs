@@ -112,7 +112,8 @@ async fn report_progress(admin: &AdminClient, keeps_retrying: bool) -> Result<()
     let (mut reported, mut caught_up) = (None, None);
     loop {
         let node = admin.node().await?;
-        // A learner is promoted shortly after it catches up, or never if there are enough voters.
+        // Track how long the node has been a caught-up Raft learner, so that the wait can time out:
+        // it is never promoted if the cluster already has enough voters.
         let is_ready_learner =
             node.phase == "joining" && node.node_id.is_some() && node.ready == Some(true);
         caught_up = is_ready_learner.then(|| caught_up.unwrap_or_else(Instant::now));
@@ -150,8 +151,8 @@ async fn report_progress(admin: &AdminClient, keeps_retrying: bool) -> Result<()
     }
 }
 
-/// Makes a running server give up its old membership: it restarts, detects the new HSM, and waits
-/// for a join request.
+/// For `join --replace`, after the node's HSM was swapped: asks the running server to restart, so
+/// that it opens the new HSM and waits to join as a new member.
 async fn restart_for_replacement(admin: &AdminClient, join: &admin::Join) -> Result<(), String> {
     const RESTART_TIMEOUT: Duration = Duration::from_mins(2);
     let node = admin.node().await?;

@@ -22,8 +22,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// kit.
 const KIT_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Bootstraps a cluster on the local node. Admitting later members will require `threshold` of
-/// `keys`.
+/// Bootstraps a cluster on the local node, with `keys` as its operator keys. Admitting a member
+/// later will require signatures from `threshold` of them.
 pub(crate) async fn initialise(
     admin: &AdminClient,
     keys: &[OperatorKey],

@@ -1,8 +1,8 @@
-//! `strongroom recover`: builds a new cluster from one node's state after the others are
+//! `strongroom recover`: builds a new cluster from one node's data after the other nodes are
 //! permanently lost.
 //!
-//! The command cannot prove that they are lost. It contacts each former voter and aborts if any
-//! responds. The operator must confirm the rest by name.
+//! The command cannot prove that they are lost. It aborts if any former voter responds, and
+//! requires the operator to name each one as gone.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -38,8 +38,8 @@ pub(crate) struct Recover {
     /// The configuration file of the surviving node; its server must be stopped
     #[arg(long, value_name = "F", env = CONFIG)]
     config: PathBuf,
-    /// An operator's private key (PKCS#8 PEM, Ed25519); repeat until the cluster's threshold is
-    /// reached
+    /// An operator's private key (PKCS#8 PEM, Ed25519); repeat for as many signatures as the
+    /// cluster requires
     #[arg(long = "operator-key", value_name = "FILE", required = true)]
     operator_keys: Vec<PathBuf>,
     /// The names of all other voters, to confirm that they are gone and will never be started again

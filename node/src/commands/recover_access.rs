@@ -1,9 +1,8 @@
-//! `strongroom recover-access`: lets the operators regain control when no credential can manage
-//! access.
+//! `strongroom recover-access`: creates a new admin token after all admins are locked out.
 //!
-//! It needs a member's admin socket and enough operator signatures. The keys can stay off the
-//! nodes: the statement is created on a member, passed around in a file for signing, and submitted
-//! on a member.
+//! It needs a member's admin socket and enough operator signatures. Operators need not copy their
+//! private keys to a node: the request can be written to a file, signed on other machines, and then
+//! submitted on a member.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -121,8 +120,8 @@ async fn recover(
     print_secret(&(token + "\n"))
 }
 
-/// Signs the file offline. There is no cluster to check the statement against, so its content is
-/// printed for the operator.
+/// Adds operator signatures to an access recovery request in `file`, without contacting a cluster.
+/// The request cannot be validated offline, so it is printed for the operator to review.
 fn sign(file: &Path, keys: &[OperatorKey]) -> Result<(), String> {
     let statement = read_statement(file).map_err(text)?;
     let [SafeguardOverride::RecoverAccess { .. }] = statement.allows[..] else {

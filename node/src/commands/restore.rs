@@ -44,8 +44,9 @@ pub(crate) struct Restore {
     /// The private key that decrypts the backup (an age identity file)
     #[arg(long, value_name = "F")]
     identity: PathBuf,
-    /// A recovery kit share; repeat until the kit's threshold is reached. Not needed if this node's
-    /// HSM has the KEK or belonged to a member of the old cluster
+    /// A file with one secret share of a recovery kit; repeat for as many shares as the kit
+    /// requires. Not needed if this node's HSM has the KEK or belonged to a member of the old
+    /// cluster
     #[arg(long = "kit-share", value_name = "F")]
     kit_shares: Vec<PathBuf>,
     /// The list of keys destroyed or revoked since the backup, from `strongroom backup tombstones`
@@ -54,8 +55,8 @@ pub(crate) struct Restore {
     /// The folder of the scheduled backups, from which to restore the archived audit log
     #[arg(long, value_name = "DIR")]
     audit: Option<PathBuf>,
-    /// An operator's private key (PKCS#8 PEM, Ed25519); repeat until the cluster's threshold is
-    /// reached
+    /// An operator's private key (PKCS#8 PEM, Ed25519); repeat for as many signatures as the
+    /// cluster requires
     #[arg(long = "operator-key", value_name = "FILE", required = true)]
     operator_keys: Vec<PathBuf>,
     /// The reason for the restore, which the new cluster records
@@ -197,8 +198,9 @@ fn read_tombstones(file: &Path, cluster: &Cluster) -> Result<Tombstones, String>
     })
 }
 
-/// Rejects a tombstone list whose version is too new, and warns if compromised keys would be
-/// restored as merely disabled.
+/// Checks the format version of a tombstone list (the keys revoked since a backup). Fails if it is
+/// too new for this program. Warns if the list or the backup is too old to represent compromised
+/// keys, which are then restored as merely disabled.
 fn check_tombstone_version(list: &wire::Tombstones, cluster: &Cluster) -> Result<(), String> {
     let (version, newest) = (list.version.unwrap_or(1), wire::Tombstones::VERSION);
     if version > newest {
@@ -227,8 +229,9 @@ fn combine(shares: &[PathBuf]) -> Result<Option<KitPrivateKey>, String> {
     cli::kit::combine(shares).map(Some).map_err(|failure| format!("the recovery kit: {failure}"))
 }
 
-/// Finds a copy of a KEK that this HSM can unwrap: the one made for the member that had this HSM,
-/// or else the recovery kit's copy, rewrapped.
+/// Returns a KEK from the backup, wrapped so that this node's HSM can import it. If the HSM
+/// belonged to a member of the old cluster, the backup already has such a copy. Otherwise the KEK
+/// is decrypted with the recovery kit and wrapped for this HSM.
 fn find_share(
     records: &impl Records,
     keys: &NodeKeys,

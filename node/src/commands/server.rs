@@ -39,8 +39,10 @@ pub(crate) fn run(Server { config: file, sysexits }: &Server) -> ExitCode {
     config.warn();
     metrics::init();
     let panicked = unhandled::watch();
-    // A non-dumpable process writes no core file, and other processes of its user cannot read its keys. `exec`
-    // resets the flag, so it is set again here. Tests without root opt out, to read a node's `/proc` entries.
+    // Mark the process as non-dumpable, so that it writes no core file and other processes of the
+    // same user cannot read keys from its memory. This is repeated here because `exec` resets the
+    // flag. In debug builds, tests can opt out in order to read the node's `/proc` entries without
+    // root.
     let is_inspected = cfg!(debug_assertions) && std::env::var_os("CHAOS_DUMPABLE").is_some();
     let behavior =
         if is_inspected { DumpableBehavior::Dumpable } else { DumpableBehavior::NotDumpable };

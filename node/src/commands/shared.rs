@@ -15,8 +15,8 @@ use crate::logging::{self, print_stderr};
 /// How long to wait at exit for threads that are blocked on a disk or device.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The environment variable that replaces `--config`, for container hooks, which have no shell to
-/// build arguments.
+/// The environment variable that can be set instead of `--config`. It is meant for container
+/// lifecycle hooks, which run without a shell and so cannot expand variables in their arguments.
 pub(super) const CONFIG: &str = "STRONGROOM_CONFIG";
 
 /// Runs a command that uses a node's files and HSM directly, while its server is stopped.
@@ -89,7 +89,8 @@ pub(super) fn block_on(future: impl Future<Output = ExitCode>) -> ExitCode {
     }
 }
 
-/// Prints a secret that is shown only once. Unlike for other output, a closed pipe is an error.
+/// Prints a secret that cannot be retrieved again. A closed pipe, which other output ignores, is an
+/// error here because the secret would be lost.
 pub(super) fn print_secret(secret: &str) -> Result<(), String> {
     use std::io::Write as _;
     let mut stdout = std::io::stdout().lock();

@@ -1,7 +1,8 @@
-//! Creates the single-node successor cluster for `restore` and `recover`, next to any old replica.
+//! Creates a new single-node cluster from an old cluster's data, for `restore` and `recover`.
 //!
-//! Both commands run with the server stopped and the data directory locked. Everything is verified
-//! first; replacing `node.json` then switches the node to the new cluster atomically.
+//! Both run with the server stopped and the data directory locked. The new data is verified first
+//! and written beside any old data. Replacing `node.json` then switches the node to the new cluster
+//! atomically.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -25,7 +26,7 @@ use crate::config::Config;
 use crate::data_dir::{DataDir, LocalMembership};
 use crate::logging::print_stderr;
 
-/// The state of the old cluster, from which its successor is built.
+/// The data of the old cluster from which `restore` or `recover` builds a new one.
 pub(crate) struct Predecessor<'a, R> {
     pub(crate) records: &'a R,
     pub(crate) cause: SuccessionCause,
@@ -46,7 +47,8 @@ pub(crate) struct SuccessorOptions {
     pub(crate) audit_from: u64,
 }
 
-/// A successor cluster that is fully planned but not yet written to disk.
+/// The new cluster that `restore` or `recover` will create, fully planned but not yet written to
+/// disk.
 pub(crate) struct PlannedSuccessor {
     plan: SuccessionPlan,
     changes: model::Changes,
@@ -75,8 +77,8 @@ pub(crate) struct SuccessorReport {
     ca: Option<String>,
 }
 
-/// Returns the KEK epochs that a successor cluster needs: the active one, and any that still wrap
-/// keys.
+/// Returns the KEK generations (epochs) that a restored or recovered cluster needs: the active one,
+/// and any older ones that still wrap keys.
 pub(crate) fn needed_epochs(records: &impl Records) -> Result<Vec<KekEpoch>, String> {
     let cluster =
         view::cluster(records).map_err(text)?.ok_or("the state contains no cluster record")?;
@@ -91,8 +93,9 @@ pub(crate) fn needed_epochs(records: &impl Records) -> Result<Vec<KekEpoch>, Str
     Ok(needed)
 }
 
-/// Imports each needed KEK that the HSM lacks, from the wrapped copy that `share` finds. The HSM
-/// rejects a copy that fails the KEK's check value.
+/// Imports into the HSM each KEK in `needed` that it does not hold yet. The `share` callback
+/// returns a copy of the KEK wrapped for this HSM. The import fails if the unwrapped KEK does not
+/// match its stored check value.
 pub(crate) async fn import_keks(
     slot: &Slot,
     needed: &[KekEpoch],
@@ -122,7 +125,7 @@ pub(crate) async fn import_keks(
     Ok(shares)
 }
 
-/// Plans the successor cluster without writing anything.
+/// Plans the new cluster that `restore` or `recover` will create, without writing anything.
 pub(crate) fn plan_successor<R: Records>(
     config: &Config,
     keys: &NodeKeys,
@@ -133,8 +136,8 @@ pub(crate) fn plan_successor<R: Records>(
     let cluster = view::cluster(predecessor.records)
         .map_err(text)?
         .ok_or("the state contains no cluster record")?;
-    // Do not create a replica in a state format that this node's `format_max` would prevent it from
-    // opening.
+    // Fail early if the new cluster's data format version would exceed this node's `format_max`
+    // setting, because the node would then refuse to open the data.
     let (format, format_max) = (cluster.format.max(SUCCESSION_FORMAT), config.format_max);
     if format > format_max {
         return Err(format!(
@@ -152,8 +155,8 @@ pub(crate) fn plan_successor<R: Records>(
     } else {
         (CredentialHandling::Kept, None)
     };
-    // If API tokens are kept, also keep the auto-bootstrap join token, so that the expected members
-    // can rejoin.
+    // If the new cluster keeps the old one's credentials, also keep the join token used by the
+    // nodes listed in `[bootstrap]`, so that they can rejoin automatically.
     let kept_join_token = matches!(credentials, CredentialHandling::Kept)
         .then(|| auto_join_token_id(cluster.lineage));
     let plan = SuccessionPlan {
@@ -185,8 +188,8 @@ pub(crate) fn plan_successor<R: Records>(
     })
 }
 
-/// Builds this node's member record, signed by the operators. Their keys are loaded only for this
-/// call.
+/// Builds the operator-signed membership record that makes this node the new cluster's first
+/// member. The operators' private keys are in memory only during this call.
 fn first_member(
     config: &Config,
     keys: &NodeKeys,
@@ -225,8 +228,8 @@ fn first_member(
     Ok(member)
 }
 
-/// Writes the successor cluster's replica, then switches to it by replacing `node.json`. Until then
-/// the node is unchanged.
+/// Writes the restored or recovered cluster's data to a new directory, then switches the node to it
+/// by replacing `node.json`. Until that last step, the node keeps its old data.
 pub(crate) fn seed_replica(
     dir: &DataDir,
     config: &Config,
@@ -254,7 +257,8 @@ pub(crate) fn seed_replica(
         replica: format!("replica-{node}"),
     };
     let path = dir.replica(&local);
-    // Remove the leftovers of an interrupted attempt, which `node.json` does not refer to.
+    // Delete any directory that an interrupted restore or recovery left at this path. It is not in
+    // use, because `node.json` does not refer to it.
     match std::fs::remove_dir_all(&path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             return Err(format!("{}: {error}", path.display()));

@@ -55,8 +55,9 @@ fn kubernetes<'a>(
     Some(KubernetesApi { url: url?, token_file: token_file?, ca_file })
 }
 
-/// Checks that a URL is safe to send tokens to. HTTPS URLs bypass `Url::parse`, which would load
-/// the system trust store, and that may be missing.
+/// Checks that a URL is safe to send tokens to: it uses HTTPS, or HTTP to a loopback address. HTTPS
+/// URLs are not checked with our `Url::parse`, because that also loads the system's CA
+/// certificates, which may not be installed.
 fn private_url(text: &str) -> Result<String, InvalidValue> {
     let is_valid = text.parse::<Uri>().is_ok_and(|uri| match uri.scheme_str() {
         Some("https") => {

@@ -9,7 +9,8 @@ use pipeline::AuditLogOptions;
 use super::reader::{ConfigReader, Section};
 use super::values::{allowed_host, bytes, host_and_port, path};
 
-/// For benchmarks only: cryptographic operations use a read barrier and write no audit record.
+/// Whether this is a benchmark-only build, in which cryptographic operations only confirm Raft
+/// leadership instead of committing an audit record.
 pub(super) const UNAUDITED: bool = cfg!(feature = "bench-unaudited");
 const _: () = assert!(
     !UNAUDITED || option_env!("STRONGROOM_NOT_FOR_RELEASE").is_some(),
@@ -41,15 +42,17 @@ impl AuditConfig {
             client_certificate,
             ..
         } = self.clone();
-        // `files = "/"` allows any absolute sink path, but is not a sensible base for relative
-        // ones.
+        // Relative paths of audit file sinks are resolved against the `files` setting. If that is
+        // unset, or is `/` (to allow any absolute path), use a folder in the data directory
+        // instead.
         let home = files
             .clone()
             .filter(|it| it.parent().is_some())
             .unwrap_or_else(|| data_dir.join("audit-files"));
         let data_directories = dir.into_iter().chain([data_dir.to_owned()]).collect();
-        // Set the file sinks' free-space limit between the level at which the audit log frees space
-        // and the one at which changes are rejected.
+        // An audit file sink on the node's data disk must leave 1.5 times the disk reserve free. As
+        // the disk fills up, the sink therefore stops after the audit log has begun to free space,
+        // but before the node starts rejecting write requests.
         let folder = SinkDirectory {
             allowed_root: files.unwrap_or_else(|| home.clone()),
             base: home,

@@ -8,7 +8,7 @@ use crypto::backup::Recipient;
 use super::reader::{ConfigReader, Section};
 use super::values::{duration, path};
 
-/// Settings for the scheduled backups that are assigned to this node.
+/// The settings that this node uses when it takes a scheduled backup.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct BackupConfig {
     pub(crate) interval: Duration,

@@ -12,10 +12,11 @@ use super::values::{host_and_port, identifier, path};
 pub(crate) struct BootstrapConfig {
     /// The peer address of each expected member, by its name.
     pub(crate) expect: BTreeMap<String, String>,
-    /// The file with the secret that only the expected members share.
+    /// The file with the shared secret that the cluster's future members use to authenticate each
+    /// other.
     pub(crate) secret_file: PathBuf,
-    /// Files prepared by the operators. If absent, the bootstrapping node generates a temporary
-    /// operator key.
+    /// The files with the operators' public keys and their signed approval for nodes to join. If
+    /// absent, the node that bootstraps the cluster generates a temporary operator key.
     pub(crate) operators: Option<OperatorFiles>,
     /// The file to which the bootstrapping node writes the first API token.
     pub(crate) token_file: Option<PathBuf>,

@@ -23,7 +23,8 @@ pub(crate) enum Token {
     Embedded {
         path: PathBuf,
         pin_file: PathBuf,
-        /// The file in which the node keeps a generated PIN for as long as `pin_file` is missing.
+        /// The file in which the node stores an HSM PIN that it generates itself. That PIN is used
+        /// until the configured `pin_file` exists.
         own_pin_file: Option<PathBuf>,
     },
     Pkcs11 {
@@ -54,7 +55,8 @@ pub(super) fn read<'a>(reader: &mut ConfigReader<'a>, root: &mut Section<'a>) ->
             })
         }
         Some("pkcs11") => pkcs11(reader, &mut section),
-        // The other keys depend on `kind`, so they cannot be checked without a valid one.
+        // The `kind` setting is missing or invalid. Skip the rest of `[hsm]`, because `kind`
+        // determines which other settings are allowed.
         _ => {
             section.skip_rest();
             None

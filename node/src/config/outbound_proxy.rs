@@ -1,4 +1,5 @@
-//! `[outbound]`: the HTTP proxy through which a node reaches issuers, sinks and witnesses.
+//! The `[outbound]` section: the HTTP proxy through which a node reaches identity providers, audit
+//! log destinations and audit log witnesses.
 
 use outbound::{AllowedHosts, NoProxy, Proxy};
 

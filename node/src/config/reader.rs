@@ -30,7 +30,8 @@ impl Section<'_> {
         self.line
     }
 
-    /// Returns whether the key is present, and marks it as known.
+    /// Returns whether this TOML table contains `key`, and records the lookup so that the key is
+    /// not reported as unknown.
     pub(super) fn has(&mut self, key: &'static str) -> bool {
         self.known_keys.insert(key);
         self.table.as_ref().is_some_and(|table| table.get(key).is_some())
@@ -244,8 +245,9 @@ impl<'a> ConfigReader<'a> {
         };
         for (name, value) in entries {
             match value.get_ref() {
-                // Reject invalid variables: re-executing the process with one would fail or loop
-                // forever.
+                // Reject names and values that are not valid for environment variables. The server
+                // re-executes itself until these variables are set, so an invalid one would make it
+                // fail or loop forever.
                 DeValue::String(text)
                     if name.get_ref().is_empty()
                         || name.get_ref().contains(['=', '\0'])

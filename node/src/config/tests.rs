@@ -80,8 +80,8 @@ fn sizes_have_units() {
     assert_eq!(reasons(&with("daily")).len(), 1);
 }
 
-/// `humantime` parses `M` as months. Earlier releases accepted that, so it is a warning and not an
-/// error.
+/// A duration such as `5M` means five months, although the user probably meant minutes. It causes
+/// only a warning, because earlier releases accepted it.
 #[test]
 fn capital_m_means_months_and_warns() {
     let months = [

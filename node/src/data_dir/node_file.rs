@@ -17,7 +17,8 @@ use trust::{MemberStatement, Operators, TrustRoot};
 use super::error::DataDirError;
 
 pub(super) const FILE: &str = "node.json";
-/// The default name of the replica directory. Restores and recoveries use other names.
+/// The default name of the subdirectory that holds the node's Raft log and state. `restore` and
+/// `recover` create theirs under other names.
 pub(crate) const REPLICA: &str = "replica";
 const FORMAT: u32 = 1;
 
@@ -28,8 +29,8 @@ pub(crate) struct LocalMembership {
     pub(crate) name: String,
     pub(crate) cluster: ClusterId,
     pub(crate) pinned: TrustRoot,
-    /// The members to contact when the replicated state is unavailable: initially those that
-    /// admitted this node, later all members.
+    /// The peers to contact if this node cannot read the member list from its own Raft state.
+    /// Initially these are the members that admitted it, and later all members.
     pub(crate) seeds: Vec<Member>,
     /// The name of the replica directory, relative to the data directory.
     pub(crate) replica: String,
@@ -45,15 +46,15 @@ struct NodeFile {
     lineage_id: String,
     operators: Vec<String>,
     threshold: u16,
-    /// The number of operator changes so far. `vouched` lists the earlier signed statements that
-    /// the current operators endorse.
+    /// How many times the cluster's operator keys have been replaced. The `vouched` field
+    /// identifies the approvals signed with earlier keys that remain valid.
     #[serde(default, skip_serializing_if = "is_zero")]
     operators_number: u32,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     vouched: Vec<String>,
     seeds: Vec<String>,
-    /// The replica directory, if not the default. Storing it here lets one rename of `node.json`
-    /// switch replicas atomically.
+    /// The subdirectory with the node's Raft data, if it is not the default one. Because the name
+    /// is stored here, replacing `node.json` atomically switches the node to other data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     replica: Option<String>,
 }
@@ -75,8 +76,9 @@ fn replica_name(name: Option<String>) -> Option<String> {
 }
 
 impl LocalMembership {
-    /// Returns whether `identity` is the HSM key that the operators approved for this node. If its
-    /// approval is not stored locally, returns `true` and leaves the check to the peers.
+    /// Returns whether `identity`, the public identity key in the current HSM, is the key that this
+    /// node was admitted with. If `node.json` does not record that key, returns `true` and leaves
+    /// the check to the peers.
     pub(crate) fn matches_identity(&self, identity: &[u8]) -> bool {
         let own = self.seeds.iter().find(|seed| seed.node == self.node);
         own.and_then(|own| trust::decode::<MemberStatement>(&own.statement).ok())

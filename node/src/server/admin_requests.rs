@@ -16,8 +16,8 @@ use crate::admin::{
     DrainResponse, Takeover, ToSign,
 };
 
-/// Serves admin requests. Returns only when `join --replace` is requested and the HSM is indeed
-/// unhealthy.
+/// Serves requests from the admin socket. Returns only when the server must restart to open a
+/// replacement HSM: the user ran `join --replace`, and the current HSM is unhealthy.
 pub(super) async fn handle_requests(
     mut requests: mpsc::Receiver<AdminRequest>,
     slot: &Slot,

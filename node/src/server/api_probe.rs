@@ -1,8 +1,8 @@
-//! Checks which node serves the API at a host name, before the cluster's CA certifies that name for
-//! a member.
+//! Asks which node serves the API at a host name. The cluster's CA does this before it puts that
+//! name in a member's certificate.
 //!
-//! The server's certificate is not verified, because the member has none for this name yet. As in
-//! ACME's `http-01`, the proof is that the name routes to the member. Nothing secret is sent.
+//! TLS verification is off, because the member has no certificate for the name yet. As in ACME's
+//! `http-01`, the proof is that the name routes to the member. Nothing secret is sent.
 
 use std::sync::Arc;
 

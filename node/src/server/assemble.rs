@@ -83,7 +83,8 @@ pub(super) async fn assemble(
         node.dir.mark_finished()?;
     }
     roster.attach(recovered.state());
-    // Serve peers before starting the replica, because nodes that start together query each other.
+    // Accept peer connections before starting Raft. Nodes query their peers during startup, so
+    // nodes that start together would otherwise wait for each other.
     let peer_listener = serve_peers(&recovered, listener, peers.clone(), Arc::clone(&service))?;
     let (replica, report) = recovered.start().await?;
     info!(?report, "the Raft replica has started");
@@ -164,7 +165,8 @@ pub(super) async fn assemble(
     match node.auto_bootstrap() {
         Ok(Some(auto_bootstrap)) => cluster.auto_admission.configure(auto_bootstrap),
         Ok(None) => {}
-        // Unreadable bootstrap files do not prevent an existing member from serving.
+        // Only warn if the files named in `[bootstrap]` cannot be read. This node is already a
+        // member, and needs them only to admit other nodes automatically.
         Err(error) => warn!(%error, "this node cannot admit expected members automatically"),
     }
     let forwarder = PeerForwarder { peers, addresses: roster.clone() };

@@ -17,11 +17,12 @@ use super::listeners::duplicate_listener;
 use super::node::{NodeContext, StartMode};
 use crate::admin::{AWAITING_REPLACEMENT, Join};
 
-/// How often to poll the other expected members.
+/// How often to poll the other nodes listed in the `[bootstrap]` configuration.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The delay after a failed bootstrap. It is long because each attempt creates keys in the HSM.
 const RETRY_DELAY: LongWait = LongWait::from_secs(10);
-/// How long to try joining one cluster before polling the expected members again.
+/// How long to keep trying to join a discovered cluster, before going back to polling the nodes
+/// listed in `[bootstrap]`.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Bootstraps or joins a cluster automatically. Never completes without a `[bootstrap]` section.
@@ -37,15 +38,16 @@ pub(super) async fn bootstrap_or_join(
         };
         match result {
             Ok(start_mode) => return start_mode,
-            // Keep retrying: a Kubernetes Secret may be created after the pod starts.
+            // Keep retrying if the `[bootstrap]` files cannot be read, because the Kubernetes
+            // Secret that provides them may be created after the pod starts.
             Err(reason) => report_waiting(node, reason.to_string(), false),
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Polls the expected members until this node bootstraps a cluster or is admitted, and responds to
-/// their polls meanwhile.
+/// Polls the other nodes listed in `[bootstrap]`, and answers their polls, until this node either
+/// creates a new cluster or is admitted to an existing one.
 async fn discover_cluster(
     node: &NodeContext,
     settings: Arc<AutoBootstrap>,
@@ -101,8 +103,8 @@ async fn discover_cluster(
 
 async fn bootstrap(node: &NodeContext, settings: &AutoBootstrap) -> Result<StartMode, ServerError> {
     let file = node.config.bootstrap.as_ref().and_then(|it| it.token_file.as_ref());
-    // Check that the token file is writable first, because every retry would create more keys in
-    // the HSM.
+    // Check that the file for the cluster's first API token is writable before generating keys in
+    // the HSM. Otherwise each failed attempt would leave more keys there.
     if let Some(file) = file {
         bootstrap_files::write_token("", file)?;
     }
@@ -135,7 +137,9 @@ fn report_waiting(node: &NodeContext, why: String, cluster_exists: bool) {
     let phase =
         if node.replaced_membership.is_some() { AWAITING_REPLACEMENT } else { "uninitialised" };
     node.stage.send_modify(|stage| {
-        // A former member must hold up a rolling deployment until it has rejoined.
+        // Report the node as "settled", which lets a rolling deployment move on to the next node,
+        // only while there is no cluster to join. A former member is never settled until it has
+        // rejoined.
         let settled = !cluster_exists && !is_returning(node);
         (stage.phase, stage.note, stage.settled) = (phase, Some(why), settled);
     });

@@ -1,5 +1,6 @@
-//! Reads the `[bootstrap]` inputs: the shared secret, the operators' signed grant, and the list of
-//! expected members, which is reloaded at runtime.
+//! Reads the inputs for forming a cluster automatically (`[bootstrap]`): the nodes' shared secret,
+//! the operators' signed approval for them to join, and the list of nodes, which is reloaded at
+//! runtime.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

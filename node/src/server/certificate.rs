@@ -57,7 +57,8 @@ pub(super) fn load_and_watch(
     files: &TlsFiles,
     warnings: &Warnings,
 ) -> Result<ApiCertificate, CertificateError> {
-    // Record the file stamps before reading, so that a concurrent change triggers a reload.
+    // Record the files' inodes and modification times before reading them, so that a change during
+    // the read triggers a reload.
     let loaded_stamps = file_stamps(files);
     let certificate = ApiCertificate::from_files(&files.certificate, &files.key)?;
     tokio::spawn(reload(files.clone(), certificate.clone(), loaded_stamps, warnings.clone()));
@@ -84,7 +85,8 @@ async fn reload(
         tokio::time::sleep(RELOAD_INTERVAL).await;
         let current = file_stamps(&files);
         if current == loaded_stamps {
-            // Clear any warning: the last good files may have been put back.
+            // The files on disk are the ones already loaded. Clear any warning from a failed
+            // reload, because the user may have restored the working files.
             warnings.report(WarningKind::Tls, Ok::<_, CertificateError>(()));
             continue;
         }
@@ -93,7 +95,8 @@ async fn reload(
             loaded_stamps = current;
             info!("reloaded the TLS certificate");
         }
-        // The two files are not replaced atomically, so a failed load is retried at the next check.
+        // Loading can fail if only one of the certificate and key files has been renewed so far.
+        // Report a warning; the next check tries again.
         warnings.report(WarningKind::Tls, replaced);
     }
 }

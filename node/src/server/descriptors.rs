@@ -7,8 +7,8 @@ use thiserror::Error;
 
 const MIN_DESCRIPTORS: usize = 256;
 const RECOMMENDED_DESCRIPTORS: usize = 1024;
-/// The descriptor limit to request if there is no hard limit. It covers every listener's full
-/// budget.
+/// The file descriptor limit to request if there is no hard limit. It is enough for every
+/// listener's maximum number of connections.
 const AMPLE_DESCRIPTORS: u64 = 1 << 16;
 
 /// The maximum number of open connections for each listener.
@@ -17,8 +17,8 @@ pub(super) struct DescriptorBudget {
     limit: usize,
     pub(super) api: usize,
     pub(super) metrics: usize,
-    /// The limit on peer handshakes. It applies twice: once for members' addresses, and once for
-    /// all others.
+    /// The maximum number of concurrent handshakes on the peer port. Connections from known
+    /// members' IP addresses and those from all other addresses each get this many.
     handshakes: usize,
     unauthenticated: usize,
 }
@@ -53,7 +53,8 @@ impl DescriptorBudget {
         let handshakes = (shared / 12).min(full.handshakes_max);
         let unauthenticated = (shared / 20).min(full.non_members_max);
         let metrics = (shared / 20).min(64);
-        // Keep an eighth spare, because evicted connections take a moment to close.
+        // Leave an eighth of the descriptors unassigned, because a connection that is dropped to
+        // make room for a new one holds its descriptor a moment longer.
         let remaining = shared - shared / 8 - 2 * handshakes - unauthenticated - metrics;
         Ok(Self {
             limit,
@@ -81,7 +82,8 @@ impl DescriptorBudget {
     }
 }
 
-/// Returns the number of descriptors that are withheld from listeners.
+/// Returns how many file descriptors to set aside for uses other than incoming connections, such as
+/// storage and the HSM.
 fn reserve(limit: usize) -> usize {
     (limit / 2).min(ACCEPTED_FD_MIN.into())
 }

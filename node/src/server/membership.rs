@@ -23,8 +23,9 @@ use crate::slot;
 
 /// How long a joining node keeps asking to be admitted.
 const JOIN_TIMEOUT: Duration = Duration::from_hours(24);
-/// The first state format with the `minting` setting. A cluster bootstrapped at an older one has
-/// `minting = open`.
+/// The first data format version that supports the `minting` setting, which can forbid admins to
+/// grant themselves more roles. A cluster created with an older format allows that (`minting =
+/// open`).
 const MINTING_FORMAT: u16 = 4;
 pub(super) const DRAIN_GRANTED: DrainResponse = DrainResponse { may_go: true, why: None };
 

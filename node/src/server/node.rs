@@ -26,7 +26,8 @@ pub(super) struct NodeContext {
     pub(super) stage: watch::Sender<LifecycleState>,
     /// The injected clock and random number generator.
     pub(super) environment: Environment,
-    /// The membership found on disk, if it belongs to a different HSM than the configured one.
+    /// The cluster membership stored in the data directory, if it is unusable because the node's
+    /// HSM has been replaced since it joined.
     pub(super) replaced_membership: Option<LocalMembership>,
     /// Non-fatal problems to show in the node's status.
     pub(super) warnings: Warnings,
@@ -44,7 +45,8 @@ pub(super) enum StartMode {
         /// The reply channel of the `init` request, or `None` for an automatic bootstrap.
         reply: Option<oneshot::Sender<Result<BootstrapResponse, AdminError>>>,
     },
-    /// Joins a cluster, replacing the member whose data is on disk, if any.
+    /// The node joins a cluster. If its data directory is from an earlier membership, it takes the
+    /// place of that old member.
     Join {
         admitted: Box<AdmittedNode>,
         before: Option<Box<LocalMembership>>,

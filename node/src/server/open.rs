@@ -79,7 +79,9 @@ pub(super) async fn open(
             "the HSM token has weaknesses that `hsm.accept` allows"
         );
     }
-    // A different HSM is not corruption, and retrying would not help, so wait for the operator.
+    // If the HSM does not hold the identity key that this node joined with, set the stored
+    // membership aside. The node then waits for an operator instead of exiting, because a restart
+    // would not help.
     let (local, lost) = match local {
         Some(local) if local.matches_identity(&keys.identity_spki) => (Some(local), None),
         lost => (None, lost),
@@ -135,7 +137,9 @@ fn initial_state(
     if let Some(note) = &note {
         warn!("{note}");
     }
-    // With automatic bootstrap, hold a rolling deployment until the node has contacted its peers.
+    // Only an empty node that waits for a manual `init` or `join` starts out "settled", which lets
+    // a rolling deployment move on to the next node. A node with `[bootstrap]` must first contact
+    // its peers.
     let settled = local.is_none() && lost.is_none() && config.bootstrap.is_none();
     LifecycleState { phase, note, settled, ..LifecycleState::default() }
 }

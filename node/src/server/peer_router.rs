@@ -21,8 +21,8 @@ use transport::{
     BoxFuture, Bytes, CallError, Channel, PeerCaller, PeerRejection, Peers, Service, UploadBody,
 };
 
-/// The prefix byte of a forwarded request in the legacy encoding, sent by releases before state
-/// format 4.
+/// The first byte of a client request that a peer forwards in the old encoding, which is used until
+/// the cluster upgrades to data format version 4.
 const LEGACY_REQUEST_PREFIX: u8 = 1;
 
 #[derive(Default)]
@@ -40,8 +40,9 @@ struct ServiceHandlers {
 }
 
 impl ServiceHandlers {
-    /// Serves a legacy forwarded request, but only before state format 4. Such requests
-    /// authenticate with a digest that anyone with a copy of the state knows.
+    /// Serves a client request that a peer forwarded in the old encoding. That encoding is rejected
+    /// once the cluster has upgraded to data format version 4, because it authenticates the client
+    /// by a token hash, which anyone with a copy of the database knows.
     async fn legacy_request(&self, request: Bytes) -> Result<Bytes, PeerRejection> {
         match self.local.read(|view| pipeline::state_format(view)) {
             Ok(format) if format < TYPED_FORWARDING_FORMAT => {
@@ -131,12 +132,14 @@ impl Service for PeerRouter {
             if channel == Channel::Raft {
                 return self.raft()?.call(from, channel, request).await;
             }
-            // Contain panics, so that one bad message cannot crash each node that it is retried on.
+            // Catch panics in the request handler. Otherwise a request that triggers one would shut
+            // down this node, and then every node that it is retried on.
             let reply = pin!(self.route(from, channel, request));
             match panics::contain_future(reply).await {
                 Ok(reply) => reply,
-                // Keep unwinding, so that the sender sees an unknown outcome instead of a
-                // rejection.
+                // Resume the panic instead of replying with a rejection. A rejection would tell the
+                // sender that the request had no effect, but the handler may have applied it before
+                // panicking.
                 Err(panicked) => resume_unwind(Box::new(panicked.0)),
             }
         })
@@ -189,7 +192,8 @@ impl Forwarder for PeerForwarder {
 
 #[cfg(test)]
 mod tests {
-    /// The other prefix bytes are covered by golden files in the crates that define them.
+    /// The byte that marks a forwarded request in the old encoding must not change, because older
+    /// releases send it. Other crates test their own message prefixes with golden files.
     #[test]
     fn the_legacy_prefix_is_the_released_one() {
         assert_eq!(super::LEGACY_REQUEST_PREFIX, 1);

@@ -22,7 +22,8 @@ pub(super) async fn sync_node_file(
 ) {
     let mut joined = false;
     loop {
-        // Wait until the node has caught up: an outdated state may list too few members.
+        // Update the member list in `node.json` only once this node has caught up with the Raft
+        // log. Before that, its own list may lack recently added members.
         let members = if cluster.condition.can_serve() { roster.seeds() } else { None };
         let pinned = roster.pinned();
         let changed = |members: &Vec<_>| *members != local.seeds || *pinned != local.pinned;

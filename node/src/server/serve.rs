@@ -33,7 +33,7 @@ pub(super) enum StopReason {
     Replaced,
     /// The node was removed from the cluster: restart and join again.
     Removed,
-    /// The cluster's bootstrap was abandoned: restart with an empty data directory.
+    /// The attempt to create a new cluster was given up: restart with an empty data directory.
     BootstrapAbandoned,
     /// The node was removed, and cannot rejoin without an operator.
     RemovedPermanently(&'static str),

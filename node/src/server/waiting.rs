@@ -33,7 +33,8 @@ pub(super) struct StartupApi {
 }
 
 impl StartupApi {
-    /// Serves on a duplicate of the listener, so that the socket stays open for the full API.
+    /// Starts the minimal startup API on a duplicate of the listening socket, so that the port
+    /// stays open when the full API takes over.
     pub(super) fn serve(
         self,
         api: &TcpListener,
@@ -83,7 +84,8 @@ async fn health(State(StartupApi { kind, slot, stage, .. }): State<StartupApi>) 
     let phase = match phase {
         "joining" => Phase::Joining,
         "awaiting_approval" => Phase::AwaitingApproval,
-        // The API has no phase for a member that is waiting for its PIN, so report `recovering`.
+        // The public health response has no `phase` value for a member that is waiting for a
+        // correct HSM PIN, so report `recovering`.
         AWAITING_PIN if node_id.is_some() => Phase::Recovering,
         _ => Phase::Uninitialised,
     };

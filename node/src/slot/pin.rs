@@ -1,9 +1,9 @@
-//! Finds the PIN of the embedded (file-based) token. Until one is configured, the node can generate
-//! a PIN and store it next to the token.
+//! Finds the PIN of the embedded token, a software HSM stored in an encrypted file. Until a PIN is
+//! configured, the node can generate one and store it next to that file.
 //!
-//! Anyone with that volume or a snapshot of it then has every key, so `status` warns about it. Once
-//! the configured PIN file appears, the token is re-encrypted and the generated PIN is deleted. An
-//! existing token is never replaced because its PIN is missing.
+//! Anyone with a copy of that disk then has every key, so `status` warns about it. Once the
+//! configured PIN file appears, the token is re-encrypted and the generated PIN is deleted. A
+//! missing PIN never causes an existing token to be replaced.
 
 use std::fs;
 use std::path::Path;
@@ -45,8 +45,8 @@ pub(crate) fn resolve(
     Ok(TokenPin { pin: read_pin(generated_file)?, is_generated: true })
 }
 
-/// Reads the configured PIN. Version 0.1 treated a byte-order mark as part of the PIN, so that form
-/// is still used if the token needs it.
+/// Reads the software HSM's PIN from the configured file, without any byte-order mark. Release 0.1
+/// treated the mark as part of the PIN, so it is kept if the existing HSM file opens only with it.
 fn read(token: &Path, configured: &Path) -> Result<SecretString, OpenError> {
     let PinFile { pin, legacy_pin } = PinFile::read(configured)?;
     let Some(legacy_pin) = legacy_pin.filter(|_| token.exists()) else { return pin };
@@ -63,8 +63,8 @@ fn read(token: &Path, configured: &Path) -> Result<SecretString, OpenError> {
     Ok(legacy_pin)
 }
 
-/// Re-encrypts the token under the configured PIN and deletes the generated one. Safe to repeat
-/// after a crash.
+/// Re-encrypts the software HSM's file under the configured PIN, and deletes the PIN that the node
+/// had generated. Safe to repeat after a crash.
 fn switch_to_configured(
     token: &Path,
     generated_file: &Path,
@@ -88,7 +88,8 @@ fn generate(generated_file: &Path) -> Result<(), OpenError> {
     let failed = |reason: String| OpenError::PinFile { path: generated_file.into(), reason };
     let pin = SecretBytes::random(24).map_err(|error| failed(error.to_string()))?;
     let text = pin.expose(|bytes| zeroize::Zeroizing::new(hex::encode(bytes)));
-    // Write atomically: a truncated PIN file would make the token impossible to open.
+    // Write the generated PIN atomically, because a truncated PIN file would make the software HSM
+    // impossible to open.
     let temp_path = generated_file.with_extension("new");
     let written = secret_file::write(&temp_path, text.as_bytes())
         .and_then(|()| fs::File::open(&temp_path)?.sync_all())
@@ -109,7 +110,7 @@ mod tests {
 
     use super::*;
 
-    /// Opens the token with `pin` and returns its serial number.
+    /// Opens the software HSM file at `token` with `pin`, and returns its serial number.
     async fn serial(token: &Path, pin: SecretString) -> String {
         let config = TokenConfig::Embedded { path: token.into(), pin };
         let slot = Slot::open(config, PoolOptions::default()).unwrap();
@@ -129,8 +130,8 @@ mod tests {
             assert_eq!(serial(&token, pin).await, first, "{text:?}");
             fs::remove_file(&token).unwrap();
         }
-        // The byte-order mark is stripped for a new token, and also when neither form opens an
-        // existing one.
+        // A byte-order mark in the PIN file must be stripped if the software HSM does not exist
+        // yet, and also if it exists but rejects the PIN both with and without the mark.
         fs::write(&configured, "\u{feff}1234\r\n").unwrap();
         let pin = || resolve(&token, &configured, None).unwrap().pin;
         assert_eq!(pin().expose_secret(), "1234");

@@ -1,7 +1,8 @@
-//! A TLS client verifier that checks only possession of the certificate's private key.
+//! A verifier for TLS client certificates that checks only that the client holds the private key.
 //!
-//! The leader validates the chain against the configured issuers on each request. The handshake
-//! therefore accepts any chain, and a client with an unrelated certificate can still use a token.
+//! The handshake accepts any chain, because the Raft leader later validates it against the trusted
+//! CAs on each request. A client that presents an unrelated certificate can therefore still
+//! authenticate with a bearer token.
 
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{

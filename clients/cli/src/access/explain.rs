@@ -19,8 +19,8 @@ pub struct Explain {
     /// The caller to evaluate, such as `user:ISSUER/SUBJECT`; default: you
     #[arg(long)]
     principal: Option<String>,
-    /// A group of the principal, as `group:ISSUER/NAME`; repeatable; default: the principal's last
-    /// seen groups
+    /// A group of the principal, as `group:ISSUER/NAME`; repeatable; default: the groups that the
+    /// cluster last saw in the principal's credentials
     #[arg(long = "group", value_name = "GROUP")]
     groups: Vec<String>,
     /// Exit with 2 if the call is denied
@@ -32,7 +32,7 @@ pub struct Explain {
 
 #[derive(Args, Debug)]
 pub struct WhoCan {
-    /// Also list the principals seen as members of the groups in the last 90 days
+    /// For each permitted group, also list the principals seen as its members in the last 90 days
     #[arg(long)]
     seen: bool,
     #[command(flatten)]
@@ -74,19 +74,19 @@ struct ContextOptions {
     /// The version of the key
     #[arg(long, value_name = "NUMBER")]
     version: Option<u32>,
-    /// Whether the response is sealed to a recipient
+    /// Whether the simulated call asks for its response to be encrypted to a recipient's public key
     #[arg(long, value_name = "BOOL")]
     sealed: Option<bool>,
-    /// The algorithm of a new key
+    /// If the simulated call creates a key: its algorithm
     #[arg(long)]
     algorithm: Option<Algorithm>,
-    /// The purpose of a new key
+    /// If the simulated call creates a key: its purpose
     #[arg(long)]
     purpose: Option<Purpose>,
-    /// How a new key may be exported
+    /// If the simulated call creates a key: how it may be exported
     #[arg(long)]
     export: Option<Export>,
-    /// The roles that the call grants, comma-separated
+    /// If the simulated call grants roles: those roles, comma-separated
     #[arg(long = "role", value_name = "ROLE", value_delimiter = ',')]
     roles: Vec<TokenRole>,
 }
@@ -144,7 +144,8 @@ impl WhoCan {
     }
 }
 
-/// Prints a note if the CLI command with the same name as `action` needs a different permission.
+/// Prints a note if checking `action` alone would mislead the user. For example, the command
+/// `strongroom encrypt` needs permission for the action `make_data_key`, not `encrypt`.
 fn print_action_note(action: &str) {
     match action {
         "encrypt" => notice(

@@ -13,7 +13,8 @@ use crate::{CliError, GlobalOptions};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Create an issuer or replace all its settings; a change ends its sessions
+    /// Create an issuer or replace all its settings; a change ends the login sessions that were
+    /// started with its credentials
     Put(Box<put::Put>),
     /// Show an issuer
     Show {

@@ -34,7 +34,8 @@ pub struct Login {
     /// Log in with the secret of a machine, from `--secret-file` or stdin
     #[arg(long, group = "way", conflicts_with_all = ["jwt_file", "issuer"])]
     machine: bool,
-    /// Log in with the pod's token in `--jwt-file`; default: `/var/run/secrets/strongroom/token`, else the automounted one
+    /// Log in with the Kubernetes service account token in `--jwt-file`; default:
+    /// `/var/run/secrets/strongroom/token`, else the pod's automounted token
     #[arg(long, group = "way")]
     kubernetes: bool,
     /// Log in with the client certificate of `--client-cert`

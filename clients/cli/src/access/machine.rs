@@ -43,10 +43,10 @@ pub enum Command {
 
 #[derive(Debug, Subcommand)]
 pub enum Secret {
-    /// Create a secret and print it; it cannot be printed again
+    /// Create a login secret for a machine and print it; it cannot be printed again
     ///
-    /// If the `minting` setting is `within`, you must have every permission of the machine, because
-    /// you see its secret.
+    /// The secret lets you act as the machine. If the cluster forbids raising your own permissions
+    /// (the `minting` setting is `within`), you must already have every permission of the machine.
     Create {
         /// The name of the machine, or its id
         machine: String,
@@ -60,7 +60,7 @@ pub enum Secret {
         /// machine
         #[arg(long, value_name = "NETWORK", value_delimiter = ',')]
         source: Vec<Network>,
-        /// Seal the secret to the public key in this file
+        /// Encrypt the new secret to the public key in this file
         #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
         recipient: Option<PathBuf>,
     },
@@ -119,7 +119,8 @@ impl Secret {
                         or_dash(created.head.request_id)
                     ));
                 }
-                // As for tokens, `-o name` prints the secret itself, which is shown only once.
+                // With `-o name`, print the new secret instead of its id, as `token create` does,
+                // because the secret cannot be retrieved later.
                 global.show(&created.value, |created| {
                     if global.format == Format::Name {
                         secret_field.1.into()

@@ -139,8 +139,8 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
     global.show(&namespace, page)
 }
 
-/// Adds a permission tip that does not mention `--namespace`, which the `namespace` commands
-/// ignore.
+/// Adds a troubleshooting tip to a "permission denied" error. Unlike the usual tip, it does not
+/// suggest `--namespace`, because the `namespace` commands ignore that option.
 fn with_permission_tip(error: Error) -> CliError {
     CliError::from(error).with_tip(|error| tip::forbidden(error, None))
 }

@@ -1,5 +1,6 @@
-//! A time-limited scan of all namespaces, used for optional hints. The API can only query one
-//! namespace at a time.
+//! Repeats a query in every namespace, within a time limit, because the API can query only one
+//! namespace at a time. Commands use this for optional hints, such as which namespace a token is
+//! in.
 
 use std::time::Duration;
 

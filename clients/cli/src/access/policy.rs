@@ -61,7 +61,8 @@ pub enum Command {
         #[arg(long)]
         roles: bool,
     },
-    /// Dry-run a policy change against recorded calls, and show the decisions that would differ
+    /// Dry-run a policy change against calls recorded in the audit log, and show the access
+    /// decisions that would differ
     Test(dry_run::TestOptions),
 }
 

@@ -127,8 +127,9 @@ fn read(file: &Path) -> Result<(String, Option<Time>, bool), CliError> {
     Ok((hex::encode(digest), end_s.map(|seconds| Time(seconds.saturating_mul(1000))), is_authority))
 }
 
-/// Returns whether this is a self-signed CA. Key ids are compared too, because a CA signed by its
-/// own previous key has equal names but is an intermediate.
+/// Returns whether a certificate is a self-signed root CA. Equal subject and issuer names are not
+/// enough: they also occur when a CA's new key is signed by its old key. The subject and authority
+/// key ids are therefore compared too.
 fn is_root(certificate: &X509Certificate<'_>) -> bool {
     let (mut own, mut signer) = (None, None);
     for extension in certificate.extensions() {

@@ -83,8 +83,9 @@ impl SessionStore {
         all.into_iter().find(|saved| saved.covers(addresses))
     }
 
-    /// Creates the session directory. `login` does this first, so that it does not use up a secret
-    /// on a session that it cannot save.
+    /// Creates the directory in which login sessions are saved. `login` calls this before it
+    /// authenticates, so that a single-use secret is not spent on a session that then cannot be
+    /// saved.
     pub(crate) fn prepare(&self) -> Result<(), CliError> {
         let folder = &self.folder;
         let create_directory = || {
@@ -100,7 +101,8 @@ impl SessionStore {
         })
     }
 
-    /// Saves a session, replacing any that share an address with it.
+    /// Saves a login session. It replaces any saved session for the same cluster, meaning one that
+    /// has a node address in common with it.
     pub(crate) fn save(&self, new: SavedSession) -> Result<(), CliError> {
         let mut all = self.read().unwrap_or_default();
         all.retain(|old| !old.addresses.iter().any(|address| new.addresses.contains(address)));

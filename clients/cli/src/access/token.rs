@@ -29,8 +29,9 @@ pub enum Command {
     },
     /// Extend the lifetime of a token
     ///
-    /// You must use the token's parent, or be allowed to create the token. This also applies to
-    /// `--self`, so that a stolen token cannot renew itself forever.
+    /// You must authenticate with the parent token that created it, or have permission to create
+    /// such a token. This also applies to `--self`, so that a stolen token cannot renew itself
+    /// forever.
     Renew {
         #[command(flatten)]
         which: TokenSelector,

@@ -30,10 +30,11 @@ pub enum Command {
     Approve(Approve),
     /// Remove a node permanently
     Remove(Remove),
-    /// Remove a node permanently; with `--hsm-lost`, also rotate the encryption keys that its HSM could open
+    /// Remove a node permanently; with `--hsm-lost`, also rotate the encryption keys that its HSM
+    /// could unwrap
     Evict(Evict),
-    /// List the key versions that can be unwrapped with a node's lost HSM and a copy of the Raft
-    /// log
+    /// List the key versions that an attacker could unwrap with a node's lost HSM and a copy of the
+    /// Raft log
     Exposed {
         /// The name or the id of the node
         node: NodeArgument,
@@ -73,7 +74,7 @@ pub enum Command {
     Ca,
     /// Replace the CA that issues the nodes' certificates
     RotateCa(RotateCa),
-    /// Write a snapshot of the state now
+    /// Write a Raft snapshot now
     Snapshot,
     /// Show the settings, or change those that are given
     Settings(SetSettings),

@@ -1,7 +1,8 @@
-//! Commands that admit new nodes: join tokens, operator-signed grants, and approvals.
+//! Commands that admit new nodes: they create join tokens, and sign approvals with operator keys,
+//! either for one waiting node or in advance.
 //!
-//! The statements that operators sign are built or decoded locally. Only signatures leave this
-//! machine, never private keys.
+//! The data to sign is built or decoded locally. Only signatures leave this machine, never private
+//! keys.
 
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
@@ -73,10 +74,11 @@ pub struct Approve {
         required_unless_present = "signatures"
     )]
     operator_keys: Vec<PathBuf>,
-    /// A file that another operator wrote with `--out`; repeat it for each
+    /// A signature file that another operator wrote with `cluster approve --out`; repeatable
     #[arg(long = "signature", value_name = "FILE", value_hint = ValueHint::FilePath)]
     signatures: Vec<PathBuf>,
-    /// Only write the signature to this file, for the operator who approves the node
+    /// Write your signature to this file instead of submitting it; another operator then submits it
+    /// with `--signature`
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     out: Option<PathBuf>,
     /// The fingerprint that the joining node printed; nothing is signed if it differs
@@ -112,8 +114,9 @@ impl JoinToken {
         }
     }
 
-    /// Uploads an operator-signed grant that pre-approves the nodes joining with this token.
-    /// Returns the grant's private key, which a joining node needs and the cluster never sees.
+    /// Uploads a grant: an operator-signed approval, given in advance, for the nodes that use this
+    /// join token. Returns a private key generated for the grant, which a joining node needs in
+    /// order to use it. The cluster never sees that key.
     async fn grant(
         &self,
         client: &Client,

@@ -21,7 +21,8 @@ use crate::display::output::notice;
 use crate::kit::{self, operator_key};
 use crate::{CliError, display::target};
 
-/// The length of a new shared secret: 256 random bits.
+/// The length of the random secret that the nodes of a future cluster share to authenticate each
+/// other: 256 bits.
 const SECRET_BYTES: usize = 32;
 
 #[derive(Debug, Subcommand)]
@@ -48,7 +49,8 @@ pub struct Grant {
     /// The public key of an operator who signs on another machine, from `cluster operators public`
     #[arg(long = "operator", value_name = "HEX", value_parser = public)]
     others: Vec<[u8; 32]>,
-    /// How many operators must sign for this grant and for each later member
+    /// How many operators must sign these bootstrap files, and later the admission of each new
+    /// member
     #[arg(long, default_value_t = 1)]
     threshold: u16,
     /// A pattern for the node names to admit, `*` matches any characters; default: every expected name
@@ -58,7 +60,7 @@ pub struct Grant {
     /// balancer's; repeatable. Default: `api.names` of the node that bootstraps the cluster
     #[arg(long = "certificate-name", value_name = "HOST", value_parser = model_types::host::canonical)]
     certificate_names: Vec<String>,
-    /// The grant expires after this time; default: it is valid until it is revoked
+    /// Stop admitting nodes automatically after this time; default: not until the grant is revoked
     #[arg(long, value_name = "DURATION")]
     ttl: Option<Span>,
     /// The output folder for the files `secret`, `operators` and `grant`, used in each node's
@@ -146,7 +148,8 @@ impl Grant {
         Ok(())
     }
 
-    /// Returns the first option given by this signer that conflicts with the existing grant.
+    /// When an operator adds a signature to an existing grant file (an advance approval for nodes
+    /// to join), returns the first command-line option that contradicts what the file already says.
     fn conflicting_option(
         &self,
         file: &GrantFile,
@@ -169,8 +172,9 @@ impl Grant {
         options.into_iter().find_map(|(option, differs)| differs.then_some(option))
     }
 
-    /// Creates a new, unsigned grant: generates the future cluster's lineage id, and writes the
-    /// shared secret and the operators' public keys.
+    /// Creates an unsigned grant (an advance approval for nodes to join a future cluster).
+    /// Generates the cluster's permanent lineage id, and writes the files with the nodes' shared
+    /// secret and the operators' public keys.
     fn create_unsigned(
         &self,
         files: &GrantPaths,

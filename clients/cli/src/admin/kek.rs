@@ -33,7 +33,8 @@ pub(crate) async fn wait(client: &Client, epoch: u32, limit: Duration) -> Result
                 }
                 None
             }
-            // Keep polling: these errors also occur briefly during a leader change.
+            // Keep polling after connection, protocol and 5xx errors, because they occur briefly
+            // during a leader change.
             Err(error @ (Error::Unreachable { .. } | Error::Protocol { .. })) => Some(error),
             Err(Error::Problem(problem)) if problem.status >= 500 => Some(Error::Problem(problem)),
             Err(error) => return Err(error.into()),
@@ -110,7 +111,7 @@ fn rotation_outcome(cluster: &ClusterStatus, epoch: u32) -> Option<Result<String
     }))
 }
 
-/// Renders a table of older KEK epochs and what still depends on each.
+/// Renders a table of the KEKs from earlier rotations, showing what still depends on each one.
 pub(crate) fn earlier_epochs(cluster: &ClusterStatus) -> page::Page {
     let epochs = &cluster.kek.outgoing;
     if epochs.is_empty() {

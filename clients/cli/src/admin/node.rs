@@ -8,8 +8,8 @@ use wire::{ClusterStatus, NodeId, NodeStatus};
 
 use crate::CliError;
 
-/// A command-line argument that identifies a node. All digits always means an id, even if a node is
-/// named `2`.
+/// A command-line argument that identifies a node by id or by name. A number is always treated as
+/// an id, even if some node has that number as its name.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum NodeArgument {
     Id(NodeId),

@@ -22,7 +22,7 @@ use crate::{CliError, GlobalOptions, display::target};
 pub enum Command {
     /// Show the operators and how many of them must sign
     Show,
-    /// Print the public key of an operator, for `prepare`
+    /// Print the public key of an operator, to pass to `cluster operators prepare`
     Public {
         /// The operator's private key (Ed25519, PKCS#8 PEM); created if the file is missing
         #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
@@ -30,11 +30,12 @@ pub enum Command {
     },
     /// Write a file that proposes a new set of operators, ready for signing
     Prepare(Prepare),
-    /// Check the file from `prepare` and sign it
+    /// Review and sign the file written by `cluster operators prepare`
     Sign(Sign),
     /// Replace the operators with those in the signed file
     Rotate {
-        /// The file from `prepare`, with every signature
+        /// The file written by `cluster operators prepare`, once all required operators have signed
+        /// it
         #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
         change: PathBuf,
     },
@@ -55,7 +56,7 @@ pub struct Prepare {
 
 #[derive(Args, Debug)]
 pub struct Sign {
-    /// The file from `prepare`; the signatures are added to it
+    /// The file written by `cluster operators prepare`; the signatures are added to it
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     change: PathBuf,
     /// The private key of a current or new operator; repeat for each signer on this machine
@@ -74,13 +75,15 @@ pub struct Sign {
     yes: bool,
 }
 
-/// The file that the operators sign. The signatures cover `statement` only. `members` and
-/// `recovery_kits` are there for the operators to read, and are compared with the statement.
+/// A file that proposes a new set of operator keys, passed around for signing. Only the `statement`
+/// field is signed. It contains hashes of `members` and `recovery_kits`, which are included in full
+/// so that signers can review them.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 struct OperatorChangeFile {
     statement: Bytes64,
-    /// The admission statements of the current members, which the new operators endorse.
+    /// For each current cluster member, the document that was signed to admit it. By signing this
+    /// file, the new operators confirm that these admissions remain valid.
     members: Vec<Bytes64>,
     recovery_kits: Vec<Bytes64>,
     signatures: Vec<Bytes64>,
@@ -180,7 +183,9 @@ impl Sign {
     }
 }
 
-/// Computes the digests of the member and recovery kit statements that the new operators endorse.
+/// Hashes the signed documents that admitted each cluster member and registered each recovery kit.
+/// New operators sign these hashes, so that the documents stay valid after the operator keys
+/// change.
 fn endorsed_digests(members: &[Bytes64], kits: &[Bytes64]) -> Vec<[u8; 32]> {
     let digest = OperatorsStatement::endorsement_digest;
     let members = members.iter().map(|bytes| digest(MemberStatement::ENDORSEMENT_LABEL, &bytes.0));
@@ -199,8 +204,8 @@ impl OperatorChangeFile {
         target::replace(file, text.as_bytes())
     }
 
-    /// Renders the operator change for review. Fails if the statement to be signed differs from the
-    /// members and kits shown.
+    /// Renders a proposed change of operator keys for a signer to review. Fails if the members and
+    /// recovery kits listed in the file do not match the hashes that would be signed.
     fn check(&self) -> Result<String, CliError> {
         let bytes = &self.statement.0;
         let read: OperatorsStatement = trust::decode(bytes).map_err(CliError::local)?;

@@ -164,7 +164,8 @@ fn backups(backups: &BackupStatus, cluster: &ClusterStatus) -> String {
     text
 }
 
-/// Summarizes the recovery kits. Without one, losing every HSM means losing every key.
+/// Summarizes the cluster's recovery kits (offline keys that can recover the KEK). Without a kit,
+/// losing every HSM means losing every key.
 fn kits(kits: &[RecoveryKitStatus]) -> String {
     let kit = |kit: &RecoveryKitStatus| {
         let RecoveryKitStatus { name, threshold, shares, escrowed, .. } = kit;
@@ -190,8 +191,8 @@ fn age(kek: &Kek, cluster: &ClusterStatus) -> String {
     format!("made at {made_at}, {rotates}, {wraps}{absent}")
 }
 
-/// Describes the current state format version, and the members that are blocking an upgrade to the
-/// next one.
+/// Describes the format version of the cluster's replicated data, and the members that are blocking
+/// an upgrade to the next version.
 fn format(cluster: &ClusterStatus) -> String {
     let Some(switch) = &cluster.format_switch else { return cluster.format.to_string() };
     let max_format = |node| {

@@ -35,8 +35,8 @@ pub struct Evict {
     yes: bool,
 }
 
-/// Advice printed after a removal, because a node sees the credentials of all requests that it
-/// handles or forwards.
+/// Advice to replace API tokens, printed after a node is removed. A node sees the credentials of
+/// every request that it handles or forwards, so they may have leaked with it.
 const SEEN_TOKENS: &str = "if others had access to this node, replace the bearer tokens that were used since it \
                            joined, because it may have seen them: `strongroom token list`";
 
@@ -83,7 +83,8 @@ struct RemovalTarget {
     id: NodeId,
     /// A description of the node for prompts and messages.
     name: String,
-    /// Whether the cluster currently admits expected nodes without approval.
+    /// Whether the nodes listed in the `[bootstrap]` configuration can currently join the cluster
+    /// without an operator's approval.
     auto_approves: bool,
 }
 

@@ -34,8 +34,8 @@ pub struct SetSettings {
     /// Undo `--allow-name`; existing certificates with the name stay valid until they expire
     #[arg(long, value_name = "HOST", value_parser = model_types::host::canonical)]
     forbid_name: Vec<String>,
-    /// Mark the cluster as for development only, so that no setting needs signatures. `true`
-    /// requires operator signatures
+    /// Mark the cluster as for development only, so that settings can be changed without operator
+    /// signatures. Setting it to `true` itself requires them
     #[arg(long, value_name = "BOOL")]
     development: Option<bool>,
     /// How long the audit log keeps records: a duration, `disk` or `forever`. Shortening it
@@ -49,7 +49,7 @@ pub struct SetSettings {
     /// How often the leader signs a checkpoint of the audit log, if there are new records
     #[arg(long, value_name = "DURATION")]
     audit_checkpoint_interval: Option<Span>,
-    /// How often the members cosign the audit log
+    /// How often the cluster members add their signatures to a checkpoint of the audit log
     #[arg(long, value_name = "DURATION")]
     audit_cosign_interval: Option<Span>,
     /// Report the audit log as degraded if fewer than this many witnesses cosigned it in the last

@@ -1,4 +1,5 @@
-//! Formats the keys and batch item counts of an audit record.
+//! Formats the keys that an audit record names and, for a batch request, how many items used each
+//! key.
 
 use wire::AuditKey;
 

@@ -147,8 +147,9 @@ impl Export {
     }
 }
 
-/// Fetches a cosigned checkpoint and the log's status, retrying if a prune happens in between. The
-/// checkpoint must cover the latest prune record, which tells a verifier where the log starts.
+/// Fetches the audit log's status and a checkpoint signed by the members, retrying if old records
+/// are pruned between the two requests. Pruning is itself logged, and the checkpoint must include
+/// that record so that a verifier knows where the log now starts.
 async fn signed_log(client: &Client) -> Result<(String, AuditStatus), CliError> {
     let mut minimum = client.audit().await?.minimum;
     for _ in 0..MAX_ATTEMPTS {
@@ -160,8 +161,9 @@ async fn signed_log(client: &Client) -> Result<(String, AuditStatus), CliError> 
     Err(CliError::local("the log is being pruned: export again"))
 }
 
-/// Scans ahead for a later audit leaf that marks an earlier leaf's outcome as `unknown`. An export
-/// reports `unknown` only if it also contains that later leaf.
+/// Looks ahead in the audit log for a record stating that an earlier operation's result may not
+/// have reached its caller. An export shows the earlier outcome as `unknown` only if it also
+/// includes that later record as evidence.
 #[derive(Default)]
 struct UnknownOutcomeScanner {
     next: u64,
@@ -205,8 +207,9 @@ async fn page(client: &Client, next: u64, end: u64) -> Result<Vec<AuditEntry>, C
     Ok(entries)
 }
 
-/// Rounds the start of `leaves` down to a tile boundary. The server serves a whole tile while it
-/// retains any of its leaves, unless it never had the earlier ones.
+/// Rounds the start of `leaves` down to the start of its tile (a block of 256 audit records). This
+/// works even for a partly pruned tile, because the server keeps tiles whole. Fails if the log
+/// itself begins mid-tile, as it can after a restore.
 async fn start_of_tile(client: &Client, leaves: std::ops::Range<u64>) -> Result<u64, CliError> {
     let Some(tile) = Tile::covering(None, leaves.clone()).next() else { return Ok(leaves.start) };
     match fetch(client, tile).await {

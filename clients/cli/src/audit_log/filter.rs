@@ -72,8 +72,8 @@ pub(super) async fn warn_if_unknown_principal(client: &Client, principal: &str) 
 }
 
 pub(super) async fn warn_if_unknown_key(client: &Client, key: &str) {
-    // Avoid `client.key`: a failed lookup could itself create an audit record with the mistyped
-    // name.
+    // List the keys instead of fetching this one by name, because a failed fetch could itself add
+    // the mistyped name to the audit log that is being searched.
     let keys = client.first_keys(&ListKeys::default(), KEYS_MAX).await.map(|page| page.keys);
     let keys = keys.unwrap_or_default();
     if !keys.iter().any(|it| it.name == key || it.id == key)

@@ -14,12 +14,12 @@ pub(super) struct ExportHeader {
     pub(super) checkpoint: String,
     #[serde(flatten)]
     pub(super) signers: AuditSigners,
-    /// The index of the first exported leaf. `before` is the Merkle tree's right edge at that
-    /// point.
+    /// The index of the first exported audit record. The `before` field holds the Merkle subtree
+    /// hashes that cover all earlier records, from which a verifier continues building the tree.
     pub(super) from: u64,
     pub(super) before: Vec<Bytes64>,
-    /// The index after the last exported leaf. `consistency` proves that the checkpoint extends the
-    /// tree of this size.
+    /// The index after the last exported audit record. The `consistency` field is the Merkle
+    /// consistency proof from a tree of this size to the export's signed checkpoint.
     pub(super) end: u64,
     pub(super) consistency: Vec<Bytes64>,
 }

@@ -28,16 +28,18 @@ pub(super) struct TreeReplay {
     /// The index after the last leaf, according to the export's header.
     end: u64,
     earlier: Option<EarlierCheckpoint>,
-    /// The root hash that the rebuilt tree had at the size of the earlier checkpoint.
+    /// The root hash of the rebuilt Merkle tree when it reached the size of a checkpoint that the
+    /// auditor saved earlier. It must match that checkpoint's root.
     earlier_root: Option<Hash>,
     log_key: Option<Verifier>,
     /// The cluster's member ids, from the most recent audit leaf that lists them.
     pub(super) members: BTreeSet<u64>,
-    /// The oldest leaf index that the cluster retains, according to the prune and restore records
-    /// in the export.
+    /// The index of the oldest audit record that the cluster still stores, as derived from the
+    /// exported records of prune and restore operations.
     pub(super) minimum: u64,
-    /// The audit records whose outcome the export shows as `unknown`. They must equal
-    /// `marked_unknown`, the records that a later record marks as unknown.
+    /// The indexes of the audit records whose outcome the export shows as `unknown`, meaning that
+    /// the caller may not have received the result. Each needs a later record as evidence;
+    /// `marked_unknown` collects the indexes that have one, and the two sets must match.
     pub(super) unknown: BTreeSet<u64>,
     pub(super) marked_unknown: BTreeSet<u64>,
     /// The Merkle subtree hashes completed by the most recent leaf, for comparison with the
@@ -175,8 +177,9 @@ impl TreeReplay {
                 end - 1
             )));
         }
-        // Compare with the earlier checkpoint last, so that a tampered export is not reported as a
-        // forked log.
+        // Compare with the checkpoint that the auditor saved earlier only after all other checks.
+        // Otherwise an edited export file would be misreported as the cluster having rewritten its
+        // log.
         self.compare_earlier()
     }
 
@@ -200,8 +203,9 @@ impl TreeReplay {
         else {
             return Ok(());
         };
-        // Fail even if the export's log key did not sign the earlier checkpoint: a forger would
-        // supply their own key.
+        // The export contradicts the checkpoint that the auditor saved. Fail even if that
+        // checkpoint was not signed by the key named in the export, because a forged export would
+        // name the forger's key.
         let caveat = if self.log_key.as_ref().is_some_and(|key| key.has_signed(note)) {
             ""
         } else {
@@ -215,8 +219,8 @@ impl TreeReplay {
     }
 }
 
-/// Returns the log's new first index if `leaf` records a prune, or a restore that lacked older
-/// leaves.
+/// If this audit record says that older records were dropped, by pruning or by a restore without
+/// them, returns the index of the first record that remains.
 fn minimum_after(leaf: &Leaf) -> Option<u64> {
     let detail = match leaf.action.as_str() {
         "pruned" => "before",

@@ -50,37 +50,41 @@ pub enum Command {
 
 #[derive(Args, Debug)]
 pub struct SinkArgs {
-    /// webhook, otlp: the URL to POST records to
+    /// For webhook and otlp sinks: the URL to POST records to
     #[arg(long)]
     url: Option<String>,
-    /// webhook: a file with the key that signs each request
+    /// For webhook sinks: a file with the key that signs each request
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     secret_file: Option<PathBuf>,
-    /// webhook, otlp: a file with the value of the `Authorization` header, or of --header
+    /// For webhook and otlp sinks: a file with the value of the `Authorization` header, or of the
+    /// header named by --header
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     authorization_file: Option<PathBuf>,
-    /// webhook, otlp: the header in which --authorization-file is sent, such as `api-key`
+    /// For webhook and otlp sinks: the HTTP header that carries the content of
+    /// --authorization-file, such as `api-key`
     #[arg(long, value_name = "NAME")]
     header: Option<String>,
-    /// syslog: how messages are separated; default: octet-counting
+    /// For syslog sinks: how messages are separated; default: octet-counting
     #[arg(long, value_parser = one_of!(SyslogFraming))]
     framing: Option<SyslogFraming>,
-    /// syslog: the TCP address of the server
+    /// For syslog sinks: the TCP address of the server
     #[arg(long, value_name = "HOST:PORT")]
     address: Option<String>,
-    /// syslog: whether to use TLS; default: false
+    /// For syslog sinks: whether to use TLS; default: false
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     tls: Option<bool>,
-    /// The receiver's CA or its own certificate; default: the system trust store of the leader
+    /// The certificate to trust for TLS to the sink: its CA's or its own; default: the system trust
+    /// store of the leader
     #[arg(long = "ca", value_name = "FILE", value_hint = ValueHint::FilePath)]
     receiver_ca: Option<PathBuf>,
-    /// file: the path, relative to the directory set by `files` in each node's `[audit]` section
+    /// For file sinks: the path, relative to the directory set by `files` in each node's `[audit]`
+    /// section
     #[arg(long)]
     path: Option<String>,
-    /// file: rotate the file at this size in bytes; default: 104857600
+    /// For file sinks: rotate the file at this size in bytes; default: 104857600
     #[arg(long, value_name = "NUMBER")]
     rotate_bytes: Option<u64>,
-    /// file: the number of rotated files to keep; default: 5
+    /// For file sinks: the number of rotated files to keep; default: 5
     #[arg(long, value_name = "NUMBER")]
     keep: Option<u32>,
     /// Send only records about these keys, separated by commas; empty for all

@@ -15,7 +15,8 @@ pub(super) fn check(
     header: &ExportHeader,
     replay: &mut TreeReplay,
 ) -> Result<(), CliError> {
-    // Tiles above level 0 still contain hashes that cover pruned leaves, so check those too.
+    // The upper-level Merkle tiles also contain hashes for the records before the exported range.
+    // Check those against the hashes in the export's header.
     let before = Subtree::covering(0..header.from).zip(hashes(&header.before).unwrap_or_default());
     for (subtree, hash) in before.filter(|(subtree, _)| subtree.level >= Tile::HEIGHT) {
         check_upper_tile(directory, header.end, subtree, &hash)?;
@@ -50,7 +51,8 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Checks that the hashes stored for `subtree` in a tile above level 0 combine to `hash`.
+/// Checks that the hashes stored for `subtree` in an upper-level tile (a file of interior Merkle
+/// tree nodes) combine to `hash`.
 fn check_upper_tile(
     directory: &Path,
     size: u64,

@@ -103,7 +103,9 @@ impl Verify {
         self.extent.check(header.from..header.end, replay.minimum..checkpoint.size)?;
         let mut signed_by = vec!["the log key".to_owned()];
         if header.end < checkpoint.size {
-            // The membership may have changed between the last exported leaf and the checkpoint.
+            // The export ends before its signed checkpoint, and members may have joined or left in
+            // between. Discard the member list derived from the exported records, which may be
+            // outdated.
             replay.members.clear();
         }
         match operators {
@@ -213,9 +215,9 @@ fn tiles(
     Ok((header, replay))
 }
 
-/// Returns the members that signed the checkpoint, and fails unless they are a majority. Trust is
-/// chained from the operator keys, through their admission statements, to each member's identity
-/// key.
+/// Returns the cluster members that signed the export's checkpoint, and fails unless they are a
+/// majority. A member's signature counts only if its public key was approved by the operators that
+/// the user trusts.
 fn cosigners(
     header: &ExportHeader,
     operators: &Operators,
@@ -230,8 +232,9 @@ fn cosigners(
     for member in &header.signers.members {
         let statement: MemberStatement =
             trust::decode(&member.statement.0).map_err(CliError::local)?;
-        // The supplied operator set may come from any point in the history of operator changes, so
-        // try each.
+        // The export lists every rotation of the operator keys, and the keys that the user trusts
+        // may date from any point in that history. Try each starting point, and keep the one that
+        // verifies the furthest.
         let pins = (0..=links.len()).map(|known| {
             TrustRoot::latest(statement.lineage, operators.clone(), &links[..known])
                 .follow_links(&links)

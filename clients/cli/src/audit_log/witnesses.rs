@@ -12,8 +12,8 @@ use crate::{CliError, GlobalOptions};
 pub enum Command {
     /// List the witnesses, and what each cosigned last
     List,
-    /// Add a witness or change its URL. Configure the witness with the origin and log key from
-    /// `audit status`
+    /// Add a witness or change its URL. The witness must be configured with the log's name (origin)
+    /// and public key, which `audit status` prints
     Add {
         /// The base URL of the witness, without `/add-checkpoint`
         #[arg(long)]

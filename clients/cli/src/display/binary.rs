@@ -75,7 +75,8 @@ impl BinaryOutput {
         }
     }
 
-    /// Like `deliver`, for a secret. The table shows the secret first, labeled `name`.
+    /// Outputs a secret: as raw bytes if `--out` was given, otherwise as part of the printed
+    /// response. In table format, the secret is the first field, labeled `name`.
     pub(crate) fn deliver_secret(
         self,
         global: &GlobalOptions,

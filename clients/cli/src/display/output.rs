@@ -38,8 +38,8 @@ impl GlobalOptions {
             Format::Wide => page().render(OutputLayout::on_stdout(true)),
             Format::Name => {
                 let page = page();
-                // If there is no name, print the full text. An error would wrongly suggest that the
-                // command failed.
+                // With `-o name`, fall back to the full output if the result has no name to print.
+                // An error would wrongly suggest that the command failed.
                 page.names().unwrap_or_else(|| page.to_string())
             }
         })

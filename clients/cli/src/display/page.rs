@@ -38,7 +38,8 @@ pub fn facts<'a>(facts: impl IntoIterator<Item = (&'a str, String)>) -> Page {
 
 /// The fields that identify an object, for `-o name`.
 const IDENTIFIER_FIELDS: [&str; 3] = ["name", "id", "kit"];
-/// The field that `-o name` prefers over a name: a new token's secret, which is shown only once.
+/// If a result has this field, `-o name` prints it instead of the object's name. It holds a new API
+/// token's secret, which cannot be retrieved later.
 const SECRET_FIELD: &str = "token";
 
 impl Page {

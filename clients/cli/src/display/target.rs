@@ -157,8 +157,8 @@ impl OutputTarget {
     }
 }
 
-/// Creates or atomically replaces a file, so that a failure cannot lose signatures already
-/// collected in it.
+/// Creates or atomically replaces a file. It is used for files in which operators collect
+/// signatures, where a failed write must not destroy the earlier ones.
 pub(crate) fn replace(name: &Path, bytes: &[u8]) -> Result<(), CliError> {
     let mode = fs::metadata(name).map_or(0o666, |before| before.mode() & 0o777);
     let mut target = OutputTarget::open(name, mode, true)?;
@@ -246,8 +246,9 @@ impl OverwritePolicy {
         matches!(self, Self::Always)
     }
 
-    /// Returns the policy for a path that does not exist yet. `--force` does not cover a file that
-    /// another program creates in the meantime.
+    /// Returns the overwrite rule to use when the output path did not exist at the start. If
+    /// another program creates a file there while this command runs, that file is not overwritten,
+    /// even with `--force`.
     fn for_new_path(self) -> Self {
         if self.allows_overwrite() { Self::RequiresForce } else { self }
     }
@@ -261,8 +262,9 @@ impl OverwritePolicy {
     }
 }
 
-/// Returns whether the error means that the directory is not writable. An existing file in it may
-/// still be, through a bind mount or its own permissions.
+/// Returns whether an error from creating a file means that its directory is not writable. An
+/// existing file in that directory may still be writable, because of a bind mount or its own
+/// permissions.
 fn is_unwritable_directory(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem)
 }

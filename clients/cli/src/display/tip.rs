@@ -40,8 +40,8 @@ pub(crate) fn general(failure: CliError, global: &GlobalOptions) -> CliError {
     })
 }
 
-/// Adds a tip that states which scope the command used. `flags` lists the options that select
-/// another scope.
+/// Adds a tip to a "not found" or "forbidden" error, stating whether the command addressed the
+/// cluster, a namespace or a key. `flags` lists the command-line options that change this.
 pub(crate) fn for_scope(
     failure: CliError,
     scope: &Place,

@@ -13,8 +13,8 @@ use crate::{CliError, input::source};
 
 const PEM_BEGIN: &[u8] = b"-----BEGIN ";
 
-/// The encoding of key material in a file. It is never guessed, because any text is also a valid
-/// HMAC key.
+/// The options that state how key material is encoded in a file. The encoding is never guessed,
+/// because text that looks like hex or base64 could equally be a raw HMAC key.
 #[derive(Args, Clone, Copy, Debug)]
 pub(crate) struct InputEncoding {
     /// Decode the file as hexadecimal
@@ -69,7 +69,9 @@ impl InputEncoding {
         self.hex || self.base64 || self.text
     }
 
-    /// Warns if bytes that are used unchanged were probably meant to be decoded.
+    /// Warns if a key file that is read as raw bytes looks like text, so that `--hex`, `--base64`
+    /// or `--text` was probably forgotten. With `--text`, warns about non-ASCII characters and
+    /// surrounding white space.
     pub(crate) fn warn_about_text(self, bytes: &[u8]) {
         if let Some(warning) = text_warning(bytes).filter(|_| !self.is_explicit()) {
             notice(format!("warning: {warning}"));
@@ -153,8 +155,9 @@ fn as_utf8(bytes: &[u8]) -> Zeroizing<Vec<u8>> {
     files::decode_text(bytes).as_ref().map_or(bytes, |text| text.as_bytes()).to_vec().into()
 }
 
-/// Reads a non-secret value that is raw, base64, or the field `name` in saved command output.
-/// Detection is safe because cryptographic output is too long to look like text by chance.
+/// Reads a non-secret value, such as a signature, from a file. The file may hold raw bytes, base64,
+/// or a command's saved output with the field `name`. The form is detected automatically, which is
+/// safe because such values are too long to look like text by chance.
 pub(crate) fn bytes(path: &Path, name: &str) -> Result<Bytes64, CliError> {
     Ok(decode_bytes(&read(path)?, name))
 }

@@ -27,10 +27,10 @@ pub struct Create {
     /// Rotate the key automatically, at this interval
     #[arg(long, value_name = "DURATION")]
     rotation_period: Option<Span>,
-    /// Bring each rotation forward by a random time up to this duration
+    /// Run each automatic rotation early by a random amount, up to this duration
     #[arg(long, value_name = "DURATION", requires = "rotation_period")]
     rotation_jitter: Option<Span>,
-    /// Disable a version this long after it was replaced
+    /// Disable a key version this long after a rotation replaced it
     #[arg(long, value_name = "DURATION", requires = "rotation_period")]
     retire_after: Option<Span>,
     /// How the key material may be exported; default: none. This cannot be changed later

@@ -55,8 +55,9 @@ impl Import {
             Ok(key) => self.material_for(&key, &bytes)?,
             Err(error) if error.code() == Some(Code::NotFound) => {
                 let decoded = self.decode(&bytes, self.algorithm)?;
-                // With --new-version, a missing key means a mistyped name, so do not infer an
-                // algorithm to create it.
+                // Infer the algorithm from the file, so that the key can be created if it does not
+                // exist. Skip this with `--new-version`, where a nonexistent key means that its
+                // name was mistyped.
                 let inferred = self.infer_algorithm(&decoded).filter(|_| !self.new_version);
                 let Some(algorithm) = self.algorithm.or(inferred) else {
                     let tip = "pass --algorithm to create the key";
@@ -149,8 +150,9 @@ impl Import {
     /// details.
     fn check(&self, algorithm: Algorithm, decoded: DecodedKey) -> Result<SecretBytes, CliError> {
         let DecodedKey { material, algorithm: stated, usage } = decoded;
-        // Compare the key types too: HMAC would accept a private key's bytes, and Ed25519 an AES
-        // key's.
+        // Also check that the file's key and the target algorithm are both symmetric or both
+        // asymmetric. Parsing alone would accept a private key as an HMAC key, or an AES key as an
+        // Ed25519 key.
         let fits = stated.is_none_or(|it| it.has_public_key() == algorithm.has_public_key())
             && crypto::key::Key::import(algorithm, &material).is_ok();
         if !fits {

@@ -1,4 +1,5 @@
-//! Warnings about labels that do not have the intended effect on the JWKS.
+//! Warns about mistakes in the key labels that control how a key is published in the cluster's JSON
+//! Web Key Set (JWKS).
 
 use wire::{Algorithm, Key, Scheme, Word};
 

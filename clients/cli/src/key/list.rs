@@ -60,8 +60,9 @@ impl List {
     }
 }
 
-/// Returns the number of keys to list without `--limit`. Machine-readable formats are never
-/// truncated, because scripts run with `ssh -t` or `docker -t` also have a terminal.
+/// Returns how many keys to list if `--limit` is not given. Only a table on a terminal is
+/// truncated. Machine-readable output is complete even on a terminal, because scripts run with `ssh
+/// -t` or `docker -t` have one too.
 fn default_limit(format: Format, on_a_terminal: bool) -> u32 {
     let is_table = matches!(format, Format::Table | Format::Wide);
     if is_table && on_a_terminal { TERMINAL_ROWS_MAX } else { u32::MAX }

@@ -9,10 +9,11 @@ use crate::{CliError, GlobalOptions};
 pub struct PublicKey {
     /// The name of the key
     name: String,
-    /// The version; default: the primary one
+    /// The key version; default: the primary version
     #[arg(long, value_name = "NUMBER")]
     version: Option<u32>,
-    /// The form of the key; `raw` is printed in base64, and `-o json` has all three
+    /// The encoding of the public key; `raw` is printed in base64, and `-o json` includes every
+    /// encoding
     #[arg(long, value_enum, default_value = "pem")]
     form: Form,
 }

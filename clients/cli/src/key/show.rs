@@ -148,8 +148,9 @@ fn versions_table(versions: &[Version]) -> Table {
     table.droppable(["EXPOSED", "USES", "USED"]).wide(["BYTES", "EXPIRES", "COMPROMISED"])
 }
 
-/// Chooses the label for a destruction time. The future tense appears only on a terminal, because
-/// scripts expect a fixed label.
+/// Chooses the label printed next to a key's destruction time. A pending destruction gets
+/// `scheduled_label`, but only on a terminal: piped output uses `always`, because scripts match on
+/// that label.
 fn destruction_label(
     is_scheduled: bool,
     always: &'static str,

@@ -22,7 +22,7 @@ use crate::{CliError, GlobalOptions, input::source, input::user_file};
 pub struct Export {
     /// The name of the key
     name: String,
-    /// The version; default: the primary one
+    /// The key version; default: the primary version
     #[arg(long, value_name = "NUMBER")]
     version: Option<u32>,
     /// The form of the material; default: pkcs8 (DER) for a private key, else raw
@@ -43,8 +43,8 @@ pub struct Export {
 pub struct Backup {
     /// The name of the key
     name: String,
-    /// Back up for another cluster, given a file with its `key backup-recipient` output. This
-    /// counts as an export
+    /// Encrypt the backup for another cluster, using a file with that cluster's `key
+    /// backup-recipient` output. This counts as exporting the key
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     recipient: Option<PathBuf>,
     #[command(flatten)]

@@ -26,10 +26,10 @@ pub struct Update {
     /// Rotate the key automatically, at this interval
     #[arg(long, value_name = "DURATION")]
     rotation_period: Option<Span>,
-    /// Bring each rotation forward by a random time up to this duration; or `none`
+    /// Run each automatic rotation early by a random amount, up to this duration; or `none`
     #[arg(long, value_name = "DURATION", value_parser = values::span_or_none)]
     rotation_jitter: Option<Patch<Span>>,
-    /// Disable a version this long after it was replaced; or `none`
+    /// Disable a key version this long after a rotation replaced it; or `none`
     #[arg(long, value_name = "DURATION", value_parser = values::span_or_none)]
     retire_after: Option<Patch<Span>>,
     /// Stop the automatic rotation
@@ -69,7 +69,8 @@ pub struct Update {
     /// `none`
     #[arg(long, value_name = "DURATION", value_parser = values::span_or_none)]
     destruction_unused_for: Option<Patch<Span>>,
-    /// Whether only the key's own policies permit using and changing it; roles still permit reading and revoking
+    /// Whether using or changing the key requires a policy attached to the key itself; roles then
+    /// permit only reading and revoking it
     #[arg(long, value_name = "true|false", num_args = 0..=1, default_missing_value = "true")]
     policy_only: Option<bool>,
     /// Change the key only if it still has this `ETag`
@@ -91,7 +92,8 @@ impl Update {
         Ok(())
     }
 
-    /// The merge patch: options that were not given leave their field unchanged.
+    /// Builds a JSON merge patch from the options. Omitted options leave their field of the key
+    /// unchanged.
     fn patch(self) -> UpdateKey {
         let set = self.labels.into_iter().map(|(name, value)| (name, Some(value)));
         let removed = self.removed.into_iter().map(|name| (name, None));
@@ -128,7 +130,8 @@ async fn warn_if_unusable(client: &Client, name: &str) {
     let cause = match client.policies(&Place::Key(name.to_owned())).await {
         Ok(all) if all.iter().any(|policy| policy.text.contains("permit")) => return,
         Ok(_) => format!("no policy at {name} permits anything:"),
-        // The caller may lack permission to list policies, as the `officer` role does.
+        // The key's access policies could not be listed (the `officer` role, for example, may not
+        // list them), so phrase the warning conditionally.
         Err(_) => format!("unless a policy at {name} permits it,"),
     };
     notice(format!(

@@ -1,7 +1,7 @@
-//! `recovery-kit drill`: tests that share files can decrypt every KEK that the cluster has
-//! encrypted for their kit.
+//! `recovery-kit drill`: reconstructs a recovery kit's private key from its secret shares, and
+//! tests that it decrypts the cluster's escrowed copy of every KEK.
 //!
-//! A drill against a backup is implemented in the `node` crate, which can open backups.
+//! The same test against a backup is in the `node` crate, which can open backups.
 
 use std::path::PathBuf;
 
@@ -16,7 +16,8 @@ use crate::{CliError, GlobalOptions};
 
 #[derive(Args, Debug)]
 pub struct Drill {
-    /// A share file; repeat it until the threshold is reached
+    /// A file with one secret share of the recovery kit; repeat for as many shares as the kit
+    /// requires
     #[arg(long = "share", value_name = "FILE", value_hint = ValueHint::FilePath, required = true)]
     pub shares: Vec<PathBuf>,
     /// Test with this backup in place of the cluster
@@ -48,8 +49,8 @@ impl Drill {
         })
     }
 
-    /// Decrypts each KEK in use with the kit, and checks it against its stored check value
-    /// (canary).
+    /// Decrypts the escrowed copy of each KEK in use with the recovery kit's private key, and
+    /// verifies the result against the KEK's stored check value.
     async fn test(&self, client: &Client) -> Result<DrillReport, CliError> {
         let kit = combine(&self.shares)?;
         let id = hex_id(&kit);

@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 
 use crate::CliError;
 
-/// Restores a kit from share files.
+/// Reconstructs a recovery kit's private key from files that hold its secret shares.
 pub fn combine(
     files: impl IntoIterator<Item = impl AsRef<Path>>,
 ) -> Result<KitPrivateKey, CliError> {

@@ -18,7 +18,7 @@ struct SecretOptions {
     /// The name of the key
     #[arg(long, short)]
     key: String,
-    /// The version; default: the primary one
+    /// The key version; default: the primary version
     #[arg(long, value_name = "NUMBER")]
     version: Option<u32>,
     #[command(flatten)]

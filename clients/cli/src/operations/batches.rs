@@ -8,7 +8,7 @@ pub(crate) fn batches<T>(items: &[T], size: impl Fn(&T) -> usize) -> Vec<&[T]> {
     let mut batches = Vec::new();
     let (mut begin, mut bytes) = (0, 0);
     for (at, item) in items.iter().enumerate() {
-        // Allow for the JSON field names and a key name.
+        // Add 256 bytes per item for the JSON field names and a key name.
         let size = size(item) + 256;
         if at > begin && (at - begin == BATCH_MAX || bytes + size > BODY_MAX) {
             batches.push(&items[begin..at]);

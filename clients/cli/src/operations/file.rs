@@ -151,8 +151,8 @@ fn read_ciphertext(
         .into())
 }
 
-/// Adds the other possible causes to a decryption error. Without a key name, the cluster reports
-/// them all as an invalid ciphertext.
+/// Extends a decryption error to say that the key may be in another namespace, or forbidden to the
+/// caller. If the request names no key, the cluster reports both cases as an invalid ciphertext.
 fn with_other_causes(mut error: client::Error) -> client::Error {
     if let client::Error::Problem(problem) = &mut error
         && problem.code == wire::Code::CryptographicFailure

@@ -90,7 +90,7 @@ pub struct Mac {
     /// The name of the key
     #[arg(long, short)]
     key: String,
-    /// The version; default: the primary one
+    /// The key version; default: the primary version
     #[arg(long, value_name = "NUMBER")]
     version: Option<u32>,
     #[command(flatten)]
@@ -125,7 +125,8 @@ pub struct Hash {
     input: MessageInput,
 }
 
-/// An API response, plus the field `of`, which states what a MAC covers: `message` or `sha-256`.
+/// An API response with the extra field `of`, which states whether a MAC was computed over the
+/// `message` itself or over its `sha-256` digest.
 #[derive(Serialize)]
 struct WithMacInput<'a, T> {
     #[serde(flatten)]

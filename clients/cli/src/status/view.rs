@@ -21,7 +21,8 @@ impl StatusView {
             Ok(cluster) => return Self::Current(Box::new(cluster)),
             Err(error) => error,
         };
-        // Also fall back after a timeout: a node that is waiting for a leader may respond too late.
+        // Fall back to one node's possibly stale status if there is no leader, or no response at
+        // all: a node that is waiting for a leader may not respond before the client's timeout.
         if matches!(error.code(), None | Some(Code::NoLeader))
             && let Ok(cluster) = client.stale_cluster().await
         {
@@ -59,8 +60,9 @@ impl StatusView {
             Self::Current(_) => Err(CliError::Rejected(
                 "the cluster would not survive the loss of a node".to_owned(),
             )),
-            // The node knows a leader, which either is unreachable or was elected between the two
-            // requests.
+            // The request to the leader failed, yet the node queried afterwards reports that there
+            // is one. That leader is unreachable or newly elected, so return the original error
+            // instead of reporting a lost quorum.
             Self::Stale(cluster, Some(error)) if cluster.leader.is_some() => {
                 Err(error.clone().into())
             }

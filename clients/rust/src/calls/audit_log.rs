@@ -57,12 +57,14 @@ impl Client {
             .value)
     }
 
-    /// Returns the signed statements needed to verify members' checkpoint signatures.
+    /// Returns the cluster members' public keys with the operator signatures that approve them, for
+    /// verifying the members' signatures on audit log checkpoints.
     pub async fn audit_signers(&self) -> Result<AuditSigners, Error> {
         self.read("/v1/audit/signers").await
     }
 
-    /// Returns the tags that replace `text` in audit records.
+    /// Returns the keyed hashes (tags) of `text`. Audit records contain these in place of sensitive
+    /// values, such as additional authenticated data.
     pub async fn audit_tags(&self, text: String) -> Result<AuditTags, Error> {
         self.usage("/v1/audit/tag", &AuditText { text }).await
     }
@@ -72,7 +74,8 @@ impl Client {
         self.change("/v1/audit/prune", Some(body)).await
     }
 
-    /// Lists the tokens used since `node` joined, which that node may have seen.
+    /// Lists the API tokens that were used since `node` joined the cluster. That node may have seen
+    /// their secrets while handling requests.
     pub async fn tokens_seen_by(&self, node: NodeId) -> Result<Tokens, Error> {
         self.read(&format!("/v1/cluster/nodes/{node}/tokens")).await
     }

@@ -1,4 +1,5 @@
-//! API calls for backups, and for the list of revoked keys (tombstones) that a restore applies.
+//! API calls for backups, and for tombstones: the list of disabled and destroyed keys, which keeps
+//! a restore from making them usable again.
 
 use wire::{MakeBackup, Page, Tombstones};
 
@@ -24,8 +25,8 @@ impl Client {
                 Some(all) if all.cluster_id != next.cluster_id => {
                     return Err(Error::Local("the nodes belong to different clusters".to_owned()));
                 }
-                // Keep the first page's Raft index: every key revoked by that index appears on some
-                // page.
+                // Merge a later page into the list of revoked keys. The list keeps the Raft index
+                // of its first page, because it is only guaranteed to be complete up to that index.
                 Some(all) => {
                     all.version = all.version.min(next.version);
                     all.tombstones.append(&mut next.tombstones);

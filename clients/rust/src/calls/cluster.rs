@@ -13,8 +13,8 @@ use super::with_page;
 use crate::{Client, Error, Repeat, Request};
 
 impl Client {
-    /// Returns one node's health, even if it is not serving. Queries the pinned node, or else the
-    /// one that responded last.
+    /// Returns one node's health, even if it is not serving. Queries the node that this client is
+    /// restricted to, if any, or else the node that responded last.
     pub async fn health(&self) -> Result<Health, Error> {
         let node =
             self.pinned(self.pinned.unwrap_or_else(|| self.preferred_node.load(Ordering::Relaxed)));
@@ -43,15 +43,16 @@ impl Client {
         self.delete(&format!("/v1/cluster/nodes/{node}{force}")).await
     }
 
-    /// Removes a node whose HSM is lost. The leader then rotates the exposed encryption keys;
-    /// asymmetric, MAC, imported and deterministic keys are left to their owners.
+    /// Removes a node whose HSM is lost. The leader then rotates the encryption keys that this HSM
+    /// could unwrap. Asymmetric, MAC, imported and deterministic keys are not rotated
+    /// automatically.
     pub async fn evict_lost(&self, node: NodeId, force: bool) -> Result<(), Error> {
         let force = if force { "&force=true" } else { "" };
         self.delete(&format!("/v1/cluster/nodes/{node}?hsm_lost=true{force}")).await
     }
 
-    /// Returns one page of the key versions that can be unwrapped with a node's lost HSM and a copy
-    /// of the Raft log.
+    /// Returns one page of the key versions that an attacker could unwrap with a node's lost HSM
+    /// and a copy of the Raft log.
     pub async fn exposed(&self, node: NodeId, page: &Page) -> Result<ExposedVersions, Error> {
         let request = Request::get(format!("/v1/cluster/exposures/{node}"));
         Ok(self.call(with_page(request, page)).await?.value)

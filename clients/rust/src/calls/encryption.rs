@@ -69,8 +69,9 @@ impl Client {
         self.usage("/v1/random", &RandomRequest { bytes }).await
     }
 
-    /// Decrypts, and seals the plaintext to the recipient in `item`. To open it, the recipient
-    /// needs [`Sealed::info`] with the response's request id.
+    /// Decrypts a ciphertext, and returns the plaintext encrypted with HPKE to the recipient's
+    /// public key in `item`. The recipient needs the HPKE `info` value, which [`Sealed::info`]
+    /// builds from the response's request id.
     pub async fn decrypt_sealed(
         &self,
         key: &str,

@@ -19,8 +19,8 @@ impl Client {
         Ok(join_tokens)
     }
 
-    /// Attaches an operator-signed grant to a join token, so that nodes can join without individual
-    /// approval.
+    /// Attaches the operators' signed advance approval to a join token, so that nodes with that
+    /// token can join without being approved one by one.
     pub async fn grant_joins(&self, token: &str, body: &GrantJoins) -> Result<(), Error> {
         self.change_without_result(
             &format!("/v1/cluster/join-tokens/{}/grant", encode(token)),

@@ -27,13 +27,14 @@ impl Client {
         self.value(self.post_request(key_path(name, "/compromise"), body))
     }
 
-    /// Accepts the risk to a key from all lost HSMs, restores and recoveries so far, so that it is
-    /// no longer reported.
+    /// Acknowledges that a key may have been exposed by past HSM losses, restores or recoveries, so
+    /// that the cluster status stops warning about it.
     pub fn accept_exposure(&self, name: &str, body: &AcceptExposure) -> Call<'_, Key> {
         self.value(self.post_request(key_path(name, "/accept-exposure"), body))
     }
 
-    /// Adds a version without making it primary. [`Client::set_primary`] completes the rotation.
+    /// Adds a key version without using it to encrypt or sign yet. Call [`Client::set_primary`] to
+    /// switch to it.
     pub fn stage_version(&self, name: &str) -> Call<'_, Key> {
         self.value(self.post_request(key_path(name, "/rotate"), &RotateKey { stage: true }))
     }

@@ -12,8 +12,8 @@ use crate::request::encode;
 use crate::{Client, Error, Repeat, Request};
 
 impl Client {
-    /// Creates or replaces a policy. An `invalid_policy` problem gives the source positions in
-    /// `errors`.
+    /// Creates or replaces an access policy. If its Cedar text is invalid, the `invalid_policy`
+    /// error lists the position of each mistake in its `errors` field.
     pub fn put_policy(&self, scope: &Place, id: &str, body: &PutPolicy) -> Call<'_, Policy> {
         self.value(self.put_request(self.policy_path(scope, id), body))
     }
@@ -23,7 +23,7 @@ impl Client {
         self.value(Ok(Request::get(self.policy_path(scope, id))))
     }
 
-    /// Lists all policies in a scope.
+    /// Lists the access policies attached to the cluster, a namespace or a key.
     pub fn policies(&self, scope: &Place) -> Call<'_, Vec<Policy>> {
         let request = Request::get(scope.path("/policies"));
         self.all_pages(request, |page: Policies| (page.policies, page.next_page_token))
@@ -34,9 +34,9 @@ impl Client {
         self.delete(&self.policy_path(scope, id)).await
     }
 
-    /// Returns whether the caller may either store `body` as this policy or delete it. Uses dry
-    /// runs, which unlike [`Client::explain`] need no extra permission and have the context of a
-    /// real call.
+    /// Returns whether the caller may replace the access policy `id` with `body`, or delete it. It
+    /// sends those requests as dry runs. Unlike [`Client::explain`], a dry run needs no extra
+    /// permission and is authorized exactly like a real call.
     pub async fn may_change_policy(
         &self,
         scope: &Place,
@@ -60,8 +60,8 @@ impl Client {
         self.value(Ok(Request::get("/v1/policies/schema")))
     }
 
-    /// Re-evaluates recorded calls under a proposed change to the cluster's or the namespace's
-    /// policies.
+    /// Replays calls from the audit log against a proposed change to the access policies, to show
+    /// which decisions would differ.
     pub fn test_policies(&self, scope: &Place, body: &TestPolicy) -> Call<'_, PolicyTest> {
         self.value(match scope {
             Place::Cluster | Place::Namespace => {
@@ -84,8 +84,8 @@ impl Client {
     }
 
     fn policy_path(&self, scope: &Place, id: &str) -> String {
-        // A policy named `schema` needs the long path, because `/v1/policies/schema` returns the
-        // Cedar schema.
+        // For a policy named `schema`, put the namespace in the URL explicitly, because the usual
+        // URL, `/v1/policies/schema`, is the endpoint for the Cedar schema.
         if *scope == Place::Namespace && id == "schema" {
             let namespace = encode(self.namespace_name().unwrap_or("default"));
             return format!("/v1/namespaces/{namespace}/policies/schema");

@@ -20,12 +20,12 @@ impl Client {
         Box::pin(async move { self.batch(&path, batch).await })
     }
 
-    /// Signs with the version that [`Sign::with_version`] chose.
+    /// Signs with a specific key version, selected with [`Sign::with_version`].
     pub fn sign_with(&self, key: &str, item: &SignRequest) -> Call<'_, Signature> {
         self.value(key_operation(key, "/sign", item))
     }
 
-    /// Signs a batch in which each item may choose its version.
+    /// Signs several messages in one request. Each item may specify the key version to sign with.
     pub fn sign_batch_with(
         &self,
         key: &str,

@@ -16,7 +16,8 @@ impl Client {
         self.change(SINKS, Some(body)).await
     }
 
-    /// Creates an audit sink with a non-default syslog framing or header name.
+    /// Creates an audit sink (an external destination for audit records) with transport options:
+    /// the syslog framing, or the HTTP header that carries the credential.
     pub async fn create_sink_with(
         &self,
         base: &CreateSink,
@@ -40,7 +41,8 @@ impl Client {
         self.patch(&path(id), body).await
     }
 
-    /// Updates a sink, including its syslog framing or header name.
+    /// Changes an audit sink's settings, including its transport options: the syslog framing, or
+    /// the HTTP header that carries the credential.
     pub async fn update_sink_with(
         &self,
         id: &str,

@@ -49,7 +49,8 @@ impl Client {
         self.value(self.post_request("/v1/keys/restore".to_owned(), body))
     }
 
-    /// Returns the public key that an unrelated cluster needs to back up a key for this one.
+    /// Returns this cluster's public key for key backups. Another cluster encrypts a key backup to
+    /// it, so that the key can be restored here.
     pub fn backup_recipient(&self) -> Call<'_, BackupRecipient> {
         self.value(Ok(Request::get("/v1/backup-recipient")))
     }

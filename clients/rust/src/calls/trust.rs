@@ -14,7 +14,8 @@ impl Client {
         self.read("/v1/cluster/operators").await
     }
 
-    /// Replaces the operators' public keys, as authorized by the signed statement in `body`.
+    /// Replaces the public keys of the cluster's operators. `body` holds the new keys and the
+    /// operator signatures that authorize the change.
     pub async fn rotate_operators(&self, body: &RotateOperators) -> Result<(), Error> {
         self.change_without_result("/v1/cluster/operators", Some(body)).await
     }
@@ -34,7 +35,8 @@ impl Client {
         self.delete("/v1/cluster/former-ca").await
     }
 
-    /// Lists the recovery kits, with the KEK epochs that each can recover.
+    /// Lists the recovery kits (offline keys for use when every HSM is lost), with the KEK
+    /// generations that each can recover.
     pub async fn recovery_kits(&self) -> Result<Vec<RecoveryKit>, Error> {
         let RecoveryKits { recovery_kits } = self.read("/v1/cluster/recovery-kits").await?;
         Ok(recovery_kits)

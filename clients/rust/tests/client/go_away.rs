@@ -27,7 +27,8 @@ pub(super) async fn serve(mut stream: impl AsyncRead + AsyncWrite + Unpin, last_
 
 #[tokio::test]
 async fn only_a_request_that_go_away_excludes_counts_as_not_sent() {
-    // The first request of a connection is stream 1.
+    // The request uses HTTP/2 stream 1. A GOAWAY whose last stream id is 0 therefore guarantees
+    // that it was not processed, and one with id 1 does not.
     for (last_stream, expected) in [(0, false), (1, true)] {
         let node = MockNode::start(&[MockReply::GoAway(last_stream)]).await;
         let error = client(&[&node], &[]).pinned(0).health().await.unwrap_err();

@@ -21,7 +21,8 @@ use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
 use wire::{Code, CreateKey, Problem};
 
-/// A mock node's reaction to one request. The last entry of a script repeats forever.
+/// A mock node's reaction to one request. Each mock node is given a list of these, and repeats the
+/// last one forever.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum MockReply {
     Health,
@@ -292,7 +293,8 @@ async fn possibly_applied_change_reports_outcome_unknown() {
     let error = client.rotate_key("a").await.unwrap_err();
     assert_eq!(error.code(), Some(Code::OutcomeUnknown));
     assert!(!error.is_definite());
-    // A read has no side effects, so `no_leader` stays a definite error.
+    // A read has no side effects, so its `no_leader` error is returned as is, not converted to
+    // `outcome_unknown`.
     let error = client.key("a").await.unwrap_err();
     assert_eq!(error.code(), Some(Code::NoLeader));
     assert!(error.is_definite());

@@ -50,8 +50,8 @@ pub(super) struct DevOptions {
     /// pruning
     #[arg(long, value_name = "NUMBER", default_value = "65536", value_parser = ["256", "4096", "65536"])]
     audit_segment_leaves: String,
-    /// The `minting` setting of a new cluster. With `within`, the default of `init`, you cannot
-    /// grant yourself a role that you lack
+    /// Whether admins of a new cluster may grant themselves roles that they lack (`open`) or not
+    /// (`within`, the default of `init`)
     #[arg(long, value_name = "within|open", default_value = "open")]
     minting: Minting,
     /// Create a 2-of-3 recovery kit in the subdirectory `recovery-kit`
@@ -111,8 +111,8 @@ pub(super) async fn run(cluster: DevOptions) -> Result<(), String> {
         built = build => built?,
         () = &mut shutdown => { stop(servers).await; return Ok(()) }
     }
-    // This fails if the saved token was revoked or the operators were replaced. The cluster works
-    // anyway.
+    // Turning on the cluster's `development` setting fails if the user has revoked the saved API
+    // token or replaced the operator keys. Only warn, because the cluster works without it.
     if let Err(reason) = mark_as_development(&plan).await {
         crate::logging::print_stderr(format_args!(
             "the cluster could not be marked for development: {reason}"
@@ -183,8 +183,9 @@ async fn wait_for_api(nodes: &[PlannedNode], ca: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Waits for the nodes of a resumed cluster to serve. Nodes that fail are only reported, unless all
-/// do, because a cluster tolerates losing a minority.
+/// Waits for the nodes of a restarted development cluster to serve. A node that fails to start
+/// causes only a warning, because the cluster may work without it. Returns an error if all nodes
+/// fail.
 async fn resume(plan: &ClusterPlan, servers: &mut Servers) -> Result<(), String> {
     let deadline = Instant::now() + START_TIMEOUT;
     loop {
@@ -281,7 +282,8 @@ fn print_instructions(plan: &ClusterPlan, resumed: bool, alias: Option<PathBuf>)
     let _ = cli::print(&page);
 }
 
-/// The folder of this program, if `cargo run` started it. The user then has no installed `strongroom`.
+/// Returns this executable's directory if it was started by `cargo run`, in which case `strongroom`
+/// is probably not on the user's `PATH`.
 fn cargo_output_folder() -> Option<PathBuf> {
     std::env::var_os("CARGO_PKG_NAME").filter(|package| package == env!("CARGO_PKG_NAME"))?;
     Some(std::env::current_exe().ok()?.parent()?.to_owned())

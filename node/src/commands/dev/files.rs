@@ -54,8 +54,8 @@ fn with_path(env: &str, folder: Option<&Path>) -> String {
     other_lines.chain(added).map(|line| line + "\n").collect()
 }
 
-/// Writes `cluster.json` atomically, as the last step, so that its presence means that the cluster
-/// is complete.
+/// Writes `cluster.json`, which describes the development cluster's nodes. It is written atomically
+/// at the end of startup, so scripts can wait for it to appear.
 pub(super) fn write_cluster(plan: &ClusterPlan, pids: &[u32]) -> io::Result<()> {
     let token = fs::read_to_string(plan.token())?;
     let module = match plan.hsm {

@@ -81,7 +81,8 @@ pub(super) async fn restart(member: &NodeOptions) -> Result<(), String> {
 pub(super) async fn stop_restarted(dir: &Path, started: &[u32]) {
     let Ok(nodes) = files::read_nodes(dir) else { return };
     for node in nodes.iter().filter(|node| !started.contains(&node.pid)) {
-        // Leave a process with another id alone: the user started it manually.
+        // Stop the node only if its process id is the one that `dev restart` recorded. A different
+        // id means that the user started the node manually.
         if let Ok(Some(process)) = node.process().await
             && u32::try_from(process.as_raw_nonzero().get()) == Ok(node.pid)
             && let Err(reason) = stop_process(node, process, Signal::TERM).await

@@ -20,7 +20,8 @@ pub(super) struct ClusterPlan {
 #[derive(Clone, Copy)]
 pub(super) struct Ports {
     pub(super) base: u16,
-    /// The base for the advertised peer ports, if a proxy sits in front of them.
+    /// The port number from which the nodes' advertised peer ports are computed, if traffic between
+    /// the nodes is routed through a proxy.
     pub(super) peers_advertised: Option<u16>,
 }
 

@@ -81,7 +81,8 @@ fn config(node: &PlannedNode, token: &str, segment_leaves: &str) -> String {
     let (data_dir, pin_file) = (quoted(&node.data_dir()), quoted(&node.pin_file()));
     let zone = zone.as_ref().map_or_else(String::new, |zone| format!("zone = {zone:?}\n"));
     let (peers, admin) = (base + 1, base + 2);
-    // `pin_file` must precede `{token}`, which may open another TOML table.
+    // In the `[hsm]` section, write `pin_file` before the HSM settings in `token`. Those may start
+    // another TOML table, and `pin_file` would then end up in it.
     format!(
         "[node]\nname = \"{name}\"\n{zone}data_dir = {data_dir}\n\n\
          [api]\nlisten = \"127.0.0.1:{base}\"\n\n\

@@ -45,7 +45,8 @@ impl Check {
 }
 
 fn read_jwt(file: &Path) -> Result<SecretText, CliError> {
-    // Catch a token passed in place of a path: the "file not found" error would print it.
+    // Detect a JWT that was passed in place of a file path, because the "file not found" error
+    // would print the secret JWT.
     if file.to_string_lossy().starts_with("eyJ") && !file.exists() {
         return Err(CliError::local("--jwt takes a file, or `-` for stdin, not the token itself"));
     }

@@ -84,10 +84,10 @@ struct Options {
     /// Put the subjects that match a pattern, where `*` is any text, into a group; repeat it for each
     #[arg(long = "group-pattern", value_name = "PATTERN=GROUP", value_parser = pattern)]
     patterns: Vec<(String, String)>,
-    /// A value in `amr` that means a second factor; repeat it for each
+    /// A value in the JWT's `amr` claim that indicates multi-factor authentication; repeatable
     #[arg(long, value_name = "VALUE")]
     mfa_amr: Vec<String>,
-    /// A value of `acr` that means a second factor; repeat it for each
+    /// A value of the JWT's `acr` claim that indicates multi-factor authentication; repeatable
     #[arg(long, value_name = "VALUE")]
     mfa_acr: Vec<String>,
     /// A file with the CA certificates that issue client certificates
@@ -96,7 +96,8 @@ struct Options {
     /// Treat client certificates as SPIFFE SVIDs of this trust domain
     #[arg(long, value_name = "DOMAIN")]
     trust_domain: Option<String>,
-    /// Accept Kubernetes tokens only at login, and have Kubernetes review each one
+    /// Accept Kubernetes tokens only at login, and validate each one with the Kubernetes token
+    /// review API
     #[arg(long)]
     review: bool,
     /// The id of the public OAuth client that `strongroom login` uses

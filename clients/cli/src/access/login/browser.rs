@@ -79,7 +79,8 @@ pub(super) fn open_browser(url: &str) {
     let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     let browsers = match std::env::var("BROWSER") {
         Ok(browsers) => browsers,
-        // Without a display `xdg-open` starts a browser that needs the terminal.
+        // Use `xdg-open` only if there is a graphical display. Otherwise it starts a text-mode
+        // browser that takes over the terminal.
         Err(_) if is_set("DISPLAY") || is_set("WAYLAND_DISPLAY") => "xdg-open".to_owned(),
         Err(_) => return,
     };

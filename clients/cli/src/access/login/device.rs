@@ -36,7 +36,8 @@ pub(super) async fn id_token<F: Future<Output = ()>>(
     let endpoint = provider.endpoints.device.as_deref().ok_or_else(|| {
         CliError::local("the identity provider has no device flow: log in without --device")
     })?;
-    // Keycloak requires PKCE here too. Other providers must ignore unknown parameters (RFC 8628, 3.1).
+    // Always send a PKCE challenge, because Keycloak requires one even in the device flow. Other
+    // providers must ignore unknown parameters (RFC 8628, 3.1).
     let verifier = pkce::random()?;
     let challenge = pkce::challenge(&verifier);
     let fields = [

@@ -5,7 +5,8 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use crate::CliError;
 
-/// 256 random bits, for a verifier, a state or a nonce.
+/// Generates 256 random bits as text, for use as a PKCE code verifier, an OAuth `state` or an OIDC
+/// `nonce`.
 pub(super) fn random() -> Result<String, CliError> {
     let mut bytes = [0; 32];
     crypto::random(&mut bytes).map_err(CliError::local)?;

@@ -84,7 +84,8 @@ impl OidcProvider {
         Ok(self.web.post(url, &fields).await?)
     }
 
-    /// Exchanges a grant for the ID token, discarding the response's other tokens.
+    /// Exchanges an OAuth authorization code or device code for an ID token. Any access or refresh
+    /// token in the response is discarded.
     pub(super) async fn redeem(
         &self,
         grant: &[(&str, &str)],

@@ -9,8 +9,8 @@ use wire::{Code, Login, LoginMethod, Span, Time};
 use super::kubernetes;
 use crate::{CliError, access::jwt, display::printable, display::tip};
 
-/// Adds login-specific tips to an authentication error, in place of the usual advice to set a
-/// token. `file` is the JWT's source.
+/// Adds troubleshooting tips to the error from a rejected login. They replace the generic advice to
+/// set an API token. `file` is the path that the login's JWT was read from, if any.
 pub(super) fn explain(mut error: client::Error, login: &Login, file: Option<&Path>) -> CliError {
     match &mut error {
         client::Error::Problem(problem) if problem.code == Code::Unauthenticated => {
@@ -38,7 +38,8 @@ pub(super) fn explain(mut error: client::Error, login: &Login, file: Option<&Pat
     CliError::WithTip { error, tip: tips.join("\ntip: ") }
 }
 
-/// Describes the JWT claims that most often mismatch the issuer's settings.
+/// Formats the claims of a rejected JWT that most often cause a rejection, so that the user can
+/// compare them with the issuer's settings.
 fn describe(token: &str, now: Time) -> Option<String> {
     let claims = jwt::claims(token)?;
     let text = |name| claims.get(name).map_or_else(|| "(none)".to_owned(), Value::to_string);

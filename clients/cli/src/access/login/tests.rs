@@ -38,7 +38,8 @@ impl MockProvider {
             }
             "/device" => {
                 self.device_form = fields(std::str::from_utf8(body).unwrap());
-                // Imitate Google when the client sends a secret.
+                // If the client sends a client secret, respond as Google does: with the field
+                // `verification_url` instead of the standard `verification_uri`.
                 let is_google = self.device_form.contains_key("client_secret");
                 let name = if is_google { "verification_url" } else { "verification_uri" };
                 json!({"device_code": "d", "user_code": "U", name: url, "expires_in": 20, "interval": 2})
@@ -87,8 +88,9 @@ async fn provider() -> (OidcProvider, Arc<Mutex<MockProvider>>) {
     (OidcProvider::discover(issuer("id", &url), None).await.unwrap(), mock)
 }
 
-/// Simulates a browser login that redirects with the query `response`, after an idle connection and a
-/// forged callback. `nonce` overrides the ID token's nonce.
+/// Simulates a browser login. It first opens an idle connection and sends a forged callback, both
+/// of which the CLI must ignore, and then sends the real redirect with the query string `response`.
+/// `nonce` overrides the ID token's nonce.
 async fn browser_login(
     response: &str,
     nonce: Option<&str>,

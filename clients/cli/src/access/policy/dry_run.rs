@@ -39,7 +39,9 @@ impl TestOptions {
             put.map(|((id, _), draft)| DraftPolicy { id, text: draft.text.clone() }).collect();
         let body = TestPolicy { put, delete, last, since };
         let tested = client.test_policies(&scope.place(), &body).await;
-        // Error offsets do not identify the policy, so show excerpts only if there is exactly one.
+        // The server reports the position of an error, but not which of the submitted policies
+        // contains it. The offending source line can therefore be shown only if a single policy was
+        // submitted.
         let located = |error| if let [draft] = &drafts[..] { draft.locate(error) } else { error };
         global.show(&tested.map_err(located)?, page)
     }

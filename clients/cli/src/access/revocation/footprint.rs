@@ -1,5 +1,5 @@
-//! After a principal is revoked, lists the tokens and machines that it created, and warns if its
-//! name seems to be unknown.
+//! Reports what a revoked principal leaves behind: the API tokens and machine identities that it
+//! created. Also warns if no trace of the principal is found, which suggests a mistyped name.
 
 use std::collections::BTreeSet;
 
@@ -16,16 +16,18 @@ struct PrincipalFootprint {
     /// Suggested commands that revoke the tokens and machines created by the principal.
     commands: Vec<String>,
     is_known: bool,
-    /// Whether the search covered all tokens and bindings in the namespaces that the caller can
-    /// list.
+    /// Whether the search for the revoked principal's tokens and role bindings succeeded in every
+    /// namespace that the caller can list.
     is_complete: bool,
-    /// The ids of machines that the principal created or made secrets for. `None` if the audit log,
-    /// the only source, cannot be read.
+    /// The ids of the machine identities that the revoked principal created, or created login
+    /// secrets for. Only the audit log has this information, so it is `None` if that log cannot be
+    /// read.
     machines: Option<BTreeSet<String>>,
 }
 
 pub(super) async fn report(client: &Client, principal: &str) {
-    // Audit records and token owners refer to a machine by id, so resolve its name.
+    // If the principal is given as `machine:NAME`, look up the machine's id, because audit records
+    // and token metadata refer to machines by id.
     let machine = match principal.strip_prefix("machine:") {
         Some(name) => client.with_deadline(namespace_scan::SCAN_TIMEOUT).machine(name).await.ok(),
         None => None,
@@ -38,8 +40,8 @@ pub(super) async fn report(client: &Client, principal: &str) {
 
 impl PrincipalFootprint {
     async fn collect(client: &Client, principal: &str) -> Self {
-        // A token or machine is known to exist, because the cluster would have rejected the
-        // revocation otherwise.
+        // The cluster refuses to revoke a `token:` or `machine:` principal that does not exist. The
+        // revocation has already succeeded, so such a name cannot be a typo.
         let is_known = principal.starts_with("token:") || principal.starts_with("machine:");
         let mut footprint = Self { is_known, is_complete: true, ..Self::default() };
         let cluster = async {
@@ -93,8 +95,9 @@ impl PrincipalFootprint {
         for token in client.all_tokens().await?.iter().filter(|token| is_principal(&token.owner)) {
             self.is_known = true;
             if survives_revocation(token) {
-                // Omit the token's name: the revoked principal chose it, and this line will be
-                // pasted into a shell.
+                // Leave the token's name out of the suggested command. The revoked principal chose
+                // that name, and could use it to inject code when the user pastes the command into
+                // a shell.
                 self.commands.push(format!("token revoke {} --namespace {namespace}", token.id));
             }
         }

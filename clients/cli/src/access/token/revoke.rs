@@ -26,8 +26,9 @@ impl Revoke {
         let tokens = if self.which.is_by_name() {
             client.all_tokens().await?
         } else {
-            // With an id, the list is optional: the caller may not be allowed to list tokens, and a
-            // revocation must not be delayed.
+            // If the user gave a token id, the token list is needed only to warn about a lockout.
+            // Use a short timeout and ignore errors, so that a slow or forbidden listing does not
+            // hold up the revocation.
             quick_client.all_tokens().await.unwrap_or_default()
         };
         let id = self.which.id(&tokens, client, global)?;
@@ -47,8 +48,9 @@ impl Revoke {
         Ok(())
     }
 
-    /// Retries the revocation authenticated as the token itself, so that revoking a leaked token
-    /// needs neither a role nor the right `--namespace`.
+    /// If the user supplied the token's secret, retries a failed revocation while authenticating
+    /// with that token. A token may always revoke itself, so revoking a leaked token needs neither
+    /// a role nor the right `--namespace`.
     async fn revoke_as_holder(&self, client: &Client, id: &str, error: &client::Error) -> bool {
         let Some(Ok(holder)) = self.which.secret().map(|it| client.with_token(it)) else {
             return false;
@@ -59,7 +61,8 @@ impl Revoke {
 }
 
 async fn lockout_warning(client: &Client, tokens: &[Token], id: &str) -> Option<&'static str> {
-    // Other namespaces cannot be locked out, because cluster admins can create tokens for them.
+    // Warn about revoking the last admin token only in the `default` namespace. In any other
+    // namespace, a cluster admin can create a replacement.
     if client.namespace_name().is_some_and(|name| name != model_types::Namespace::DEFAULT) {
         return None;
     }

@@ -41,8 +41,8 @@ pub(super) fn is_last_token_creator(tokens: &[Token], id: &str, now: Time) -> bo
     creators.peek().is_some() && creators.all(|token| token.id == id)
 }
 
-/// Returns a token's roles, sorted and deduplicated. Uses the `roles` field for older clusters,
-/// which have no bindings.
+/// Returns the roles in an API token's role bindings, sorted and deduplicated. Older servers report
+/// no bindings, in which case the token's `roles` field is returned.
 pub(super) fn roles(token: &Token) -> Vec<Word<TokenRole>> {
     if token.bindings.is_empty() {
         return token.roles.clone();
@@ -98,7 +98,8 @@ mod tests {
         let warnings = risk_warnings(&non_expiring.chain([operator]).collect::<Vec<_>>(), NOW);
         let names = r#""ci-0", "ci-1", "ci-2", "ci-3", "ci-4" and 2 more"#;
         assert_eq!(warnings, [format!("these tokens never expire: {names}")]);
-        // The name alone does not make a token the bootstrap token.
+        // An ordinary token that happens to be named "bootstrap" must not be mistaken for the
+        // cluster's initial admin token.
         let named = risk_warnings(&[token("n", "bootstrap", &[TokenRole::User], None)], NOW);
         assert_eq!(named, [r#"these tokens never expire: "bootstrap""#]);
     }

@@ -71,8 +71,9 @@ pub(super) async fn with_namespace_tip(error: Error, requested: &str, client: &C
         })
         .await;
     }
-    // Never suggest the current namespace, where an expired token is listed but cannot be found by
-    // name.
+    // Do not advise switching to the namespace that the user is already in. The search above can
+    // match there, because token listings include expired tokens, which the failed lookup by name
+    // ignores.
     let own = client.namespace_name().unwrap_or(model_types::Namespace::DEFAULT);
     flags.retain(|flag| *flag != format!("--namespace {own}"));
     CliError::from(error).with_tip(|_| {
@@ -90,8 +91,8 @@ fn is_id(text: &str) -> bool {
     text.len() == 32 && text.bytes().all(|digit| digit.is_ascii_hexdigit())
 }
 
-/// Resolves an id or a name to an id, preferring ids. An unknown value is passed through for the
-/// cluster to reject.
+/// Resolves a token id or token name to a token id. A match by id wins over a match by name. A
+/// value that matches no token is returned unchanged, for the cluster to reject.
 fn find(tokens: &[Token], requested: &str, now: Time) -> Result<String, CliError> {
     if tokens.iter().any(|token| token.id == requested) {
         return Ok(requested.to_owned());

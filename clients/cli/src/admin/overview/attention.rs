@@ -84,8 +84,8 @@ fn node_problems(node: &NodeStatus) -> Vec<String> {
         lines.push(format!("cannot use its HSM: {reason}"));
     }
     lines.extend(warnings_of(node));
-    // Repeat urgent notes from the HSM column, which is the first to be dropped on a narrow
-    // terminal.
+    // List urgent HSM problems as warnings too. They also appear in the node table's HSM column,
+    // but that column is hidden on a narrow terminal.
     let profile = node.hsm.iter().flat_map(|hsm| hsm.profile.split("; "));
     let is_urgent =
         |part: &&str| part.starts_with("REPLACE THIS TOKEN") || part.starts_with("SHARED WITH");
@@ -133,8 +133,8 @@ mod tests {
     use super::*;
     use crate::testing::cluster;
 
-    /// A retired KEK that awaits cleanup is normal, for example just after `dev` creates a recovery
-    /// kit.
+    /// Conditions that resolve themselves must not produce a status warning. One example is an old
+    /// KEK that no longer wraps any key but has not been deleted yet.
     #[test]
     fn transient_conditions_are_not_reported() {
         let mut cluster = cluster();

@@ -21,7 +21,7 @@ pub(crate) struct Table {
     when_empty: Option<&'static str>,
 }
 
-/// A table with a header.
+/// Creates a table from column titles and rows.
 pub(crate) fn rows<const N: usize>(
     header: [&'static str; N],
     rows: impl IntoIterator<Item = [String; N]>,

@@ -49,14 +49,15 @@ fn duplicate_inherited(number: i32) -> io::Result<File> {
         .and_then(|own| pidfd_getfd(own, number, PidfdGetfdFlags::empty()));
     match duplicate {
         Ok(duplicate) => Ok(duplicate.into()),
-        // Some containers forbid `pidfd_getfd`. Reopening reaches the same pipe, and appends to a
-        // file.
+        // If the descriptor cannot be duplicated (some containers forbid `pidfd_getfd`), reopen it
+        // through `/proc`. Append mode keeps existing content from being overwritten.
         Err(_) => OpenOptions::new().append(true).open(format!("/proc/self/fd/{number}")),
     }
 }
 
-/// Returns whether this process opened the descriptor itself. Our descriptors are close-on-exec,
-/// which an inherited one cannot be.
+/// Returns whether this process opened a file descriptor itself instead of inheriting it. It checks
+/// the close-on-exec flag, which all our own descriptors have and which no descriptor that survived
+/// `exec` has.
 fn is_own(fdinfo: &str) -> bool {
     let flags = fdinfo.lines().find_map(|line| line.strip_prefix("flags:"));
     let flags = flags.and_then(|flags| u32::from_str_radix(flags.trim(), 8).ok());

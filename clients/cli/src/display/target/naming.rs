@@ -81,8 +81,9 @@ pub(super) fn restrict_permissions(file: &File, mode: u32) -> io::Result<()> {
     })
 }
 
-/// Returns whether the error may mean that the file system lacks this rename method. A real
-/// permission error recurs with the last method.
+/// Returns whether an error may mean that the file system does not support one way of renaming, so
+/// that the next way should be tried. "Permission denied" counts too: if access really is denied,
+/// the last attempt reports it.
 fn may_be_unsupported(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidInput, PermissionDenied, TooManyLinks, Unsupported};
     [InvalidInput, PermissionDenied, TooManyLinks, Unsupported].contains(&error.kind())

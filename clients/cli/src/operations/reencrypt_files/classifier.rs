@@ -42,8 +42,8 @@ pub(super) struct CiphertextClassifier {
 enum UncachedKeys {
     /// Ignore other keys, because `--key` selects one.
     Ignored,
-    /// Continue listing keys from this page token until the id turns up. The API has no lookup by
-    /// key id.
+    /// Look for an unknown key id by listing more of the cluster's keys, starting at this page
+    /// token. The API has no lookup by key id.
     Unlisted(Option<String>),
     Exhausted,
 }

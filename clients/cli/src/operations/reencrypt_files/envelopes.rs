@@ -20,8 +20,8 @@ use super::report::ItemError;
 use super::state::{QueuedFile, ReencryptJob};
 use crate::operations::batches::batches;
 
-/// The maximum number of files per batch. It is small because an interruption wastes the batch's
-/// new data keys.
+/// The maximum number of files re-encrypted per API request. It is small because, after an
+/// interruption, the data keys prepared for the remaining files of the batch are wasted.
 const MAX_FILES_PER_BATCH: usize = 64;
 const DATA_KEY_BYTES: usize = 32;
 
@@ -40,8 +40,9 @@ impl ReencryptJob<'_> {
         }
         let header = StreamHeader::read(&mut file).map_err(ItemError::local)?;
         let wrapped = header.wrapped_key().to_vec();
-        // Rewrapping a file's header does not change its data key, so anyone who has the previous
-        // key version may still know that data key.
+        // If the user wants new data keys, also process files whose data key was merely rewrapped
+        // by an earlier run. They look up to date, but the same data key was once wrapped under an
+        // older key version, which may be compromised.
         let is_exposed = self.options.makes_data_keys() && header.was_rewrapped();
         match self.outdated_version(&wrapped, is_exposed)? {
             None => {}
@@ -209,8 +210,8 @@ impl ReencryptJob<'_> {
             // Close the pipe, so that the decrypting thread does not block forever after a failed
             // write.
             drop(plaintext);
-            // To the encrypting side, a decryption failure looks like an early end of file, so
-            // check both results.
+            // Check the decrypting thread's result too. If it fails, the encrypting side only sees
+            // its input end early, and would report success for a truncated file.
             let decrypted =
                 decrypting.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
             encrypted.and(decrypted)

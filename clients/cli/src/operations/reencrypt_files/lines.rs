@@ -20,7 +20,8 @@ use super::state::ReencryptJob;
 use crate::operations::batches::batches;
 
 pub(super) const LINE_MAX: usize = 16 << 20;
-/// A chunk ends at the first line that brings it to this size or fills an API batch.
+/// The target size of the chunks in which a JSON lines file is processed. A chunk holds whole
+/// lines, and ends earlier if it has enough ciphertexts for one batch request.
 const CHUNK_BYTES: usize = 4 << 20;
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
@@ -279,8 +280,8 @@ fn ciphertext(value: &RawValue, pointer: &JsonPointer) -> Result<Bytes64, ItemEr
     })
 }
 
-/// Describes invalid JSON. The parser's message is omitted because its line number is relative to
-/// this line.
+/// Builds the error for a line that is not valid JSON. The parser's own message is omitted: the
+/// parser sees one line at a time, so its line number would be misleading.
 fn invalid_json(error: &serde_json::Error) -> ItemError {
     ItemError::local(format_args!(
         "the line is not one JSON value in UTF-8 (column {})",

@@ -1,7 +1,7 @@
 //! Atomic file replacement that is safe against power loss.
 //!
-//! Unlike `--out`, it never falls back to writing in place: the old file may be the only copy of
-//! its data.
+//! Unlike the code that writes `--out` files, it never falls back to overwriting in place, because
+//! the file being re-encrypted may be the only copy of its data.
 
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata, OpenOptions};
@@ -69,8 +69,8 @@ impl FileReplacement {
             return Err(changed());
         }
         fs::rename(&self.temporary, &self.name)?;
-        // Sync the directory: the old key version may be destroyed next, so a crash must not bring
-        // back the old file.
+        // Sync the directory to make the rename durable. The user may destroy the old key version
+        // next, and if a crash then brought back the old file, it could no longer be decrypted.
         File::open(self.name.with_file_name("."))?.sync_all()
     }
 }

@@ -42,8 +42,9 @@ impl ReencryptJob<'_> {
         self.fatal_error.is_some() || self.interrupted.load(Ordering::Relaxed)
     }
 
-    /// Returns the ciphertext's key version if it needs re-encryption; otherwise counts it in the
-    /// report. With `is_exposed`, it needs re-encryption even under its key's primary version.
+    /// Returns the key version that a ciphertext is encrypted under, if it needs re-encryption.
+    /// Otherwise counts it as skipped in the report. `is_exposed` forces re-encryption even if the
+    /// ciphertext already uses the key's primary version.
     pub(super) fn outdated_version(
         &mut self,
         ciphertext: &[u8],
@@ -122,8 +123,8 @@ impl ReencryptJob<'_> {
             return Err(CliError::local("interrupted: run the same command again to resume"));
         }
         self.report.outcome()?;
-        // Fail if a pointer never matched, so that a typo is not mistaken for a completed
-        // migration.
+        // Fail if a `--pointer` (the JSON path of a ciphertext field) matched nothing in any line,
+        // so that a typo is not mistaken for a completed re-encryption.
         let mut pointed = self.options.pointers.iter().zip(self.pointer_matched.iter().flatten());
         match pointed.find(|(_, has_value)| !**has_value) {
             Some((pointer, _)) => {
