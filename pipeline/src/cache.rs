@@ -16,7 +16,8 @@ use crate::cache::generational::BoundedCache;
 
 #[derive(Debug)]
 pub(crate) struct AuthorizationCache {
-    /// A token's details and Cedar principal never change, so these entries need no revision.
+    /// Caches each token's attributes and its form as a Cedar principal. Both are immutable, so
+    /// entries never become stale.
     pub(crate) tokens: BoundedCache<TokenId, (Arc<TokenDetails>, Arc<policy::Caller>)>,
     /// Verified credentials, keyed by the digest of the JWT or certificate chain.
     pub(crate) credentials: BoundedCache<[u8; 32], Arc<VerifiedCredential>>,
@@ -68,8 +69,8 @@ impl AuthorizationCache {
         Ok(self.issuers.put(issuer.name.clone(), (issuer.revision, body)).1)
     }
 
-    /// The policies and group bindings of a scope at `revision`. Unchanged policies are not parsed
-    /// again.
+    /// Returns the parsed policies and group role bindings of the cluster, a namespace or a key,
+    /// from the cache if it has them at `revision`. Unchanged policies are not parsed again.
     pub(crate) fn rules(
         &self,
         records: &impl Records,

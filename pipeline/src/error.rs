@@ -24,8 +24,8 @@ pub enum Error {
     AlreadyExists(ErrorMessage),
     #[error("{0}")]
     WrongState(ErrorMessage),
-    /// An earlier request already did this. Its response cannot be repeated, because it contained a
-    /// secret that is not stored.
+    /// The request repeats one that already created a credential. The original response cannot be
+    /// returned again, because the credential's secret is not stored.
     #[error("an earlier request already did this and created {id}")]
     AlreadyDone { id: String },
     #[error("the revision has changed: read the resource again and retry")]
@@ -64,7 +64,8 @@ pub enum Error {
     /// The request needs operator signatures, whatever roles the caller has.
     #[error("{0}")]
     NeedsSignatures(String),
-    /// The audit record cannot be written, so the result is withheld.
+    /// The request's audit record cannot be written. No result may be returned without one, so the
+    /// request fails.
     #[error("{0}")]
     AuditDegraded(String),
     #[error("this version of the key has encrypted as many messages as is safe: rotate the key")]
@@ -86,12 +87,12 @@ pub enum Error {
     InvalidPolicy(Vec<(u32, String)>),
     #[error("{0}")]
     QuotaExceeded(ErrorMessage),
-    /// A concurrent change invalidated the request's read set. [`crate::ConflictRetry`] retries the
-    /// request.
+    /// A record that was read to authorize the request changed before the request was committed.
+    /// [`crate::ConflictRetry`] retries the request.
     #[error("the request conflicted with a concurrent change")]
     Superseded,
-    /// The credential could not be checked and may be valid. Nodes without state format 5 cannot
-    /// decode this variant.
+    /// Kubernetes could not be asked to verify the caller's token, so it is unknown whether the
+    /// token is valid. Nodes on releases from before state format 5 cannot decode this error.
     #[error("Kubernetes could not review the token; `strongroom issuer show` tells an admin why")]
     IssuerUnavailable,
 }
@@ -156,7 +157,8 @@ impl From<Reject> for Error {
             Reject::Revoked => Self::Unauthenticated,
             Reject::NeedsFormat { .. } => Self::WrongState(reject.to_string().into()),
             Reject::Initialised => Self::WrongState("the cluster already exists".into()),
-            // These conflicts are retried, so a caller sees this error only after the last attempt.
+            // The request raced with a key rotation or KEK rotation. The server retries such
+            // requests, so a caller sees this error only if every attempt fails.
             Reject::StaleVersion { .. } | Reject::StaleEpoch { .. } => {
                 Self::WrongState("the key changed at the same time, try again".into())
             }

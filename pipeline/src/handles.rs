@@ -1,4 +1,5 @@
-//! The capability handles through which services use the pipeline.
+//! The handles through which services read state, authorize requests and commit changes. Each
+//! handle exposes one capability, and a service gets only those that it needs.
 
 pub(crate) mod local;
 pub(crate) mod operations;
@@ -18,7 +19,8 @@ use crate::{
     SystemChanges,
 };
 
-/// All capability handles of one node. Handles are cheap to clone, and none exposes the Raft replica.
+/// The handles with which one node's services read state, authorize requests and commit changes.
+/// They are cheap to clone, and none gives direct access to the Raft replica.
 #[derive(Clone, Debug)]
 pub struct Pipeline {
     pub local: LocalState,

@@ -12,12 +12,14 @@ use crate::Error;
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum ClockUpdate {
     Current,
-    /// Too few members reported their clocks. Commands stamped with the old replicated time are
-    /// still accepted, because a revocation must not wait for clocks.
+    /// The state machine's clock could not be advanced, because too few members reported their
+    /// time. Commands can still be committed with that clock's old value as their timestamp, so
+    /// that a revocation is never blocked.
     Behind,
 }
 
-/// Connects proposers with the leader's task that advances the replicated clock.
+/// A channel through which code that proposes Raft commands asks the leader's background task to
+/// advance the state machine's clock.
 #[derive(Debug)]
 pub struct LogTime {
     behind: Notify,
@@ -31,7 +33,8 @@ impl Default for LogTime {
 }
 
 impl LogTime {
-    /// Asks for the replicated clock to be advanced, and waits for the next attempt to finish.
+    /// Asks the leader's background task to advance the state machine's clock, and waits until the
+    /// task has tried to do so.
     pub async fn request_update(&self, deadline: Instant) -> Result<ClockUpdate, Error> {
         let mut updates = self.last_update.subscribe();
         self.behind.notify_one();

@@ -26,22 +26,23 @@ pub struct RequestAttributes {
     pub making: Option<(Algorithm, Purpose, Export)>,
     /// The roles that the request grants.
     pub giving: Roles,
-    /// The response contains no plaintext secret, because secrets are encrypted to a recipient or
-    /// omitted.
+    /// Whether the response will be free of plaintext secrets, because the request asks for them to
+    /// be encrypted to a recipient's public key or left out.
     pub is_sealed: bool,
 }
 
-/// The resource that a request targets. Namespaces and keys are relative to the request's
-/// namespace.
+/// The resource that a request targets. The namespace is not stored here: it is always the one that
+/// the request is addressed to.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
 pub enum RequestTarget {
-    /// The cluster, or the request's namespace if the permission does not exist at cluster level.
+    /// The request targets the whole cluster. If its permission does not exist at cluster level, it
+    /// targets the request's namespace instead.
     #[default]
     Cluster,
     Namespace,
     Key(KeyName),
-    /// The cluster if the caller has the permission cluster-wide, otherwise the request's
-    /// namespace.
+    /// The request targets the whole cluster if the caller has the required permission
+    /// cluster-wide, and otherwise only the request's namespace.
     Widest,
 }
 
@@ -104,13 +105,14 @@ pub struct IdempotencyKey {
 pub struct RequestContext {
     pub action: Action,
     pub attributes: RequestAttributes,
-    /// Starts at 1, and increases after each attempt whose outcome the gateway did not learn.
+    /// The attempt number, starting at 1. The node that received the request increases it when it
+    /// resends the request to a leader without knowing the previous attempt's outcome.
     pub attempt: u16,
     pub progress: RequestProgress,
     pub credential: Credential,
     pub request_id: String,
-    /// Assigned by the gateway and kept across retries, so that a change sent to two leaders is
-    /// applied once.
+    /// A unique id that the receiving node assigns to the request. It stays the same across
+    /// retries, so that a change sent to two successive leaders is applied only once.
     pub operation: OperationId,
     pub namespace: Namespace,
     pub deadline: Instant,
@@ -138,21 +140,24 @@ impl RequestContext {
         self.action.right().map_or(Scope::Cluster, scope)
     }
 
-    /// Asks for the request to be served again, because its change was built from outdated data such as
-    /// an old KEK epoch. Return the result as the error: the caller gets it if no attempts are left.
+    /// Marks the request for a retry, because its change was built from outdated data such as an
+    /// old KEK epoch. The request handler must fail with the returned error, which the client sees
+    /// only if no attempts are left.
     #[must_use]
     pub fn retry_or(&mut self, error: Error) -> Error {
         self.progress.conflict = Some(Conflict::StaleInput);
         error
     }
 
-    /// The revision that a change must expect in this attempt to enforce the caller's precondition.
+    /// Returns the revision that the state machine must find on the target resource in this
+    /// attempt, to enforce the client's `If-Match` or `If-None-Match` condition.
     pub fn expected_revision(&self) -> Option<Revision> {
         self.progress.revision.or_else(|| self.precondition.first_guess())
     }
 
-    /// Returns the error for a revision mismatch. If the caller's precondition also accepts the
-    /// `current` revision, asks for a retry that expects that revision.
+    /// Returns the error for a resource that did not have the expected revision. An `If-Match`
+    /// condition can accept several revisions; if it also accepts `current`, the request is marked
+    /// for a retry that expects that one.
     #[must_use]
     pub fn revision_mismatch(&mut self, current: Revision) -> Error {
         if !self.precondition.holds_for(current) {
@@ -162,7 +167,8 @@ impl RequestContext {
         self.retry_or(Error::RevisionMismatch)
     }
 
-    /// Lets `f` update the progress while it borrows the rest of the request.
+    /// Calls `f` with shared access to the request and mutable access to its `progress` field,
+    /// which is moved out for the duration of the call.
     pub(crate) fn with_progress<T>(
         &mut self,
         f: impl FnOnce(&Self, &mut RequestProgress) -> T,
@@ -181,8 +187,9 @@ impl RequestContext {
         Attribution { action, attempt, request_id, edge, source, details, basis: None }
     }
 
-    /// The idempotency record to store. Its fingerprint is salted with the cluster's lineage id, so
-    /// equal requests to unrelated clusters cannot be linked.
+    /// Returns the client's idempotency key and a hash of the request, for storing with the change.
+    /// The hash is salted with `lineage`, an id that the cluster keeps across restores, so that
+    /// identical requests to unrelated clusters cannot be correlated.
     pub(crate) fn idempotency(&self, lineage: Lineage) -> Option<Idempotency> {
         self.idempotency.as_ref().map(|IdempotencyKey { key, fingerprint }| Idempotency {
             namespace: self.namespace.clone(),
@@ -192,8 +199,8 @@ impl RequestContext {
     }
 }
 
-/// Hashes the length-prefixed lineage id and fingerprint. The result is stored, so this must not
-/// change.
+/// Salts a request's hash (`fingerprint`) with the cluster's lineage id. The result is stored with
+/// idempotency keys and compared on retries, so the computation must never change.
 fn salted_fingerprint(lineage: Lineage, fingerprint: &[u8; 32]) -> [u8; 32] {
     let mut hash = Sha256::new();
     for part in [&lineage.0[..], fingerprint] {

@@ -1,9 +1,11 @@
-//! Retries requests that lost a race with a concurrent change.
+//! Retries requests that conflicted with a concurrent change.
 //!
-//! A change to access rules invalidates every pending decision in its scope. To keep a stream of
-//! such changes from starving a revocation or a cryptographic operation, rule changes take a lock,
-//! and a request whose read set was invalidated holds that lock while it is retried. The lock only
-//! provides fairness, not safety, so it is a lease that expires if its holder is slow.
+//! When policies or role bindings change, affected requests in flight must be authorized again. A
+//! stream of such changes could starve a request, so the changes take a lock, and a request holds
+//! the same lock while it is retried.
+//!
+//! The lock only provides fairness, not safety, so it is a lease that expires if its holder is
+//! slow.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,17 +18,21 @@ use crate::metrics::SUPERSEDED;
 use crate::request::progress::Conflict;
 use crate::{CallerRequests, Error, RequestContext, RequestProgress};
 
-/// The attempt limit for a change whose read set keeps being invalidated. Two usually suffice.
+/// The maximum number of attempts for a state change whose authorization keeps being invalidated by
+/// concurrent changes. Two attempts usually suffice.
 const CHANGE_ATTEMPTS_MAX: usize = 8;
-/// The attempt limit for a cryptographic operation, and for a change built from outdated data.
+/// The maximum number of attempts for a cryptographic operation that conflicts with concurrent
+/// changes, and for a state change that was built from outdated data such as an old KEK epoch.
 const ATTEMPTS_MAX: usize = 4;
 
-/// Long enough to authorize and propose a change. A slower lock holder, such as one that generates a
-/// key pair, cannot delay a revocation for longer than this.
+/// How long a request may hold the lock that blocks changes to access rules. This is enough to
+/// authorize and propose a change. The lock then expires, so that a slow holder, such as one that
+/// generates a key pair, cannot delay a revocation.
 const LEASE_DURATION: Duration = Duration::from_millis(250);
 
-/// Decides whether a request is served again after a conflict. Services never loop themselves: the
-/// gateway calls [`Self::should_retry`] after each failed attempt.
+/// Decides whether to retry a request that conflicted with a concurrent change. Request handlers
+/// have no retry loops of their own: the dispatcher calls [`Self::should_retry`] after each failed
+/// attempt.
 #[derive(Debug, Default)]
 pub struct ConflictRetry {
     lease: Option<RulesLease>,
@@ -35,7 +41,8 @@ pub struct ConflictRetry {
 }
 
 impl ConflictRetry {
-    /// Starts counting attempts. Drop the value after the last attempt, because it may hold a lock.
+    /// Starts counting a request's attempts. Drop the returned value right after the last attempt,
+    /// because it may hold the lock that blocks changes to access rules.
     pub fn begin(request: &mut RequestContext) -> Self {
         request.progress.conflict = None;
         request.progress.revision = None;
@@ -43,8 +50,9 @@ impl ConflictRetry {
         Self::default()
     }
 
-    /// Whether to serve the request again after it failed with `error`. A request whose read set is
-    /// invalidated too often fails with [`Error::NotLeader`], which the gateway and clients retry.
+    /// Whether to run the request again after it failed with `error`. If concurrent changes
+    /// invalidate its authorization too often, the request fails with [`Error::NotLeader`], chosen
+    /// because forwarding nodes and clients retry that error.
     pub async fn should_retry(
         &mut self,
         requests: &CallerRequests,
@@ -90,7 +98,8 @@ impl ConflictRetry {
         }
         self.other_conflicts += 1;
         if self.other_conflicts < ATTEMPTS_MAX {
-            // The next attempt needs its own audit record, even if it fails before it proposes.
+            // Forget the failed attempt's audit record. Otherwise the next attempt would count as
+            // already audited if it fails before proposing anything to Raft.
             progress.leaf = None;
             progress.is_counted = false;
             Ok(true)
@@ -102,8 +111,9 @@ impl ConflictRetry {
     }
 }
 
-/// Holds back changes to access rules. Retried cryptographic operations share the lock; changes take
-/// it exclusively.
+/// A lock that delays changes to policies and role bindings, so that they cannot invalidate a
+/// retried request again. Retried cryptographic operations take it in shared mode; state changes
+/// take it exclusively.
 #[derive(Debug, Default)]
 pub(crate) struct RulesLock(Arc<RwLock<()>>);
 

@@ -1,7 +1,8 @@
 //! Entry bundles (c2sp.org/tlog-tiles): consecutive audit leaves, each with a two-byte length
 //! prefix.
 
-/// Appends a leaf to a bundle. Panics if the leaf exceeds 65,535 bytes.
+/// Appends an audit leaf to a bundle, which is a sequence of length-prefixed leaves. Panics if the
+/// leaf exceeds 65,535 bytes.
 pub fn push(bundle: &mut Vec<u8>, leaf: &[u8]) {
     push_with(bundle, |bundle| bundle.extend_from_slice(leaf))
         .expect("an encoded leaf has at most 65,535 bytes");
@@ -31,7 +32,8 @@ pub fn leaves(mut bundle: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// Whether the bundle ends exactly at the end of a leaf.
+/// Whether a bundle (a sequence of length-prefixed audit leaves) is complete, meaning that its last
+/// leaf is not truncated.
 pub fn is_complete(bundle: &[u8]) -> bool {
     leaves(bundle).map(|leaf| 2 + leaf.len()).sum::<usize>() == bundle.len()
 }

@@ -35,8 +35,8 @@ pub struct LeafOf<T> {
     pub roles: u8,
     pub namespace: T,
     pub keys: Vec<KeyUseOf<T>>,
-    /// State that the access decision depended on, other than the token in `who` and the key
-    /// revisions in `keys`.
+    /// Stored records that were read to authorize the audited request. The caller's token and the
+    /// keys used are not repeated here: they are in `who` and `keys`.
     pub rests_on: Vec<LeafDependency>,
     pub policies: Vec<T>,
     pub request_id: T,
@@ -163,8 +163,9 @@ impl<'a, T: LeafText<'a>> LeafOf<T> {
         &bundle[start..]
     }
 
-    /// Returns the encoded length of the fields from `reason` to `keys`, which directly follow the
-    /// header and say who did what with which keys.
+    /// Returns the encoded length of the part of an audit leaf that says who did what with which
+    /// keys. That part consists of the fields from `reason` to `keys`, and directly follows the
+    /// header.
     pub fn topic_length(&self) -> usize {
         let Self { reason, action, who, roles, namespace, keys, .. } = self;
         let topic = (reason, action, who, roles, namespace, keys);
@@ -179,8 +180,9 @@ impl<'a, T: LeafText<'a>> LeafOf<T> {
         }
     }
 
-    /// Returns the indexes of earlier leaves whose results, according to this leaf, may not have
-    /// reached the caller. Their outcome is reported as `unknown`.
+    /// Returns the indexes of earlier audit leaves whose responses this leaf reports as possibly
+    /// lost on the way to the client. Readers of the audit log see the outcome of those leaves as
+    /// `unknown`.
     pub fn undelivered_leaves(&self) -> impl Iterator<Item = u64> + use<'_, T> {
         self.again.iter().chain(&self.lost).copied()
     }
@@ -192,8 +194,8 @@ impl<'a, T: LeafText<'a>> LeafOf<T> {
 }
 
 impl LeafHeader {
-    /// The time window, in milliseconds, that contains all attempts of one operation. Time is
-    /// measured with [`LeafHeader::capped_elapsed`].
+    /// All retries of a request appear in the audit log within this many milliseconds of its first
+    /// attempt, as measured with [`LeafHeader::capped_elapsed`].
     pub const RETRY_WINDOW_MS: u64 = 20_000;
 
     /// Decodes only the header of an encoded audit leaf.
@@ -206,8 +208,9 @@ impl LeafHeader {
         postcard::take_from_bytes(body(leaf)?).map_err(|_| LeafDecodeError::Malformed)
     }
 
-    /// Returns the time between two consecutive audit leaves, capped at one second so that a clock
-    /// jump cannot end the search for a request's retries early.
+    /// Returns the milliseconds between two consecutive audit leaves, capped at one second. A
+    /// search for a request's retries adds these up and stops at `RETRY_WINDOW_MS`; without the
+    /// cap, a clock jump would stop it too early.
     pub fn capped_elapsed(before: u64, after: u64) -> u64 {
         after.saturating_sub(before).min(1_000)
     }

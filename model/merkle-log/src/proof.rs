@@ -26,8 +26,8 @@ pub fn consistency_path(old: u64, new: u64) -> Vec<Range<u64>> {
         return Vec::new();
     }
     let (last, mut path) = descend(old - 1, new, |tree| tree.end == old);
-    // A subtree that starts at 0 is the whole old tree. The verifier already knows its root, so
-    // omit it.
+    // In a consistency proof, a subtree that starts at leaf 0 is the whole old tree. The verifier
+    // already knows that root hash, so the proof omits it.
     if last.start > 0 {
         path.insert(0, last);
     }
@@ -53,8 +53,8 @@ fn descend(
     (tree, siblings)
 }
 
-/// Computes the Merkle root of a range of leaves, which must come from a proof path or be
-/// `0..size`.
+/// Computes the Merkle root of a range of leaves. The range must be the whole tree (`0..size`), or
+/// one returned by `inclusion_path` or `consistency_path`.
 pub fn root_of<E>(
     leaves: Range<u64>,
     hash_of: impl FnMut(Subtree) -> Result<Hash, E>,
@@ -116,8 +116,8 @@ impl InclusionProof {
         Some(Self { leaf, hashes: hashes.collect::<Option<_>>()?, note: note.to_owned() })
     }
 
-    /// Reconstructs the frontier of the tree just before the proven leaf was appended, from the
-    /// left siblings in the proof.
+    /// Uses the left siblings in this inclusion proof to rebuild the Merkle tree's right edge (its
+    /// frontier) as it was just before the proven leaf was appended.
     pub fn frontier(&self, size: u64) -> Option<Frontier> {
         let steps = inclusion_path(self.leaf, size).into_iter().zip(&self.hashes).rev();
         let left = steps.filter(|(range, _)| range.end <= self.leaf);
@@ -125,7 +125,7 @@ impl InclusionProof {
     }
 }
 
-/// One line of base64 for each hash.
+/// Formats hashes as text, with one line of base64 for each hash.
 pub fn lines(hashes: &[Hash]) -> String {
     hashes.iter().fold(String::new(), |mut text, hash| {
         let _ = writeln!(text, "{}", STANDARD.encode(hash));

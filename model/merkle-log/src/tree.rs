@@ -100,15 +100,16 @@ impl Frontier {
         fold(&self.hashes)
     }
 
-    /// Returns the frontier of only those leaves that follow the last complete subtree of 2^`level`
-    /// leaves.
+    /// Splits the Merkle tree's leaves into blocks of 2^`level`, and returns the frontier (the
+    /// right-edge hashes) of the incomplete last block alone.
     #[must_use]
     pub fn below(&self, level: u32) -> Self {
         let above = (self.size >> level).count_ones() as usize;
         Self { size: self.size % (1 << level), hashes: self.hashes[above..].to_vec() }
     }
 
-    /// Returns the frontier of the tree with its size rounded down to a multiple of 2^`level`.
+    /// Returns the frontier (the right-edge hashes) that the Merkle tree had when its size was last
+    /// a multiple of 2^`level`.
     #[must_use]
     pub fn truncate_to_level(mut self, level: u32) -> Self {
         self.size = self.size >> level << level;
@@ -116,7 +117,8 @@ impl Frontier {
         self
     }
 
-    /// Returns the hash of `subtree` if it is part of the frontier.
+    /// Returns the root hash of `subtree` if it is one of the complete subtrees on the Merkle
+    /// tree's right edge, which are the only ones that this struct stores.
     pub fn hash_of(&self, subtree: Subtree) -> Option<Hash> {
         Subtree::covering(0..self.size).position(|it| it == subtree).map(|at| self.hashes[at])
     }

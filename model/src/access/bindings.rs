@@ -54,7 +54,8 @@ impl<R: Records> ApplyContext<'_, R> {
         self.track_binding_change(binding, -1)
     }
 
-    /// Removes the role bindings and account of a principal that is permanently deleted.
+    /// Removes the role bindings and the `Account` record of a token or machine identity that is
+    /// permanently deleted.
     pub(super) fn remove_principal(&mut self, principal: Principal) -> Result<(), ApplyError> {
         let account = at::account(&principal);
         for binding in view::bindings_of(&self.draft, &RoleHolder::Principal(principal))? {
@@ -64,8 +65,9 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// Updates quota counts for an added or removed binding, and invalidates pending access
-    /// decisions: those of the bound principal, or of the whole scope for a group binding.
+    /// Updates quota counts after a role binding was added or removed. Also bumps a revision so
+    /// that requests in flight are authorized again: the principal's revision or, if the role is
+    /// bound to a group, that of the whole namespace or cluster.
     fn track_binding_change(&mut self, binding: &Binding, delta: i32) -> Result<(), ApplyError> {
         if binding.origin == BindingOrigin::Made {
             self.count(&binding.scope, QuotaResource::Bindings, delta)?;

@@ -36,7 +36,8 @@ changes! {
 }
 
 impl AccessChange {
-    /// Returns the oldest state format version that supports this change.
+    /// Returns the version of the replicated state's format that introduced this change. The
+    /// cluster must be upgraded to at least that version before the change is accepted.
     pub(crate) fn format(&self) -> u16 {
         if matches!(self, Self::CreateToken(_) | Self::RevokeToken(_)) { 1 } else { ACCESS_FORMAT }
     }
@@ -50,8 +51,8 @@ impl AccessChange {
             | Self::RefuseCredential(_)
             | Self::RevokeMachine(_)
             | Self::RevokeSecret(_)
-            // Enabling access control and recovering admin access are allowed on a nearly full
-            // disk, because a revocation may need them first.
+            // Allow enabling access control and recovering admin access on a nearly full disk. An
+            // administrator may have to do these before they can revoke a credential.
             | Self::BeginAccess(_)
             | Self::RecoverAccess(_) => true,
             Self::CreateToken(_)
@@ -67,7 +68,8 @@ impl AccessChange {
         }
     }
 
-    /// Whether this change stores caller-supplied text, so that its record size must be checked.
+    /// Whether this change stores text supplied by a client. If so, the state machine checks that
+    /// the records it writes stay within the size limit.
     pub(crate) fn stores_caller_text(&self) -> bool {
         match self {
             Self::CreateToken(_)
@@ -92,7 +94,8 @@ impl AccessChange {
     }
 }
 
-/// Creates a token in the legacy form of state formats 1 to 3.
+/// Creates a bearer token whose roles are stored in the token itself. This is the legacy command
+/// from before role bindings existed (state formats 1 to 3).
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct CreateToken {
     pub id: TokenId,
@@ -153,8 +156,8 @@ pub struct RenewToken {
     pub ttl: Span,
 }
 
-/// Issues an emergency token with every role. The proposer must have verified the operators'
-/// signatures.
+/// Issues an emergency token with every role, to recover lost admin access. The node that proposes
+/// this command must have verified that the cluster's operators signed their approval.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct RecoverAccess {
     pub number: u32,
@@ -177,19 +180,20 @@ pub struct CreateBinding {
 pub struct DeleteBinding {
     pub scope: Scope,
     pub id: BindingId,
-    /// If set, the change applies only if the record has this revision. Revision 0 means that the
-    /// record must not exist.
+    /// If set, the role binding is deleted only if it currently has this revision. Revision 0
+    /// stands for a binding that does not exist.
     pub expected: Option<Revision>,
 }
 
-/// Revokes a principal's credentials by their time of issue.
+/// Revokes all credentials that were issued to a principal before a given time.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct RevokePrincipal {
     pub principal: Principal,
     /// Credentials issued before this time are rejected. `None` revokes everything issued so far.
     pub not_before: Option<Time>,
-    /// Whether this change may replace an existing, later revocation cutoff that is still in the
-    /// future.
+    /// Normally a principal's revocation cutoff (`not_before`) can only move later. If this is
+    /// true, a stored cutoff that lies in the future may be moved earlier, though not into the
+    /// past.
     pub may_shorten: bool,
 }
 
@@ -200,7 +204,8 @@ pub struct RefuseCredential {
     pub until: Time,
 }
 
-/// Records the groups that each principal's credential was last seen with.
+/// Stores, for each listed principal, the group memberships that its most recently seen credential
+/// claimed.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct NoteGroups(pub Vec<(Principal, Vec<String>)>);
 
@@ -232,8 +237,8 @@ pub struct CreateSecret {
     pub ttl: Span,
     pub uses: Option<u32>,
     pub source: Vec<Network>,
-    /// The people who may know this secret. They count as controlling the machine while the secret
-    /// is valid.
+    /// The people who may know this login secret. While it is valid, the privilege-escalation check
+    /// assumes that they can act as the machine.
     pub persons: BTreeSet<Principal>,
     pub expected: Option<Revision>,
 }

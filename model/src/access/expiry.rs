@@ -5,7 +5,8 @@ use crate::machine::records::parse;
 use crate::machine::{ApplyContext, ApplyError, Records, tables};
 
 impl<R: Records> ApplyContext<'_, R> {
-    /// Re-queues deny-list and group records for expiry after a restore has cleared the expiry
+    /// Schedules the expiry of deny-listed credentials and of observed group memberships again.
+    /// This is needed after a cluster restore, which keeps those records but clears the expiry
     /// queue.
     pub(crate) fn requeue_expiries(&mut self, records: &R) -> Result<(), ApplyError> {
         for table in [tables::DENIED_CREDENTIAL, tables::GROUP_OBSERVATION] {
@@ -16,8 +17,8 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// Deletes a record if it has expired, or re-queues it if its expiry was extended. The record
-    /// may already be gone.
+    /// Deletes an access control record, such as a token, if it has expired. If its lifetime was
+    /// extended, schedules another check instead. Does nothing if the record no longer exists.
     pub(crate) fn expire_record(&mut self, record: Vec<u8>) -> Result<(), ApplyError> {
         let Some(value) = self.draft.get(&record)? else { return Ok(()) };
         let end = match record[0] {

@@ -30,9 +30,9 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// Drops all tokens, machine secrets and issuers, because a backup may contain credentials that
-    /// were revoked later. Role bindings and policies stay: they grant no access without a
-    /// credential.
+    /// During a restore, deletes all tokens, machine secrets and trusted identity providers,
+    /// because the backup may contain credentials that were revoked after it was taken. Role
+    /// bindings and policies stay: they grant no access without a credential.
     pub(crate) fn drop_credentials(&mut self) -> Result<(), ApplyError> {
         if view::access(&self.draft)?.is_none() {
             return Ok(());

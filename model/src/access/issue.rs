@@ -8,8 +8,8 @@ use super::state::{AccessState, BindingOrigin, Session, Token, TokenDetails};
 use super::{record_keys as at, view};
 use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject};
 
-/// The maximum number of child tokens without roles per session. It is low because any user of a
-/// trusted identity provider can create them.
+/// The maximum number of child tokens without roles that one login session may create. The limit is
+/// low because creating them needs no permission, so any user who can log in can do it.
 const ROLELESS_CHILDREN_MAX: u32 = 16;
 
 impl<R: Records> ApplyContext<'_, R> {
@@ -36,8 +36,9 @@ impl<R: Records> ApplyContext<'_, R> {
                 return Err(Reject::QuotaExceeded(message).into());
             }
         }
-        // Delete these tokens as soon as they expire: sessions and child tokens are numerous, and a
-        // tenant's tokens count against its quota.
+        // Schedule deletion at expiry for sessions and child tokens, because there are many of
+        // them, and for tokens outside the `default` namespace, because they use up their
+        // namespace's quota.
         if details.root_principal().is_some() || details.namespace != Namespace::DEFAULT {
             self.schedule_expiry(expires_at, at::token(id));
         }
@@ -53,8 +54,8 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(Receipt::Token(Box::new(token)))
     }
 
-    /// Extends a token's lifetime. The expiry only moves later, so earlier access decisions stay
-    /// valid.
+    /// Extends a token's lifetime. Its expiry only moves later, so requests that were already
+    /// authorized with the token need not be checked again.
     pub(super) fn renew_token(&mut self, it: &RenewToken) -> Result<Receipt, ApplyError> {
         let missing = || Reject::NotFound(format!("the token {}", it.id));
         let mut token = view::token(&self.draft, it.id)?.ok_or_else(missing)?;

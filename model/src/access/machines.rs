@@ -99,8 +99,9 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(Receipt::Done)
     }
 
-    /// Consumes one use of a machine secret. This happens in the log entry that creates the
-    /// session, so a single-use secret works only once, even across a leader change.
+    /// Counts one login against the use limit of a machine's login secret. This happens in the same
+    /// Raft entry that creates the login session, so a single-use secret works only once, even
+    /// across a leader change.
     pub(super) fn use_secret(&mut self, machine: MachineId, id: TokenId) -> Result<(), ApplyError> {
         let secret = read::<MachineSecret>(&self.draft, &at::secret(machine, id))?;
         let secret = secret.filter(|it| it.expires_at > self.now).ok_or(Reject::Revoked)?;

@@ -1,4 +1,5 @@
-//! Records revocations and observed groups for principals of any issuer.
+//! Stores revocations of principals and credentials, and the group memberships seen in callers'
+//! credentials.
 
 use model_types::Span;
 

@@ -25,19 +25,20 @@ pub(crate) fn token_details(id: TokenId) -> Vec<u8> {
     record_key(tables::TOKEN_DETAILS, &[&id.0])
 }
 
-/// The prefix of a namespace's token name index. A full key adds the name, a NUL and the token id.
+/// Returns the storage key prefix of the index that lists a namespace's tokens by name. A full
+/// storage key appends the token's name, a NUL byte and the token's id.
 pub(crate) fn token_names(namespace: &Namespace, are_sessions: bool) -> Vec<u8> {
     record_key(tables::TOKEN_NAME, &[namespace.as_bytes(), &[0, are_sessions.into()]])
 }
 
-/// The prefix of the index of a principal's sessions or a token's descendants. A full key adds the
-/// token id.
+/// Returns the storage key prefix of the index that lists a principal's login sessions, or all
+/// child tokens derived from a token. A full storage key appends the id of the listed token.
 pub(crate) fn descendants(principal: &Principal) -> Vec<u8> {
     record_key(tables::DESCENDANT, &[principal.to_string().as_bytes(), &[0]])
 }
 
-/// The storage key of a principal's account. Token ids are used as raw bytes to avoid formatting
-/// them on every request.
+/// Returns the storage key of a principal's `Account` record. If the principal is a token, the key
+/// contains its id as raw bytes, which avoids formatting the id as text on every request.
 pub(crate) fn account(principal: &Principal) -> Vec<u8> {
     if let Principal::Token(id) = principal {
         return record_key(tables::ACCOUNT, &[&[0], &id.0]);

@@ -1,6 +1,7 @@
 //! Access control records: credentials and role bindings. Secrets are stored only as digests.
 //!
-//! A record that access decisions depend on must have its revision as the first field: see
+//! A record that is read to authorize requests must have its revision as its first field. The state
+//! machine decodes that field at commit to detect concurrent changes: see
 //! [`crate::ReadSetEntry::Revised`].
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::machine::{Principal, RoleHolder};
 
-/// The first state format with role bindings, policies, namespaces, issuers and machine identities.
+/// The first version of the replicated state's format with role bindings, policies, namespaces,
+/// issuers and machine identities.
 pub const ACCESS_FORMAT: u16 = 4;
 
 /// The stored record of a bearer token.
@@ -30,20 +32,23 @@ pub struct Token {
     pub expires_at: Option<Time>,
 }
 
-/// The first state format that supports the auto-bootstrap record.
+/// The first version of the state format that can record that a cluster bootstrapped itself
+/// automatically.
 pub const AUTO_BOOTSTRAP_FORMAT: u16 = 4;
 
 /// Tracks the first admin token of an auto-bootstrapped cluster, which was not shown to anyone when
 /// it was created.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct BootstrapRecord {
-    /// The initial token, which has every role. Until its first use, it is replaced each time an
-    /// administrator requests it on a node.
+    /// The id of the cluster's initial admin token. Until that token is first used, an
+    /// administrator can retrieve it on a node; each retrieval generates a new token and revokes
+    /// the previous one.
     pub first_token: TokenId,
     pub used: bool,
 }
 
-/// Cluster-wide access control state. Until this record exists, a token's roles apply everywhere.
+/// Cluster-wide access control state, created when the cluster enables namespaces and role
+/// bindings. Before then, each token's roles apply to the whole cluster.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct AccessState {
     /// Changes whenever a cluster-level policy or group binding changes.
@@ -55,8 +60,8 @@ pub struct AccessState {
 /// Per-principal state. It exists for principals that have role bindings or were revoked.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Account {
-    /// Changes whenever the principal's role bindings change or, for a machine, a policy that names
-    /// it.
+    /// This revision changes whenever the principal's role bindings change. For a machine identity,
+    /// it also changes when a Cedar policy that names the machine changes.
     pub revision: Revision,
     /// The principal's credentials are rejected if they were issued before this time.
     pub not_before: Time,
@@ -67,8 +72,8 @@ pub struct Account {
 pub struct TokenDetails {
     pub namespace: Namespace,
     pub owner: Option<Principal>,
-    /// The people who may know the token's secret. A role granted to the token counts as granted to
-    /// them.
+    /// The people who may know the token's secret. The privilege-escalation check treats granting a
+    /// role to the token as granting it to these people.
     pub persons: BTreeSet<Principal>,
     pub source: Vec<Network>,
     /// The ancestors of a child token, root first.
@@ -77,9 +82,9 @@ pub struct TokenDetails {
     /// Whether the operators created this token to recover lost admin access.
     pub is_recovery: bool,
     pub session: Option<Session>,
-    /// Whether the token belongs to the cluster rather than a namespace. This holds for sessions of
-    /// external identities and their child tokens without roles. They are indexed under `default`,
-    /// but that namespace's admins do not manage them.
+    /// Whether the token is managed at cluster level instead of by a namespace's admins. This is
+    /// true for login sessions from an external identity provider, and for their child tokens that
+    /// have no roles. Such tokens are still stored in the token index of the `default` namespace.
     pub is_of_cluster: bool,
 }
 
@@ -87,7 +92,8 @@ pub struct TokenDetails {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Session {
     pub principal: Principal,
-    /// The principal's group names, without the issuer prefix.
+    /// The names of the groups that the logged-in principal belongs to, as `<name>` rather than
+    /// `<issuer>/<name>`.
     pub groups: Vec<String>,
     pub method: AuthMethod,
     pub mfa: bool,
@@ -104,7 +110,9 @@ pub struct SessionOrigin {
     pub configured: Revision,
     /// The fingerprint of the issuer key that signed the credential.
     pub key: Option<[u8; 16]>,
-    /// The digest of the credential and, for a malleable ECDSA signature, of its other valid form.
+    /// The digest of the JWT or certificate used to log in, for checks against the deny list.
+    /// Anyone can turn an ECDSA signature into a second valid one, so the digest of that variant is
+    /// listed too.
     pub digests: Vec<[u8; 32]>,
     pub issued_at: Time,
 }
@@ -127,8 +135,8 @@ pub enum BindingOrigin {
     /// The binding was created explicitly. Only such bindings count against quotas.
     Made,
     WithToken,
-    /// The admin binding that a legacy operator token receives on upgrade, because such tokens
-    /// could grant every role.
+    /// The binding was created by a cluster upgrade, which gives the `admin` role to existing
+    /// tokens with the `operator` role. This preserves their earlier ability to grant every role.
     Inherited,
 }
 
@@ -144,8 +152,8 @@ pub struct Machine {
     pub owner: Principal,
     /// The people who created the machine identity.
     pub persons: BTreeSet<Principal>,
-    /// The people who created a secret for this machine, each with the latest time at which that
-    /// secret or its sessions can be valid.
+    /// The people who created a login secret for this machine identity. Each maps to the time until
+    /// which they could still act as the machine, using that secret or a session created with it.
     pub keepers: BTreeMap<Principal, Time>,
     pub created_at: Time,
 }
@@ -170,12 +178,13 @@ pub struct DeniedCredential {
 }
 
 impl DeniedCredential {
-    /// How long a deny-list entry is kept after its end time, because sessions can outlive the
-    /// credential that they were created with.
+    /// How long a revoked JWT or certificate stays on the deny list after the requested end time.
+    /// Login sessions can outlive the credential that created them, and must stay blocked too.
     pub const GRACE_PERIOD: Span = Span::from_hours(2);
 }
 
-/// The groups that a principal was last seen with. Access decisions do not use this record.
+/// The group memberships in the most recently seen credential of a principal. They are used only to
+/// analyze access, never to authorize a request.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct GroupObservation {
     pub principal: Principal,

@@ -13,7 +13,8 @@ use crate::machine::records::{range, read};
 use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject, RoleHolder};
 use crate::namespaces::QuotaResource;
 
-/// The first state format that rejects commands from unknown principals.
+/// Starting with this version of the state format, the state machine rejects commands whose caller
+/// is not a recognized kind of principal.
 const KNOWN_CALLERS_FORMAT: u16 = 4;
 
 impl<R: Records> ApplyContext<'_, R> {
@@ -26,15 +27,16 @@ impl<R: Records> ApplyContext<'_, R> {
                 Some(token) if token.expires_at.is_none_or(|expires| expires > self.now) => Ok(()),
                 Some(_) | None => Err(Reject::Revoked.into()),
             },
-            // Users, services and machines need no revocation check here, because read-set
-            // validation detects changes to their credentials.
+            // Callers other than tokens need no revocation check here. Their commands list the
+            // records that authentication read, and are rejected elsewhere if any of those records
+            // has changed.
             Principal::User(..) | Principal::Service(..) | Principal::Machine(_)
                 if view::access(&self.draft)?.is_some() =>
             {
                 Ok(())
             }
-            // Older state formats accepted unknown principals, and their logs must replay
-            // unchanged.
+            // Reject unrecognized callers only in newer state formats. Older formats accepted their
+            // commands, and replaying an old Raft log must give the original results.
             Principal::User(..)
             | Principal::Service(..)
             | Principal::Machine(_)
@@ -86,7 +88,8 @@ impl<R: Records> ApplyContext<'_, R> {
         self.draft.put(at::token_digest(&token.digest), &token.id);
     }
 
-    /// Adds details and role bindings to a legacy token, if the cluster already supports bindings.
+    /// Creates the `TokenDetails` record and role bindings for a token of the legacy kind, which
+    /// stores its roles itself. Does nothing until the cluster has enabled role bindings.
     pub(crate) fn migrate_legacy_token(&mut self, token: &Token) -> Result<(), ApplyError> {
         if view::access(&self.draft)?.is_none() {
             return Ok(());
@@ -167,16 +170,16 @@ impl<R: Records> ApplyContext<'_, R> {
 }
 
 impl TokenDetails {
-    /// Returns the principal that this token is indexed under: a session's principal, or a child
-    /// token's root ancestor.
+    /// Returns the principal that this token derives from: the logged-in principal for a session
+    /// token, or the top-most parent for a child token.
     pub(crate) fn root_principal(&self) -> Option<Principal> {
         let session_principal = self.session.as_ref().map(|session| session.principal.clone());
         session_principal.or(self.parents.first().copied().map(Principal::Token))
     }
 }
 
-/// Returns the scope and counter that a token is charged to, chosen so that one tenant cannot
-/// exhaust another's quota.
+/// Returns which quota a token counts against: the cluster or a namespace, and the counter within
+/// it. The choice ensures that one tenant cannot exhaust another's quota.
 fn quota_counter(details: &TokenDetails) -> (Scope, QuotaResource) {
     let namespace_scope = Scope::Namespace(details.namespace.clone());
     match details.session {

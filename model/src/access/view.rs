@@ -72,7 +72,8 @@ pub fn token_ids(
     range(records, &at::token_names(namespace, are_sessions), after.map(str::as_bytes), limit)
 }
 
-/// Returns a principal's revision and revocation cutoff, or the defaults if none are stored.
+/// Returns a principal's `Account` record, which holds the revision of its role bindings and the
+/// time before which its credentials are revoked. Returns the defaults if none is stored.
 pub fn account(records: &impl Records, principal: &Principal) -> Result<Account, StateReadError> {
     Ok(read(records, &at::account(principal))?.unwrap_or_default())
 }
@@ -85,7 +86,7 @@ pub fn binding(
     read(records, &at::binding(scope, id))
 }
 
-/// Returns a page of a scope's role bindings, ordered by id.
+/// Returns a page of the role bindings of the cluster or of one namespace, ordered by id.
 pub fn bindings(
     records: &impl Records,
     scope: &Scope,
@@ -95,7 +96,8 @@ pub fn bindings(
     range(records, &at::bindings(scope), after.as_ref().map(|id| &id.0[..]), limit)
 }
 
-/// Returns a scope's group bindings. The result can be cached until the scope's revision changes.
+/// Returns the role bindings that grant roles to groups in `scope` (the cluster or a namespace).
+/// The result can be cached until the revision of that scope's access rules changes.
 pub fn group_bindings(
     records: &impl Records,
     scope: &Scope,
@@ -158,7 +160,7 @@ pub fn denied_credential(
     read(records, &at::denied_credential(digest))
 }
 
-/// Returns the groups that a principal was last seen with.
+/// Returns the group memberships that a principal's most recently seen credential claimed.
 pub fn group_observation(
     records: &impl Records,
     principal: &Principal,

@@ -12,15 +12,17 @@ impl<R: Records> ApplyContext<'_, R> {
     /// Appends an audit leaf and returns its index, or `None` if the audit log is not initialized.
     pub(crate) fn append<'t>(&mut self, mut leaf: LeafOf<impl LeafText<'t>>) -> Option<u64> {
         let head = self.head.as_mut()?;
-        // Keep leaf times monotonic: a rejected command's leaf can be ahead of the replicated
-        // clock.
+        // Never give an audit leaf an earlier timestamp than the previous leaf. That leaf can be
+        // ahead of `self.now`, because a rejected command is audited at its own time but does not
+        // advance the replicated clock.
         head.end.at = head.end.at.max(self.now);
         leaf.stamp =
             LeafHeader { at: head.end.at.0, index: self.revision.0, term: self.term, ..leaf.stamp };
         let bytes = leaf.push_to(&mut self.leaves);
         head.end.bytes += bytes.len() as u64;
-        // If a Merkle tile spans several audit log files, keep its hashes in the replicated state,
-        // so that the tile can still be served after the first file is pruned.
+        // Clients download Merkle tree hashes in blocks called tiles. If one tile covers leaves
+        // from several audit log files, keep its hashes in the replicated state, so that it can
+        // still be served after the oldest of those files is deleted.
         let spans_segments = head.segment_level < 2 * Tile::HEIGHT;
         head.tree.push_with_callback(bytes, |subtree, hash| {
             if subtree.level >= head.segment_level
@@ -49,8 +51,8 @@ impl<R: Records> ApplyContext<'_, R> {
         }
     }
 
-    /// Returns the `members` detail of an audit leaf, which tells verifiers whose cosignatures to
-    /// expect.
+    /// Builds the `members` field of an audit leaf. It lists the cluster's members, so that a
+    /// verifier of the audit log knows which nodes should cosign its checkpoints.
     pub(crate) fn members_detail(&self) -> Result<(&'static str, String), StateReadError> {
         let members = members::view::present_members(&self.draft)?;
         let ids: Vec<_> = members.iter().map(|member| member.node.to_string()).collect();

@@ -14,7 +14,8 @@ use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 use crate::members;
 use crate::succession::{SuccessionCause, SuccessionPlan};
 
-/// The minimum interval between two audit leaves that count one node's unauthenticated requests.
+/// Each node periodically writes its number of unauthenticated requests to the audit log. This is
+/// the minimum interval between two such reports from one node.
 const TALLY_INTERVAL_MIN: Span = Span(10_000);
 
 impl<R: Records> ApplyContext<'_, R> {
@@ -175,15 +176,16 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// Continues the audit log after a restore or recovery, with a new origin and signing key. The
-    /// old cluster may have signed a longer log, and may still be signing.
+    /// Continues the audit log in a restored or recovered cluster, under a new log name (checkpoint
+    /// origin) and signing key. Reusing the old ones would look like a fork, because the old
+    /// cluster may have signed a longer log and may still be running.
     pub(crate) fn continue_audit_log(&mut self, plan: &SuccessionPlan) -> Result<(), ApplyError> {
         let Some(mut head) = view::audit_head(&self.draft)? else { return Ok(()) };
         let (old, size) = (self.audit_log()?, head.tree.size());
         let kept_from = plan.audit_from.min(size).max(old.kept_from);
         let mut new = AuditLog::new(old.name.clone(), plan.cluster, kept_from.max(old.minimum));
-        // Keep the whole first segment file, because serving its tiles also needs the pruned
-        // leaves.
+        // Round down to the start of an audit log file. Serving Merkle hashes for the oldest
+        // retained leaves also needs the pruned leaves that precede them in the same file.
         new.kept_from = kept_from.max(new.minimum >> head.segment_level << head.segment_level);
         let signed = |head: &SignedHead| {
             format!("{}\n{}", old.checkpoint_of(head.size, head.root), head.line)

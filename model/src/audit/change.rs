@@ -22,7 +22,8 @@ changes! {
 }
 
 impl AuditChange {
-    /// Returns the oldest state format version that supports this change.
+    /// Returns the version of the replicated state's format that introduced this change. The
+    /// cluster must be upgraded to at least that version before the change is accepted.
     #[expect(clippy::unused_self, reason = "all change enums have the same methods")]
     pub(crate) fn format(&self) -> u16 {
         AUDIT_FORMAT
@@ -30,12 +31,14 @@ impl AuditChange {
 
     /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
-        // Allow signing on a nearly full disk: pruning by age frees files only after a checkpoint
-        // that covers it is signed and cosigned.
+        // Allow checkpoint signing on a nearly full disk, because it helps to free space: expired
+        // audit files are deleted only after their pruning is included in a signed and cosigned
+        // checkpoint.
         !matches!(self, Self::Tally(_))
     }
 
-    /// Whether this change stores caller-supplied text, so that its record size must be checked.
+    /// Whether this change stores text supplied by a client. If so, the state machine checks that
+    /// the records it writes stay within the size limit.
     pub(crate) fn stores_caller_text(&self) -> bool {
         matches!(self, Self::BeginAudit(_))
     }
@@ -56,14 +59,15 @@ pub struct AddAuditKey {
     pub vkey: Option<String>,
 }
 
-/// Stores the signature for the previously marked Merkle tree head, and marks the current head to
-/// be signed next. This way, only roots that every replica has computed are signed.
+/// Signs audit checkpoints in two steps. Each command marks the current Merkle root as the next one
+/// to sign, and stores the signature for the root that the previous command marked. The leader thus
+/// signs only roots that the replicated state machine computed.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct SealHead {
     /// The tree size that was signed, and the checkpoint's signature line.
     pub signed: Option<(u64, String)>,
-    /// If true, offers the newest checkpoint to the members for cosigning instead of marking a new
-    /// tree head.
+    /// If true, the command asks the cluster members to cosign the newest audit checkpoint, and
+    /// does not select a new Merkle root for the leader to sign.
     pub offer: bool,
 }
 
@@ -74,10 +78,11 @@ pub struct Cosign {
     pub members: BTreeMap<NodeId, Vec<u8>>,
 }
 
-/// Records one node's counts of requests that do not get individual audit leaves.
+/// Writes one node's request totals to the audit log. The totals are for requests that are not
+/// logged individually, such as unauthenticated ones.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Tally {
-    /// Identifies this report, so that a retry is not counted twice.
+    /// A unique id for this report of request totals, so that a resent report is not counted twice.
     pub id: [u8; 16],
     pub node: NodeId,
     /// The number of unauthenticated requests from each source network.

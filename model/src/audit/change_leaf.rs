@@ -189,7 +189,8 @@ fn patch_details(patch: &KeyPatch) -> Details {
     ]
 }
 
-/// Returns the audit details of a lifecycle patch. Times are milliseconds since the Unix epoch.
+/// Lists the changes to a key's lifecycle settings as name-value pairs for the audit log. Times are
+/// milliseconds since the Unix epoch.
 fn lifecycle_details(lifecycle: &LifecyclePatch) -> Details {
     let (time, length) = (|at: model_types::Time| text(at.0), |it| span(Some(it)));
     vec![

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::machine::Principal;
 
-/// The first state format that has an audit log.
+/// The first version of the replicated state's format that has an audit log.
 pub const AUDIT_FORMAT: u16 = 4;
 
 /// The part of the audit log's state that changes with every appended leaf.
@@ -19,18 +19,20 @@ pub struct AuditHead {
     /// The base-2 logarithm of the number of leaves per segment file.
     pub segment_level: u32,
     pub end: AuditMark,
-    /// The Raft term of the last batch of audited operations.
+    /// The Raft term in which audit records of cryptographic operations were last committed.
     pub term: u64,
-    /// For every operation recorded below this audit leaf index, the leader has either delivered
-    /// the result or recorded that it was lost.
+    /// An audit log index that tracks the delivery of responses. For every operation logged below
+    /// it, the leader has either returned the result to the caller or logged that the result was
+    /// lost.
     pub answered: u64,
-    /// The pending audit leaf of a restore or recovery, which happens outside the Raft log. The
-    /// next command appends it.
+    /// The audit leaf for a cluster restore or recovery, if it has not been appended yet. A restore
+    /// is not a Raft command and cannot append leaves, so the first command after it appends this
+    /// one.
     pub(crate) owed: Option<Box<Leaf>>,
 }
 
-/// The audit log's time and total size after a leaf. One is stored for the end of each segment
-/// file.
+/// A position in the audit log: the timestamp of a leaf, and the log's size in bytes up to that
+/// leaf. The state stores one for the last leaf of each audit log file.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct AuditMark {
     pub at: Time,
@@ -45,12 +47,14 @@ pub struct AuditLog {
     pub cluster: ClusterId,
     /// The index of the oldest audit leaf that is still served.
     pub minimum: u64,
-    /// Files with leaves below this index may be deleted. It catches up with `minimum` once the
-    /// members have cosigned the pruning.
+    /// Audit leaves below this index may be deleted from disk. Pruning first raises only `minimum`,
+    /// which hides the leaves; this index follows once the members have cosigned a checkpoint that
+    /// includes the pruning.
     pub kept_from: u64,
     pub pruned: Option<PruneRecord>,
     pub log_key: Option<LogKey>,
-    /// The size and root that the next checkpoint signs.
+    /// The size and root hash of the audit log's Merkle tree that the leader will sign as the next
+    /// checkpoint.
     pub marked: Option<(u64, Hash)>,
     pub checkpoint: Option<SignedHead>,
     /// The checkpoint that members are asked to sign.
@@ -93,7 +97,8 @@ pub struct PruneRecord {
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum PruneCause {
     Age,
-    /// Disk space is low. Files are freed immediately, without waiting for a cosigned checkpoint.
+    /// The audit log was pruned because disk space is low. Its files are then deleted immediately,
+    /// whereas other prunings wait until the members have cosigned a checkpoint.
     Disk,
     /// A user requested the pruning, optionally giving the SHA-256 of an exported archive.
     Asked {
@@ -136,7 +141,8 @@ pub struct AuditSettings {
     pub retention: Retention,
     pub checkpoint_interval: Span,
     pub cosign_interval: Span,
-    /// The audit log is reported as degraded if fewer witnesses than this keep up with it.
+    /// How many witnesses (external services that cosign audit checkpoints) must be up to date.
+    /// With fewer, the audit log's status is reported as degraded.
     pub witnesses_required: u32,
 }
 
@@ -175,7 +181,8 @@ pub struct AuditSettingsPatch {
     pub witnesses_required: Option<u32>,
 }
 
-/// A count of an authenticated caller's requests that did not get individual audit leaves.
+/// The number of requests by one authenticated caller that the audit log records only as a total,
+/// not individually.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct RequestTally {
     pub by: Principal,
@@ -185,7 +192,8 @@ pub struct RequestTally {
     pub since: Time,
 }
 
-/// Identifies a node's last report of request counts, for deduplication and rate limiting.
+/// Identifies the last report of request totals that a node wrote to the audit log. It is used to
+/// detect reports that are repeated or too frequent.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
 pub(crate) struct LastTally {
     pub(crate) id: [u8; 16],

@@ -23,8 +23,9 @@ pub fn cosigned(records: &impl Records) -> Result<Option<CosignedHead>, StateRea
     read(records, &at::cosigned())
 }
 
-/// Returns a stored Merkle subtree hash. Hashes are stored for subtrees of at least one segment
-/// file, and for tiles that span several segments.
+/// Returns the hash of a subtree of the audit log's Merkle tree, if the replicated state stores it.
+/// It stores the subtrees that cover at least one whole audit log file, and those needed for tiles
+/// (downloadable blocks of hashes) that span several files.
 pub fn audit_subtree(
     records: &impl Records,
     subtree: Subtree,
@@ -32,7 +33,8 @@ pub fn audit_subtree(
     read(records, &at::audit_subtree(subtree))
 }
 
-/// Returns the audit log's time and total size at the end of a segment file.
+/// Returns the timestamp of the last leaf in an audit log file, and the size of the whole log in
+/// bytes up to that leaf.
 pub fn audit_mark(
     records: &impl Records,
     segment: u64,
@@ -49,8 +51,9 @@ pub fn audit_settings(records: &impl Records) -> Result<AuditSettings, StateRead
     Ok(read(records, &at::audit_settings())?.unwrap_or_default())
 }
 
-/// Returns each sink and witness with the index of the first audit leaf that it still needs. The
-/// labels appear in audit leaves and must not change.
+/// Returns a label for each consumer of the audit log (sink or witness), with the index of the
+/// oldest leaf that it still needs. The labels are written to the audit log, so their wording must
+/// not change.
 pub fn leaves_needed(records: &impl Records) -> Result<Vec<(String, u64)>, StateReadError> {
     let sinks = sinks::view::sinks(records)?
         .into_iter()

@@ -96,8 +96,9 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(Receipt::Done)
     }
 
-    /// Upgrades the state format. An unsupported format stops this replica: rejecting the command
-    /// would diverge from replicas that accept it.
+    /// Upgrades the state format. If this build does not support the new format, the replica stops.
+    /// It must not merely reject the command, because newer replicas accept it and the states would
+    /// diverge.
     fn switch_format(&mut self, to: u16) -> Result<Receipt, ApplyError> {
         let mut cluster = self.cluster()?;
         if to < cluster.format {

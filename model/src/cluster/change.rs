@@ -35,7 +35,8 @@ changes! {
 }
 
 impl ClusterChange {
-    /// Returns the oldest state format version that supports this change.
+    /// Returns the version of the replicated state's format that introduced this change. The
+    /// cluster must be upgraded to at least that version before the change is accepted.
     pub(crate) fn format(&self) -> u16 {
         match self {
             Self::Initialise(_)
@@ -53,8 +54,8 @@ impl ClusterChange {
     /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
         match self {
-            // Even on a nearly full disk, an upgrade must be able to finish, and shortening audit
-            // retention frees space.
+            // Allow state format upgrades on a nearly full disk, because an upgrade must be able to
+            // finish. Allow changes to audit settings too, because a shorter retention frees space.
             Self::SwitchFormat(_)
             | Self::PatchAuditSettings(_)
             | Self::Initialise(_)
@@ -68,7 +69,8 @@ impl ClusterChange {
         }
     }
 
-    /// Whether this change stores caller-supplied text, so that its record size must be checked.
+    /// Whether this change stores text supplied by a client. If so, the state machine checks that
+    /// the records it writes stay within the size limit.
     pub(crate) fn stores_caller_text(&self) -> bool {
         match self {
             Self::Initialise(_)
@@ -99,8 +101,8 @@ pub struct Initialise {
     pub authority_key: CreateKey,
 }
 
-/// Advances the replicated clock to the median of a majority's clocks, and runs scheduled key
-/// transitions that are due.
+/// A periodic command with clock readings from a majority of the voters. It advances the state
+/// machine's clock to their median, and runs scheduled key state changes that are due.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Tick {
     pub readings: BTreeMap<NodeId, Time>,
@@ -117,8 +119,8 @@ pub struct PatchKekPolicy {
     pub kek: KekPolicyPatch,
 }
 
-/// Updates the allowed certificate names and the development flag, plus all settings of
-/// `PatchKekPolicy`.
+/// Updates the host names allowed in node certificates, and whether this is a development cluster.
+/// Also carries every setting of the older `PatchKekPolicy` command.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct PatchSafeguards {
     pub settings: SettingsPatch,
@@ -126,22 +128,24 @@ pub struct PatchSafeguards {
     pub safeguards: SafeguardsPatch,
 }
 
-/// Updates the audit log settings, plus all settings of `PatchSafeguards`.
+/// Updates the audit log settings. Also carries every setting of the older `PatchSafeguards`
+/// command.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct PatchAuditSettings {
     pub others: PatchSafeguards,
     pub audit: AuditSettingsPatch,
 }
 
-/// Updates the cluster-wide key settings, plus all settings of `PatchAuditSettings`.
+/// Updates the cluster-wide key settings. Also carries every setting of the older
+/// `PatchAuditSettings` command.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct PatchKeySettings {
     pub others: PatchAuditSettings,
     pub keys: KeySettingsPatch,
 }
 
-/// Updates whether callers may grant themselves more permissions (`minting`), plus all settings of
-/// `PatchKeySettings`.
+/// Updates the `minting` setting, which controls whether callers may grant themselves more
+/// permissions. Also carries every setting of the older `PatchKeySettings` command.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct PatchMinting {
     pub others: PatchKeySettings,

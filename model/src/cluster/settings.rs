@@ -31,7 +31,8 @@ pub struct SettingsPatch {
     pub idempotency_window: Option<Span>,
 }
 
-/// The first state format that counts wrap operations and has a [`KekPolicy`].
+/// The first version of the replicated state's format that counts wrap operations and has a
+/// [`KekPolicy`].
 pub const KEK_POLICY_FORMAT: u16 = 3;
 
 /// When the KEK is rotated automatically, and how fast keys are re-wrapped under the new one.
@@ -47,8 +48,8 @@ pub struct KekPolicy {
 }
 
 impl KekPolicy {
-    /// The lowest allowed `wraps_max`. With less, the cluster would constantly rotate the KEK and
-    /// re-wrap keys.
+    /// The lowest value allowed for `wraps_max`, the number of wrap operations after which the KEK
+    /// is rotated. With less, the cluster would constantly rotate the KEK and re-wrap keys.
     pub const WRAPS_MAX_LOWER_BOUND: u64 = 100;
     pub const WRAPS_MAX: u64 = 1 << 30;
 }
@@ -72,8 +73,9 @@ pub struct KekPolicyPatch {
     pub rewrap_rate: Option<u32>,
 }
 
-/// The first state format in which operators control the names in node certificates and must sign
-/// for a short key destruction delay.
+/// The first version of the state format with two safeguards: the cluster's operators control which
+/// host names node certificates may contain, and a short waiting period for key destruction needs
+/// their signatures.
 pub const SAFEGUARDS_FORMAT: u16 = 4;
 
 /// Host names that the cluster's CA may put in node certificates, in addition to names that a
@@ -82,12 +84,14 @@ pub const SAFEGUARDS_FORMAT: u16 = 4;
 pub struct CertificateNames {
     /// Names that every member's certificate may include, such as those of load balancers.
     pub listed: BTreeSet<String>,
-    /// The host that each member advertised when this record was created. Clients rely on these
-    /// names, so they stay allowed even if the leader cannot reach them.
+    /// The host name that each member was advertising when the cluster began to restrict
+    /// certificate names. Clients already rely on these names, so they stay allowed even if the
+    /// leader cannot reach the member at them.
     pub hosts: BTreeMap<NodeId, String>,
 }
 
-/// A merge patch (RFC 7396) for the allowed certificate names and the development flag.
+/// A merge patch (RFC 7396) for two settings: the host names allowed in node certificates, and
+/// whether this is a development cluster.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct SafeguardsPatch {

@@ -24,8 +24,9 @@ impl<R: Records> ApplyContext<'_, R> {
         }
     }
 
-    /// Removes a node whose HSM was lost and records the exposed KEK epochs. If the node was
-    /// removed earlier, its epochs are no longer known, so all live epochs count as exposed.
+    /// Removes a node whose HSM was lost or stolen, and records which KEK epochs that HSM holds.
+    /// For a node that was already removed this is no longer known, so every KEK epoch still in use
+    /// is treated as exposed.
     fn evict_lost(&mut self, node: NodeId, keys: u64) -> Result<Receipt, ApplyError> {
         let member = self.member(node)?;
         if self.draft.get(&at::exposure(node))?.is_some() {
@@ -55,7 +56,8 @@ impl<R: Records> ApplyContext<'_, R> {
         self.set_standing(node, MembershipState::Removed)
     }
 
-    /// Rotates a batch of exposed keys. Keys that were rotated in the meantime are skipped.
+    /// Rotates a batch of keys that a lost HSM could unwrap. Keys that were rotated after the
+    /// leader prepared the batch are skipped.
     fn rotate_exposed(
         &mut self,
         node: NodeId,

@@ -8,8 +8,8 @@ use crate::machine::records::read;
 use crate::machine::{ApplyContext, ApplyError, Records, StateReadError};
 
 impl<R: Records> ApplyContext<'_, R> {
-    /// Marks a key version as exposed when it is re-wrapped away from a lost HSM's KEK epoch.
-    /// Re-wrapping does not undo the exposure.
+    /// Marks a key version as exposed when it is re-wrapped and a lost HSM holds its previous KEK.
+    /// The version stays at risk, because that HSM can still unwrap old copies of it.
     pub(crate) fn mark_exposed(
         &mut self,
         exposures: &[Exposure],
@@ -31,7 +31,8 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// Removes a key version's exposure marks when its material is deleted.
+    /// When a key version's material is deleted, removes the records that mark the version as
+    /// exposed by a lost HSM.
     pub(crate) fn unmark_exposed(&mut self, id: KeyId, version: Version) -> Result<(), ApplyError> {
         for exposure in view::exposures(&self.draft)? {
             let record = at::exposed(exposure.node, id, version);

@@ -24,11 +24,13 @@ pub fn count_exposed(records: &impl Records, exposure: &Exposure) -> Result<u64,
     Ok(total)
 }
 
-/// A position in the list of key versions that a lost HSM exposes. Re-wrapped versions sort last,
-/// so a version that is re-wrapped during paging is listed twice rather than missed.
+/// A pagination cursor for the key versions that a lost HSM can unwrap. Versions that were since
+/// re-wrapped under a new KEK are listed last, so one that is re-wrapped between two pages appears
+/// twice rather than not at all.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct ExposureCursor {
-    /// The exposed KEK epoch that wraps this version, or `None` if the version has been re-wrapped.
+    /// The epoch of the lost HSM's KEK that still wraps this key version, or `None` if the version
+    /// has been re-wrapped under a newer KEK.
     pub under: Option<Epoch>,
     pub key: KeyId,
     pub version: Version,

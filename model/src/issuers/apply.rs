@@ -30,8 +30,9 @@ impl<R: Records> ApplyContext<'_, R> {
         view::issuers(&self.draft)?.iter().try_for_each(|issuer| self.remove_issuer(&issuer.name))
     }
 
-    /// Creates or replaces an issuer. An identical configuration is a no-op, so declarative tools
-    /// can reapply it without ending sessions.
+    /// Creates or replaces a trusted credential issuer. Changing its configuration ends its login
+    /// sessions, so an identical configuration is a no-op that declarative tools can safely
+    /// reapply.
     fn put_issuer(
         &mut self,
         put: &PutIssuer,

@@ -20,7 +20,8 @@ changes! {
 }
 
 impl IssuerChange {
-    /// Returns the oldest state format version that supports this change.
+    /// Returns the version of the replicated state's format that introduced this change. The
+    /// cluster must be upgraded to at least that version before the change is accepted.
     pub(crate) fn format(&self) -> u16 {
         let Self::PutIssuer(put) = self else { return ACCESS_FORMAT };
         match put.config.vouches {
@@ -32,12 +33,13 @@ impl IssuerChange {
     /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     #[expect(clippy::unused_self, reason = "all change enums have the same methods")]
     pub(crate) fn may_use_reserve(&self) -> bool {
-        // Any issuer change can revoke a verification key, so all are allowed on a nearly full
-        // disk.
+        // Revocations must work on a nearly full disk, and any change to a credential issuer may
+        // revoke one of its signing keys. So all of these changes are allowed.
         true
     }
 
-    /// Whether this change stores caller-supplied text, so that its record size must be checked.
+    /// Whether this change stores text supplied by a client. If so, the state machine checks that
+    /// the records it writes stay within the size limit.
     pub(crate) fn stores_caller_text(&self) -> bool {
         matches!(self, Self::PutIssuer(_) | Self::NoteKeys(_))
     }

@@ -8,8 +8,8 @@ pub(super) fn issuer(name: &Name) -> Vec<u8> {
     record_key(tables::ISSUER, &[name.as_bytes()])
 }
 
-/// The prefix of the chunks that store an issuer's configuration and keys. A full key adds the
-/// chunk number.
+/// Returns the storage key prefix of the chunks that hold a credential issuer's configuration and
+/// public keys. A full storage key appends the chunk number.
 pub(super) fn parts(name: &Name) -> Vec<u8> {
     record_key(tables::ISSUER_PART, &[name.as_bytes(), &[0]])
 }

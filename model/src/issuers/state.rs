@@ -8,10 +8,11 @@ use model_types::issuer::{
 use model_types::{Name, NodeId, Revision, Span, Time};
 use serde::{Deserialize, Serialize};
 
-/// The first format in which an issuer can have [`JwtOptions`].
+/// The first version of the state format in which a JWT issuer can have [`JwtOptions`].
 pub const ISSUER_OPTIONS_FORMAT: u16 = 5;
 
-/// The small summary record of an issuer, which is the only part that each request has to read.
+/// A small record that summarizes a credential issuer. Requests read only this record; the much
+/// larger configuration and public keys are stored separately and cached.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Issuer {
     /// Changes whenever the issuer's configuration or keys change.
@@ -71,8 +72,9 @@ pub struct JwksFetchConfig {
     pub stale_for: Span,
 }
 
-/// The status of fetching an issuer's JWKS. `succeeded_at` only increases, so an update never
-/// invalidates an earlier access decision.
+/// The status of fetching an issuer's public keys (JWKS). The time of the last success only
+/// increases, so updating this record cannot make the keys too old for a request that was already
+/// authenticated.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct JwksFetchStatus {
     pub succeeded_at: Option<Time>,

@@ -65,7 +65,8 @@ impl<R: Records> ApplyContext<'_, R> {
         if decode::<MemberStatement>(statement).ok().as_ref() != Some(&join.statement) {
             return Err(Reject::Invalid("the statement is not about this node".into()).into());
         }
-        // Remove the replaced member in the same command, so that the replacement is atomic.
+        // If the joining node replaces an existing member, remove that member in the same command,
+        // so that the replacement is atomic.
         let enrolment_record = read::<Enrolment>(&self.draft, &at::enrolment(node))?;
         if let Some(replaced) =
             enrolment_record.and_then(|enrolment_record| enrolment_record.replaces)
@@ -90,9 +91,10 @@ impl<R: Records> ApplyContext<'_, R> {
         self.put_member(&member)
     }
 
-    /// Admits a node under an admission grant, if the grant has not expired and allows the node's
-    /// name. The join token enforces the grant's other limits, which `grant_joins` has compared
-    /// with the token's.
+    /// Admits a node using an admission grant (an approval that operators signed in advance), if
+    /// the grant has not expired and allows the node's name. The grant's other limits need no check
+    /// here: the node's join token enforces them, and `grant_joins` compared the token with the
+    /// grant.
     fn admit_granted(
         &mut self,
         node: NodeId,

@@ -22,7 +22,8 @@ changes! {
 }
 
 impl JoinChange {
-    /// Returns the oldest state format version that supports this change.
+    /// Returns the version of the replicated state's format that introduced this change. The
+    /// cluster must be upgraded to at least that version before the change is accepted.
     pub(crate) fn format(&self) -> u16 {
         match self {
             Self::CreateJoinToken(_) | Self::RequestJoin(_) | Self::ApproveJoin(_) => 1,
@@ -46,7 +47,8 @@ impl JoinChange {
         }
     }
 
-    /// Whether this change stores caller-supplied text, so that its record size must be checked.
+    /// Whether this change stores text supplied by a client. If so, the state machine checks that
+    /// the records it writes stay within the size limit.
     pub(crate) fn stores_caller_text(&self) -> bool {
         match self {
             Self::CreateJoinToken(_)
@@ -73,7 +75,8 @@ pub struct CreateJoinToken {
     pub ttl: Span,
 }
 
-/// A legacy join request, used before state format 3. The receipt contains the node's new id.
+/// A node's request to join the cluster, in the legacy form used before state format 3. Applying it
+/// returns the id assigned to the node.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RequestJoin {
     pub token: TokenId,
@@ -86,8 +89,8 @@ pub struct RequestJoin {
     pub zone: Option<String>,
 }
 
-/// Records the join request of a node whose HSM has passed the leader's challenge. The node may
-/// replace an existing member.
+/// Records a node's request to join the cluster, possibly replacing an existing member. The leader
+/// has already verified, with a challenge, that the node's HSM holds its private key.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ApplyToJoin(pub JoinApplication);
 
@@ -125,8 +128,8 @@ pub struct GrantJoins {
     pub grant: AdmissionGrant,
 }
 
-/// Approves a join request with a signature by an admission grant's key instead of the operators'
-/// keys.
+/// Admits a joining node without new operator signatures. The admission is signed with a delegated
+/// key, which the operators approved in advance in an admission grant.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct AdmitGranted {
     pub node: NodeId,
@@ -134,7 +137,8 @@ pub struct AdmitGranted {
     pub signatures: Vec<Signature>,
 }
 
-/// Revokes a join token and its admission grant.
+/// Revokes a join token, together with any advance approval (admission grant) that operators
+/// attached to it.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RevokeJoinToken {
     pub id: TokenId,

@@ -11,8 +11,8 @@ use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 use crate::members::{self, Member, MembershipState};
 
 impl<R: Records> ApplyContext<'_, R> {
-    /// Handles a legacy join request (before state format 3), which has no HSM challenge and cannot
-    /// replace a member.
+    /// Handles a join request in the legacy form used before state format 3. Such a request does
+    /// not prove that the node's HSM holds its private key, and cannot replace an existing member.
     pub(super) fn request_join(&mut self, request: &RequestJoin) -> Result<Receipt, ApplyError> {
         let request = JoinApplication {
             token: request.token,
@@ -86,13 +86,13 @@ impl<R: Records> ApplyContext<'_, R> {
         if members.iter().any(|member| member.name == request.name) {
             return Err(Reject::AlreadyExists(format!("the node {}", request.name)).into());
         }
-        // Two members that share an HSM slot would count as two copies of the KEK, but would be
-        // lost together.
+        // Reject a node that has the same HSM key as an existing member. The two would count as
+        // independent holders of the KEK, although one HSM failure would take out both.
         if members.iter().any(|member| request.shares_a_key(member)) {
             return Err(duplicate_keys_error());
         }
-        // A new request replaces a pending one with the same name or keys, because a node may lose
-        // its HSM before it is admitted.
+        // A new join request replaces a pending one with the same node name or public keys. This
+        // lets a node start over, for example if it lost its HSM while waiting for approval.
         for join in pending {
             if join.statement.name == request.name || request.has_a_key_of(&join.statement) {
                 self.draft.remove(at::join_request(join.node));

@@ -4,7 +4,8 @@ use model_types::{MemberRole, NodeId, Time, TokenId};
 use serde::{Deserialize, Serialize};
 use trust::{MemberStatement, is_name_allowed};
 
-/// The first state format with node replacement, HSM challenges and admission grants.
+/// The first version of the state format in which a joining node can replace a member, must prove
+/// possession of its HSM key, and can be approved by operators in advance.
 pub const ENROLMENT_FORMAT: u16 = 3;
 
 /// Allows a node to submit a join request. Admission still requires the operators' signatures.
@@ -59,8 +60,8 @@ pub struct Join {
 pub struct Enrolment {
     /// The member that is removed when this node is admitted.
     pub replaces: Option<NodeId>,
-    /// The member that verified the joining node's possession of its enrolment key, by having it
-    /// unwrap a challenge.
+    /// The member that verified that the joining node's HSM holds its enrolment key (the RSA key to
+    /// which KEKs are wrapped), by having it unwrap a challenge.
     pub proved_to: NodeId,
     pub proved_at: Time,
 }

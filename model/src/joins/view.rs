@@ -27,7 +27,8 @@ pub fn joins(records: &impl Records) -> Result<Vec<Join>, StateReadError> {
     table(records, tables::JOIN)
 }
 
-/// Returns the challenge and replacement details of a join request made in state format 3 or later.
+/// Returns which member verified a joining node's HSM key, and which member the node replaces, if
+/// any. Only join requests made in state format 3 or later have this record.
 pub fn enrolment(
     records: &impl Records,
     node: NodeId,
@@ -35,7 +36,8 @@ pub fn enrolment(
     read(records, &at::enrolment(node))
 }
 
-/// The grant of a join token, if the operators signed one.
+/// Returns the admission grant attached to a join token, if any: the operators' signed advance
+/// approval of nodes that join with that token.
 pub fn grant(
     records: &impl Records,
     token: TokenId,

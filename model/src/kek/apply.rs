@@ -1,5 +1,6 @@
-//! Applies the lifecycle of a KEK epoch: proposed with a wrapped copy for every member,
-//! acknowledged, activated, drained and retired.
+//! Applies the steps of a KEK rotation. A new KEK is proposed with a wrapped copy for every member,
+//! acknowledged by the members, and activated. Keys are then re-wrapped under it, and the old KEK
+//! is retired.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -137,8 +138,9 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(Receipt::Epoch(Box::new(stored.without_shares())))
     }
 
-    /// Stores re-wrapped key versions, skipping any that are no longer wrapped under `from`. Key
-    /// revisions and states do not change.
+    /// Stores key versions that were re-wrapped under the active KEK, skipping any that are no
+    /// longer wrapped under the old KEK epoch `from`. The keys' revisions and lifecycle states do
+    /// not change.
     fn rewrap(&mut self, from: Epoch, items: &[RewrappedVersion]) -> Result<Receipt, ApplyError> {
         let Cluster { active_epoch: active, format, .. } = self.cluster()?;
         if from == active && format >= KEK_POLICY_FORMAT {

@@ -9,7 +9,8 @@ use crate::cluster::KEK_POLICY_FORMAT;
 use crate::machine::records::read;
 use crate::machine::{ApplyContext, ApplyError, Records, StateReadError};
 
-/// Whether a key version is added to or removed from a KEK epoch's index.
+/// Whether to add a key version to, or remove it from, the index of key versions wrapped under a
+/// KEK epoch.
 #[derive(Clone, Copy)]
 pub(crate) enum EpochIndexUpdate {
     Add,
@@ -58,8 +59,9 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// Initializes each KEK epoch's wrap count to the number of versions it currently wraps, which
-    /// is a lower bound.
+    /// Initializes each KEK's counter of wrap operations when the cluster upgrades to a state
+    /// format that has such counters. The true number of past operations is unknown, so the counter
+    /// starts at the number of key versions that are currently wrapped under that KEK.
     pub(crate) fn init_wrap_counts(&mut self) -> Result<(), ApplyError> {
         for epoch in view::epochs(&self.draft)? {
             let all = view::count_under_epoch(&self.draft, epoch.epoch)?;

@@ -27,7 +27,7 @@ pub struct KekEpoch {
     pub epoch: Epoch,
     pub kek: KekId,
     pub state: EpochState,
-    /// The KEK wrapped to each member's enrolment key.
+    /// One copy of the KEK for each member, wrapped with the RSA public key of that member's HSM.
     pub shares: BTreeMap<NodeId, Vec<u8>>,
     /// A known value wrapped under the KEK. A member unwraps it to verify that it holds the right
     /// KEK.
@@ -39,7 +39,7 @@ pub struct KekEpoch {
     pub made_at: Time,
 }
 
-/// The number of wrap operations under a KEK epoch since counting began.
+/// How many times a KEK was used to wrap key material. Counting starts with state format 3.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct WrapCounts {
     pub all: u64,
@@ -48,8 +48,9 @@ pub struct WrapCounts {
 }
 
 impl KekEpoch {
-    /// Removes the wrapped KEK copies for use in a receipt. Receipts are stored for retries and
-    /// must not keep a retired KEK recoverable.
+    /// Returns this KEK epoch without the wrapped copies of the KEK, for use as a command's result.
+    /// Results are stored to answer retries, and a copy in one would keep the KEK recoverable after
+    /// it is retired.
     pub(crate) fn without_shares(mut self) -> Self {
         self.shares.clear();
         self

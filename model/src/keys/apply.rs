@@ -116,8 +116,9 @@ impl<R: Records> ApplyContext<'_, R> {
             self.draft.put(at::staged(key.id, version), &Staging::Promoted { at: self.now });
             key.schedule_rotation(self.now);
         }
-        // Restart the retirement delay of old versions only if the primary changes out of order. If
-        // every regular rotation restarted it, no version might ever retire.
+        // Old key versions can be disabled automatically after a delay. Restart that delay only if
+        // the new primary version is not simply the next one in a rotation. If every rotation
+        // restarted it, the delay might never elapse.
         if !is_staged || version != key.primary.next() {
             key.lifecycle.retirement.not_before = self.now;
         }

@@ -35,7 +35,8 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// Records the keys in this batch that need rotation but may only be rotated by their owners.
+    /// Records which keys a bulk rotation skipped because rotating them automatically would break
+    /// their users. Their owners must rotate them manually.
     ///
     /// Only nodes of release 0.2.0 read these records. Later releases use
     /// [`crate::view::key_follow_up`].
@@ -48,7 +49,8 @@ impl<R: Records> ApplyContext<'_, R> {
         if !self.supports_lifecycle()? {
             return Ok(());
         }
-        // Keys created since the leader prepared the batch can make the range longer than one page.
+        // Read the batch's range of key ids page by page. It can hold more keys than the leader
+        // counted, because keys may have been created after the leader prepared the batch.
         let (mut after, page) = (progress.upto, usize::try_from(passed).unwrap_or(1).max(1));
         while after < upto {
             let keys = view::keys_by_id(&self.draft, after, page)?;

@@ -42,7 +42,8 @@ changes! {
 }
 
 impl KeyChange {
-    /// Returns the oldest state format version that supports this change.
+    /// Returns the version of the replicated state's format that introduced this change. The
+    /// cluster must be upgraded to at least that version before the change is accepted.
     pub(crate) fn format(&self) -> u16 {
         match self {
             Self::CreateKey(it) => it.format(),
@@ -98,7 +99,8 @@ impl KeyChange {
         }
     }
 
-    /// Whether this change stores caller-supplied text, so that its record size must be checked.
+    /// Whether this change stores text supplied by a client. If so, the state machine checks that
+    /// the records it writes stay within the size limit.
     pub(crate) fn stores_caller_text(&self) -> bool {
         match self {
             Self::CreateKey(_)
@@ -106,8 +108,9 @@ impl KeyChange {
             | Self::UpdateKey(_)
             | Self::AmendKey(_)
             | Self::RestoreKey(_) => true,
-            // A lifecycle transition may store the reason for a compromise, but needs no size
-            // check: every key record has space reserved for that text.
+            // `TakeStep` can store caller-supplied text: the reason why a key is marked as
+            // compromised. It still needs no record size check, because every key record has space
+            // reserved for that text.
             Self::TakeStep(_)
             | Self::SetPrimary(_)
             | Self::BeginImport(_)
@@ -292,8 +295,8 @@ pub struct AmendKey {
     pub life: LifecyclePatch,
 }
 
-/// Applies a lifecycle transition to a key, or to one version if `version` is set. The receipt
-/// contains the updated key or version.
+/// Changes the lifecycle state of a key, or of one key version if `version` is set, for example by
+/// suspending it. The command returns the updated key or version.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct TakeStep {
     pub target: KeyChangeTarget,
@@ -316,8 +319,9 @@ pub struct BeginImport {
     pub import_key: CreateKey,
 }
 
-/// Imports material into a version that is waiting for it, already has the same material, or
-/// follows the latest version.
+/// Imports external key material into a key version. The version must be one of these: an existing
+/// version that is waiting for material, one that already has the same material, or the key's next
+/// new version.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ImportMaterial {
     pub target: KeyChangeTarget,
@@ -335,8 +339,8 @@ pub struct RestoreKey {
     pub usage: Usage,
     /// All versions of the key with their usage counters, in ascending order.
     pub versions: Vec<(KeyVersion, Usage)>,
-    /// Whether the backup provably comes from this cluster's lineage (the clusters linked to it by
-    /// restores). Only then may it add versions to an existing key.
+    /// Whether the key backup provably comes from this cluster, or from a cluster related to it by
+    /// a restore. Only such a backup may add versions to an existing key.
     pub is_of_lineage: bool,
 }
 
@@ -348,15 +352,17 @@ pub struct StoreChain {
     pub chain: Vec<u8>,
 }
 
-/// Adds a version without making it primary. [`SetPrimary`] completes the rotation.
+/// Starts a two-step key rotation by adding a key version without making it primary. [`SetPrimary`]
+/// is the second step.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct StageVersion(pub RotateKey);
 
-/// Records the owner's decision to keep using a key despite all HSM losses, restores and recoveries
-/// so far.
+/// Records that a key's owner accepts the risk from all HSM losses, cluster restores and recoveries
+/// so far. The key is then no longer reported as needing attention because of them.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct AcceptExposure {
     pub target: KeyChangeTarget,
-    /// The owner's justification, which is used only for the audit log.
+    /// Why the key's owner accepts the risk of continuing to use the key. This text is used only
+    /// for the audit log.
     pub reason: String,
 }

@@ -16,13 +16,15 @@ use crate::machine::records::read;
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, StateReadError};
 use crate::succession::view::successions;
 
-/// What a key's owner must still act on after a restore, recovery or lost HSM, for keys that are
-/// not rotated automatically.
+/// The manual actions that a key still needs after a cluster restore, a recovery or the loss of an
+/// HSM. This applies to keys that the cluster does not rotate automatically after such an incident.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct FollowUp {
-    /// The primary version predates the restore or recovery, or is exposed by a lost HSM.
+    /// Whether the key should be rotated, because its primary version was created before the
+    /// cluster was restored or recovered, or because a lost HSM can unwrap it.
     pub needs_rotation: bool,
-    /// A lost HSM can unwrap a version that is not yet marked as compromised.
+    /// Whether a lost HSM can unwrap a version of this key that the owner has not yet marked as
+    /// compromised.
     pub is_exposed: bool,
 }
 
@@ -34,8 +36,9 @@ pub(crate) struct Acceptance {
     successions: u64,
 }
 
-/// Returns what a key's owner must still act on after a restore or lost HSM. System keys report
-/// nothing, because users cannot change them.
+/// Returns whether a key's owner still has to rotate it or mark it as compromised after a cluster
+/// restore or the loss of an HSM. The cluster's internal keys never need this, because users cannot
+/// change them.
 pub fn key_follow_up(records: &impl Records, key: &Key) -> Result<FollowUp, StateReadError> {
     let is_compromised = key.lifecycle.phase.compromise().is_some();
     if key.namespace == Namespace::system() || !key.is_left_to_owner() || is_compromised {
@@ -56,8 +59,8 @@ pub fn key_follow_up(records: &impl Records, key: &Key) -> Result<FollowUp, Stat
         follow_up.needs_rotation = is_inherited || is_exposed(&primary)?;
         follow_up.is_exposed = primary.phase.compromise().is_none() && is_exposed(&primary)?;
     }
-    // Rotation is not enough for signing and MAC keys: a forgery made with an older version still
-    // verifies.
+    // For signing and MAC keys, check whether a lost HSM exposes any version, not just the primary
+    // one. A signature or MAC forged with an old version still verifies after a rotation.
     if key.has_relying_parties() && !lost.is_empty() {
         for version in (1..=key.latest().0).map(Version) {
             if let Some(stored) = view::version(records, key.id, version)?

@@ -7,8 +7,8 @@ use super::state::Key;
 const IMPORT_KEY_PREFIX: &str = "import-";
 
 impl Key {
-    /// Returns the name, in the `_system` namespace, of the wrapping key `id` for an import into
-    /// `target`.
+    /// Returns the name of the temporary wrapping key `id`, which protects material being imported
+    /// into the key `target`. Such keys are stored in the `_system` namespace.
     pub fn import_key_name(target: KeyId, id: KeyId) -> KeyName {
         KeyName::new(format!("{IMPORT_KEY_PREFIX}{target}-{id}")).expect("ids are hexadecimal")
     }

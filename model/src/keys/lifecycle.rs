@@ -5,18 +5,21 @@ use serde::{Deserialize, Serialize};
 
 use crate::machine::Principal;
 
-/// The first state format with the full key lifecycle and all algorithms.
+/// The first version of the replicated state's format with the full key lifecycle and all
+/// algorithms.
 pub const LIFECYCLE_FORMAT: u16 = 4;
 
-/// The first state format in which a key version can be added without becoming primary.
+/// The first version of the replicated state's format in which a key version can be added without
+/// becoming primary.
 pub const STAGING_FORMAT: u16 = 5;
 
-/// A key's lifecycle attributes. The default value describes a legacy key and is not stored.
+/// A key's lifecycle attributes, such as its dates and usage limits. Keys created before these
+/// attributes existed have the default value, which is omitted from the stored record.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct KeyLifecycle {
     pub owner: Option<Principal>,
-    /// The newest version. `None` if no version was created since [`LIFECYCLE_FORMAT`], in which case
-    /// the primary version is the newest.
+    /// The key's newest version. `None` if the key has had no new version since the cluster
+    /// upgraded to [`LIFECYCLE_FORMAT`]; its primary version is then the newest.
     pub latest: Option<Version>,
     pub phase: Phase,
     /// Whether the primary version is waiting for its material to be imported.
@@ -38,7 +41,8 @@ pub struct KeyLifecycle {
 /// The access control state of a single key.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct KeyRules {
-    /// Changes whenever the key's own policies change, or a key attribute that policies can read.
+    /// This revision changes whenever a Cedar policy attached to the key changes, or when a key
+    /// attribute that policies can read, such as a label, changes.
     pub revision: Revision,
     pub has_policies: bool,
     pub is_policy_only: bool,
@@ -50,8 +54,9 @@ impl KeyRules {
     }
 }
 
-/// A key's lifecycle phase, which only advances. Disabling or suspending a key does not change its
-/// phase, so enabling it restores the state for that phase.
+/// The irreversible part of a key's lifecycle state, such as active, deactivated or compromised.
+/// Disabling or suspending a key leaves its phase unchanged, and enabling it returns the key to the
+/// state of that phase.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub enum Phase {
     PreActive,
@@ -74,10 +79,11 @@ pub struct Compromise {
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Retirement {
     pub after: Option<Span>,
-    /// The highest version number that automatic retirement has processed.
+    /// Old key versions are disabled automatically in ascending order. This is the highest version
+    /// number handled so far.
     pub passed: u32,
-    /// When the primary version last changed outside the normal rotation order. No version's
-    /// retirement delay starts before this time.
+    /// The delay after which old key versions are disabled automatically starts no earlier than
+    /// this time. It is set when the primary version changes other than by a normal rotation.
     pub not_before: Time,
     pub next_at: Option<Time>,
 }
@@ -89,8 +95,8 @@ pub(crate) enum Staging {
     Promoted { at: Time },
 }
 
-/// Limits on protecting operations, such as encryption and signing, summed over all versions of a
-/// key.
+/// Limits on how much a key may be used to protect new data, for example by encrypting or signing.
+/// Usage is summed over all versions of the key.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Limits {
     pub uses: Option<u64>,
@@ -178,7 +184,8 @@ impl Phase {
     }
 }
 
-/// The progress of the one-time scan for legacy keys, which were used before usage was counted.
+/// The progress of the one-time scan that flags keys for rotation if they were in use before the
+/// cluster began to count encryptions.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(crate) enum LegacyKeyScan {
     After(KeyId),

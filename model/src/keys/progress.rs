@@ -16,8 +16,9 @@ pub struct BulkRotationProgress {
 }
 
 impl BulkRotationProgress {
-    /// Records a batch of `passed` keys that ends at `upto`. `None` marks the rotation as finished.
-    /// A repeated batch is not counted twice.
+    /// Advances a bulk key rotation by one batch, which examined `passed` keys and ended at the key
+    /// id `upto`. If `upto` is `None`, the rotation is finished. A repeated batch is not counted
+    /// twice.
     pub(crate) fn advance(&mut self, upto: Option<KeyId>, passed: u64, now: Time) {
         match upto {
             Some(upto) if self.upto.is_none_or(|before| before < upto) => {

@@ -44,7 +44,8 @@ pub(crate) fn published(namespace: &Namespace, id: KeyId) -> Vec<u8> {
     [&all_published(namespace)[..], &id.0].concat()
 }
 
-/// The prefix of a certificate chain's chunks. A full storage key adds the chunk number.
+/// Returns the storage key prefix of the chunks that hold a key version's certificate chain. A full
+/// storage key appends the chunk number.
 pub(crate) fn chain(id: KeyId, version: Version) -> Vec<u8> {
     record_key(tables::CHAIN, &[&id.0, &version.0.to_be_bytes()])
 }

@@ -22,8 +22,9 @@ pub struct ResidualCopies {
 }
 
 impl ResidualCopies {
-    /// Finds the remaining copies of material that was deleted at the given revision. `keeps` lists
-    /// the first log index that each member retains.
+    /// Determines which members' Raft logs, and whether the last backup, still contain key material
+    /// that was deleted at Raft index `deleted_at`. `keeps` lists the first log index that each
+    /// member retains.
     pub fn locate(
         Revision(deleted_at): Revision,
         keeps: impl IntoIterator<Item = (NodeId, Option<u64>)>,

@@ -34,7 +34,8 @@ pub enum KeyState {
 }
 
 impl KeyState {
-    /// Returns the state without its timestamp, as used by the table of allowed operations.
+    /// Returns the key's lifecycle state without any attached timestamp. Use the result to look up
+    /// which operations the state allows.
     pub const fn kind(self) -> State {
         match self {
             Self::Enabled => State::Enabled,
@@ -70,7 +71,8 @@ pub struct KeyTraits {
 }
 
 impl KeyTraits {
-    /// Returns the flag byte that is stored with the key and authenticated in its wrapped material.
+    /// Packs the key's immutable properties into one byte of flags. The byte is stored with the
+    /// key, and is authenticated when the key material is wrapped.
     pub fn to_bits(self) -> u8 {
         u8::from(self.is_exportable())
             | (u8::from(self.protection == Protection::Hsm) << 1)
@@ -157,8 +159,9 @@ impl Key {
         self.lifecycle.protect_from.unwrap_or(Version::FIRST).max(self.decrypt_from())
     }
 
-    /// Returns when the key is next rotated automatically. Keys that cannot be rotated return
-    /// `None`, or they would block the head of the rotation queue forever.
+    /// Returns when the key is next rotated automatically, or `None` if it cannot be rotated now.
+    /// Such a key must stay out of the time-ordered rotation queue, where it would remain at the
+    /// front and block other keys.
     pub fn rotates_at(&self) -> Option<Time> {
         let at =
             if self.lifecycle.is_worn { Some(Time(0)) } else { self.rotation.map(|it| it.next_at) };
@@ -191,7 +194,8 @@ impl Key {
     /// Whether an automatic rotation would break the key's users, because they hold the same
     /// material elsewhere or rely on deterministic output.
     ///
-    /// `apply` depends on this, so it must never change. See [`Self::is_left_to_owner`].
+    /// The state machine calls this, so changing the rule would make old Raft logs replay
+    /// differently. The leader's own rule is [`Self::is_left_to_owner`].
     pub(crate) fn is_rotated_by_its_owner(&self) -> bool {
         self.traits.is_imported()
             || self.algorithm.is_deterministic()
@@ -242,8 +246,9 @@ impl KeyVersion {
         self.imported.and_then(|imported| imported.expires_at).filter(|_| self.wrapped.is_some())
     }
 
-    /// Removes the wrapped material for use in a receipt. Receipts are stored for retries, and must
-    /// not retain material after it is destroyed or its KEK is retired.
+    /// Returns this key version without its wrapped material, for use as a command's result.
+    /// Results are stored to answer retries, and must not retain material after it is destroyed or
+    /// its KEK is retired.
     #[must_use]
     pub fn without_material(mut self) -> Self {
         if let Some(wrapped) = &mut self.wrapped {

@@ -49,8 +49,9 @@ pub(crate) struct LifecycleMut<'a> {
 }
 
 impl LifecycleMut<'_> {
-    /// Applies a transition, which the current state must allow. Only `Enable` and `Activate` ever
-    /// permit additional operations.
+    /// Changes the lifecycle state of a key or key version. The caller must have checked that the
+    /// current state allows `step`. Only the steps `Enable` and `Activate` make a key usable for
+    /// more operations than before.
     pub(super) fn apply_step(mut self, step: &LifecycleStep, now: Time) {
         match step {
             LifecycleStep::Suspend => *self.state = KeyState::Suspended,
@@ -81,8 +82,8 @@ impl LifecycleMut<'_> {
         }
     }
 
-    /// Reapplies a deactivation or compromise after a restore. An already recorded compromise is
-    /// kept.
+    /// Marks a key or key version that was restored from a backup as deactivated or compromised, as
+    /// it was in the old cluster. If it is already marked as compromised, those details are kept.
     pub(crate) fn restore_final_phase(mut self, phase: &Phase) {
         if self.phase.compromise().is_none() && self.state.destroyed_at().is_none() {
             self.enter(phase.clone());
@@ -94,8 +95,8 @@ impl LifecycleMut<'_> {
         self.refresh_state();
     }
 
-    /// Recomputes the state from the lifecycle phase and the presence of material, unless a
-    /// stricter state such as `Disabled` was set explicitly.
+    /// Recomputes the lifecycle state of a key or key version from its `Phase` and from whether it
+    /// has key material. A stricter state that a user set, such as `Disabled`, is left unchanged.
     pub(super) fn refresh_state(&mut self) {
         let is_overridden = match *self.state {
             KeyState::Disabled
@@ -148,10 +149,12 @@ impl Key {
         next.filter(|_| self.state.destroyed_at().is_none())
     }
 
-    /// Returns the key with all transitions applied that are due at `now`. The stored state follows
-    /// within seconds, but cryptographic operations do not wait for that.
+    /// Returns the key as it is at `now`, with every scheduled activation, deactivation or expiry
+    /// up to then applied. Cryptographic operations use this because the stored key can lag by
+    /// seconds.
     ///
-    /// Expiry only schedules the destruction, which runs once a majority's clocks confirm the time.
+    /// Expiry only schedules the key's destruction, which happens once the clocks of a majority of
+    /// nodes confirm the time.
     #[must_use]
     pub fn as_of(mut self, now: Time) -> Self {
         if self.next_transition_at().is_none_or(|next| next > now) {

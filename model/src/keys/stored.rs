@@ -1,8 +1,8 @@
 //! The storage encoding of keys and key versions.
 //!
-//! Values that state formats 1 to 3 could express keep their original bytes. Newer attributes go
-//! into an extra variant of an existing field rather than at the end, so that a key can still be
-//! nested in another record, such as a stored receipt.
+//! A key that uses no attributes newer than state format 3 keeps its original encoding. Newer
+//! attributes are stored in an added enum variant of an existing field. Optional trailing bytes
+//! would not work, because keys are also embedded in the middle of other records.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -32,8 +32,8 @@ struct StoredKey<'a> {
     revision: Revision,
 }
 
-/// The stored form of a key's immutable properties. The indexes of the first four variants equal
-/// the legacy flag byte.
+/// The stored form of a key's immutable properties. Older releases stored a flag byte with a value
+/// from 0 to 3 here, and the first four variants encode to those same bytes.
 #[derive(Deserialize, Serialize)]
 #[expect(clippy::large_enum_variant, reason = "one lives on the stack while a key is read")]
 enum StoredTraits<'a> {

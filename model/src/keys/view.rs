@@ -86,7 +86,8 @@ pub fn version(
     read(records, &at::version(id, v))
 }
 
-/// The latest version, if it was staged and has never been primary.
+/// Returns the key's newest version if it is staged: added by the first step of a two-step
+/// rotation, and not yet made primary.
 pub fn staged_version(
     records: &impl Records,
     key: &Key,
@@ -112,8 +113,8 @@ pub fn versions(
         .collect()
 }
 
-/// Returns a key's recent state changes, oldest first. The creation entry is synthesized until the
-/// first change is stored.
+/// Returns a key's recent lifecycle state changes, oldest first. A key whose state never changed
+/// has no stored history, so one entry for its creation is generated.
 pub fn transitions(records: &impl Records, key: &Key) -> Result<Vec<Transition>, StateReadError> {
     let created = |by| {
         let (state, at) = (key.state.kind(), key.created_at);
@@ -168,7 +169,8 @@ pub fn next_chain(
     Ok(Some((tables::parse_version_at(first, 1)?.1, chain)))
 }
 
-/// Returns the wrapping key for an import into `target`, if it is unused and has not expired.
+/// Returns the temporary wrapping key that was created to import material into the key `target`, if
+/// it is unused and has not expired.
 pub fn import_key(
     records: &impl Records,
     target: KeyId,

@@ -17,8 +17,9 @@ impl<R: Records> ApplyContext<'_, R> {
         }
     }
 
-    /// Registers a recovery kit. The operators' signatures are not checked here: each node verifies
-    /// them before wrapping a KEK for the kit.
+    /// Registers a recovery kit, an offline key pair to which KEKs are escrowed. The operators'
+    /// signatures that approve it are not checked here: each node verifies them before wrapping a
+    /// KEK for the kit.
     fn pin_kit(&mut self, new: &Kit) -> Result<Receipt, ApplyError> {
         let lineage = self.cluster()?.lineage;
         let statement: KitStatement = decode(&new.statement)
@@ -55,8 +56,8 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(Receipt::Kit(Box::new(pinned)))
     }
 
-    /// Removes a recovery kit. KEKs already wrapped for it stay until their epochs are retired; the
-    /// next epoch excludes the kit.
+    /// Removes a recovery kit (an offline escrow key), so that future KEKs are not wrapped for it.
+    /// KEKs that are already wrapped for it stay stored until they are retired.
     fn drop_kit(&mut self, id: KitId) -> Result<Receipt, ApplyError> {
         let record = at::kit(id);
         let dropped = read::<Kit>(&self.draft, &record)?

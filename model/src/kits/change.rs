@@ -15,7 +15,8 @@ changes! {
 }
 
 impl KitChange {
-    /// Returns the oldest state format version that supports this change.
+    /// Returns the version of the replicated state's format that introduced this change. The
+    /// cluster must be upgraded to at least that version before the change is accepted.
     pub(crate) fn format(&self) -> u16 {
         match self {
             Self::PinKit(_) | Self::DropKit(_) => 2,
@@ -30,7 +31,8 @@ impl KitChange {
         }
     }
 
-    /// Whether this change stores caller-supplied text, so that its record size must be checked.
+    /// Whether this change stores text supplied by a client. If so, the state machine checks that
+    /// the records it writes stay within the size limit.
     pub(crate) fn stores_caller_text(&self) -> bool {
         match self {
             Self::PinKit(_) => true,

@@ -18,7 +18,8 @@ pub fn kit(records: &impl Records, id: KitId) -> Result<Option<Kit>, StateReadEr
     read(records, &at::kit(id))
 }
 
-/// Returns an epoch's KEK as wrapped for each recovery kit, including kits that were removed since.
+/// Returns the escrowed copies of an epoch's KEK, one for each recovery kit that it was wrapped
+/// for. This includes kits that have since been removed.
 pub fn escrow(
     records: &impl Records,
     epoch: Epoch,

@@ -19,8 +19,9 @@ use super::reject::Reject;
 use crate::at;
 use crate::cluster::FORMAT_OLDEST;
 
-/// The maximum size of a record that contains caller-supplied text. The store handles records of up
-/// to 4 KiB well; the margin is for later state changes, timestamps and stored receipts.
+/// The maximum size of a state record that contains caller-supplied text. The storage engine works
+/// best with records of up to 4 KiB. The difference leaves room for the record to gain timestamps
+/// later, or to be embedded in a stored command result.
 const RECORD_BYTES_MAX: usize = 3_900;
 
 /// What a command does to the state and to the audit log.
@@ -29,7 +30,8 @@ pub struct Effects {
     pub changes: Changes,
     /// The new audit leaves, as a [bundle](merkle_log::bundle) that the audit log stores unchanged.
     pub leaves: Vec<u8>,
-    /// The index of the command's audit leaf. For a retried operation, this is the original leaf.
+    /// The index of the audit leaf that records this command. If the command is a retry of one that
+    /// was already applied, this is the leaf of that earlier command.
     pub recorded: Option<u64>,
     /// Whether the change took effect now, as opposed to being rejected or recognized as a retry.
     pub is_applied: bool,
@@ -72,8 +74,9 @@ pub fn apply(
         Err(ApplyError::Rejected(reject)) => Err(reject),
         Err(ApplyError::Unreadable(error)) => return Err(error),
     };
-    // Write no audit leaf for the cluster's own commands, or for `ClockAhead`, which the proposer
-    // retries.
+    // The command was rejected or was a duplicate. Do not audit that if the cluster itself issued
+    // the command, or if its timestamp was too far ahead (`ClockAhead`), in which case it will be
+    // proposed again.
     if command.by == Principal::Cluster || matches!(outcome, Err(Reject::ClockAhead { .. })) {
         return Ok((Effects::default(), outcome));
     }
@@ -102,7 +105,8 @@ impl<R: Records> ApplyContext<'_, R> {
         {
             return Err(Reject::Superseded(conflict.into()).into());
         }
-        // Delete expired records first, so that they do not count against limits.
+        // Delete expired records, such as tokens and idempotency keys, before applying the command,
+        // so that they do not count against quotas.
         self.expire(command)?;
         self.reserve_idempotency_key(command)?;
         self.check_format(command)?;
@@ -160,8 +164,9 @@ impl<R: Records> ApplyContext<'_, R> {
         }
     }
 
-    /// Rejects a change that writes an oversized record. Only changes with caller-supplied text are
-    /// checked, and with a margin, so that a revocation never fails because of size.
+    /// Rejects a command that stores caller-supplied text if it writes an oversized record. Other
+    /// commands are not checked, so that disabling a key or revoking access never fails because of
+    /// size. The limit leaves room for what they add.
     fn check_record_size(&self, command: &Command) -> Result<(), ApplyError> {
         let bytes = self.draft.largest_record_size();
         if command.change.stores_caller_text() && bytes > RECORD_BYTES_MAX {
@@ -173,8 +178,9 @@ impl<R: Records> ApplyContext<'_, R> {
     }
 }
 
-/// Whether a command gets the standard audit leaf. The cluster's routine and audit log commands
-/// write their own leaves, or none.
+/// Whether `apply` writes a generic audit leaf for this command. It does not for the cluster's
+/// routine background commands and audit log maintenance, whose handlers write their own leaves or
+/// none.
 fn has_leaf(Command { by, change, .. }: &Command) -> bool {
     *by != Principal::Cluster || !(change.is_routine() || matches!(change, Change::Audit(_)))
 }

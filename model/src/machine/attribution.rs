@@ -17,11 +17,11 @@ pub struct Attribution {
     /// The node that received the request.
     pub edge: NodeId,
     pub source: Option<IpAddr>,
-    /// Extra audit details, mostly HMACs of sensitive text. The proposer computes them because
-    /// `apply` has no access to keys.
+    /// Extra name-value fields for the audit record, mostly HMACs of sensitive text. The node that
+    /// proposes the command computes them, because the state machine has no access to the HMAC key.
     pub details: Vec<(String, String)>,
-    /// The read set that authorized a change. Cryptographic operations keep their read sets in
-    /// their batch instead.
+    /// For a request that changes the state, the records that were read to authorize it (its read
+    /// set). For cryptographic operations, the read sets are stored in `Uses::bases` instead.
     pub basis: Option<Box<ReadSet>>,
 }
 

@@ -17,26 +17,28 @@ macro_rules! nouns {
         }
 
         impl Change {
-            /// Returns the oldest state format version that supports this change.
+            /// Returns the version of the replicated state's format that introduced this change.
+            /// The cluster must be upgraded to at least that version before the change is accepted.
             pub fn format(&self) -> u16 {
                 match self {
                     $(Self::$noun(change) => change.format(),)+
                 }
             }
 
-            /// Whether this change may use the reserved disk space when the disk is nearly full.
+            /// Whether this change is still accepted when the disk is nearly full, using space
+            /// reserved for that case.
             ///
-            /// That is allowed for revocations, for scheduling or cancelling a destruction (its
-            /// timer keeps running), and for the changes needed to replace the full node.
-            /// Re-wrapping can wait.
+            /// Only urgent changes are: revocations, scheduling or cancelling a key's destruction
+            /// (whose waiting period keeps running), and the changes needed to replace the full
+            /// node. Re-wrapping keys is not urgent.
             pub fn may_use_reserve(&self) -> bool {
                 match self {
                     $(Self::$noun(change) => change.may_use_reserve(),)+
                 }
             }
 
-            /// Whether this change stores caller-supplied text, so that its record size must be
-            /// checked.
+            /// Whether this change stores text supplied by a client. If so, the state machine
+            /// checks that the records it writes stay within the size limit.
             pub(crate) fn stores_caller_text(&self) -> bool {
                 match self {
                     $(Self::$noun(change) => change.stores_caller_text(),)+
@@ -55,15 +57,17 @@ macro_rules! nouns {
 }
 
 impl Change {
-    /// Rejects the change if state format `current` does not support it. Proposers must check this
-    /// too, because a replica on an older release would apply the change differently.
+    /// Rejects the change if the cluster's state format, `current`, is too old for it. The leader
+    /// must also check this before proposing, because a replica on an older release would handle
+    /// the Raft entry differently from the others.
     pub fn check_format(&self, current: u16) -> Result<(), Reject> {
         let needed = self.format();
         if current < needed { Err(Reject::NeedsFormat { needed, current }) } else { Ok(()) }
     }
 
-    /// Whether this is frequent background work that gets no audit leaf of its own. The result for
-    /// an existing change type must never change, because it affects the audit log.
+    /// Whether this change is frequent background work that is not recorded in the audit log. Never
+    /// alter the answer for an existing change type: replicas on different releases would then
+    /// write different audit logs.
     pub fn is_routine(&self) -> bool {
         matches!(
             self,
@@ -85,7 +89,8 @@ impl Change {
         matches!(self, Self::Use(_) | Self::Audit(AuditChange::Tally(_)))
     }
 
-    /// Returns the scope that the caller must be authorized for, if the change itself names one.
+    /// Returns the scope (the cluster, a namespace or a key) on which the caller needs permission
+    /// to make this change, or `None` if the change does not specify one.
     pub fn scope(&self) -> Option<Scope> {
         if let Self::Key(change) = self {
             let (namespace, name, _) = change.affected_key();

@@ -13,13 +13,13 @@ use crate::at;
 use crate::cluster::ClusterChange;
 use crate::kek::KekEpoch;
 
-/// How far a single node's timestamp may advance the replicated clock. A larger jump needs clock
-/// readings from a majority.
+/// How far the timestamp of one command may advance the state machine's clock. A larger jump needs
+/// clock readings from a majority of the voters.
 pub const CLOCK_JUMP_MAX: Span = Span(60_000);
 
 impl<R: Records> ApplyContext<'_, R> {
-    /// Advances the replicated clock to the command's time. Rejects a large jump that only one
-    /// node's clock supports.
+    /// Advances the state machine's clock to the command's timestamp. A large jump is rejected
+    /// unless clock readings from a majority of the voters confirm it.
     pub(super) fn advance_clock(&mut self, command: &Command) -> Result<(), ApplyError> {
         let first = matches!(command.change, Change::Cluster(ClusterChange::Initialise(_)));
         let proposed = if let Change::Cluster(ClusterChange::Tick(tick)) = &command.change {
@@ -36,11 +36,12 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// Returns the median of a majority's clock readings, which a single wrong clock cannot move
-    /// far.
+    /// Returns the median of the voters' clock readings, and fails unless a majority reported one.
+    /// A single wrong clock cannot move the median far.
     fn majority_time(&self, readings: &BTreeMap<NodeId, Time>) -> Result<Time, ApplyError> {
-        // Count only voters that have acknowledged the active KEK, because a member that never
-        // started cannot report its clock.
+        // A member that was admitted but never started cannot report its clock, so it must not
+        // count towards the required majority. Count only voters that have acknowledged the active
+        // KEK, which shows that they have run.
         let active = self.cluster()?.active_epoch;
         let stored = read::<KekEpoch>(&self.draft, &at::epoch(active))?
             .map(|epoch| epoch.acknowledged)

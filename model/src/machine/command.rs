@@ -14,7 +14,7 @@ use crate::operations::ReadSet;
 /// The payload of one Raft log entry: a change, who requested it, and when.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Command {
-    /// The proposer's clock.
+    /// The wall-clock time on the node that proposed this command.
     pub at: Time,
     /// Deduplicates retries: a repeated operation id returns the first result without applying the
     /// change again. If that result contained a secret, the retry gets [`Reject::AlreadyDone`].
@@ -22,14 +22,16 @@ pub struct Command {
     pub by: Principal,
     pub idempotency: Option<Idempotency>,
     pub change: Change,
-    /// Request metadata for the audit log, encoded after the command. It is only set once the audit
-    /// log exists, because older releases reject trailing bytes.
+    /// Request metadata for the audit log, encoded as trailing bytes after the command. Releases
+    /// without an audit log reject trailing bytes, so this is set only once the cluster has
+    /// upgraded and started its audit log.
     #[serde(skip)]
     pub attribution: Option<Box<Attribution>>,
 }
 
 impl Command {
-    /// Returns the read set that the command's authorization depended on.
+    /// Returns the records that were read to authorize this command. They must be unchanged when it
+    /// is applied.
     pub fn read_set(&self) -> Option<&ReadSet> {
         self.attribution.as_ref()?.basis.as_deref()
     }

@@ -24,8 +24,8 @@ use crate::cluster::{ClusterChange, Settings};
 const OPERATION_WINDOW: Span = Span(10 * 60 * 1000);
 /// The maximum number of unexpired idempotency keys per principal.
 const IDEMPOTENCY_KEYS_MAX: u64 = 10_000;
-/// The number of expired records that each change removes. It exceeds the number that a change
-/// adds, so expired records do not accumulate.
+/// How many expired records are deleted each time a command is applied. This is more than the
+/// number of expiring records that a command adds, so they do not accumulate.
 const EXPIRIES_PER_CHANGE: usize = 4;
 /// The number of expired records that each periodic `Tick` command removes.
 const EXPIRIES_PER_TICK: usize = 256;
@@ -39,9 +39,11 @@ pub(crate) struct IdempotencyRecord {
 #[derive(Deserialize, Serialize)]
 pub(crate) enum StoredResult {
     Replayable(Receipt),
-    /// The response contained a secret, so only the credential's id is stored.
+    /// The command created a credential. Its secret is never stored, so a retry can be told only
+    /// the credential's id.
     Secret(TokenId),
-    /// A stored result together with the index of its audit leaf.
+    /// A command's result, stored to answer retries, with the index of the audit leaf that recorded
+    /// the command.
     Recorded(Box<StoredResult>, u64),
 }
 
@@ -109,8 +111,8 @@ impl<R: Records> ApplyContext<'_, R> {
         }
     }
 
-    /// Counts the command's idempotency key against the caller's limit, and rejects the command if
-    /// the limit is reached.
+    /// Counts the command's idempotency key towards the maximum number that one caller may have
+    /// stored, and rejects the command if the maximum is reached.
     pub(super) fn reserve_idempotency_key(&mut self, command: &Command) -> Result<(), ApplyError> {
         if idempotency_key(command).is_none() {
             return Ok(());
@@ -130,8 +132,8 @@ impl<R: Records> ApplyContext<'_, R> {
         receipt: &Receipt,
         leaf: Option<u64>,
     ) -> Result<(), ApplyError> {
-        // The cluster's own changes use compare-and-set, so they are safe to repeat without
-        // deduplication.
+        // Store no result for the cluster's own background commands. They use compare-and-set, so
+        // they are safe to repeat without deduplication.
         if command.by == Principal::Cluster {
             return Ok(());
         }
@@ -168,8 +170,8 @@ impl<R: Records> ApplyContext<'_, R> {
 
     /// Deletes a bounded number of expired records.
     pub(super) fn expire(&mut self, command: &Command) -> Result<(), ApplyError> {
-        // Audit-only commands add no expiring records, and are too frequent to scan the queue each
-        // time.
+        // Skip the cleanup of expired records for commands that only write to the audit log. They
+        // are very frequent, and add no records that expire.
         if command.change.is_audit_only() {
             return Ok(());
         }

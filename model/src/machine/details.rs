@@ -20,7 +20,8 @@ pub(crate) fn list(items: impl IntoIterator<Item: ToString>) -> Option<String> {
     text(items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(","))
 }
 
-/// Joins items with commas. Returns `None` for an empty list, which omits the detail.
+/// Formats a list as a comma-separated value for a field of an audit record. Returns `None` for an
+/// empty list, so that the field is omitted.
 pub(crate) fn non_empty_list(items: impl IntoIterator<Item: ToString>) -> Option<String> {
     list(items).filter(|text| !text.is_empty())
 }

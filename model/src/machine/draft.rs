@@ -28,7 +28,8 @@ impl<'a, R: Records> Draft<'a, R> {
         self.changes.insert(key, None);
     }
 
-    /// Returns the size in bytes of the largest pending record.
+    /// Returns the size in bytes of the largest record that the current command has written to this
+    /// buffer.
     pub(crate) fn largest_record_size(&self) -> usize {
         self.changes.values().flatten().map(Vec::len).max().unwrap_or(0)
     }
@@ -71,7 +72,8 @@ pub fn scan_over(
         .range::<[u8], _>((Bound::Included(start), Bound::Unbounded))
         .take_while(|(key, _)| key.starts_with(prefix))
         .filter(|(key, _)| after.is_none_or(|after| key.as_slice() > after));
-    // Each pending deletion can hide a stored record, so fetch that many extra records.
+    // Each buffered deletion can remove one record from the scan's result. Fetch that many extra
+    // records from storage, so that the page can still be filled.
     let removed = changed.clone().filter(|(_, change)| change.is_none()).count();
     let mut below = below(limit.saturating_add(removed))?.into_iter().peekable();
     let mut changed = changed.peekable();

@@ -16,7 +16,8 @@ pub(crate) enum ExpiryEntry {
         by: Principal,
         idempotency: Idempotency,
     },
-    /// The storage key of a record that contains its own expiry time.
+    /// The storage key of a record, such as a token, to delete if the expiry time stored in that
+    /// record has passed.
     Record(Vec<u8>),
 }
 

@@ -1,6 +1,7 @@
-//! The core of the state machine, which applies commands independently of any entity.
+//! The generic core of the state machine: the logic that is common to all commands.
 //!
-//! Each entity's folder implements its own changes. `stored` defines how changes are encoded.
+//! Changes to keys, tokens, members and other entities are implemented in each entity's own folder.
+//! The `stored` module defines how changes are encoded.
 
 mod apply;
 mod attribution;

@@ -37,7 +37,8 @@ impl Principal {
     /// The maximum length of a principal's text form, in bytes.
     pub const MAX: usize = "service:/".len() + Name::MAX + SUBJECT_NAME_MAX;
 
-    /// Parses the text form of an external caller. `cluster` is not accepted.
+    /// Parses a principal from text such as `token:<id>` or `user:<issuer>/<subject>`. The internal
+    /// principal `cluster` is rejected.
     pub fn parse(text: &str) -> Option<Self> {
         let principal = match text.split_once(':')? {
             ("token", id) => Self::Token(TokenId::parse(id)?),

@@ -1,5 +1,5 @@
-//! The results of applied commands. Receipts are stored for retries, so they contain no wrapped
-//! keys or secrets.
+//! Receipts: the results of applied commands. They are stored in the state to answer retries, and
+//! must not contain wrapped keys or secrets, which could then outlive their deletion.
 
 use model_types::{KeyId, Revision, TokenId};
 use serde::{Deserialize, Serialize};
@@ -54,7 +54,8 @@ pub trait ReceiptOf: Sized {
     fn read(receipt: Receipt) -> Result<Self, Receipt>;
 }
 
-/// The identity conversion, for changes whose result type is not known statically.
+/// Returns the `Receipt` unchanged, for callers that do not know at compile time which type of
+/// result a command has.
 impl ReceiptOf for Receipt {
     fn read(receipt: Receipt) -> Result<Self, Receipt> {
         Ok(receipt)

@@ -16,8 +16,8 @@ pub struct StateReadError(pub String);
 /// The key and the value of one record.
 pub type Record = (Vec<u8>, Vec<u8>);
 
-/// Read access to the state. It is backed by a snapshot and sled in a replica, and by a map in
-/// restores and tests.
+/// Read access to the replicated state as a key-value store. A running replica implements it with a
+/// snapshot file and the sled database; restores and tests use an in-memory map.
 pub trait Records {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StateReadError>;
 
@@ -30,7 +30,8 @@ pub trait Records {
     ) -> Result<Vec<Record>, StateReadError>;
 }
 
-/// What to put (`Some`) or remove (`None`), by record key.
+/// A set of writes to the state, by storage key. `Some` stores a value, and `None` deletes the
+/// record.
 pub type Changes = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
 impl Records for BTreeMap<Vec<u8>, Vec<u8>> {

@@ -89,8 +89,8 @@ impl Reject {
         Self::UnsupportedForKey(message.into())
     }
 
-    /// Returns the outcome to record in the audit leaf. A command that lost a race is `Superseded`,
-    /// and its proposer retries it.
+    /// Returns the outcome that the audit log records for this rejection. It is `Superseded` if the
+    /// command conflicted with a concurrent change and will be retried.
     pub(crate) fn outcome(&self) -> merkle_log::Outcome {
         if matches!(self, Self::StaleVersion { .. } | Self::StaleEpoch { .. } | Self::Superseded(_))
         {

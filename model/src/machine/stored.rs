@@ -1,8 +1,8 @@
-//! The storage encoding of changes: one flat list in which each change is identified by its
-//! position.
+//! Defines how changes are encoded in the Raft log. Each change type's tag is its position in the
+//! list in this file.
 //!
-//! Add new changes at the end. Never move or remove a line, because Raft logs are replayed from
-//! their first entry.
+//! Add new change types at the end. Never move or remove one, because existing Raft logs must still
+//! decode.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -84,7 +84,8 @@ impl Change {
             }
             Self::Sink(SinkChange::PutSink(it)) => Some(it.id.clone()),
             Self::Sink(SinkChange::DeleteSink(it)) => Some(it.id.clone()),
-            // A new kit's id is inside its signed statement, which is not decoded just for logging.
+            // Log no id when a recovery kit is registered. The id is inside the encoded bytes that
+            // the operators signed, which are not worth decoding for a log message.
             Self::Kit(KitChange::PinKit(_))
             | Self::Audit(_)
             | Self::Use(_)

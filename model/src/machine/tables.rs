@@ -99,7 +99,8 @@ pub(crate) fn record_key(table: u8, parts: &[&[u8]]) -> Vec<u8> {
     key
 }
 
-/// Encodes a scope for use in a storage key. No encoding is a prefix of another.
+/// Encodes a scope (the cluster, a namespace or a key) as part of a storage key. No encoding is a
+/// prefix of another, so a prefix scan matches exactly one scope.
 pub(crate) fn scope_part(scope: &Scope) -> Vec<u8> {
     match scope {
         Scope::Cluster => vec![0],

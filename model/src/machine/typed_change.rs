@@ -1,4 +1,5 @@
-//! The macro with which each entity declares its changes.
+//! The `changes!` macro, which declares the state machine commands for one kind of entity, such as
+//! keys or members.
 
 /// Associates a change type with the enum that contains it and with the type of its result.
 pub trait TypedChange {

@@ -1,5 +1,6 @@
-//! Replaces the set of operators. Signatures are not checked here: each node verifies them before
-//! it trusts the new operators.
+//! Replaces the set of operators, the people whose signatures admit cluster members. The signatures
+//! on the replacement are not checked here: each node verifies them before it trusts the new
+//! operators.
 
 use trust::{KitStatement, MemberStatement, Operators, OperatorsLink, OperatorsStatement, decode};
 
@@ -26,8 +27,8 @@ impl<R: Records> ApplyContext<'_, R> {
         if statement.after.keys.len() > Operators::MAX {
             return Err(Reject::Invalid(format!("at most {} operators", Operators::MAX)).into());
         }
-        // The new operators must endorse every current member. Any other member would become
-        // untrusted, which could cost the quorum.
+        // The new operators must endorse the admission of every current member. Nodes would stop
+        // trusting a member that was left out, and the cluster could lose its quorum.
         let is_endorsed = |purpose, bytes: &[u8]| {
             statement.vouched.contains(&OperatorsStatement::endorsement_digest(purpose, bytes))
         };
@@ -45,7 +46,8 @@ impl<R: Records> ApplyContext<'_, R> {
                 return Err(Reject::WrongState(message.into()).into());
             }
         }
-        // Admission grants signed by the previous operators are no longer valid.
+        // Delete all admission grants (advance approvals for nodes to join), because the operators
+        // who signed them are being replaced.
         for (record, _) in self.draft.scan(&[tables::GRANT], None, usize::MAX)? {
             self.draft.remove(record);
         }

@@ -22,7 +22,8 @@ changes! {
 }
 
 impl NamespaceChange {
-    /// Returns the oldest state format version that supports this change.
+    /// Returns the version of the replicated state's format that introduced this change. The
+    /// cluster must be upgraded to at least that version before the change is accepted.
     #[expect(clippy::unused_self, reason = "all change enums have the same methods")]
     pub(crate) fn format(&self) -> u16 {
         ACCESS_FORMAT
@@ -33,7 +34,8 @@ impl NamespaceChange {
         matches!(self, Self::FreezeNamespace(it) if it.is_frozen)
     }
 
-    /// Whether this change stores caller-supplied text, so that its record size must be checked.
+    /// Whether this change stores text supplied by a client. If so, the state machine checks that
+    /// the records it writes stay within the size limit.
     pub(crate) fn stores_caller_text(&self) -> bool {
         matches!(self, Self::CreateNamespace(_) | Self::UpdateNamespace(_))
     }
@@ -107,7 +109,8 @@ pub struct DeleteNamespace {
     pub expected: Option<Revision>,
 }
 
-/// Counts the next batch of pre-existing keys in the `default` namespace. Counting them all in one
-/// log entry would stall every replica of a large cluster.
+/// After the upgrade that introduces quotas, adds the next batch of existing keys to the key count
+/// of the `default` namespace. Counting them all in one Raft entry would stall every replica of a
+/// large cluster.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct CountKeys;

@@ -12,8 +12,9 @@ use crate::machine::{ApplyContext, ApplyError, Principal, Records, Reject};
 const COUNT_BATCH_SIZE: usize = 2_000;
 
 impl<R: Records> ApplyContext<'_, R> {
-    /// Adjusts a resource count and enforces its quota. A key's resources count towards its
-    /// namespace. The cluster's own changes are never rejected.
+    /// Adds `delta` to the number of keys, tokens or other resources in a namespace or the cluster,
+    /// and rejects the command if that exceeds a quota. A policy attached to a key counts towards
+    /// the key's namespace. The cluster's own background commands are exempt from quotas.
     pub(crate) fn count(
         &mut self,
         scope: &Scope,
@@ -49,8 +50,8 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// Updates the key count and enforces the version quota when `key` is written. `before` is its
-    /// previous value.
+    /// When `key` is written, updates its namespace's number of keys and enforces the quota on
+    /// versions per key. `before` is the key's previous value.
     pub(crate) fn count_key(&mut self, before: Option<&Key>, key: &Key) -> Result<(), ApplyError> {
         let is_live = |key: &Key| key.state.destroyed_at().is_none();
         let delta = i32::from(is_live(key)) - i32::from(before.is_some_and(is_live));

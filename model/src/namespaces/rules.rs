@@ -8,8 +8,8 @@ use crate::access;
 use crate::machine::{ApplyContext, ApplyError, Records, Reject};
 
 impl<R: Records> ApplyContext<'_, R> {
-    /// Bumps the revision of a scope's access rules, which invalidates all pending access decisions
-    /// in that scope.
+    /// Bumps the revision of the access rules of `scope`. Requests in that scope that were
+    /// authorized under the old revision, and are not committed yet, must then be authorized again.
     pub(crate) fn bump_scope_revision(&mut self, scope: &Scope) -> Result<(), ApplyError> {
         match scope {
             Scope::Cluster => {

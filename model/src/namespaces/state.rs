@@ -42,7 +42,8 @@ pub struct Quotas {
     pub changes_per_second: Option<u32>,
 }
 
-/// The resource counts of a namespace or of the cluster. Access decisions do not depend on them.
+/// How many keys, tokens and other resources a namespace or the cluster has, for enforcing quotas.
+/// Authorization does not read these counts.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct ResourceCounts {
     pub keys: u32,
@@ -68,6 +69,7 @@ pub(crate) enum QuotaResource {
     Sessions,
 }
 
-/// The cursor of the initial key count in the `default` namespace: the last key counted so far.
+/// The last key counted so far by the one-time scan that counts the existing keys of the `default`
+/// namespace after the upgrade that introduces quotas.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(crate) struct KeyCountCursor(pub(crate) Option<KeyName>);

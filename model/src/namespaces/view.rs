@@ -29,7 +29,8 @@ pub fn counts(records: &impl Records, scope: &Scope) -> Result<ResourceCounts, S
     Ok(read(records, &at::counts(scope))?.unwrap_or_default())
 }
 
-/// Whether the `default` namespace still has pre-existing keys for [`crate::CountKeys`] to count.
+/// Whether the `default` namespace has keys from before quotas were introduced that
+/// [`crate::CountKeys`] has not yet added to its key count.
 pub fn has_uncounted_keys(records: &impl Records) -> Result<bool, StateReadError> {
     Ok(records.get(&at::key_count())?.is_some())
 }

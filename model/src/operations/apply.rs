@@ -1,5 +1,5 @@
-//! Applies a batch of operations: validates each read set, then writes one audit leaf per
-//! operation.
+//! Applies a Raft entry that audits a batch of cryptographic operations. For each one, checks that
+//! the records read to authorize it are unchanged, and writes an audit leaf.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,14 +14,15 @@ use super::read_set::ReadSet;
 use super::read_set_entry::ReadSetEntry;
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject, StateReadError};
 
-/// The maximum age of an access decision at commit. This bounds the error of time-based access
-/// rules.
+/// The maximum time between authorizing an operation and committing its audit record. This limits
+/// how long after the end of a policy's time window an operation can still succeed.
 const DECISION_AGE_MAX: Span = Span(5_000);
 
 /// The estimated size of an operation's audit leaf, used for preallocation.
 const LEAF_BYTES: usize = 192;
 
-/// A read set after validation against the current state.
+/// The result of checking whether the records that were read to authorize an operation (its read
+/// set) have changed since.
 struct ReadSetCheck<'a> {
     read_set: &'a ReadSet,
     /// The kind of record that has changed since it was read, or `None` if the read set is still
@@ -90,8 +91,8 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(Receipt::Verdicts(CommitVerdicts { first, each: verdicts }))
     }
 
-    /// Writes audit leaves that identify results which did not, or may not, have reached their
-    /// callers.
+    /// Records in the audit log which earlier successful operations had a response that did not
+    /// reach the caller, or may not have.
     fn record_undelivered_results(&mut self, batch: &Uses) -> Result<(), ApplyError> {
         let head = self.head.as_mut().ok_or_else(Reject::no_audit_log)?;
         let (unconfirmed_from, size) = (head.answered, head.tree.size());
@@ -119,8 +120,9 @@ impl<R: Records> ApplyContext<'_, R> {
             ReadSetCheck { read_set, conflict, keys: BTreeMap::new(), versions: BTreeMap::new() };
         for entry in &read_set.anchors {
             match entry {
-                // A ciphertext may refer to a key in another namespace, which this namespace's
-                // auditors must not see.
+                // Leave keys of other namespaces out of the audit leaf. A submitted ciphertext can
+                // name such a key, and the auditors of the request's namespace must not learn about
+                // it.
                 ReadSetEntry::Key { namespace, .. }
                     if read_set.namespace.as_ref() != Some(namespace) => {}
                 ReadSetEntry::Key { id, name, revision, .. } => {
@@ -179,9 +181,9 @@ impl<R: Records> ApplyContext<'_, R> {
 }
 
 impl<'a> ReadSetCheck<'a> {
-    /// Returns the key versions to list in an operation's audit leaf: those that were used or, for
-    /// an unsuccessful operation that used none, those that were read. A successful operation's
-    /// leaf never lists a key that rejected its items.
+    /// Returns the key versions to list in a cryptographic operation's audit leaf. These are the
+    /// versions that it used. Only if the operation was unsuccessful and used none, they are the
+    /// versions that it looked up.
     fn audited_keys(
         &self,
         operation: &AuditedOperation,

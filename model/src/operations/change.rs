@@ -17,7 +17,8 @@ changes! {
 
 #[expect(clippy::unused_self, reason = "all change enums have the same methods")]
 impl UseChange {
-    /// Returns the oldest state format version that supports this change.
+    /// Returns the version of the replicated state's format that introduced this change. The
+    /// cluster must be upgraded to at least that version before the change is accepted.
     pub(crate) fn format(&self) -> u16 {
         AUDIT_FORMAT
     }
@@ -27,7 +28,8 @@ impl UseChange {
         false
     }
 
-    /// Whether this change stores caller-supplied text, so that its record size must be checked.
+    /// Whether this change stores text supplied by a client. If so, the state machine checks that
+    /// the records it writes stay within the size limit.
     pub(crate) fn stores_caller_text(&self) -> bool {
         false
     }
@@ -37,8 +39,8 @@ impl UseChange {
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
 pub struct Uses {
     pub leader: NodeId,
-    /// The audit leaf index below which all results are delivered or reported as lost: see
-    /// [`crate::AuditHead::answered`].
+    /// For every operation below this audit log index, the leader has either returned the result to
+    /// the caller or logged that it was lost. See [`crate::AuditHead::answered`].
     pub answered: u64,
     /// The audit leaf indexes of successful operations whose callers disconnected before receiving
     /// the result.
@@ -52,10 +54,11 @@ pub struct Uses {
 pub struct AuditedOperation {
     pub operation: OperationId,
     pub attribution: Attribution,
-    /// The index of this operation's read set in [`Uses::bases`].
+    /// The index in [`Uses::bases`] of this operation's read set: the records that were read to
+    /// authorize it.
     pub basis: usize,
-    /// When access was decided. `None` if it was decided after a linearizable read barrier, so that
-    /// the read set needs no validation.
+    /// When the request was authorized. `None` if it was authorized after a linearizable read
+    /// barrier: the state was then known to be current, so it is not checked again at commit.
     pub decided_at: Option<Time>,
     pub intent: IntendedOutcome,
     pub versions: Vec<VersionUse>,
@@ -64,8 +67,8 @@ pub struct AuditedOperation {
     pub again: Option<u64>,
 }
 
-/// The outcome that the caller receives if the read set is still valid at commit. The strings are
-/// reason codes.
+/// The provisional outcome of a request. It becomes final if the records that were read to
+/// authorize the request are unchanged at commit. The strings are reason codes for the audit log.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum IntendedOutcome {
     Release,
@@ -75,7 +78,8 @@ pub enum IntendedOutcome {
     Reject(String),
     /// An action succeeded that does not change the replicated state.
     Confirm,
-    /// An informational audit record. No response waits for its commit.
+    /// The audit record is purely informational, and no client response waits for it to be
+    /// committed.
     Note(String),
 }
 
@@ -86,10 +90,11 @@ pub struct VersionUse {
     pub version: Version,
     pub items: u16,
     pub failed: u16,
-    /// The number of successful items that protected new data, for example by encrypting or signing
-    /// it.
+    /// How many items of the batch request successfully protected new data with this key version,
+    /// for example by encrypting or signing it.
     pub protected: u16,
-    /// The total size of the request's successful items.
+    /// The total size in bytes of the batch items that were processed successfully with this key
+    /// version.
     pub bytes: u32,
     pub protected_bytes: u32,
 }
@@ -107,10 +112,11 @@ pub struct CommitVerdicts {
 pub enum CommitVerdict {
     /// The access decision is still valid, so the response may be sent to the caller.
     Stands,
-    /// The read set is out of date, so the request must be authorized again.
+    /// A record that was read to authorize the request has changed since, so the request must be
+    /// authorized again.
     Superseded,
     /// The operation would exceed the key's configured usage limits.
     LimitReached,
-    /// A version would have encrypted more messages than its algorithm allows.
+    /// The operation would make a key version encrypt more messages than is safe for its algorithm.
     BoundReached,
 }

@@ -22,8 +22,8 @@ pub(super) struct BatchUsage {
 }
 
 impl BatchUsage {
-    /// Adds a request's usage to the counters. If it exceeds a limit, none of its items are
-    /// counted.
+    /// Adds a request to the usage counters of the keys that it used. If that would exceed a key's
+    /// usage limit, no part of the request is counted.
     pub(super) fn count(
         &mut self,
         records: &impl Records,
@@ -52,7 +52,8 @@ impl BatchUsage {
         Ok(CommitVerdict::Stands)
     }
 
-    /// Adds `used` to one counter and returns the new total that usage limits apply to.
+    /// Adds `used` to the usage counter of one key or key version. Returns the counter's new total
+    /// of operations that protect data, such as encryption, for comparison with the usage limits.
     fn add(
         &mut self,
         records: &impl Records,

@@ -1,4 +1,5 @@
-//! The read set of an access decision, used for optimistic concurrency control.
+//! Read sets: the records that were read to authorize a request. They are checked again at commit,
+//! as in optimistic concurrency control.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +16,7 @@ pub struct ReadSet {
     /// The key named in the request, even if the access decision did not read it.
     pub key: Option<KeyName>,
     pub by: Principal,
-    /// The caller's roles in the request's scope.
+    /// The roles that the caller has on the resource that the request targets.
     pub roles: Roles,
     /// The request's namespace, or `None` for a cluster-level request.
     pub namespace: Option<Namespace>,
@@ -26,11 +27,11 @@ pub struct ReadSet {
 }
 
 impl ReadSet {
-    /// Validates the read set. Returns the kind of the first entry that is out of date, or `None`
-    /// if all are current.
+    /// Checks whether any record that was read to authorize a request has changed since. Returns
+    /// the kind of the first changed record, or `None` if there is none.
     ///
-    /// The last argument caches entries that were already validated, since requests in a batch
-    /// share most of them.
+    /// The last argument caches the records already checked, because requests in a batch read
+    /// mostly the same ones.
     pub(crate) fn find_conflict<'a>(
         &'a self,
         records: &impl Records,

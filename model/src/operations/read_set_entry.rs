@@ -10,12 +10,13 @@ use crate::keys::{self, Key, KeyVersion};
 use crate::machine::records::parse;
 use crate::machine::{Records, StateReadError, tables};
 
-/// One record as an access decision read it. A revision is the Raft index of the last change, so
-/// revisions never repeat.
+/// Identifies a record that was read to authorize a request, and what must still be true of it at
+/// commit. Most variants compare its revision, which is the Raft index of its last change and so
+/// never repeats.
 #[derive(Clone, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 pub enum ReadSetEntry {
-    /// The token must still exist. No revision is needed, because tokens are immutable and their
-    /// ids are never reused.
+    /// The bearer token that authenticated the request must still exist at commit. No revision is
+    /// compared, because tokens are immutable and their ids are never reused.
     Token(TokenId),
     Key {
         id: KeyId,
@@ -28,21 +29,25 @@ pub enum ReadSetEntry {
         version: Version,
         revision: Revision,
     },
-    /// The record with this storage key must still be absent.
+    /// No record had this storage key when the request was authorized, and none may have it at
+    /// commit.
     Absent(Vec<u8>),
-    /// An access control record must still have this revision. Its first field is the revision,
-    /// which also changes with related bindings and policies.
+    /// An access control record, such as a namespace, must have the same revision at commit as when
+    /// the request was authorized. The revision is the record's first field, and also changes when
+    /// related role bindings or policies do.
     Revised {
         record: Vec<u8>,
         revision: Revision,
     },
-    /// The key attributes that policies can read must be unchanged. Key changes depend only on
-    /// these, so that concurrent changes to one key do not invalidate each other.
+    /// A key's policies, and the attributes that policies can read, must be unchanged at commit.
+    /// Requests that modify a key use this instead of the key's full revision, so that two
+    /// concurrent modifications do not force each other to retry.
     KeyRules {
         namespace: Namespace,
         name: String,
-        /// The revision of the key's access rules. `None` if roles alone granted access, which
-        /// stays valid until the key gets its own rules.
+        /// The revision that the key's access rules must still have at commit. `None` if the
+        /// request was authorized by roles alone; it then stays authorized unless the key gets
+        /// access rules of its own.
         revision: Option<Revision>,
     },
 }
@@ -51,16 +56,17 @@ pub enum ReadSetEntry {
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum ReadValidation {
     Entry(ReadSetEntry),
-    /// The read needs no read-set entry: another entry covers the record, or it is a time that
-    /// `apply` checks separately.
+    /// The record need not be checked for changes at commit. Either any change to it also changes
+    /// another record that is checked, or it holds a time that the state machine checks separately.
     Implied,
-    /// The read cannot be validated at commit, so a cryptographic operation must not depend on it.
+    /// The state machine cannot check at commit whether this record has changed, so it must not be
+    /// read to authorize a cryptographic operation.
     Untracked,
 }
 
 impl ReadValidation {
-    /// Determines how the read of one record is validated at commit. `value` is `None` if the
-    /// record was absent.
+    /// For a record that was read to authorize a request, determines how to check at commit that it
+    /// has not changed. `value` is `None` if the record did not exist.
     pub fn for_record(record: &[u8], value: Option<&[u8]>) -> Result<Self, StateReadError> {
         Ok(Self::Entry(match (record, value) {
             ([tables::CLOCK | tables::TOKEN_DETAILS | tables::ISSUER_FETCH, ..], _)
@@ -88,8 +94,8 @@ impl ReadValidation {
     }
 }
 
-/// Returns the audit log's name for the record's type, if records of that type start with their
-/// revision.
+/// If this storage key belongs to an access control record whose first field is its revision,
+/// returns the name of that kind of record, as written to the audit log.
 fn revisioned_kind(record: &[u8]) -> Option<&'static str> {
     match *record.first()? {
         tables::ACCESS => Some("cluster"),
@@ -107,8 +113,9 @@ fn revision_of(record: &[u8], value: &[u8]) -> Result<Revision, StateReadError> 
 }
 
 impl ReadValidation {
-    /// Returns the read-set entry for a record that was read while authorizing a change. Only
-    /// access control state is tracked, because `apply` checks a change's other preconditions.
+    /// For a record that was read to authorize a state change, returns the condition to check again
+    /// at commit. Only access control records need one, because the state machine checks the
+    /// change's other preconditions when it applies it.
     pub fn entry_for_change(
         record: &[u8],
         value: Option<&[u8]>,
@@ -179,9 +186,12 @@ impl ReadSetEntry {
         }
     }
 
-    /// Returns this entry as listed in an audit leaf. Only absent records are listed: tokens and
-    /// keys have their own leaf fields, and the leaf's position implies the access rules in force.
-    /// An absent key id is left blank because it is part of the caller's ciphertext.
+    /// Converts this read-set entry for the audit log. Returns `None` unless the entry says that a
+    /// record was missing, because the audit log already shows which token, keys and access rules a
+    /// request used.
+    ///
+    /// If a lookup by key id failed, the id is left blank, because it came from the caller's
+    /// ciphertext, which must not be logged.
     pub(super) fn to_leaf_dependency(&self) -> Option<merkle_log::LeafDependency> {
         let Self::Absent(record) = self else { return None };
         if revisioned_kind(record).is_some() {

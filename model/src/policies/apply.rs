@@ -1,4 +1,5 @@
-//! Stores and deletes policies. Each change bumps the revision of the policy's scope.
+//! Stores and deletes Cedar policies. Each change bumps the access rule revision of the cluster,
+//! namespace or key that the policy is attached to.
 
 use model_types::limits::{CLUSTER_POLICIES_MAX, KEY_POLICIES_MAX, NAMESPACE_POLICIES_MAX};
 use model_types::{Namespace, Scope};

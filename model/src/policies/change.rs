@@ -16,7 +16,8 @@ changes! {
 }
 
 impl PolicyChange {
-    /// Returns the oldest state format version that supports this change.
+    /// Returns the version of the replicated state's format that introduced this change. The
+    /// cluster must be upgraded to at least that version before the change is accepted.
     #[expect(clippy::unused_self, reason = "all change enums have the same methods")]
     pub(crate) fn format(&self) -> u16 {
         ACCESS_FORMAT
@@ -30,7 +31,8 @@ impl PolicyChange {
         }
     }
 
-    /// Whether this change stores caller-supplied text, so that its record size must be checked.
+    /// Whether this change stores text supplied by a client. If so, the state machine checks that
+    /// the records it writes stay within the size limit.
     pub(crate) fn stores_caller_text(&self) -> bool {
         matches!(self, Self::PutPolicy(_))
     }
@@ -56,8 +58,8 @@ pub struct PutPolicy {
     pub id: Name,
     pub text: String,
     pub description: String,
-    /// Whether the policy has only `forbid` statements, in which case the change is treated as a
-    /// revocation.
+    /// Whether the Cedar policy has only `forbid` statements. Storing such a policy counts as
+    /// revoking access, which is allowed even on a nearly full disk.
     pub only_forbids: bool,
     /// Whether the policy has a `forbid` that can apply to some callers but not to others.
     pub singles_out: bool,

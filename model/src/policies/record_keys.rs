@@ -4,7 +4,8 @@ use model_types::{MachineId, Name, Namespace, Scope};
 
 use crate::machine::tables::{self, record_key, scope_part};
 
-/// The prefix of a scope's policies. A full storage key adds the policy id.
+/// Returns the storage key prefix of the Cedar policies attached to `scope` (the cluster, a
+/// namespace or a key). A full storage key appends the policy id.
 pub(super) fn policies(scope: &Scope) -> Vec<u8> {
     record_key(tables::POLICY, &[&scope_part(scope)])
 }
@@ -13,8 +14,8 @@ pub(super) fn policy(scope: &Scope, id: &Name) -> Vec<u8> {
     [&policies(scope), id.as_bytes()].concat()
 }
 
-/// The prefix of all policies in a namespace. The namespace's own policies sort before those of its
-/// keys.
+/// Returns the storage key prefix of all Cedar policies in a namespace. Policies attached to the
+/// namespace itself sort before those attached to its keys.
 pub(super) fn all_in(namespace: &Namespace) -> Vec<u8> {
     record_key(tables::POLICY, &[namespace.as_bytes(), &[0]])
 }
@@ -28,8 +29,8 @@ pub(super) fn machine_policy(machine: MachineId, policy: &[u8]) -> Vec<u8> {
     [&machine_policies(machine), policy].concat()
 }
 
-/// The index key which marks a policy as forbidding only some callers. `policy` is the policy's
-/// storage key, or a prefix of it for scans.
+/// Returns a storage key in the index of Cedar policies that have a `forbid` for some callers but
+/// not others. `policy` is the policy's own storage key, or a prefix of it to scan the index.
 pub(super) fn targeted_forbid(policy: &[u8]) -> Vec<u8> {
     record_key(tables::TARGETED_FORBID, &[&policy[1..]])
 }

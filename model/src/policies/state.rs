@@ -1,10 +1,10 @@
-//! The record of a policy.
+//! The stored form of a Cedar access policy.
 
 use model_types::{MachineId, Revision};
 use serde::{Deserialize, Serialize};
 
-/// A stored Cedar policy. Its scope and id are only in the storage key, which leaves room for the
-/// longest allowed text.
+/// A stored Cedar policy. Its scope and id are in its storage key and are not repeated here, so
+/// that the longest allowed policy text fits within the record size limit.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Policy {
     pub revision: Revision,

@@ -15,8 +15,8 @@ pub fn policy(
     read(records, &at::policy(scope, id))
 }
 
-/// Returns a page of a scope's policies, ordered by id. The result can be cached until the scope's
-/// revision changes.
+/// Returns a page of the Cedar policies attached to the cluster, a namespace or a key, ordered by
+/// id. The result can be cached until the revision of that scope's access rules changes.
 pub fn policies(
     records: &impl Records,
     scope: &Scope,
@@ -50,8 +50,9 @@ pub fn policies_naming(
     range(records, &at::machine_policies(machine), None, FULL_SCAN_LIMIT)
 }
 
-/// Returns the scope of each policy that forbids only some callers. Searches one namespace and its
-/// keys, or everywhere if `namespace` is `None`.
+/// Finds the Cedar policies with a `forbid` that applies to some callers but not others, and
+/// returns where each is attached. Searches one namespace and its keys, or the whole cluster if
+/// `namespace` is `None`.
 pub fn targeted_forbid_scopes(
     records: &impl Records,
     namespace: Option<&Namespace>,

@@ -8,7 +8,8 @@ use crate::audit::AUDIT_FORMAT;
 use crate::keys::CreateKey;
 use crate::machine::changes;
 
-/// The first state format in which an audit sink can use newline framing or a custom HTTP header.
+/// The first version of the replicated state's format in which an audit sink can use newline
+/// framing or a custom HTTP header.
 const SINK_TRANSPORT_FORMAT: u16 = 5;
 
 changes! {
@@ -21,7 +22,8 @@ changes! {
 }
 
 impl SinkChange {
-    /// Returns the oldest state format version that supports this change.
+    /// Returns the version of the replicated state's format that introduced this change. The
+    /// cluster must be upgraded to at least that version before the change is accepted.
     pub(crate) fn format(&self) -> u16 {
         let Self::PutSink(put) = self else { return AUDIT_FORMAT };
         match put.destination {
@@ -37,12 +39,13 @@ impl SinkChange {
 
     /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
-        // A lagging sink can block audit log pruning, so deleting or advancing it can free disk
-        // space.
+        // Audit records that a sink has not received yet can block pruning. Deleting the sink or
+        // recording its progress can therefore free space, and is allowed on a nearly full disk.
         matches!(self, Self::DeleteSink(_) | Self::MoveSinks(_))
     }
 
-    /// Whether this change stores caller-supplied text, so that its record size must be checked.
+    /// Whether this change stores text supplied by a client. If so, the state machine checks that
+    /// the records it writes stay within the size limit.
     pub(crate) fn stores_caller_text(&self) -> bool {
         matches!(self, Self::PutSink(_))
     }
@@ -57,10 +60,11 @@ pub struct PutSink {
     pub destination: Destination,
     pub filter: SinkFilter,
     pub secret: Option<SinkSecret>,
-    /// The system key that encrypts the sink's secret. Set only if the secret is new.
+    /// An internal key to create, which encrypts the credential that the audit sink uses for its
+    /// destination. Set only if that credential is new.
     pub key: Option<CreateKey>,
-    /// The index of the next audit leaf to deliver. If `None`, a new sink starts at this change's
-    /// own leaf, and an existing sink keeps its position.
+    /// The audit log index from which to deliver records to the sink. If `None`, a new sink starts
+    /// with the record of its own creation, and an existing sink continues where it was.
     pub position: Option<u64>,
 }
 
@@ -70,7 +74,7 @@ pub struct DeleteSink {
     pub id: String,
 }
 
-/// Advances the delivery positions of audit sinks.
+/// Records how far the audit log has been delivered to each audit sink.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct MoveSinks(pub Vec<SinkMove>);
 

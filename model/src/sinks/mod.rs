@@ -1,5 +1,5 @@
-//! Audit sinks: external destinations for audit records, and their delivery positions. The audit
-//! log itself is their only buffer.
+//! Audit sinks: external destinations for audit records. There is no delivery queue: each sink only
+//! stores how far into the audit log delivery has progressed.
 
 mod apply;
 mod change;

@@ -14,8 +14,9 @@ pub struct Sink {
     pub secret: Option<SinkSecret>,
     /// For each sending node, the index of the next audit leaf to deliver.
     pub positions: BTreeMap<Sender, u64>,
-    /// The revision at which a user last set the delivery position. Progress reports from before
-    /// that are ignored.
+    /// The Raft index at which a user last chose where in the audit log this sink continues.
+    /// Progress reports from deliveries that started earlier are ignored, so that they cannot undo
+    /// that choice.
     pub positioned: Revision,
     /// The revision of the sink's configuration. Deliveries do not change it.
     pub revision: Revision,
@@ -52,8 +53,9 @@ pub struct SinkFilter {
     pub outcomes: Vec<String>,
 }
 
-/// A sink's encrypted credential. It has a dedicated key in `_system`, which is re-wrapped like any
-/// other key and destroyed with the credential.
+/// The encrypted credential that an audit sink uses for its destination. It is encrypted with a
+/// dedicated key in the `_system` namespace, which takes part in KEK rotation like any other key
+/// and is destroyed when the credential is removed.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct SinkSecret {
     pub key: KeyId,
@@ -61,21 +63,23 @@ pub struct SinkSecret {
 }
 
 impl Sink {
-    /// Returns the delivery position of the sink's slowest sender.
+    /// Returns the index of the next audit record to deliver to this sink. If several nodes deliver
+    /// to it, returns the lowest of their indexes.
     pub fn position(&self) -> u64 {
         self.positions.values().copied().min().unwrap_or(0)
     }
 
-    /// Returns a sender's delivery position. A newly joined member starts at the position of the
-    /// slowest sender.
+    /// Returns the index of the next audit record that `sender` must deliver to this sink. A node
+    /// that has just joined starts at the index of the node that is furthest behind.
     pub fn position_of(&self, sender: Sender) -> u64 {
         self.positions.get(&sender).copied().unwrap_or_else(|| self.position())
     }
 }
 
 impl Destination {
-    /// Returns the identity under which `node` tracks its deliveries: itself for a file, and the
-    /// leader otherwise.
+    /// Returns whose delivery progress `node` updates when it sends audit records to this sink. For
+    /// a file sink, each node has its own progress. Other sinks have a single one, which belongs to
+    /// the current leader.
     pub fn sender(&self, node: NodeId) -> Sender {
         if let Self::File { .. } = self { Sender::Member(node) } else { Sender::Leader }
     }

@@ -20,12 +20,14 @@ use crate::machine::records::read;
 use crate::machine::{ApplyContext, ApplyError, Changes, Receipt, Records, Reject, tables};
 use crate::members::Member;
 
-/// Computes the changes that turn a cluster's records into those of its successor. The lineage,
-/// operators and keys stay; all members are replaced by one new member.
+/// Computes the writes that turn an old cluster's state into that of the new cluster created by a
+/// restore or recovery. The keys, operators and lineage id are kept; all members are replaced by
+/// one new member.
 ///
 /// # Errors
 ///
-/// Fails without changing anything if the plan does not match the records, or they cannot be read.
+/// Fails without changing anything if `plan` does not match the old state, or that state cannot be
+/// read.
 pub fn create_successor(
     records: &impl Records,
     plan: &SuccessionPlan,
@@ -162,8 +164,8 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// Makes the new member the only holder of every KEK still in use, and abandons any unfinished
-    /// KEK distribution.
+    /// During a restore or recovery, records the new cluster's first member as the only holder of
+    /// every KEK still in use. A new KEK that was still being distributed is abandoned.
     fn hand_over_epochs(
         &mut self,
         node: NodeId,
@@ -175,8 +177,8 @@ impl<R: Records> ApplyContext<'_, R> {
             epoch.shares.clear();
             epoch.acknowledged.clear();
             epoch.forgotten.clear();
-            // The node that generated this KEK is no longer a member, so attribute the KEK to the
-            // new member.
+            // After a restore or recovery, the node that generated this KEK is no longer a member.
+            // Name the new cluster's first member as its creator instead.
             epoch.made_by = node;
             if epoch.epoch == active || version_count > 0 {
                 let share = shares.get(&epoch.epoch);

@@ -5,7 +5,7 @@ use crate::machine::{Record, Records, StateReadError};
 /// The number of records per page.
 const PAGE_SIZE: usize = 1_000;
 
-/// The records under a prefix, a page at a time.
+/// Iterates over all records whose storage key has the given prefix, one page at a time.
 pub(super) fn pages<R: Records>(
     records: &R,
     prefix: Vec<u8>,

@@ -11,11 +11,13 @@ use crate::keys::{BulkRotationProgress, Phase};
 use crate::machine::{Reject, StateReadError};
 use crate::members::Member;
 
-/// The first state format that supports restore and recovery. A successor cluster is upgraded to at
-/// least this format, which its only member supports.
+/// The first version of the state format that supports restore and recovery. A restore upgrades
+/// older state to this version, which is safe because the restoring node is the new cluster's only
+/// member.
 pub const SUCCESSION_FORMAT: u16 = 2;
 
-/// Where a successor cluster got its initial state.
+/// Whether a cluster that replaces an older one got its initial state from a backup or from a
+/// surviving node.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum SuccessionCause {
     /// The cluster was restored from a backup.
@@ -53,24 +55,26 @@ pub struct SuccessionPlan {
     /// next unused node id.
     pub member: Member,
     pub reason: String,
-    /// The Raft term of the old cluster's last entry that the records include.
+    /// The Raft term of the last log entry that was applied to the state being restored or
+    /// recovered.
     pub term: u64,
     pub index: u64,
     /// The Raft log index at which the new cluster starts.
     pub revision: Revision,
     pub at: Time,
-    /// Every KEK still in use, wrapped for the first member. A value is empty if the member's HSM
-    /// already holds that KEK.
+    /// Every KEK still in use, wrapped for the HSM of the restored cluster's first member. A value
+    /// is empty if that HSM already holds the KEK.
     pub shares: BTreeMap<Epoch, Vec<u8>>,
     pub credentials: CredentialHandling,
-    /// A join token to keep, together with its admission grant. All other join tokens are dropped.
+    /// A join token that stays valid in the restored or recovered cluster, along with the
+    /// operators' advance approval of nodes that use it. All other join tokens are deleted.
     pub kept_join_token: Option<TokenId>,
     pub tombstones: Option<Tombstones>,
     /// The index of the oldest audit leaf that is available to the new cluster.
     pub audit_from: u64,
 }
 
-/// Whether the old cluster's credentials stay valid in its successor.
+/// Whether the old cluster's credentials stay valid after a restore or recovery.
 #[derive(Clone, Debug)]
 pub enum CredentialHandling {
     /// Keep all tokens and idempotency records.
@@ -97,13 +101,15 @@ pub struct Tombstone {
     /// Set if the key or version was deactivated or compromised, which enabling it must not undo.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub final_phase: Option<Phase>,
-    /// Whether the key may still decrypt and verify. If so, it is really in `final_phase` or
-    /// suspended, and `forbidden` is only a stricter fallback for older releases.
+    /// Whether the restored key may still decrypt and verify, because it was only suspended,
+    /// deactivated or compromised. Older releases do not know those states: they ignore this field
+    /// and apply the stricter state in `forbidden`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub still_processes: bool,
 }
 
-/// The state that a tombstone imposes on a restored key or version.
+/// The state that a key or key version must have after a restore, because it was disabled or
+/// destroyed in the old cluster.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 pub enum TombstoneState {
     Disabled,
@@ -111,7 +117,7 @@ pub enum TombstoneState {
     Destroyed,
 }
 
-/// Why a successor cluster cannot be created from the given records and plan.
+/// Why a restore or recovery cannot create a new cluster from the old cluster's state.
 #[derive(Clone, Debug, Error)]
 pub enum SuccessionError {
     #[error("there is no cluster in the records")]

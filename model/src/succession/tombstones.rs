@@ -12,21 +12,24 @@ use crate::keys::{Key, KeyState, KeyVersion, view};
 use crate::machine::{ApplyContext, ApplyError, Records};
 
 impl<R: Records> ApplyContext<'_, R> {
-    /// Disables or destroys the restored keys and versions that the tombstone list names.
+    /// After a restore, disables or destroys the keys and key versions in `tombstones`, which lists
+    /// those that the old cluster had disabled or destroyed.
     pub(super) fn apply_tombstones(
         &mut self,
         records: &R,
         tombstones: &Tombstones,
         plan: &SuccessionPlan,
     ) -> Result<(), ApplyError> {
-        // A tombstone list at least as new as the backup is authoritative. An older list cannot
-        // schedule or cancel a destruction.
+        // `tombstones` lists the keys that the old cluster had disabled or destroyed. If the list
+        // is older than the backup being restored, it may be outdated, and is not allowed to
+        // schedule or cancel a key's destruction.
         let is_authoritative = tombstones.index >= plan.index;
         for tombstone @ Tombstone { key, version, forbidden, .. } in &tombstones.list {
             if self.supports_lifecycle()? && self.restore_lifecycle(tombstone)? {
                 continue;
             }
-            // A key that is missing here was created after the backup.
+            // Skip a key that is not in the restored state: it was created after the backup was
+            // taken.
             let Some(restored_key) = view::key_by_id(&self.draft, *key)? else { continue };
             match version {
                 None => self.apply_key_tombstone(restored_key, *forbidden, is_authoritative)?,
@@ -54,8 +57,9 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// Reapplies the compromise, deactivation or suspension that a tombstone records. Returns
-    /// `true` if the restored key or version needs no further restriction.
+    /// Marks a restored key or key version as compromised, deactivated or suspended, if `tombstone`
+    /// says that it was so in the old cluster. Returns `true` if it need not also be disabled or
+    /// destroyed.
     fn restore_lifecycle(&mut self, tombstone: &Tombstone) -> Result<bool, ApplyError> {
         let Some(mut key) = view::key_by_id(&self.draft, tombstone.key)? else { return Ok(true) };
         let suspends = |state| tombstone.still_processes && state == KeyState::Enabled;
@@ -123,8 +127,9 @@ impl<R: Records> ApplyContext<'_, R> {
         self.save_key_with_receipt(key).map(drop)
     }
 
-    /// Cancels the backup's scheduled destructions that are absent from the newer tombstone list,
-    /// because the old cluster had cancelled them.
+    /// Cancels key destructions that are scheduled in the restored backup, but missing from the old
+    /// cluster's more recent list of disabled and destroyed keys. Their absence means that they
+    /// were cancelled after the backup was taken.
     fn cancel_unlisted_destructions(
         &mut self,
         records: &R,
@@ -151,7 +156,8 @@ impl<R: Records> ApplyContext<'_, R> {
     }
 }
 
-/// Returns the key state after applying a tombstone, or `None` if it does not change.
+/// Returns the state that a restored key must get, given that the old cluster had disabled or
+/// destroyed it, or had scheduled its destruction. Returns `None` if the restored state can stay.
 fn state_after_tombstone(
     state: KeyState,
     imposed: TombstoneState,

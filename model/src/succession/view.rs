@@ -28,7 +28,8 @@ pub fn tombstones(
     for (record, bytes) in &page {
         let key: Key = parse(record, bytes)?;
         tombstones.extend(tombstone(key.id, None, key.state, &key.lifecycle.phase));
-        // A destroyed key's tombstone already covers all of its versions.
+        // List a key's individual versions only if the key is not destroyed. Destroying a key
+        // implies that all its versions are destroyed.
         if key.state.destroyed_at().is_none() {
             for stored in keys::view::versions(records, key.id, None, usize::MAX)? {
                 let is_too_old = stored.version < key.decrypt_from()
@@ -42,8 +43,9 @@ pub fn tombstones(
     Ok((tombstones, last.filter(|_| page.len() == limit)))
 }
 
-/// Builds the tombstone for a key or version. Older releases read tombstones too, so states that
-/// they do not know are mapped to a stricter one.
+/// Builds a tombstone, which keeps a key or key version unusable after an older backup is restored.
+/// Older releases read tombstones too, so a lifecycle state that they do not know is written as a
+/// stricter one that they do.
 fn tombstone(
     key: KeyId,
     version: Option<Version>,

@@ -44,8 +44,8 @@ pub(super) fn attribution(action: Action) -> Attribution {
     }
 }
 
-/// Builds a batch with one request that encrypts two items with key `k` and has `records` as its
-/// read set.
+/// Builds the command that audits one request, which encrypted two items with the key `k`.
+/// `records` lists the storage keys that were read to authorize the request.
 pub(super) fn encrypt_batch(replica: &Replica, records: &[Vec<u8>]) -> Uses {
     let entry = |record: &Vec<u8>| match ReadValidation::for_record(
         record,

@@ -48,7 +48,7 @@ pub(super) fn label(text: &str) -> Label {
     Label::value(text).expect("test labels are valid")
 }
 
-/// Returns a free-form legacy principal, which state formats 1 to 3 accept.
+/// Returns a test caller identified by arbitrary text, which only state formats 1 to 3 accept.
 pub(super) fn alice() -> Principal {
     Principal::Unrecognized("token:alice".into())
 }
@@ -172,7 +172,8 @@ pub(super) fn signature() -> Signature {
     Signature { by: [9; 32], bytes: vec![8; 64] }
 }
 
-/// Returns dummy enrolment and identity public keys of realistic size.
+/// Returns two dummy public keys of realistic size for a test node: one for wrapping KEKs
+/// (enrolment) and one for TLS (identity).
 pub(super) fn public_keys(number: u64) -> (Vec<u8>, Vec<u8>) {
     let byte = u8::try_from(number).unwrap();
     (vec![byte; 422], vec![byte; 91])
@@ -222,7 +223,8 @@ pub(super) fn approve(statement: &MemberStatement) -> Change {
     Change::from(ApproveJoin { node, statement: statement.to_bytes(), signatures })
 }
 
-/// Builds a join request from a node whose HSM has passed the challenge of node 1.
+/// Builds a join request which states that node 1 has verified the joining node's possession of its
+/// HSM key.
 pub(super) fn apply_to_join(
     token: u64,
     number: u64,
@@ -245,7 +247,8 @@ pub(super) fn apply_to_join(
     Change::from(ApplyToJoin(request))
 }
 
-/// Builds an admission grant whose limits match the default [`join_token`].
+/// Builds an admission grant (the operators' advance approval for nodes to join) with the same
+/// limits as the default [`join_token`].
 pub(super) fn grant(token: u64, with: impl FnOnce(&mut GrantStatement)) -> Change {
     let mut statement = GrantStatement {
         lineage: Lineage(id(2)),

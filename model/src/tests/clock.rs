@@ -88,8 +88,9 @@ fn changes_are_rejected_before_initialization() {
         join_token(1, |_| {}),
     ];
     for change in all {
-        // An empty log's clock is at zero, so a current timestamp would be rejected as too far
-        // ahead.
+        // Use timestamp 0. Before the cluster is initialized, the state machine's clock is at zero,
+        // and a current timestamp would be rejected as too far ahead instead of with the error
+        // under test.
         let mut command = replica.command(change);
         command.at = Time(0);
         assert_eq!(replica.run(&command), Err(Reject::Uninitialised));

@@ -17,7 +17,8 @@ fn repeated_operation_is_applied_once() {
     let first = replica.run(&command);
     let before = replica.records.clone();
     assert_eq!(replica.run(&command), first, "a retry must get the same response");
-    // A retry of the same operation may carry different key material and ids.
+    // A retry is recognized by its operation id alone, even if it carries newly generated key
+    // material and a new key id.
     let mut retry = command.clone();
     retry.change = create("k", |new| new.id = model_types::KeyId(id(77)));
     assert_eq!(replica.run(&retry), first);
@@ -60,8 +61,8 @@ fn idempotency_keys_are_per_principal() {
     assert!(!first.replayed);
     let retry = submit("a", "x", 1, create("k", |_| {})).unwrap();
     assert_eq!(retry, CommandResponse { receipt: first.receipt.clone(), replayed: true });
-    // The idempotency key is checked before the expected revision, which the first attempt has made
-    // stale.
+    // A repeated request must get its stored result, even though the key revision that it expects
+    // is now outdated. This works because the idempotency key is checked before the revision.
     let stale = Change::from(DisableKey { target: at_revision("k", model_types::Revision(0)) });
     assert_eq!(submit("a", "x", 1, stale), Ok(retry));
     assert_eq!(submit("a", "x", 2, disable("k")), Err(Reject::IdempotencyKeyReused));
@@ -146,7 +147,8 @@ fn expired_deduplication_records_are_deleted() {
     replica.advance_time(Span(10 * MINUTE.0));
     let deduplication_records =
         replica.records.keys().filter(|record| (10..=13).contains(&record[0])).count();
-    // Only the two deduplication records of the last `Tick` command remain.
+    // All older deduplication records have expired. The two that remain belong to the `Tick`
+    // command that last advanced the clock.
     assert_eq!(deduplication_records, 2);
 }
 
@@ -155,8 +157,8 @@ fn idempotency_keys_are_limited_per_principal() {
     let mut replica = Replica::three_nodes();
     let max = 10_000_u64;
     let counted = at::idempotency_count(&alice());
-    // Work on a copy of the records, because the test replica's invariant check would reject the
-    // faked count.
+    // This test fakes the stored number of idempotency keys. Do that on a copy of the state,
+    // because the test replica's invariant check would detect the wrong number.
     let mut records = replica.records.clone();
     let mut submit = |records: &Map, key: &str, with_idempotency_key: bool| {
         let mut command = replica.command(create(key, |_| {}));

@@ -1,4 +1,5 @@
-//! Tests of node replacement and of admission by grant.
+//! Tests of replacing a node, and of admitting nodes with an approval that operators signed in
+//! advance.
 
 use model_types::{NodeId, TokenId};
 use trust::MemberStatement;

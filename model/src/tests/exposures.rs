@@ -97,7 +97,8 @@ fn versions_stay_exposed_until_destroyed() {
     assert_eq!(replica.exposed_at("k", V2), None, "created after the HSM was lost");
     assert_eq!(replica.exposed_at("new", V1), None, "created after the HSM was lost");
 
-    // Another KEK rotation does not end a version's exposure. Only destroying the version does.
+    // A key version that a lost HSM could unwrap still counts as exposed after another KEK
+    // rotation. It stops counting only when it is destroyed.
     replica.expect_ok(propose(3, &[N1, N2]));
     replica.expect_ok(acknowledge(3, N1));
     replica.expect_ok(acknowledge(3, N2));

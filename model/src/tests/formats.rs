@@ -86,8 +86,8 @@ fn every_log_begins_at_the_oldest_format() {
     assert_eq!(view::cluster(&replica.records).unwrap().unwrap().format, FORMAT_OLDEST);
 }
 
-/// Newer replicas accept the format upgrade, so an older replica that merely rejected it would
-/// diverge.
+/// A replica must stop at an upgrade to a state format that it does not support. If it merely
+/// rejected the command, it would diverge from newer replicas, which accept it.
 #[test]
 fn a_replica_stops_at_a_format_that_it_does_not_know() {
     let mut replica = Replica::single_node();

@@ -160,8 +160,8 @@ fn a_scheduled_version_is_destroyed_with_its_key() {
     replica.advance_time(DAY);
     assert_eq!(replica.version("k", V1).state, KeyState::Destroyed { at: replica.now });
 
-    // A version that is scheduled for destruction later than its key is destroyed with the key and
-    // leaves the queue.
+    // If a key's destruction is due before that of one of its versions, the version is destroyed
+    // with the key, and its own scheduled destruction is removed.
     replica.expect_ok(create("j", |_| {}));
     let after = Some(Span::from_hours(48));
     replica.expect_ok(ScheduleVersionDestruction { target: target("j"), version: V1, after });

@@ -167,7 +167,8 @@ fn a_fingerprint_is_ten_groups_of_five() {
     let groups: Vec<&str> = text.split('-').collect();
     assert_eq!((groups.len(), text.len()), (10, 59));
     assert!(groups.iter().all(|group| group.len() == 5), "{text}");
-    // The fingerprint depends on where one public key ends and the other begins.
+    // A node's fingerprint hashes two public keys. Two different pairs must have different
+    // fingerprints even if their concatenated bytes are equal.
     let of = trust::fingerprint;
     assert_ne!(of(b"ab", b"c"), of(b"a", b"bc"));
 }

@@ -205,8 +205,9 @@ pub(super) fn command(replica: &mut Replica, seed: CommandSeed) -> Command {
     command
 }
 
-/// Returns the records that repeating a cluster-initiated change must not modify: all except the
-/// deduplication records, which may expire, and the cluster record, whose revision changes.
+/// Returns the records that must stay the same when one of the cluster's background commands is
+/// applied a second time. This excludes the deduplication records, which may expire, and the
+/// `Cluster` record, whose revision changes.
 fn stable_records(records: &Map) -> Map {
     let is_volatile = |record: &[u8]| (10..=13).contains(&record[0]) || record[0] == 17;
     records
@@ -422,8 +423,8 @@ proptest! {
                         prop_assert_eq!(token.id, id);
                     }
                     (receipt, again) => {
-                        // Compare only the receipts, because either response may be an idempotent
-                        // replay.
+                        // A repeated command must return the same result as the first time. Ignore
+                        // the flag that marks a response as replayed, which may differ.
                         prop_assert_eq!(Ok(receipt), again.map(|answer| answer.receipt));
                     }
                 }

@@ -150,7 +150,8 @@ impl Replica {
         self.submit(change).map_or_else(|reject| reject, |got| panic!("{got:?}: {context}"))
     }
 
-    /// Advances the replicated clock with a `Tick` that has readings from all voters.
+    /// Advances the state machine's clock by `span`, using a `Tick` command with clock readings
+    /// from all voters.
     pub(super) fn advance_time(&mut self, span: Span) {
         self.now = self.now.plus(span);
         let readings = [N1, N2, N3].map(|node| (node, self.now));
@@ -309,7 +310,8 @@ pub(super) fn check_invariants(records: &Map) {
     assert_eq!(counted, live, "live idempotency keys by principal");
 }
 
-/// Asserts that the schedule queues contain exactly the dates of all keys and versions.
+/// Asserts that the queues of scheduled key actions have one entry for each scheduled date of a key
+/// or key version, and no other entries.
 fn check_dates(records: &Map, due: impl Fn(ScheduledAction) -> Queue) {
     let (mut dates, mut retirements, mut materials): (Queue, Queue, Queue) = Default::default();
     for key in view::all_keys(records, None, usize::MAX).unwrap() {
@@ -395,8 +397,8 @@ fn queue(destructions: &mut Queue, rotating: &mut Queue, key: &Key) {
     }
 }
 
-/// Returns a valid recovery plan, in which the new member receives every KEK and credentials are
-/// kept.
+/// Returns valid parameters for recovering this replica as a new single-node cluster, which
+/// receives every KEK and keeps the existing credentials.
 pub(super) fn plan(replica: &Replica) -> SuccessionPlan {
     let cluster = view::cluster(&replica.records).unwrap().expect("there is a cluster");
     let node = cluster.next_node;

@@ -1,4 +1,5 @@
-//! Sample histories that cover every stored command, record and result type.
+//! Sample command sequences for the golden tests. Together they cover every stored type of command,
+//! record and result.
 
 use model_types::{Epoch, KitId, NodeId, Revision, Span, TokenId, Version};
 use trust::MemberStatement;
@@ -31,8 +32,8 @@ pub(super) fn name(change: &Change) -> String {
     name
 }
 
-/// Returns a history with every change of state format 1. The commands cycle between the cluster, a
-/// caller, and a caller with an idempotency key.
+/// Returns sample commands with every change type of state format 1. They are issued in turn by the
+/// cluster itself, by a client, and by a client with an idempotency key.
 pub(super) fn commands() -> Vec<Command> {
     let version = |change: fn(crate::KeyChangeTarget, Version) -> Change| change(target("k"), V1);
     let patch = KeyPatch {
@@ -131,7 +132,8 @@ pub(super) fn commands() -> Vec<Command> {
     commands
 }
 
-/// Continues the sample history with an upgrade to state format 2 and that format's changes.
+/// Returns sample commands to apply after `commands()`: an upgrade to state format 2, and the
+/// change types that it adds.
 pub(super) fn format_2_commands() -> Vec<Command> {
     let (mut replica, _) = history();
     replica.now = START_TIME.plus(DAY);
@@ -147,7 +149,8 @@ pub(super) fn format_2_commands() -> Vec<Command> {
     .collect()
 }
 
-/// Continues the format 2 history with an upgrade to state format 3 and a lost HSM.
+/// Returns sample commands to apply after `format_2_commands()`: an upgrade to state format 3, and
+/// the handling of a lost HSM.
 pub(super) fn format_3_commands() -> Vec<Command> {
     let (mut replica, _) = format_2_history();
     replica.now = START_TIME.plus(DAY);
@@ -189,8 +192,8 @@ pub(super) fn format_3_commands() -> Vec<Command> {
     .collect()
 }
 
-/// Continues the format 2 history with format 3's node admission, CA rotation and operator
-/// rotation.
+/// Returns sample commands to apply after `format_2_commands()`. They cover what state format 3
+/// adds for admitting nodes, rotating the CA and replacing the operators.
 pub(super) fn enrolment_commands() -> Vec<Command> {
     let (mut replica, _) = format_2_history();
     replica.now = START_TIME.plus(DAY);
@@ -237,8 +240,8 @@ pub(super) fn enrolment_history() -> (Replica, Vec<Outcome>) {
     (replica, outcomes)
 }
 
-/// Continues [`enrolment_commands`] with the auto-bootstrap and safeguard changes of state
-/// format 4.
+/// Returns sample commands to apply after [`enrolment_commands`]. They cover what state format 4
+/// adds for automatic bootstrap and for settings that need operator approval.
 pub(super) fn bootstrap_commands() -> Vec<Command> {
     let (mut replica, _) = enrolment_history();
     replica.now = START_TIME.plus(DAY);
@@ -296,7 +299,8 @@ pub(super) fn format_3_history() -> (Replica, Vec<Outcome>) {
     (replica, outcomes)
 }
 
-/// Continues the format 2 history in a recovered cluster, which rotates its KEK and keys.
+/// Returns sample commands that rotate the KEK and the keys, in a cluster that was recovered from
+/// the state left by `format_2_commands()`.
 pub(super) fn successor_commands() -> Vec<Command> {
     let mut replica = format_2_history().0;
     replica.now = START_TIME.plus(DAY);
@@ -414,8 +418,9 @@ fn samples_cover_every_change() {
 
 #[test]
 fn samples_cover_every_table() {
-    // These histories have no recovery (table 23) and no format 3 admissions or CA rotation (tables
-    // 29 to 32).
+    // List the storage tables that the sample commands must fill. Tables 23 and 29 to 32 stay
+    // empty, because these samples include no cluster recovery, no CA rotation, and no node
+    // admission under state format 3.
     let format_3_tables: BTreeSet<u8> = (1..=28).filter(|table| *table != 23).chain([33]).collect();
     let histories = [
         (history().0, (1..=20).collect()),
@@ -428,7 +433,8 @@ fn samples_cover_every_table() {
     }
 }
 
-/// The largest realistic records must stay within 4 KiB, the size that the store handles well.
+/// The largest realistic state records must fit in 4 KiB, above which the storage engine becomes
+/// less efficient.
 #[test]
 fn the_largest_plausible_records_fit() {
     let nodes: Vec<_> = (1..=7).map(NodeId).collect();

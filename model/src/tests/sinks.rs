@@ -1,4 +1,5 @@
-//! Tests of audit sink and witness progress, and of how it blocks pruning.
+//! Tests how the state tracks the progress of audit sinks and witnesses, and that audit records are
+//! not pruned while one of them still needs them.
 
 use merkle_log::Leaf;
 use model_types::{Namespace, Revision};

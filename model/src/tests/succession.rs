@@ -107,7 +107,8 @@ fn keys_carry_over_but_members_do_not() {
     for (epoch, state, stored) in [(1, Draining, true), (2, Active, true), (3, Abandoned, false)] {
         let actual = view::epoch(&replica.records, Epoch(epoch)).unwrap().unwrap();
         assert_eq!(actual.state, state, "epoch {epoch}");
-        // The new member also gets the KEK of epoch 2, which wraps no keys yet but is active.
+        // The recovered cluster's first member must also get the KEK of epoch 2. That KEK wraps no
+        // keys yet, but it is the active one.
         let expected: Vec<NodeId> = stored.then_some(five).into_iter().collect();
         assert_eq!(actual.shares.keys().copied().collect::<Vec<_>>(), expected, "epoch {epoch}");
         assert_eq!(actual.acknowledged.into_iter().collect::<Vec<_>>(), expected);
@@ -254,8 +255,9 @@ fn tombstones_apply_to_restored_keys() {
     use TombstoneState::{Destroyed, Disabled};
     type Before = fn(&mut Replica);
     let scheduled = || TombstoneState::DestructionScheduled { at: START_TIME.plus(DAY) };
-    // Each case lists the key's state in the backup, its tombstone, and the expected state if the
-    // tombstone list is newer or older than the backup.
+    // Each case gives a key's state in the backup, its state in the old cluster's list of disabled
+    // and destroyed keys, and two expected states after the restore: one if that list is newer than
+    // the backup, and one if it is older.
     let nothing: Before = |_| {};
     let disabled: Before = |replica| drop(replica.expect_ok(disable("k")));
     let was_scheduled: Before =
@@ -323,7 +325,8 @@ fn tombstones_apply_to_restored_versions() {
         assert!(actual.starts_with(expected), "{forbidden:?}: {actual}");
         assert!(matches!(replica.version("k", V2).state, KeyState::Enabled));
     }
-    // Tombstones for keys and versions that were created after the backup are ignored.
+    // A restore ignores entries in the list of disabled and destroyed keys if the key or version
+    // was created after the backup.
     let mut replica = Replica::three_nodes();
     replica.expect_ok(create("k", |_| {}));
     let unknown = [tombstone("l", None, Destroyed), tombstone("k", Some(V2), Destroyed)];
@@ -356,9 +359,9 @@ fn versions(records: &Map) -> BTreeMap<Vec<u8>, KeyVersion> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, ..ProptestConfig::default() })]
 
-    /// After any history, a successor cluster keeps all key material that no tombstone destroys,
-    /// revives nothing, has none of the old members, and preserves the invariants under further
-    /// commands.
+    /// After any sequence of commands, a restored or recovered cluster must keep all key material
+    /// that is not listed as destroyed, re-enable no key, and have none of the old members. Further
+    /// commands must preserve the state's invariants.
     #[test]
     fn successor_keeps_keys_and_drops_members(
         story in prop::collection::vec(any::<CommandSeed>(), 1..60),

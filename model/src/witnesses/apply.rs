@@ -51,8 +51,8 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// Resets all witness cosignatures when a restore gives the audit log a new origin, which no
-    /// witness has seen.
+    /// Clears the witnesses' stored cosignatures after a restore. The restored audit log has a new
+    /// name (checkpoint origin), so witnesses treat it as a log that they have never signed.
     pub(crate) fn reset_cosignatures(&mut self) -> Result<(), StateReadError> {
         for (witness, _) in view::witnesses(&self.draft)? {
             self.draft.put(witness_record_key(WITNESSED, &witness), &self.empty_cosignature());

@@ -17,18 +17,22 @@ changes! {
 
 #[expect(clippy::unused_self, reason = "all change enums have the same methods")]
 impl WitnessChange {
-    /// Returns the oldest state format version that supports this change.
+    /// Returns the version of the replicated state's format that introduced this change. The
+    /// cluster must be upgraded to at least that version before the change is accepted.
     pub(crate) fn format(&self) -> u16 {
         AUDIT_FORMAT
     }
 
     /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
-        // A lagging witness can block audit log pruning, so these changes can free disk space.
+        // Audit records that a witness has not cosigned yet can block pruning. Removing the witness
+        // or storing its cosignature can therefore free space, and is allowed on a nearly full
+        // disk.
         true
     }
 
-    /// Whether this change stores caller-supplied text, so that its record size must be checked.
+    /// Whether this change stores text supplied by a client. If so, the state machine checks that
+    /// the records it writes stay within the size limit.
     pub(crate) fn stores_caller_text(&self) -> bool {
         matches!(self, Self::SetWitnesses(_))
     }
@@ -38,7 +42,8 @@ impl WitnessChange {
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct SetWitnesses(pub Vec<Witness>);
 
-/// Stores a witness's cosignature. The proposer must have verified it with `vkey`.
+/// Stores a witness's cosignature of an audit checkpoint. The node that proposes this command must
+/// have verified it with the witness's public key, `vkey`.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct KeepCosignature {
     pub vkey: String,

@@ -21,7 +21,8 @@ pub struct WitnessCosignature {
     /// When the witness first cosigned a checkpoint of this size.
     pub at: Time,
     pub signature: Vec<u8>,
-    /// The first hashes of every consistency proof from `size`, which come from one segment file.
-    /// Storing them lets an offline witness catch up after that file is pruned.
+    /// The first hashes of the Merkle consistency proof that this witness needs before it cosigns a
+    /// newer checkpoint. They are computed from an audit log file, and saved here so that a witness
+    /// that was offline can catch up even after that file is deleted.
     pub proof_start: Vec<Hash>,
 }

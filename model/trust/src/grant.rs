@@ -5,15 +5,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Signature, encode};
 
-/// The terms of an admission grant. The holder of the private key for `key` may admit nodes within
-/// these limits.
+/// The terms of an admission grant, with which operators delegate the approval of new nodes. The
+/// holder of the private key for `key` may admit nodes within these limits.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct GrantStatement {
     pub lineage: Lineage,
     /// The join token that this grant belongs to.
     pub token: TokenId,
-    /// The grant's Ed25519 public key. The private key is part of the join token and is never sent
-    /// to the cluster.
+    /// The Ed25519 public key to which the operators delegate the approval of new nodes. Its
+    /// private key is embedded in the join token that those nodes are given, and is never sent to
+    /// the cluster.
     pub key: [u8; 32],
     pub name: Option<String>,
     pub name_pattern: Option<String>,
@@ -24,7 +25,7 @@ pub struct GrantStatement {
 }
 
 impl GrantStatement {
-    /// Encodes the statement for signing.
+    /// Encodes the terms of the admission grant as the bytes that operators sign.
     pub fn to_bytes(&self) -> Vec<u8> {
         encode(self)
     }
@@ -43,12 +44,14 @@ pub struct AdmissionGrant {
     pub signatures: Vec<Signature>,
 }
 
-/// Proves that a member was admitted under a grant, and replaces the operators' signatures on its
-/// statement. Verifying it needs only the operators' public keys.
+/// Proof that a node was admitted with a delegated key instead of directly by the operators. It
+/// holds the operator-signed grant for that key and the key's signature for the node, so the
+/// operators' public keys suffice to verify it.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Voucher {
     pub grant: AdmissionGrant,
-    /// The signature of the member's statement, made with the grant's key.
+    /// The signature over the joining node's `MemberStatement`, made with the key to which the
+    /// operators delegated admission.
     pub signature: Vec<u8>,
 }
 

@@ -22,10 +22,11 @@ pub struct KitStatement {
 }
 
 impl KitStatement {
-    /// The domain separation label with which new operators endorse an existing recovery kit.
+    /// The domain separation label for the digest of a recovery kit's approval. When the operators
+    /// are replaced, the new ones sign that digest to keep the kit trusted.
     pub const ENDORSEMENT_LABEL: &str = "recovery-kit";
 
-    /// Encodes the statement for signing.
+    /// Encodes the recovery kit's description as the bytes that operators sign.
     pub fn to_bytes(&self) -> Vec<u8> {
         encode(self)
     }

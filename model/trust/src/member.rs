@@ -5,8 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{encode, fingerprint};
 
-/// Binds a member's id and name to its public keys. Every node verifies it against the operator
-/// keys that it pinned when it joined, so the replicated state alone cannot introduce a member.
+/// The document that operators sign to admit a node, binding its id and name to its public keys.
+/// Every node verifies the signatures with its own local copy of the operators' keys, so tampering
+/// with the replicated state cannot add a member.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct MemberStatement {
     pub lineage: Lineage,
@@ -19,10 +20,11 @@ pub struct MemberStatement {
 }
 
 impl MemberStatement {
-    /// The domain separation label with which new operators endorse an existing member.
+    /// The domain separation label for the digest of a member's admission. When the operators are
+    /// replaced, the new ones sign that digest to keep the member trusted.
     pub const ENDORSEMENT_LABEL: &str = "member";
 
-    /// Encodes the statement for signing.
+    /// Encodes the member's identity and public keys as the bytes that operators sign.
     pub fn to_bytes(&self) -> Vec<u8> {
         encode(self)
     }

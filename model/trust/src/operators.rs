@@ -64,18 +64,20 @@ pub struct OperatorsStatement {
     pub number: u32,
     pub before: Operators,
     pub after: Operators,
-    /// The digests ([`OperatorsStatement::endorsement_digest`]) of earlier statements that stay valid. Listing
-    /// them ensures that a stolen former operator key cannot sign new ones.
+    /// The digests ([`OperatorsStatement::endorsement_digest`]) of the member and recovery kit
+    /// approvals that stay valid after the operators are replaced. Nothing else signed by former
+    /// operators is trusted, so stealing their keys later is useless.
     pub vouched: Vec<[u8; 32]>,
 }
 
 impl OperatorsStatement {
-    /// Encodes the statement for signing.
+    /// Encodes this change of the operator set as the bytes that the old and new operators sign.
     pub fn to_bytes(&self) -> Vec<u8> {
         encode(self)
     }
 
-    /// Returns the digest with which new operators endorse an earlier signed statement.
+    /// Returns the digest of a member or recovery kit approval that earlier operators signed. New
+    /// operators list this digest when they take over, to keep the approval valid.
     pub fn endorsement_digest(purpose: &str, statement: &[u8]) -> [u8; 32] {
         digest(b"strongroom.vouch.v1", &[purpose.as_bytes(), statement])
     }

@@ -1,8 +1,8 @@
-//! Verifies statements against a node's pinned operator keys.
+//! Verifies operator signatures against the operator keys that a node has pinned.
 //!
-//! Every node stores the operators' keys and the lineage id in its own data directory. It trusts a
-//! member only if enough of these keys signed the member's statement, so tampering with the
-//! replicated state cannot add a member.
+//! Every node stores the operators' public keys and the cluster's lineage id in its own data
+//! directory. It trusts another member only if enough of these keys signed that member's admission,
+//! so tampering with the replicated state cannot add a member.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,8 @@ use crate::{
     OperatorsLink, OperatorsStatement, SettingsStatement, Voucher, decode, encode,
 };
 
-/// A node's root of trust: the operator keys and cluster lineage that it has pinned locally.
+/// A node's root of trust, stored locally: the operators' public keys, and the lineage id, which
+/// identifies the cluster across restores.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct TrustRoot {
     pub lineage: Lineage,
@@ -25,8 +26,8 @@ pub struct TrustRoot {
     pub operators: Operators,
     /// How many times the operator set has changed.
     pub number: u32,
-    /// The digests of statements that earlier operators signed and that the current operators
-    /// endorsed when they took over.
+    /// The digests of member and recovery kit approvals that were signed by earlier operators, and
+    /// that the current operators declared still valid when they took over.
     pub vouched: BTreeSet<[u8; 32]>,
 }
 
@@ -67,8 +68,8 @@ impl TrustRoot {
         Self { lineage, operators, number: 0, vouched: BTreeSet::new() }
     }
 
-    /// Pins the operators and endorsements found in a state that is already trusted. Used by
-    /// restore and recovery, which have no other root of trust.
+    /// Builds a root of trust from the operator keys stored in a cluster's state, without verifying
+    /// them. This is for restore and recovery, where the node has no pinned keys to verify against.
     pub fn latest(lineage: Lineage, operators: Operators, links: &[OperatorsLink]) -> Self {
         let latest = links.last().and_then(|link| verify_new_operators(lineage, link).ok());
         match latest.filter(|statement| statement.after == operators) {
@@ -103,8 +104,8 @@ impl TrustRoot {
         (trust_root, None)
     }
 
-    /// Verifies and decodes a member's statement. It must be signed by enough operators, or by the
-    /// key of a grant that they signed.
+    /// Verifies and decodes the signed document that admitted a member. It must be signed by enough
+    /// operators, or by a key to which they delegated admission in a signed grant.
     pub fn verify_member(
         &self,
         node: NodeId,
@@ -122,8 +123,9 @@ impl TrustRoot {
         )) {
             return Ok(statement);
         }
-        // A member admitted under a grant has a single signature field, which holds an encoded
-        // `Voucher`.
+        // A member that was admitted with a delegated key has no operator signatures. Its signature
+        // list instead has a single item, whose bytes are an encoded `Voucher` that proves the
+        // delegation.
         let voucher = match signatures {
             [Signature { bytes, .. }] if bytes.len() != signature::BYTES => {
                 Some(decode::<Voucher>(bytes).map_err(|_| StatementError::Malformed)?)
@@ -137,8 +139,9 @@ impl TrustRoot {
         Ok(statement)
     }
 
-    /// Verifies a member's admission under a grant. The grant's use count and expiry are enforced
-    /// by the state machine, not here.
+    /// Verifies that a member's admission was signed by a key to which the operators delegated
+    /// admission in a grant. The grant's use limit and expiry are enforced by the state machine,
+    /// not here.
     fn check_voucher(
         &self,
         voucher: &Voucher,
@@ -154,7 +157,8 @@ impl TrustRoot {
             .map_err(|_| StatementError::BadGrantSignature)
     }
 
-    /// Verifies the operators' signatures on an admission grant and returns its statement.
+    /// Verifies the operators' signatures on an admission grant (an advance approval for nodes to
+    /// join), and returns the grant's decoded terms.
     pub fn verify_grant(&self, grant: &AdmissionGrant) -> Result<GrantStatement, StatementError> {
         let AdmissionGrant { statement: bytes, signatures } = grant;
         let statement =
@@ -163,7 +167,8 @@ impl TrustRoot {
         Ok(statement)
     }
 
-    /// Verifies the operators' signatures on a recovery kit and returns its statement.
+    /// Verifies the operators' signatures that approve a recovery kit, and returns the kit's
+    /// decoded description.
     pub fn verify_kit(
         &self,
         bytes: &[u8],
@@ -180,7 +185,8 @@ impl TrustRoot {
         Ok(statement)
     }
 
-    /// Verifies the operators' signatures on a settings change and returns its statement.
+    /// Verifies the operators' signatures that approve a settings change, and returns the decoded
+    /// approval.
     pub fn verify_settings(
         &self,
         bytes: &[u8],
@@ -192,8 +198,8 @@ impl TrustRoot {
         Ok(statement)
     }
 
-    /// Verifies that enough operators signed this list of certificate names for the pinned cluster
-    /// lineage.
+    /// Verifies that enough operators signed this list of host names for use in this cluster's node
+    /// certificates.
     pub fn verify_names(
         &self,
         names: &BTreeSet<String>,
@@ -203,8 +209,8 @@ impl TrustRoot {
         check_signers(&self.operators, signature::NAMES, &encode(&statement), signatures)
     }
 
-    /// Decodes a canonically encoded statement and checks that it is for the pinned cluster
-    /// lineage.
+    /// Decodes a document that operators signed. Fails if its encoding is not canonical, or if its
+    /// lineage id shows that it was signed for an unrelated cluster.
     fn decode_statement<T: DeserializeOwned + Serialize>(
         &self,
         bytes: &[u8],
@@ -220,8 +226,8 @@ impl TrustRoot {
     }
 }
 
-/// Verifies a change of operators. It must directly follow `before`, and be signed by enough old
-/// operators and by every new one.
+/// Verifies a signed replacement of the operator set. It must be the next replacement after the set
+/// in `before`, and be signed by a threshold of the old operators and by every new one.
 pub fn verify_link(
     lineage: Lineage,
     number: u32,

@@ -17,17 +17,18 @@ pub struct SettingsStatement {
 }
 
 impl SettingsStatement {
-    /// The longest validity of an approval, so that old signatures cannot be combined with a token
-    /// stolen later.
+    /// The longest time for which the operators' signed approval of a settings change can be valid.
+    /// The limit keeps an attacker who later steals an API token from reusing an old approval.
     pub const VALIDITY_MAX: Span = Span::from_hours(24);
 }
 
-/// A weakening of a safeguard that needs operator approval. The encoding is signed, so only append
-/// variants.
+/// A change that weakens the cluster's security and therefore needs the operators' signatures. The
+/// variant index is part of the signed bytes, so add new variants at the end.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum SafeguardOverride {
     MinDestructionAfter(Span),
-    /// Enables development mode, after which weakening a safeguard needs no signatures.
+    /// Turns the cluster into a development cluster, where security settings can be weakened
+    /// without the operators' signatures.
     Development,
     /// Shortens the audit log's retention.
     AuditRetention(Retention),
@@ -36,11 +37,11 @@ pub enum SafeguardOverride {
         before: u64,
         archived: Option<[u8; 32]>,
     },
-    /// Changes the rule for which roles admins may grant. Both directions need approval, because
-    /// admins must not control their own limits.
+    /// Changes whether admins may grant themselves more permissions. Both tightening and loosening
+    /// this setting need the operators' approval, because admins must not control their own limits.
     Minting(Minting),
-    /// Issues an emergency token with every role. `number` counts the cluster's recoveries, so each
-    /// approval works only once.
+    /// Issues an emergency token with every role. `number` must match a counter that the cluster
+    /// increments for each such token, so a signed approval works only once.
     RecoverAccess {
         number: u32,
     },

@@ -18,7 +18,8 @@ pub const KIT: &str = "recovery-kit";
 /// The domain separator for operator signatures on grants, which let nodes join unattended.
 pub const GRANT: &str = "grant";
 
-/// The domain separator for signatures with which a grant's key admits a member.
+/// The domain separator for signatures that admit a member with a delegated key, which the
+/// operators approved in advance.
 pub const GRANTED_MEMBER: &str = "granted-member";
 
 /// The domain separator for signatures that change the set of operators.

@@ -159,13 +159,15 @@ words! {
 }
 
 impl Action {
-    /// The state format that must be in force before this action is served. Even a denied request is recorded in
-    /// the Raft log with its action, and older nodes cannot decode one that they do not know.
+    /// The minimum state format version that the cluster must have upgraded to before it serves
+    /// this action. Every request, even a denied one, writes its action to the Raft log for
+    /// auditing, and nodes on older releases cannot decode an unknown action.
     pub const fn required_format(self) -> Option<u16> {
         if self as usize > Self::CatchUp as usize { Some(5) } else { None }
     }
 
-    /// The action's name in the audit log, which records both decrypt routes as `decrypt`.
+    /// Returns the action's name in the audit log. The two decrypt actions, with and without a key
+    /// name in the request, are both logged as `decrypt`.
     #[expect(clippy::wildcard_enum_match_arm, reason = "all others keep their name")]
     pub const fn audit_name(self) -> &'static str {
         match self {

@@ -69,7 +69,7 @@ pub struct Material {
     pub bytes: u16,
     /// The cipher suite id in the ciphertext header, for algorithms whose ciphertexts have one.
     pub suite: Option<u8>,
-    /// The first state format that supports the algorithm.
+    /// The first version of the replicated state's format that supports the algorithm.
     pub since_format: u16,
 }
 
@@ -194,7 +194,8 @@ mod tests {
 
     use super::*;
 
-    /// Existing ciphertexts, wrapped keys and stored records contain these algorithm numbers.
+    /// The numeric ids of algorithms must never change, because existing ciphertexts, wrapped keys
+    /// and stored records contain them.
     #[test]
     fn stored_algorithm_numbers_never_change() {
         let stored: Vec<_> = Algorithm::ALL

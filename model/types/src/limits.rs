@@ -19,7 +19,8 @@ pub const CONTEXT_MAX: usize = 255;
 pub const KEY_MATERIAL_MAX: usize = 8 * 1024;
 /// The maximum length of a derived key in bits, which is the output limit of HKDF-SHA-256.
 pub const DERIVED_BITS_MAX: u32 = 255 * 256;
-/// The maximum number of key versions to try if a request does not specify one.
+/// The maximum number of key versions that an operation tries in turn when the request does not say
+/// which version to use.
 pub const TRIED_VERSIONS_MAX: u32 = 1_000;
 /// The maximum size of a key backup in bytes, chosen so that its base64 form fits in
 /// `CIPHERTEXTS_BODY_MAX`.
@@ -71,10 +72,10 @@ pub const POLICY_DESCRIPTION_MAX: usize = 256;
 pub const CLUSTER_POLICIES_MAX: u32 = 64;
 pub const NAMESPACE_POLICIES_MAX: u32 = 256;
 pub const KEY_POLICIES_MAX: u32 = 8;
-/// The maximum number of role bindings in one scope, not counting those created together with a
-/// token.
+/// The maximum number of role bindings in one namespace, or at cluster level. Bindings that were
+/// created together with a token do not count.
 pub const BINDINGS_MAX: u32 = 16_384;
-/// The maximum number of role bindings for groups in one scope.
+/// The maximum number of role bindings for groups in one namespace, or at cluster level.
 pub const GROUP_BINDINGS_MAX: u32 = 1_024;
 /// The maximum number of role bindings of one principal or group.
 pub const SUBJECT_BINDINGS_MAX: usize = 1_024;
@@ -101,8 +102,8 @@ pub const SOURCES_MAX: usize = 16;
 pub const MACHINE_SECRETS_MAX: usize = 1_000;
 /// The maximum number of sessions of one principal.
 pub const PRINCIPAL_SESSIONS_MAX: u32 = 1_000;
-/// The maximum number of sessions from all issuers together, and separately of the machines in each
-/// namespace.
+/// The maximum number of login sessions. The limit applies once to all sessions from external
+/// identity providers, and separately to the machine identities' sessions in each namespace.
 pub const SESSIONS_MAX: u32 = 100_000;
-/// The maximum number of recorded requests that one policy test evaluates.
+/// The maximum number of past requests from the audit log that are replayed to test a draft policy.
 pub const TESTED_CALLS_MAX: u32 = 10_000;

@@ -13,7 +13,8 @@ static DIVISOR: AtomicU32 = AtomicU32::new(1);
 pub struct LongWait(Duration);
 
 impl LongWait {
-    /// The environment variable from which builds with debug assertions read the divisor.
+    /// The environment variable with the factor by which tests shorten every `LongWait`. Only
+    /// builds with debug assertions read it.
     pub const DIVISOR_VARIABLE: &str = "CHAOS_WAIT_DIVISOR";
 
     /// Creates a wait that lasts `seconds`, unless a test has shortened it.
@@ -26,7 +27,7 @@ impl LongWait {
         self.0 / DIVISOR.load(Ordering::Relaxed)
     }
 
-    /// Shortens every long wait of this process.
+    /// Divides the duration of every `LongWait` in this process by `divisor`, to speed up tests.
     pub fn set_divisor(divisor: NonZeroU32) {
         DIVISOR.store(divisor.get(), Ordering::Relaxed);
     }

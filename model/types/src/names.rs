@@ -112,7 +112,8 @@ impl KeyName {
         Ok(())
     }
 
-    /// The first state format that allows this name. Uppercase letters require format 4.
+    /// The first version of the replicated state's format that allows this name. Uppercase letters
+    /// require format 4.
     pub fn since_format(&self) -> u16 {
         if self.0.bytes().any(|byte| byte.is_ascii_uppercase()) { 4 } else { 1 }
     }

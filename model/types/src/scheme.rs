@@ -86,7 +86,8 @@ impl Scheme {
     /// The schemes that can encrypt key material for import.
     pub const IMPORT: &[Self] = &[Self::HpkeX25519, Self::RsaOaepSha256, Self::RsaAesKwp];
 
-    /// The label that chooses the JWS algorithm of an RSA key.
+    /// The name of the key label with which a user selects the JWS algorithm, such as `RS256`, of
+    /// an RSA key.
     pub const JWT_LABEL: &str = "jwt-alg";
 
     /// The JWS algorithms of RSA keys (RFC 7518) with their schemes, the default first.

@@ -19,7 +19,8 @@ fn code(words: impl IntoIterator<Item: Display>) -> String {
     words.into_iter().map(|word| format!("`{word}`")).collect::<Vec<_>>().join(", ")
 }
 
-/// Compares `head` and `rows` with the table in `page` that has the same first header cell.
+/// Checks that a Markdown table in the manual page `page` has the expected header and rows. The
+/// table is found by its first header cell.
 fn compare(page: &str, head: &[&str], rows: impl Iterator<Item = Vec<String>>) {
     let path = format!("{}/../../docs/{page}", env!("CARGO_MANIFEST_DIR"));
     let expected = table([head.iter().map(ToString::to_string).collect()].into_iter().chain(rows));

@@ -1,4 +1,5 @@
-//! Bytes as standard base64 in JSON: public bytes, and secret bytes that are wiped.
+//! Two byte string types that serialize to JSON as standard base64. One is for public data. The
+//! other is for secrets, and zeroizes its memory when dropped.
 
 use std::fmt;
 

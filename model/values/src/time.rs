@@ -73,7 +73,8 @@ impl From<SystemTime> for Time {
 }
 
 impl fmt::Display for Time {
-    /// Clamps the time to [`Time::MAX`], because a formatting error would truncate the response.
+    /// Formats the time as RFC 3339. A time too late for that format is printed as [`Time::MAX`],
+    /// because returning an error would cut off the API response being written.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let time = UNIX_EPOCH + Duration::from_millis(self.0.min(Self::MAX.0));
         humantime::format_rfc3339_millis(time).fmt(f)

@@ -35,8 +35,8 @@ pub(crate) fn identity(
     if now < valid_from {
         return Err(CredentialError::NotYetValid);
     }
-    // Providers issue tokens that last up to a day, so `max_age` limits how long a stolen token
-    // works.
+    // Reject a JWT that is older than the configured `max_age`, even if it has not expired. Some
+    // providers issue JWTs that last a day, which is too long if one is stolen.
     if now > oldest_at {
         return Err(CredentialError::TooOld);
     }

@@ -47,8 +47,8 @@ pub fn parse_review_response(
     if status["authenticated"] != true {
         return Err(CredentialError::Review);
     }
-    // If the response lists no audience, the API server checked the token against its own audience
-    // rather than ours.
+    // Require the `TokenReview` response to list one of our audiences. If it lists none, the
+    // Kubernetes API server checked only that the token is meant for the API server itself.
     if !json::strings(&status["audiences"]).any(|audience| audiences.contains(audience)) {
         return Err(CredentialError::Audience);
     }

@@ -1,8 +1,8 @@
-//! Name constraints on URIs and e-mail addresses (RFC 5280, section 4.2.1.10).
+//! Checks X.509 name constraints on URIs and e-mail addresses (RFC 5280, section 4.2.1.10).
 //!
-//! webpki rejects every path to which such a constraint applies. We therefore give it copies of the CA certificates
-//! in which these constraints have another name type, and check them here. Signatures are always verified over the
-//! original bytes.
+//! The webpki crate does not support these constraints, and rejects every chain to which one
+//! applies. We hide them by giving webpki modified copies of the CA certificates, and check them
+//! here instead. Signatures are always verified over the original bytes.
 
 use rustls_pki_types::{
     AlgorithmIdentifier, DnsName, InvalidSignature, SignatureVerificationAlgorithm,
@@ -24,8 +24,9 @@ pub(crate) struct MaskedCertificate<'a> {
 }
 
 impl<'a> MaskedCertificate<'a> {
-    /// Hides a certificate's URI and e-mail name constraints from webpki. Any that cannot be hidden
-    /// stay visible, so webpki rejects the affected paths.
+    /// Makes a copy of a CA certificate in which URI and e-mail name constraints, which webpki does
+    /// not support, are hidden from it. If a constraint cannot be hidden, webpki rejects the chains
+    /// that it applies to.
     pub(crate) fn new(original: &'a [u8]) -> Self {
         let mut masked = original.to_vec();
         if let Ok((_, certificate)) = x509_parser::parse_x509_certificate(original)
@@ -47,9 +48,9 @@ impl<'a> MaskedCertificate<'a> {
     }
 }
 
-/// Maps a slice of a modified certificate copy back to the original bytes. Compares addresses
-/// rather than content, because a client could send a certificate that equals the modified copy of
-/// another.
+/// Given a slice of one of the modified CA certificates that were passed to webpki, returns the
+/// same range of the original certificate. The copy is identified by memory address, not by
+/// content, because a client could send a certificate that equals the modified copy of another.
 pub(crate) fn unmask<'a>(certificates: &[MaskedCertificate<'a>], part: &[u8]) -> Option<&'a [u8]> {
     certificates.iter().find_map(|it| it.original[offset(&it.masked, part)?..].get(..part.len()))
 }
@@ -91,8 +92,8 @@ impl SignatureVerificationAlgorithm for UnmaskingAlgorithm<'_> {
 
 /// Whether the constraints of `ca` allow all URIs and e-mail addresses of `certificate`.
 pub(crate) fn permits(ca: &X509Certificate<'_>, certificate: &X509Certificate<'_>) -> bool {
-    // Without readable name constraints, nothing was hidden from webpki, so there is nothing to
-    // check here.
+    // This function checks only the name constraints that were hidden from webpki. If the CA's
+    // extension is missing or cannot be parsed, none were hidden, so there is nothing to check.
     let Ok(Some(extension)) = ca.name_constraints() else { return true };
     let Ok(alternative) = certificate.subject_alternative_name() else { return false };
     let mut names = alternative.map(|it| it.value.general_names.clone()).unwrap_or_default();

@@ -51,8 +51,8 @@ fn only<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
 
 fn alternative_name(leaf: &X509Certificate<'_>, source: SubjectSource) -> Option<String> {
     let names = &leaf.subject_alternative_name().ok()??.value.general_names;
-    // An unparsable alternative name could be a second name of the requested type, making the
-    // subject ambiguous.
+    // The certificate must have exactly one alternative name of the requested type. Reject it if
+    // any name cannot be parsed, because that could be a second one.
     if names.iter().any(|name| matches!(name, GeneralName::Invalid(..))) {
         return None;
     }
@@ -66,7 +66,8 @@ fn alternative_name(leaf: &X509Certificate<'_>, source: SubjectSource) -> Option
 }
 
 /// Whether `uri` is a canonical SPIFFE ID in this trust domain (SPIFFE-ID, section 2). `..` and `%`
-/// are rejected because they could evade group patterns.
+/// are rejected, because alternative spellings of an ID could evade the wildcard patterns that
+/// assign subjects to groups.
 fn is_spiffe_id(uri: &str, domain: &str) -> bool {
     let is_segment = |segment: &str| {
         !matches!(segment, "" | "." | "..")
@@ -99,8 +100,9 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
     Some(text)
 }
 
-/// Escapes special characters of a distinguished name as hex. With `\,` escapes, the pattern
-/// `*,O=Acme` would match `CN=x\,O=Acme`.
+/// Escapes special characters in a distinguished name's value as hex. Escaping a comma as `\,`
+/// would be unsafe: the subject pattern `*,O=Acme` would then match `CN=x\,O=Acme`, which has no
+/// organization.
 fn escaped(value: &str) -> String {
     let pieces = value.char_indices().map(|(at, character)| {
         let is_special = match character {

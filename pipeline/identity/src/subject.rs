@@ -11,7 +11,8 @@ use crate::error::CredentialError;
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Identity {
     pub subject: String,
-    /// The caller's group names, sorted and deduplicated, without the issuer prefix.
+    /// The caller's group names, sorted and deduplicated, as `<name>` rather than
+    /// `<issuer>/<name>`.
     pub groups: Vec<String>,
     pub mfa: bool,
     pub issued_at: Time,

@@ -8,14 +8,15 @@ use std::ops::BitOr;
 pub struct AttributeSet(u16);
 
 impl AttributeSet {
-    /// The conditions use `principal`.
+    /// Set if a Cedar policy's conditions read the `principal` variable.
     pub const PRINCIPAL: Self = Self(1);
     pub const METHOD: Self = Self(1 << 1);
     pub const MFA: Self = Self(1 << 2);
     pub const SOURCE: Self = Self(1 << 3);
     pub const NOW: Self = Self(1 << 4);
     pub const FORWARDED: Self = Self(1 << 5);
-    /// Any of `aad`, `aad_pairs` and `aad_sha256`.
+    /// Set if a Cedar policy reads the request's additional authenticated data, as `context.aad`,
+    /// `context.aad_pairs` or `context.aad_sha256`.
     pub const AAD: Self = Self(1 << 6);
     pub const VERSION: Self = Self(1 << 7);
     pub const SEALED: Self = Self(1 << 8);
@@ -24,8 +25,8 @@ impl AttributeSet {
     pub const EXPORT: Self = Self(1 << 11);
     pub const ROLES: Self = Self(1 << 12);
 
-    // Internal flags for the three representations of the AAD, so that only those that a policy
-    // reads are computed.
+    // Cedar policies can read a request's AAD as text, as name-value pairs or as a hash. Each form
+    // has its own flag, so that only the forms that are read get computed.
     pub(crate) const AAD_TEXT: Self = Self(1 << 13);
     pub(crate) const AAD_PAIRS: Self = Self(1 << 14);
     pub(crate) const AAD_SHA256: Self = Self(1 << 15);
@@ -69,8 +70,8 @@ impl AttributeSet {
         Self::NAMES.into_iter().filter(move |(item, _)| self.contains(*item)).map(|(_, name)| name)
     }
 
-    /// Returns the flags for a context attribute, or the empty set if the attribute is constant or
-    /// unknown.
+    /// Returns the bit flags that stand for the Cedar attribute `context.<name>`. The result is
+    /// empty if the attribute is unknown or has the same value for every request.
     pub(crate) fn from_name(name: &str) -> Self {
         match name {
             "aad" => Self::AAD | Self::AAD_TEXT,

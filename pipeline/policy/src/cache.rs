@@ -29,33 +29,40 @@ const CROSS_CHECK_INTERVAL_MS: u64 = 10_000;
 /// The capacity of a cache key, which fits the longest namespace and key names.
 const KEY_BYTES: usize = 384;
 
-/// Caches policy evaluation in about 20 MiB at most. There are three separate maps so that many
-/// distinct client addresses or times evict only `outcomes`.
+/// Caches the results of Cedar policy evaluation, in at most about 20 MiB. Results that depend on
+/// the client's address or the time have their own map, `outcomes`, so that their many variations
+/// do not evict the more reusable entries of the other two maps.
 #[derive(Debug, Default)]
 pub struct VerdictCache {
-    /// Evaluation plans, keyed by caller, action, resource and rules.
+    /// Caches which inputs and Cedar statements a request needs evaluated. The cache key is the
+    /// caller, action, resource and policies in effect.
     plans: GenerationalCache<EvaluationPlan, { 3 << 20 }>,
-    /// Cedar entities, keyed by caller, action, resource and rules.
+    /// Caches the Cedar entities built for a request. The cache key is the caller, action, resource
+    /// and policies in effect.
     entities: GenerationalCache<RequestEntities, { 3 << 20 }>,
-    /// Policy matches, keyed by caller, action, resource, rules and the context attributes that the
-    /// policies read.
+    /// Caches which policies permit or forbid a request. The cache key is the caller, action,
+    /// resource, policies in effect, and the values of the Cedar `context` attributes that they
+    /// read.
     outcomes: GenerationalCache<MatchSet, { 4 << 20 }>,
     hits: AtomicU64,
-    /// The time of the last cross-check with Cedar in milliseconds, plus 1. It is 0 if there has
-    /// been none.
+    /// When a cached decision was last verified against Cedar's full authorizer, in milliseconds.
+    /// The stored value is the time plus 1, so that 0 can mean never.
     cross_checked_at: AtomicU64,
     is_disabled: AtomicBool,
 }
 
-/// The part of a request's policy evaluation that does not depend on context values.
+/// Describes how to evaluate the Cedar policies for one caller, action and resource. It is
+/// independent of per-request values such as the time or client address, so it can be reused.
 #[derive(Debug)]
 struct EvaluationPlan {
-    /// The inputs needed to evaluate all matching statements.
+    /// The request attributes and stack depth needed to evaluate the Cedar statements that match
+    /// this caller, action and resource.
     needs: EvaluationNeeds,
-    /// The context attributes that cacheable statements read. Their values become part of the cache
-    /// key.
+    /// The Cedar `context` attributes, such as the client address, that the cached result depends
+    /// on. Their values become part of the cache key.
     projected: AttributeSet,
-    /// The statements that read the AAD, which are evaluated for every request.
+    /// The Cedar statements that read the request's additional authenticated data (AAD). It differs
+    /// between requests, so their results are never cached.
     uncached: Slice,
 }
 
@@ -128,8 +135,9 @@ impl VerdictCache {
         })
     }
 
-    /// Counts a cache hit and returns whether to cross-check it. Setting the clock back does not
-    /// suspend the checks.
+    /// Counts a cache hit, and returns whether to verify this cached decision against Cedar's full
+    /// authorizer. These spot checks are rate-limited by time, but continue if the clock is set
+    /// back.
     fn should_cross_check(&self, now: Time) -> bool {
         let now = now.0.saturating_add(1);
         let claim =
@@ -139,8 +147,9 @@ impl VerdictCache {
     }
 }
 
-/// A cache key, stored on the stack so that a hit does not allocate. No evaluation plan's key is a
-/// prefix of another's.
+/// A key of the policy cache, built on the stack so that a hit does not allocate. The encoding of
+/// the caller, action and resource is prefix-free, so context values can be appended without
+/// ambiguity.
 struct CacheKey {
     bytes: [u8; KEY_BYTES],
     length: usize,
@@ -160,8 +169,9 @@ impl CacheKey {
             self.push_with_length(query.rules_at(level).map_or(&[], |rules| &rules.digest))?;
         }
         if let Some(namespace) = query.resource.namespace() {
-            // Without namespace rules, no revision tracks label changes, so the result cannot be
-            // cached.
+            // The cache key reflects a namespace's labels only through the revision of its access
+            // rules (`rules[1]`). If there are labels but no rules, a label change would go
+            // unnoticed, so do not cache the result.
             if query.rules[1].is_none() && !namespace.labels.is_empty() {
                 return None;
             }
@@ -169,8 +179,8 @@ impl CacheKey {
             self.push(&[namespace.is_frozen.into()])?;
         }
         if let Some(key) = query.resource.key() {
-            // Add the key's attributes directly, since they are small. Only its labels are
-            // represented by the revision.
+            // Add the attributes of the targeted KMS key to the cache key. Its labels can be large,
+            // so add its revision in their place, which changes whenever they do.
             self.push(&key.id.0)?;
             self.push(&key.revision.0.to_le_bytes())?;
             self.push(&key.created_at.0.to_le_bytes())?;
@@ -181,8 +191,9 @@ impl CacheKey {
         Some(())
     }
 
-    /// Appends the context attributes that policies read to the cache key. `method` and `mfa` are
-    /// already covered by the caller's digest.
+    /// Appends the values of the Cedar `context` attributes in `mentions` to the cache key.
+    /// `method` and `mfa` are skipped, because the key already contains a hash of the caller that
+    /// includes them.
     fn push_context(&mut self, context: &Context<'_>, mentions: AttributeSet) -> Option<()> {
         if mentions.contains(AttributeSet::SOURCE) {
             match context.address() {

@@ -66,15 +66,15 @@ fn check_statement(scope: &Scope, text: &str, statement: &Statement) -> Vec<Poli
             impossible_entity(scope, uid).map(|message| PolicyDiagnostic::new(offset, message)),
         );
     }
-    // Machine ids must appear unescaped, because the privilege-escalation check finds a machine's
-    // policies by searching their text.
+    // Reject a policy that spells a machine id with string escapes. The privilege-escalation check
+    // finds the policies that name a machine by plain text search, and would miss this one.
     let is_hidden = |named: &PrincipalMatcher| matches!(named, PrincipalMatcher::One(PrincipalKind::Service, id) if id.starts_with("machine/") && !text.contains(&**id));
     if statement.named().any(is_hidden) {
         diagnostics
             .push(PolicyDiagnostic::new(offset, "write the id of a machine without escapes"));
     }
-    // Report a statement that never applies only if it has no other error, which would be the
-    // actual cause.
+    // Report that a Cedar statement can never match a request only if there is no other error.
+    // Another error would probably be the real cause.
     if diagnostics.is_empty() {
         diagnostics.extend(
             never_applies(scope, statement).map(|message| PolicyDiagnostic::new(offset, message)),
@@ -136,7 +136,8 @@ fn nearest_action(unknown: &str) -> String {
     format!("did you mean `{}`?", fuzzy_search(unknown, &all).unwrap_or_default())
 }
 
-/// Returns an error message if no request in `scope` can involve this entity.
+/// Returns an error message if a policy attached to `scope` names a Cedar entity that can never
+/// occur in the requests that the policy applies to.
 pub(crate) fn impossible_entity(scope: &Scope, uid: &EntityUID) -> Option<String> {
     let (kind, id) = parts(uid);
     match kind? {
@@ -168,8 +169,8 @@ pub(crate) fn impossible_entity(scope: &Scope, uid: &EntityUID) -> Option<String
     }
 }
 
-/// Detects principal ids written in role binding syntax, such as `user:...`. A `forbid` with such
-/// an id would never match.
+/// Returns a hint if a Cedar entity id has a prefix such as `user:`. Role bindings use such
+/// prefixes but Cedar ids do not, so a `forbid` with this id would never match.
 fn binding_syntax_hint(id: &str) -> Option<&'static str> {
     if ["user:", "service:", "group:"].iter().any(|kind| id.starts_with(kind)) {
         return Some("in a policy, leave out the kind and its colon: \"<issuer>/<subject>\"");

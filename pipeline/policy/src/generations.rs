@@ -17,8 +17,8 @@ const ENTRY_BYTES: usize = 128;
 pub(crate) struct GenerationalCache<V, const BYTES: usize>(RwLock<[Generation<V>; 2]>);
 
 struct Generation<V> {
-    /// Each cached value with its size. The hasher must be fast: keys are long, and every request
-    /// under a policy hashes two.
+    /// Each cached value with its size in bytes. The hasher must be fast, because cache keys are
+    /// long and every request that a policy applies to does two lookups.
     entries: HashMap<Box<[u8]>, (Arc<V>, usize), RandomState>,
     bytes: usize,
 }
@@ -51,7 +51,8 @@ impl<V, const BYTES: usize> GenerationalCache<V, BYTES> {
         if young.entries.insert(key.into(), (Arc::clone(value), bytes)).is_none() {
             young.bytes += bytes;
         }
-        // Release the lock first, because freeing thousands of entries takes milliseconds.
+        // Release the lock before dropping the evicted cache entries, because freeing thousands of
+        // them takes milliseconds.
         drop(generations);
         drop(retired);
     }

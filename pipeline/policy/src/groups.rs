@@ -3,12 +3,14 @@
 
 use model_types::Right;
 
-/// The first state format whose nodes all know [`EFFECT_GROUPS`]. An older node would match no
-/// action against such a group, and so ignore a `forbid`.
+/// The state format version that a cluster needs before policies may use the action groups in
+/// [`EFFECT_GROUPS`]. Nodes on older releases treat these groups as empty, and would ignore a
+/// `forbid` that names one.
 pub(crate) const EFFECT_GROUPS_FORMAT: u16 = 5;
 
-/// Actions that lead to the same result, so that forbidding only some of them protects little.
-/// Changing the members of a released group changes the meaning of stored policies.
+/// Cedar action groups, such as `any_decrypt`, that let a policy forbid all actions with the same
+/// effect at once. Changing the members of a group after its release changes the meaning of stored
+/// policies.
 pub(crate) const EFFECT_GROUPS: [(&str, &[Right]); 14] = [
     (
         "any_encrypt",
@@ -20,7 +22,8 @@ pub(crate) const EFFECT_GROUPS: [(&str, &[Right]); 14] = [
             Right::Wrap,
         ],
     ),
-    // An RSA key unwraps the same ciphertexts that it decrypts.
+    // `Unwrap` counts as decryption, because with an RSA key it accepts the same ciphertexts as
+    // `Decrypt`.
     ("any_decrypt", &[Right::Decrypt, Right::ReencryptFrom, Right::Unwrap]),
     ("any_sign", &[Right::Sign, Right::MakeCsr, Right::SignCertificate]),
     ("any_import", &[Right::ImportKey, Right::RestoreKey]),

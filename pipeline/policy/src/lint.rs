@@ -1,8 +1,8 @@
-//! Warnings about valid policies that probably do not do what their author meant.
+//! Warnings about valid Cedar policies that probably do not do what their author meant.
 //!
-//! They are not errors: released versions accept these texts, and a policy may name an issuer or a
-//! key that is created later. This crate has no state, so it returns the names that a policy uses
-//! for the caller to look up.
+//! They are not errors, because earlier releases accept these policies, and a policy may name an
+//! issuer or key that is created later. This crate cannot read the cluster state, so it returns the
+//! names that a policy uses, and the calling code checks that they exist.
 
 mod coverage;
 mod expression;

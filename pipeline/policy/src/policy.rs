@@ -56,8 +56,9 @@ impl Policy {
         &self.statements
     }
 
-    /// Returns the state format that is required to store this policy, if older nodes would
-    /// evaluate it incorrectly.
+    /// Returns the minimum state format version that the cluster needs before it may store this
+    /// policy. This is `None` unless the policy uses a feature that nodes on older releases would
+    /// evaluate incorrectly.
     pub fn required_format(&self) -> Option<u16> {
         self.statements.iter().any(|it| it.has_effect_group).then_some(EFFECT_GROUPS_FORMAT)
     }
@@ -67,8 +68,9 @@ impl Policy {
         &self.audit_name
     }
 
-    /// Whether this policy denies the action because it cannot be parsed. Such a policy might
-    /// forbid anything, so only revocations and policy management stay allowed.
+    /// Whether the action is denied because this stored policy cannot be parsed. The policy might
+    /// forbid anything, so it fails closed and blocks every action except revoking access and
+    /// managing policies.
     pub(crate) fn blocks(&self, right: Right) -> bool {
         use Right::{DeletePolicy, ListPolicies, PutPolicy, ShowPolicy};
         !(self.is_readable()

@@ -16,8 +16,9 @@ use crate::rules::Rules;
 use crate::statement::{EvaluationNeeds, Statement};
 use crate::syntax::with_stack_for;
 
-/// Asks whether a caller may perform an action on a resource. Roles and rules of scopes that do not
-/// contain the resource are ignored.
+/// The input of an authorization decision: may this caller perform this action on this resource?
+/// Roles and policies count only if they belong to the resource itself, or to the namespace or
+/// cluster that contains it.
 #[derive(Clone, Copy, Debug)]
 pub struct AccessQuery<'a> {
     pub caller: &'a Caller,
@@ -45,7 +46,8 @@ impl<'a> AccessQuery<'a> {
         self.scopes().any(|(_, rules)| !rules.policies().is_empty())
     }
 
-    /// Whether only the key's own policies can permit this request.
+    /// Whether this request can be permitted only by a policy attached to the target key, and not
+    /// by roles or wider policies, because the key is marked `policy_only`.
     pub(crate) fn is_policy_only(&self) -> bool {
         self.resource.key().is_some_and(|key| key.is_policy_only)
             && !self.right.is_exempt_from_policy_only()

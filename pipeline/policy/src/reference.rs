@@ -35,8 +35,9 @@ static TEMPLATES: LazyLock<HashMap<TokenRole, Arc<Template>>> = LazyLock::new(||
     TokenRole::ALL.iter().map(template).collect()
 });
 
-/// The policies that determined a decision, keyed by scope level and index, each with whether its
-/// evaluation failed.
+/// The Cedar policies that determined an access decision. The map key is where a policy is attached
+/// (cluster, namespace or key) and its position there. The flag is set if evaluating the policy
+/// failed.
 type DeterminingPolicies<'a> = BTreeMap<(ScopeLevel, usize), (&'a Arc<Policy>, bool)>;
 
 /// Whether Cedar's full authorizer reaches the same decision as `verdict`, based on the same

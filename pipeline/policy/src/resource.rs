@@ -17,8 +17,9 @@ pub enum Resource<'a> {
     AbsentKey(NamespaceFacts<'a>, &'a KeyName),
 }
 
-/// The namespace attributes that policies can read. Decisions are cached, so any change must also
-/// change the revision of the namespace's rules.
+/// The namespace attributes that Cedar policies can read. Cached decisions are keyed by the
+/// revision of the namespace's access rules, so that revision must change whenever these attributes
+/// do.
 #[derive(Clone, Copy, Debug)]
 pub struct NamespaceFacts<'a> {
     pub name: &'a Namespace,
@@ -38,12 +39,13 @@ pub struct KeyFacts<'a> {
     pub created_at: Time,
     pub labels: &'a BTreeMap<Label, Label>,
     pub is_policy_only: bool,
-    /// Must change whenever the key's labels change, because cached decisions depend on it. May be
-    /// 0.
+    /// A revision that must change whenever the key's labels change, because the decision cache
+    /// uses it in place of the labels. 0 is a valid value.
     pub revision: Revision,
 }
 
-/// The scope levels from widest to narrowest, which is the order of the rules in an access query.
+/// The cluster, namespace and key levels, in the order in which `AccessQuery::rules` lists their
+/// policies.
 pub(crate) const LEVELS: [ScopeLevel; 3] =
     [ScopeLevel::Cluster, ScopeLevel::Namespace, ScopeLevel::Key];
 

@@ -10,15 +10,17 @@ use crate::caller::Caller;
 use crate::policy::Policy;
 use crate::statement::Effect;
 
-/// The policies and group role bindings of one scope, at one revision.
+/// The Cedar policies and the role bindings for groups that are attached to the cluster, a
+/// namespace or a key, as of one revision.
 #[derive(Debug)]
 pub struct Rules {
     revision: Revision,
     policies: Vec<Arc<Policy>>,
     pub(crate) groups: HashMap<String, Roles>,
     pub(crate) matches: Matches,
-    /// A digest of the revision and the ordered policy texts. Cache entries keyed by it can refer
-    /// to policies by index, so they do not keep replaced policies in memory.
+    /// A hash of these rules' revision and of their policy texts in order, for use in cache keys.
+    /// Equal hashes imply the same list of policies, so cached results can store list indexes
+    /// instead of pointers that would keep replaced policies in memory.
     pub(crate) digest: [u8; 16],
 }
 
@@ -39,12 +41,13 @@ pub(crate) enum MatchKind {
     Forbids,
 }
 
-/// Precomputed match results, indexed by policy and then by [`MatchKind`].
+/// A prebuilt `PolicyMatch` for each policy and each way in which it can affect a request
+/// ([`MatchKind`]), indexed in that order.
 pub(crate) type Matches = Arc<[[PolicyMatch; 3]]>;
 
 impl Rules {
-    /// Creates the rules of a scope. `groups` lists its group role bindings, by the group's Cedar
-    /// id.
+    /// Builds the access rules of the cluster, a namespace or a key. `groups` lists the roles
+    /// granted to groups there, by each group's Cedar id.
     pub fn new(
         revision: Revision,
         policies: Vec<Arc<Policy>>,

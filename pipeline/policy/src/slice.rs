@@ -22,8 +22,8 @@ pub fn decide(query: &AccessQuery<'_>) -> Verdict {
     Verdict::new(query, Some(Arc::new(outcome)), slice.needs.mentions, slice.len())
 }
 
-/// Returns the policy matches that need no Cedar evaluation: unconditional statements and
-/// unparsable policies.
+/// Returns the policies that apply to a request without running Cedar's evaluator: those with a
+/// matching statement that has no conditions, and those that deny because they cannot be parsed.
 pub(crate) fn unconditional_matches(query: &AccessQuery<'_>) -> MatchSet {
     let (mut entries, mut erred) = (Vec::new(), 0);
     for (level, rules) in query.scopes() {
@@ -44,8 +44,9 @@ pub(crate) fn unconditional_matches(query: &AccessQuery<'_>) -> MatchSet {
     MatchSet::new(entries, erred)
 }
 
-/// The conditional statements whose principal, action and resource match a request. It stores
-/// indexes, so it is only valid for rules with the same digests.
+/// The Cedar statements whose principal, action and resource match a request, and whose conditions
+/// must still be evaluated. They are stored as indexes into the policy lists, and are valid only
+/// while those lists are unchanged.
 #[derive(Debug)]
 pub(crate) struct Slice {
     statements: Vec<StatementIndex>,
@@ -83,7 +84,8 @@ impl Slice {
         self.statements.capacity() * size_of::<StatementIndex>()
     }
 
-    /// Evaluates the selected statements and returns their matches together with those in `known`.
+    /// Evaluates the conditions of these Cedar statements. Returns the policies that apply to the
+    /// request, including those already listed in `known`.
     pub(crate) fn evaluate(
         &self,
         query: &AccessQuery<'_>,

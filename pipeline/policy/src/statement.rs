@@ -159,8 +159,8 @@ impl Statement {
             && self.rights().any(|right| right.levels().contains(&level))
     }
 
-    /// Whether the statement could match requests for `right` if its action constraint included
-    /// that action.
+    /// Whether this Cedar statement could apply to requests for the action `right`, if its author
+    /// added that action to the statement's list of actions.
     pub(crate) fn could_cover(&self, right: Right, scope: &Scope) -> bool {
         let levels =
             if right.is_cluster_scoped() { &[ScopeLevel::Cluster] } else { right.levels() };

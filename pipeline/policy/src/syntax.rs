@@ -21,8 +21,9 @@ const MESSAGE_MAX: usize = 600;
 
 /// The stack size for parsing and validation. Only the pages that are touched use memory.
 const OWN_STACK_BYTES: usize = 64 << 20;
-/// The base stack size for evaluation in a debug build, with a margin. Cedar fails if less than 100
-/// KiB is left.
+/// The stack space needed to evaluate a Cedar condition, before adding space for each nesting
+/// level. It is sized for debug builds, and includes the 100 KiB that Cedar requires to remain
+/// free.
 const STACK_BYTES_BASE: usize = 384 << 10;
 const STACK_BYTES_PER_LEVEL: usize = 64 << 10;
 
@@ -113,8 +114,9 @@ pub(crate) fn with_stack_for<T>(depth: usize, work: impl FnOnce() -> T) -> T {
 /// Checks the nesting limits before parsing. Skips strings and comments in the same way as Cedar's
 /// lexer.
 fn check_nesting(text: &[u8]) -> Result<(), PolicyDiagnostic> {
-    /// The deepest nesting of `is` operators within one pair of brackets: in its already closed
-    /// sub-brackets (`inner`), and overall (`all`).
+    /// Tracks how deeply Cedar's `is` operators are nested inside the pair of brackets being
+    /// scanned. `inner` is the maximum depth in nested brackets that have already closed, and `all`
+    /// is the maximum overall.
     #[derive(Clone, Copy, Default)]
     struct IsNesting {
         inner: u8,

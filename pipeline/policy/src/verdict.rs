@@ -25,15 +25,17 @@ pub(crate) struct MatchSet {
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) struct MatchEntry {
     pub(crate) level: ScopeLevel,
-    /// The policy's index in its scope's rules.
+    /// The policy's position in the list of policies of the cluster, namespace or key that it is
+    /// attached to.
     pub(crate) policy: usize,
     pub(crate) kind: MatchKind,
 }
 
 impl MatchSet {
     pub(crate) fn new(mut entries: Vec<MatchEntry>, erred: u32) -> Self {
-        // Keep at most one permit and one forbid per policy. An evaluation failure sorts before a
-        // plain forbid, so it is the one kept.
+        // Sort and deduplicate the matches, so that each policy is reported at most once as
+        // permitting and once as forbidding. If one `forbid` in a policy matched and another failed
+        // to evaluate, the failure sorts first and is kept.
         entries.sort_unstable();
         entries.dedup_by_key(|item| (item.level, item.policy, item.kind == MatchKind::Permits));
         let (mut permits, mut forbids) = ([false; 3], [false; 3]);
@@ -54,7 +56,8 @@ pub struct Verdict {
     pub is_allowed: bool,
     /// The caller's roles for this resource, including those from groups.
     pub roles: Roles,
-    /// The request attributes read by all statements whose principal, action and resource match.
+    /// The request attributes, such as the AAD, that this decision may depend on: those read by any
+    /// Cedar statement whose principal, action and resource match the request.
     pub mentions: AttributeSet,
     /// The number of statements that Cedar evaluated for this decision. 0 if everything was cached.
     pub evaluated: u32,
@@ -86,7 +89,8 @@ impl Verdict {
         let is_policy_only = query.is_policy_only();
         let (mut permits, mut forbids) = ([false; 3], [false; 3]);
         let mut matches = [None, None, None];
-        // At the start of each iteration, `roles` holds the caller's roles from the wider scopes.
+        // The loop visits the cluster, the namespace and the key in that order. At the start of
+        // each iteration, `roles` holds the caller's roles from the levels already visited.
         let mut roles = Roles::default();
         for level in LEVELS.into_iter().filter(|level| *level <= query.resource.level()) {
             let (at, rules) = (level as usize, query.rules_at(level));

@@ -1,9 +1,11 @@
 //! Group commit: decides which audit records go into the next Raft entry, and when to propose it.
 //!
-//! The queue is polled whenever a record arrives or a batch completes. An idle leader proposes each
-//! record immediately. A busy leader briefly waits for the next requests of the callers it has just
-//! answered, and for operations that are waiting for a CPU, because one batch costs as much as ten
-//! requests (docs/internals/adr/0032).
+//! An idle leader proposes each record immediately. A busy leader waits briefly to build larger
+//! batches, because committing a batch costs as much as serving ten requests
+//! (docs/internals/adr/0032).
+//!
+//! It waits for the next requests of the callers that it has just answered, and for operations that
+//! are queued for a CPU. The queue is polled whenever a record arrives or a batch completes.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -18,21 +20,24 @@ const RECORDS_MAX: usize = 512;
 const BYTES_MAX: usize = 128 << 10;
 const UNDELIVERED_MAX: usize = 256;
 const IN_FLIGHT_MAX: usize = 4;
-/// The minimum time between proposing two batches that are in flight together.
+/// While a batch of audit records is still being committed, the next batch is proposed no sooner
+/// than this long after it.
 const SPACING: Duration = Duration::from_micros(500);
 const BUSY_SPACING: Duration = Duration::from_millis(10);
 const BUSY_CALLERS: usize = 16;
 const WAIT_TARGET_MAX: usize = 256;
-/// A group commit does not wait for the slowest seventh of the active callers, up to this many.
-/// Their requests keep the CPUs busy while the batch commits.
+/// A busy leader delays a batch of audit records until most active callers have a request in it. It
+/// leaves out one seventh of the callers, but at most this many, so that their requests keep the
+/// CPUs busy while the batch commits.
 const UNAWAITED_CALLERS_MAX: usize = 16;
-/// How long a batch waits per expected record. If records arrive more slowly than this, the CPUs
-/// have time to commit small batches.
+/// How long the leader delays a batch for each further audit record that it expects. If records
+/// arrive more slowly than this, the load is low enough to commit small batches.
 const WAIT_PER_RECORD: Duration = Duration::from_micros(200);
 const WAIT_MAX: Duration = Duration::from_millis(20);
 const AWAITED_MAX: usize = (WAIT_MAX.as_micros() / WAIT_PER_RECORD.as_micros()) as usize;
-/// After this many consecutive waits that collected too few records, the next batch is proposed
-/// without waiting. A single such wait may only be a stall of this machine.
+/// The leader stops delaying batches of audit records after this many delays in a row collected
+/// fewer records than expected. One is not enough evidence, because the machine may just have
+/// stalled briefly.
 const WASTED_WAITS_MAX: usize = 2;
 
 #[derive(Clone, Debug)]
@@ -46,25 +51,28 @@ pub(crate) struct AuditRecord {
 struct BatchWait {
     count: usize,
     until: Instant,
-    /// If fewer records than this are queued at the deadline, the wait counts as wasted.
+    /// The number of audit records that must be queued by the deadline for delaying the batch to
+    /// have been worthwhile. Repeated shortfalls make the leader stop delaying.
     min_records: usize,
 }
 
-/// The audit records of one Raft term that are not applied yet. `W` notifies the waiting request.
+/// The leader's queue of audit records that are waiting to be committed in one Raft term. `W` is
+/// the handle that notifies a request when its record is committed.
 #[derive(Debug)]
 pub(crate) struct BatchQueue<W> {
     pub(crate) term: u64,
     pub(crate) pending: VecDeque<(Arc<ReadSet>, AuditedOperation, W)>,
-    /// Deduplicates the read sets of the newest records. Most are equal, and comparing them on
-    /// arrival is fast because they are still in the CPU cache.
+    /// Interns the read sets (the state read during authorization) of queued audit records, because
+    /// most are identical. This is done as each record arrives, while its read set is still in the
+    /// CPU cache.
     read_sets: BTreeSet<Arc<ReadSet>>,
     /// The attempt number of each operation whose audit record is queued or being committed.
     pub(crate) active_attempts: HashMap<OperationId, u16, RandomState>,
     /// Audit leaves that record a success, but whose request was cancelled before it got the
     /// result.
     pub(crate) undelivered: Vec<u64>,
-    /// For each batch being committed, the first audit leaf index of the newest batch that had been
-    /// applied when it was formed.
+    /// One item for each batch of audit records that is proposed but not yet applied. The item is
+    /// the value that the `applied` field, an audit log index, had when the batch was formed.
     pub(crate) in_flight: VecDeque<u64>,
     /// The number of CPU-heavy operations that are waiting to run and will soon add audit records.
     pub(crate) backlog: usize,
@@ -99,8 +107,8 @@ impl<W> BatchQueue<W> {
 
     pub(crate) fn push(&mut self, AuditRecord { read_set, entry }: AuditRecord, waiter: W) {
         let read_set = self.read_sets.get(&read_set).cloned().unwrap_or_else(|| {
-            // Limit the deduplication cache here too. Forming a batch clears it, but no batch is
-            // formed if all requests are cancelled.
+            // Bound the size of the `read_sets` cache. It is normally cleared whenever a batch is
+            // formed, but that never happens if every queued request is cancelled.
             if self.read_sets.len() >= RECORDS_MAX {
                 self.read_sets.clear();
             }
@@ -166,12 +174,14 @@ impl<W> BatchQueue<W> {
         self.commit_latency = latency;
     }
 
-    /// After a batch completes, decides whether the next batch should wait for new requests from
-    /// the `callers` that were just waiting. Returns the deadline of that wait.
+    /// After a batch of audit records is committed, decides whether to delay the next batch so that
+    /// the clients just answered can add their next requests. `callers` is the number of active
+    /// clients. Returns the end of the delay.
     pub(crate) fn plan_wait(&mut self, callers: usize, now: Instant) -> Option<Instant> {
         self.is_busy = callers >= BUSY_CALLERS;
-        // Requests that arrive at a fixed rate pile up while a batch waits, and make the leader
-        // look busy. Without the limit on wasted waits, each wait would cause another.
+        // Stop delaying batches if recent delays collected too few records. Otherwise delays could
+        // sustain themselves: requests pile up during one, which makes the leader look busy and
+        // triggers the next.
         let should_wait = self.wasted_waits < WASTED_WAITS_MAX && self.is_busy;
         let count = (callers - (callers / 7).min(UNAWAITED_CALLERS_MAX)).min(WAIT_TARGET_MAX);
         let awaited = count.saturating_sub(self.pending.len()).min(AWAITED_MAX);
@@ -291,7 +301,8 @@ mod tests {
             (500, WAIT_TARGET_MAX, 0),
             (256, 239, 20_000),
             (256, 240, 0),
-            // Records arrive fast enough, but the maximum wait is too short to collect all of them.
+            // In this case audit records arrive quickly, but the batch reaches its maximum delay
+            // before all expected records have arrived.
             (256, 100, 20_000),
             (256, 100, 20_000),
             (256, 99, 20_000),

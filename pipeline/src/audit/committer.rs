@@ -19,16 +19,19 @@ use crate::audit::recent_operations::{AttemptHistory, RecentOperations};
 use crate::metrics::{COMMIT_SECONDS, IN_FLIGHT, PENDING, RECORDS};
 use crate::{Environment, Error, LogTime};
 
-/// How long a request waits for its audit record. A partitioned leader never completes the commit,
-/// and must not keep its callers waiting.
+/// How long a request waits for its audit record to be committed. Without this timeout, a leader
+/// that is cut off from the quorum would keep its callers waiting forever.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Effectively no timeout. Until a batch's outcome is known, retries of its operations must wait.
+/// The timeout for proposing a batch of audit records, which is effectively infinite. The leader
+/// must learn whether the batch was committed before it can audit a retry of any request in it.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_hours(24 * 365);
-/// Limits the results that wait for their audit records. Each takes one unit plus one per 32 KiB,
-/// which allows 256 MiB in total.
+/// Limits the memory held by operation results that are waiting for their audit records to be
+/// committed. Each result takes one unit, plus one per 32 KiB of its size, so the total is at most
+/// 256 MiB.
 const CAPACITY_UNITS: usize = 8_192;
 const BYTES_PER_UNIT: usize = 32 << 10;
-/// How long a batch waits for the replicated clock to be advanced from the members' clocks.
+/// If this node's clock is far ahead of the state machine's, a batch of audit records waits at most
+/// this long for the leader to poll the members' clocks and advance the state machine's.
 const CLOCK_SYNC_TIMEOUT: Duration = Duration::from_millis(500);
 const CLOCK_SYNC_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -78,7 +81,8 @@ impl AuditCommitter {
         })
     }
 
-    /// Reserves memory for a result of this size. Call this before using the HSM.
+    /// Reserves memory to hold an operation's result of `bytes` bytes until its audit record is
+    /// committed. Call this before running the operation on the HSM.
     pub(crate) fn reserve(&self, bytes: usize) -> Result<SemaphorePermit<'_>, Error> {
         if !self.replica.has_space_for_operations() {
             return Err(disk_full());
@@ -87,8 +91,9 @@ impl AuditCommitter {
         self.capacity.try_acquire_many(units).map_err(|_| queue_full())
     }
 
-    /// Yields to the thread's other tasks. Meanwhile the next batch waits for this operation's
-    /// record.
+    /// Yields to other async tasks before a CPU-heavy operation. While it is suspended, the
+    /// operation is counted in `backlog`, which delays the next batch of audit records so that it
+    /// can include this operation's record.
     pub(crate) async fn yield_as_backlog(self: &Arc<Self>) {
         self.queue().backlog += 1;
         let _backlog = BacklogGuard(self);
@@ -130,9 +135,10 @@ impl AuditCommitter {
             .unwrap_or(Err(Error::OutcomeUnknown))
     }
 
-    /// Queues an attempt's audit record once all earlier attempts of the same operation have
-    /// finished, and never after a later attempt. A retry marks the previous record as undelivered,
-    /// so an abandoned attempt that is still running must not be ordered after the retry.
+    /// Queues the audit record for one attempt of a request, keeping the attempts in order: it
+    /// waits for earlier attempts to finish, and is never queued after a later one. Order matters
+    /// because the audit log takes each retry to mean that the previous attempt's response was
+    /// lost.
     async fn enqueue(
         self: &Arc<Self>,
         term: u64,
@@ -169,8 +175,9 @@ impl AuditCommitter {
         }
     }
 
-    /// Checks that the `earlier` audit leaf belongs to the same request. Otherwise a member could
-    /// mark another caller's leaf as undelivered by reusing its operation id.
+    /// Checks that a retry really is the same request as the one in the `earlier` audit leaf. A
+    /// retry marks that leaf's response as lost, so without this check a malicious node could
+    /// falsify another caller's audit trail by reusing their operation id.
     async fn check_same_request(
         &self,
         earlier: u64,
@@ -195,8 +202,9 @@ impl AuditCommitter {
         }
     }
 
-    /// Locks the queue for this Raft term, if it is not full. Records left from an earlier term
-    /// were never proposed, so their requests fail with `NotLeader`.
+    /// Locks and returns the queue of audit records for this Raft term, or fails if it is full.
+    /// Records still queued from an earlier term are dropped, and their requests fail with
+    /// `NotLeader`.
     fn queue_for_term(&self, term: u64) -> Result<MutexGuard<'_, BatchQueue<Waiter>>, Error> {
         let mut queue = self.queue();
         if queue.term < term {
@@ -230,8 +238,9 @@ impl AuditCommitter {
         }
     }
 
-    /// Proposes a batch exactly once and notifies its requests. A rejected batch is never proposed
-    /// again, so that the attempts of an operation appear in the log in order.
+    /// Proposes a batch of audit records to Raft and reports the outcome to the waiting requests. A
+    /// rejected batch is not proposed again, because its records could then land in the log after
+    /// those of the requests' own retries.
     async fn commit_batch(self: Arc<Self>, term: u64, batch: Uses, waiters: Vec<Waiter>) {
         let started = Instant::now();
         let verdicts = self.propose(term, Uses { leader: self.node, ..batch }).await;
@@ -292,8 +301,9 @@ impl AuditCommitter {
             .map_err(|_| Error::Internal("a batch has no verdicts".into()))
     }
 
-    /// A timestamp that the state machine will accept: this node's clock, or the replicated time if
-    /// this node is still far ahead after a majority's clocks were polled.
+    /// Returns a timestamp for a batch of audit records. This is normally the local time. The state
+    /// machine rejects timestamps far ahead of its own clock, so its clock is used instead if the
+    /// gap remains after synchronizing with a majority of the members.
     async fn timestamp(&self) -> Result<Time, Error> {
         let read =
             || Ok::<_, Error>((self.environment.now(), self.replica.read(|view| view::now(view))?));
@@ -328,8 +338,8 @@ impl AuditCommitter {
 }
 
 impl BatchQueue<Waiter> {
-    /// Drops the records of cancelled requests from the front of the queue, where timeouts occur
-    /// first. Those requests returned no result, so they need no audit leaf.
+    /// Drops the audit records of cancelled requests from the front of the queue, where the oldest
+    /// requests are. Their callers never got a result, so there is nothing to audit.
     fn drop_abandoned(&mut self) {
         let is_cancelled = |(.., waiter): &mut (_, _, Waiter)| {
             waiter.as_ref().is_some_and(|it| it.reply.is_closed())
@@ -340,8 +350,8 @@ impl BatchQueue<Waiter> {
     }
 }
 
-/// Removes an operation from the backlog count when dropped, so that the next batch does not wait
-/// for a cancelled request.
+/// Counts a CPU-heavy operation as one that the next batch of audit records should wait for.
+/// Dropping the guard ends that, even if the request was cancelled.
 struct BacklogGuard<'a>(&'a Arc<AuditCommitter>);
 
 impl Drop for BacklogGuard<'_> {
@@ -352,8 +362,8 @@ impl Drop for BacklogGuard<'_> {
     }
 }
 
-/// Detects a commit result that arrives just as its request is cancelled, and reports it as
-/// undelivered.
+/// Handles a request that is cancelled just after its success was committed to the audit log. On
+/// drop, this guard has the audit log record that the caller never received the result.
 struct DeliveryGuard<'a> {
     committer: &'a Arc<AuditCommitter>,
     returns_result: bool,

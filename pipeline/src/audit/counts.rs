@@ -8,12 +8,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use model::{Principal, RequestTally};
 use model_types::{Action, Span, Time};
 
-/// How many source networks get their own counter. Any further networks are counted as `other`.
+/// Unauthenticated requests are counted per source network, for up to this many networks. Requests
+/// from further networks are counted under `other`.
 const NETWORKS_MAX: usize = 64;
-/// How many denials per principal and second get their own audit leaf.
+/// How many denied requests per principal and second are recorded individually in the audit log.
+/// Further denials are only counted.
 const DENIALS_MAX: u32 = 100;
-/// How long reads are counted before the total is written to the audit log. Totals of failed
-/// requests are written without delay.
+/// If read requests are audited only as totals, a total is written to the audit log after this
+/// period. Totals of failed requests do not wait for it.
 const READ_COUNT_PERIOD: Span = Span(60_000);
 
 /// Request totals that have not been written to the audit log yet.
@@ -30,7 +32,8 @@ struct CounterTables {
 
 impl RequestCounters {
     pub(crate) const READ: &str = "counted";
-    /// The maximum number of counters in one report from a node to the leader.
+    /// The maximum number of request totals that a node sends to the leader at once for the audit
+    /// log.
     pub const REPORT_SIZE_MAX: usize = 256;
 
     /// Counts an unauthenticated request under its source network (/24 for IPv4, /64 for IPv6).

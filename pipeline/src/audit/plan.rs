@@ -27,18 +27,22 @@ pub(crate) struct ResponseSummary<'a> {
 pub(crate) enum AuditPlan {
     /// Write an audit record with this outcome.
     Record(IntendedOutcome),
-    /// Write no audit record, and only increment the caller's counter for this reason.
+    /// Write no audit record for the request. Only add it to a per-caller total, which is labelled
+    /// with this reason code.
     Count(&'static str),
 }
 
 /// What to do with a response whose audit record could not be written.
 #[derive(Debug, PartialEq)]
 pub(crate) enum AuditFallback {
-    /// The request had no effect. Return this error so that the gateway retries at the next leader.
+    /// The request had no effect, so fail it with this error. The node that received the request
+    /// then retries it at the next leader.
     Fail(Error),
-    /// The request took effect. The gateway asks the next leader to record it.
+    /// The request already took effect, but this node could not audit it. The node that received
+    /// the request (the gateway) asks the next leader to write the audit record.
     LeaveToGateway,
-    /// Send the response anyway, and increment the caller's counter for this reason.
+    /// Send the response although its audit record could not be written. Add the request to a
+    /// per-caller total, which is labelled with this reason code.
     Count(&'static str),
 }
 
@@ -52,8 +56,8 @@ impl ResponseSummary<'_> {
         self.dry_run || (self.kind == AuditKind::Read && !self.is_denial())
     }
 
-    /// Chooses between an audit record and a counter. `counts_reads` is the cluster setting that
-    /// replaces the audit records of reads by totals.
+    /// Decides whether a request gets its own audit record or is only added to a total.
+    /// `counts_reads` is the cluster setting that audits read requests only as totals.
     pub(crate) fn plan(self, counts_reads: bool) -> AuditPlan {
         let reason = self.reason().unwrap_or("");
         if self.stale || (counts_reads && self.is_recorded_in_background()) {

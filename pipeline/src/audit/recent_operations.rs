@@ -1,8 +1,9 @@
-//! Remembers which attempts of recent operations were audited, so that a retry is recognized.
+//! An in-memory index of the requests in the newest audit leaves, with which a leader recognizes
+//! retries.
 //!
-//! Every replica derives this from the newest audit leaves; it is not replicated state. A leader
-//! that has applied an entry of its own term has applied every earlier attempt that will ever
-//! commit, so an attempt that is missing here had no effect.
+//! Each replica builds its own index. Once a leader has applied an entry of its own Raft term, it
+//! has applied everything that earlier leaders will ever commit. An earlier attempt that is missing
+//! from its index therefore had no effect.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -19,8 +20,8 @@ use tokio::time::Instant;
 pub(crate) struct AttemptHistory {
     /// The highest attempt number that has an audit leaf, or 0 if there is none.
     pub(crate) attempt: u16,
-    /// The index of the operation's latest successful audit leaf, or 0 if there is none. Leaf 0
-    /// always records the start of the log.
+    /// The index of the latest audit leaf that records a success of this operation, or 0 if there
+    /// is none. 0 is unambiguous, because leaf 0 always records the creation of the audit log.
     pub(crate) success_leaf: u64,
 }
 
@@ -29,18 +30,21 @@ pub(crate) struct RecentOperations(Mutex<RetryWindow>);
 
 #[derive(Debug)]
 struct RetryWindow {
-    /// One entry per audit leaf, oldest first: operation id, outcome, and `clock` when it was
-    /// added. Only half of the id is stored, so a match must be confirmed against the leaf.
+    /// One item per recent audit leaf, oldest first: 64 bits of its 128-bit operation id, its
+    /// outcome, and the time when it was added. Truncated ids can collide, so a match must be
+    /// confirmed by reading the audit leaf.
     order: VecDeque<(u64, AttemptHistory, u64)>,
-    /// How many entries of `order` have been added to the hash index. Only a leader does lookups,
-    /// so followers never build the index.
+    /// How many items of `order` have been copied into the `histories` map. The map is filled
+    /// lazily on lookup, so followers, which do no lookups, never pay for it.
     indexed: usize,
     histories: HashMap<u64, AttemptHistory, RandomState>,
-    /// The time that the audit log spans in milliseconds, with clock jumps capped by
-    /// [`LeafHeader::capped_elapsed`], and the timestamp of its latest leaf.
+    /// The clock by which old operations expire from this index: the milliseconds elapsed over all
+    /// audit leaves seen, with each gap capped by [`LeafHeader::capped_elapsed`], and the timestamp
+    /// of the latest leaf.
     clock: (u64, u64),
-    /// Set at startup and when a snapshot is installed, because recent audit leaves may then be
-    /// missing.
+    /// Since when this index may be missing recent operations. It is set at startup and when a Raft
+    /// snapshot is installed, because the node has then not seen the latest audit leaves being
+    /// applied.
     incomplete_since: Option<Instant>,
 }
 
@@ -70,16 +74,17 @@ impl RecentOperations {
         histories.get(&id_prefix(operation.0)).copied().unwrap_or_default()
     }
 
-    /// Whether every operation that could still be retried is known. Missing leaves stop mattering
-    /// once the retry window has passed.
+    /// Whether this index has every operation that could still be retried. An index that missed
+    /// some operations, for example in a restart, becomes complete once those are too old to be
+    /// retried.
     pub(crate) fn is_complete(&self) -> bool {
         self.window().incomplete_since.is_none_or(|since| {
             since.elapsed() > Duration::from_millis(LeafHeader::RETRY_WINDOW_MS)
         })
     }
 
-    /// Loads the operations within the retry window from the audit files, if the files are
-    /// readable.
+    /// Fills this index from the audit log files with the operations that are recent enough to be
+    /// retried, if the files are readable.
     pub(crate) fn load(&self, files: &AuditFiles) {
         let gap = self.window().incomplete_since;
         let (mut covered, mut later) = (0, None);
@@ -129,7 +134,8 @@ impl Subscriber for RecentOperations {
 }
 
 impl RetryWindow {
-    /// Adds an audit leaf to the window. Leaves may be added in any order and more than once.
+    /// Adds the operation in an audit leaf to the index of recent operations. Leaves may be added
+    /// in any order and more than once.
     fn insert(&mut self, index: u64, header: &LeafHeader) {
         let is_success = header.outcome == Outcome::Released;
         if is_success || (header.attempt > 1 && header.outcome != Outcome::Superseded) {

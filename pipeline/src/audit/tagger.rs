@@ -10,8 +10,9 @@ pub trait Tagger: Send + Sync {
     fn tag(&self, text: &[u8]) -> Tag;
 }
 
-/// Holds the tagger once the audit key is unwrapped. Until then text is recorded as untagged,
-/// because a revocation must never wait for the HSM.
+/// Holds the HMAC function that hides sensitive text in audit records, once the HSM has unwrapped
+/// its key. Until then the placeholder `untagged` is recorded instead of an HMAC, so that urgent
+/// requests such as revocations never wait for the HSM.
 #[derive(Default)]
 pub(crate) struct OptionalTagger(RwLock<Option<Arc<dyn Tagger>>>);
 

@@ -1,7 +1,8 @@
-//! Resolves a credential to a caller, using one view of the state.
+//! Authenticates a credential against one consistent view of the replicated state.
 //!
-//! The client gets the same error for every failure. Signature checks are cached, but everything
-//! that can be revoked is read on each request, so it becomes part of the read set.
+//! The client gets the same error for every failure. Signature checks are cached. Records that a
+//! revocation can change are read on every request, because only records that were read are checked
+//! again when the request commits.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -48,7 +49,8 @@ pub(crate) enum SourceCheck {
     /// The client's address. If it is unknown, credentials restricted to certain networks are
     /// rejected.
     At(Option<IpAddr>),
-    /// Skips network restrictions. Use this only for checks that grant no access.
+    /// Accepts a credential even if it is restricted to certain client networks. Use this only for
+    /// checks that grant no access.
     Anywhere,
 }
 
@@ -143,8 +145,8 @@ impl Authenticator<'_> {
     }
 
     fn machine_caller(&self, digest: &[u8; 32]) -> Result<Caller, AuthenticationFailure> {
-        // The secret stays out of the read set: the login command checks it again when it consumes
-        // it.
+        // Read the machine's login secret without tracking it for validation at commit. The login
+        // command itself checks the secret again when the state machine applies it.
         let secret = require_present(view::secret_by_digest(&self.view.untracked(), digest)?)?;
         self.check_expiry(Some(secret.expires_at))?;
         self.check_source(&secret.source)?;
@@ -180,8 +182,8 @@ impl Authenticator<'_> {
         Ok(Caller { expires_at: Some(identity.valid_until), verified: Some(verified), ..caller })
     }
 
-    /// Checks that the login behind a session is still valid. Returns when its credential was
-    /// issued.
+    /// Checks that the credential with which a session was created at login has not been revoked or
+    /// invalidated since. Returns when that credential was issued.
     fn check_session(
         &self,
         session: &Session,
@@ -253,8 +255,8 @@ impl Authenticator<'_> {
             let checked = identity::verify_chain(chain, rules, &config.patterns, self.view.now);
             Some(checked.map(|identity| (identity, None)))
         };
-        // Hash the whole chain, so that revoking an intermediate also revokes the certificates it
-        // issued.
+        // Compute a deny-list digest for every certificate in the chain, so that revoking an
+        // intermediate CA also revokes the certificates that it issued.
         let certificate_digests =
             |der: &Vec<u8>| digests(der, identity::malleated_certificate(der).as_deref());
         self.verify_with_issuers(&check, &|| chain.iter().flat_map(certificate_digests).collect())
@@ -340,8 +342,8 @@ fn token_subject(token: &Token, details: &TokenDetails) -> Arc<policy::Caller> {
     }
 }
 
-/// The caller for a token that predates role bindings. It gets the roles that the upgrade will bind
-/// to it.
+/// Builds the `Caller` for a token in a cluster that has not been upgraded to role bindings yet.
+/// The caller gets the same roles that the token will have after that upgrade.
 fn legacy_token_caller(token: &Token) -> Caller {
     let details = TokenDetails::default();
     let roles = token.legacy_bindings().into_iter().map(|(scope, role, _)| (scope, role));

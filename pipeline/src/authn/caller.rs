@@ -19,7 +19,8 @@ pub struct Caller {
     pub token: Option<(TokenId, Arc<TokenDetails>)>,
     /// The JWT or client certificate that the caller presented.
     pub verified: Option<Arc<VerifiedCredential>>,
-    /// The parent of a child token. A request is allowed only if the parent is allowed too.
+    /// If the caller presented a child token, the identity of the token that it was derived from. A
+    /// request is allowed only if that parent would be allowed too.
     pub parent: Option<Arc<Caller>>,
     /// When the caller's credential expires.
     pub expires_at: Option<Time>,
@@ -33,8 +34,8 @@ pub struct VerifiedCredential {
     pub origin: SessionOrigin,
     pub(crate) principal: Principal,
     pub(crate) subject: Arc<policy::Caller>,
-    /// The issuer's revision when the signature was checked. A newer revision invalidates this
-    /// result.
+    /// The revision of the issuer's configuration and keys when the credential was verified. If the
+    /// issuer has changed since, the credential must be verified again.
     pub(crate) revision: Revision,
     pub(crate) groups_recorded: AtomicBool,
 }
@@ -91,7 +92,8 @@ impl FromIterator<(Scope, TokenRole)> for DirectRoles {
 /// The reserved issuer name under which machine identities appear in policies.
 pub const MACHINE_ISSUER: &str = "machine";
 
-/// Converts a principal to its form in Cedar policies. Pass `groups` without their issuer prefix.
+/// Converts a principal to its form in Cedar policies. Pass `groups` as plain names, without the
+/// `<issuer>/` prefix.
 pub(crate) fn subject(
     principal: &Principal,
     (name, groups): (&str, &[String]),

@@ -28,8 +28,8 @@ pub enum Credential {
     Secret {
         digest: [u8; 32],
     },
-    /// The result of a Kubernetes `TokenReview`, valid for this revision of the issuer. Accepted
-    /// only for login.
+    /// An identity that the Kubernetes `TokenReview` API has confirmed. It is accepted only for
+    /// login, and only while the issuer's configuration is unchanged since the review.
     Reviewed {
         issuer: Name,
         revision: Revision,
@@ -67,8 +67,9 @@ impl fmt::Debug for Credential {
     }
 }
 
-/// The digests under which a credential may have been revoked. ECDSA signatures are malleable, so
-/// `malleated` is the same credential with the other valid signature.
+/// Returns the digests to look up in the deny list for a JWT or certificate. Anyone can turn an
+/// ECDSA signature into a second valid one, so `malleated`, the credential with that other
+/// signature, is hashed too.
 pub fn digests(presented: &[u8], malleated: Option<&[u8]>) -> Vec<[u8; 32]> {
     [presented].into_iter().chain(malleated).map(|it| Sha256::digest(it).into()).collect()
 }

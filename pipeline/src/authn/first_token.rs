@@ -10,18 +10,21 @@ use tokio::sync::Notify;
 
 #[derive(Debug, Default)]
 pub(crate) struct FirstTokenWatcher {
-    /// The initial token was already used or never existed, so callers need no further checks.
+    /// Set once the cluster's initial admin token is known to be used, or not to exist.
+    /// Authentication then stops watching for that token's first use.
     settled: AtomicBool,
     used: Notify,
 }
 
 impl FirstTokenWatcher {
-    /// Whether the initial token was already used or never existed.
+    /// Whether there is no need to watch for the first use of the cluster's initial admin token,
+    /// because it was already used or does not exist.
     pub(crate) fn is_settled(&self) -> bool {
         self.settled.load(Ordering::Relaxed)
     }
 
-    /// On the leader, signals the cluster service if `principal` is the still unused initial token.
+    /// If `principal` is the cluster's initial admin token and this is its first use, wakes the
+    /// leader's background task that marks the token as used.
     pub(crate) fn observe(&self, records: &impl Records, principal: &Principal) {
         match view::bootstrap_record(records) {
             Ok(Some(bootstrap)) if !bootstrap.used => {
@@ -30,7 +33,9 @@ impl FirstTokenWatcher {
                 }
             }
             Ok(Some(_) | None) => self.settled.store(true, Ordering::Relaxed),
-            // Ignore corrupt state here. A request that depends on it reports the error itself.
+            // Ignore a failure to read the state, because this only watches for the first use of
+            // the initial admin token. A request that needs the unreadable record reports the error
+            // itself.
             Err(_) => {}
         }
     }

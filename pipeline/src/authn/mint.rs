@@ -9,7 +9,8 @@ use zeroize::Zeroizing;
 
 use crate::{EntropyError, Environment};
 
-/// The text of a new token, its id and the digest that the state keeps.
+/// A newly generated bearer token: its secret text, its id, and the SHA-256 digest that is stored
+/// in place of the text.
 #[derive(Debug)]
 pub struct MintedToken {
     pub id: TokenId,
@@ -17,8 +18,8 @@ pub struct MintedToken {
     pub digest: [u8; 32],
 }
 
-/// Makes a token's text: a prefix that secret scanners can look for, the id, 256 random bits, and
-/// `tail`.
+/// Generates a bearer token. Its text consists of a fixed prefix that secret scanners can look for,
+/// the token id, 256 random bits, and the caller-supplied suffix `tail`.
 pub fn mint(
     environment: &Environment,
     prefix: &str,

@@ -1,8 +1,8 @@
-//! Buffers the group claims that the leader sees in credentials, until they are stored in the
-//! state.
+//! Buffers the group memberships that the leader sees in callers' credentials, until they are
+//! stored in the replicated state.
 //!
-//! The cluster has no directory of group members. These observations are the only source for
-//! `explain`, `who-can` and policy tests.
+//! The cluster has no user directory. The access analysis commands (`explain`, `who-can` and policy
+//! tests) rely on these observations to know who is in which group.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;

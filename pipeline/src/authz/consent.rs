@@ -17,8 +17,8 @@ pub struct OperatorConsent {
 }
 
 impl OperatorConsent {
-    /// Checks that enough operators signed exactly the changes in `overrides` for this cluster, and
-    /// that their statement has not expired. Succeeds if `overrides` is empty.
+    /// Checks that enough operators signed an unexpired approval, for this cluster, of exactly the
+    /// security-weakening changes in `overrides`. No approval is needed if `overrides` is empty.
     pub fn check(
         consent: Option<&Self>,
         overrides: &[SafeguardOverride],

@@ -30,8 +30,9 @@ const EVALUATED_MAX: u32 = 20_000;
 /// The most policy ids listed in one audit leaf.
 const RECORDED_POLICIES_MAX: usize = 16;
 
-/// A service's view of the state while a request is authorized. For changes and cryptographic
-/// operations, it builds the read set that is validated at commit.
+/// Gives a request handler access to the replicated state while its request is being authorized.
+/// For state changes and cryptographic operations, it tracks which records are read, so that the
+/// commit can fail if any of them has changed.
 pub struct AuthorizationContext<'a> {
     view: &'a TrackingView<'a>,
     cache: &'a AuthorizationCache,
@@ -57,7 +58,8 @@ struct CheckResults {
 struct AllowedCheck {
     right: Right,
     key: KeyId,
-    /// The key version and AAD that were allowed, or `None` if no policy depends on them.
+    /// The key version and AAD for which the cached permission check succeeded. `None` if no policy
+    /// reads either, in which case the result holds for every item of the batch.
     item: Option<(Version, Vec<u8>)>,
 }
 
@@ -74,17 +76,20 @@ impl<'a> AuthorizationContext<'a> {
         Ok(Self { view, cache, request, caller, resource, checks })
     }
 
-    /// The time of the decision: the later of this node's clock and the replicated clock.
+    /// The time at which the request is authorized: the later of this node's clock and the state
+    /// machine's clock.
     pub fn now(&self) -> Time {
         self.view.now
     }
 
-    /// Makes the authorization decision expire at `end`, so that it cannot be committed later.
+    /// Makes this request's authorization expire at `end`. The state machine rejects the request if
+    /// it commits after that time.
     pub fn expire_at(&self, end: Option<Time>) {
         self.view.expire_at(end);
     }
 
-    /// The request that is being authorized. Its `progress` field is empty during the decision.
+    /// Returns the request that is being authorized. Do not read its `progress` field, which is
+    /// temporarily moved out during authorization.
     pub fn request(&self) -> &'a RequestContext {
         self.request
     }
@@ -98,7 +103,8 @@ impl<'a> AuthorizationContext<'a> {
         &self.resource
     }
 
-    /// Loads another resource with its access rules, and adds them to the read set.
+    /// Loads the cluster, a namespace or a key with its access rules, for an additional permission
+    /// check. The records read are checked for changes when the request commits.
     pub fn load_resource(&self, scope: &Scope) -> Result<ProtectedResource, Error> {
         if *scope == self.resource.scope {
             return Ok(self.resource.clone());
@@ -106,7 +112,8 @@ impl<'a> AuthorizationContext<'a> {
         Ok(ProtectedResource::load(self.cache, self.view, scope.clone())?)
     }
 
-    /// Loads a resource with its access rules, without adding them to the read set.
+    /// Loads the cluster, a namespace or a key with its access rules. Unlike with `load_resource`,
+    /// the records read are not checked for changes when the request commits.
     pub fn load_resource_untracked(&self, scope: Scope) -> Result<ProtectedResource, Error> {
         Ok(ProtectedResource::load(self.cache, &self.view.untracked(), scope)?)
     }
@@ -181,8 +188,9 @@ impl<'a> AuthorizationContext<'a> {
         self.require_on(other.as_ref().unwrap_or(&self.resource), right, context)
     }
 
-    /// Authenticates another party's credential for diagnostics, without granting any access. The
-    /// inner error has the reason for a rejection, if known.
+    /// Tests whether a credential other than the caller's own would authenticate, for
+    /// troubleshooting. This grants no access. If the credential is rejected, the inner `Err` holds
+    /// the reason, if known.
     pub fn check_credential(
         &self,
         credential: &Credential,
@@ -199,8 +207,8 @@ impl<'a> AuthorizationContext<'a> {
         }
     }
 
-    /// Builds the caller that `principal` would be if it sent a request now, for policy simulation.
-    /// Returns `None` if it could not authenticate.
+    /// Builds a `Caller` for `principal` without a credential, to simulate how its requests would
+    /// be authorized. Returns `None` if that principal could not currently authenticate.
     pub fn simulate_caller(
         &self,
         principal: &Principal,
@@ -285,7 +293,8 @@ impl<'a> AuthorizationContext<'a> {
         verdict
     }
 
-    /// Takes the decision's read set. Call this only once, because it empties the tracked reads.
+    /// Returns the records that were read to authorize the request, for validation at commit. Call
+    /// this only once, because it clears the list.
     pub(crate) fn take_read_set(&self) -> Result<ReadSet, Error> {
         let untracked = || {
             Error::Internal("the operation read a record that cannot be validated at commit".into())
@@ -336,8 +345,8 @@ impl CheckResults {
     }
 }
 
-/// Fails if the namespace is missing or frozen. Call this after authorization, so that unauthorized
-/// callers learn neither.
+/// Fails if the namespace is missing or frozen. Call this after authorization, so that the error
+/// does not reveal the namespace's status to unauthorized callers.
 fn check_namespace(resource: &ProtectedResource, right: Right) -> Result<(), Error> {
     match resource.scope.namespace() {
         Some(name) if !resource.namespace_exists() => {

@@ -87,11 +87,13 @@ use crate::authz::permit_kinds::PermitKind;
 pub struct Permit<V> {
     pub(crate) caller: Arc<Caller>,
     pub(crate) scope: Scope,
-    /// For a change, the read set that the state machine validates. A cryptographic operation puts
-    /// its read set in its audit record instead.
+    /// If the permit is for a state change, the records that were read to authorize it. The state
+    /// machine rejects the change if they have been modified since. Cryptographic operations carry
+    /// this list in their audit record instead.
     pub(crate) read_set: Option<Box<ReadSet>>,
-    /// If the decision skipped the read barrier, the Raft term in which the change must commit.
-    /// Only a commit in that term proves that this node was the leader and its state was current.
+    /// If the request was authorized without a Raft read barrier, the term in which its change must
+    /// commit. A commit in that term proves that this node was still the leader, and so did not
+    /// authorize on stale state.
     pub(crate) term: Option<u64>,
     kind: PhantomData<V>,
 }
@@ -109,7 +111,8 @@ impl<V: PermitKind> Permit<V> {
         &self.scope
     }
 
-    /// Consumes the permit for an action that commits no change, and returns the caller.
+    /// Consumes this proof of authorization for an action that writes nothing to the Raft log, and
+    /// returns the authorized caller.
     pub fn spend(self) -> Arc<Caller> {
         self.caller
     }

@@ -1,4 +1,5 @@
-//! The kinds of permits: which permissions each requires, and which changes it can commit.
+//! Marker types for `Permit`, the proof that a request was authorized. Each type defines which
+//! permissions it requires and which state changes it allows.
 
 use model_types::{Right, RightGroup};
 
@@ -6,15 +7,16 @@ mod sealed {
     pub trait Sealed {}
 }
 
-/// A marker type for a kind of permit. The trait is sealed, so this file lists all kinds.
+/// A marker type that says what a `Permit` (a proof of authorization) allows. The trait is sealed,
+/// so this file lists all such types.
 pub trait PermitKind: sealed::Sealed {
     /// The permission groups for which this kind of permit is issued.
     const GROUPS: &'static [RightGroup];
-    /// Whether this kind of permit can commit a change.
+    /// Whether a `Permit` of this kind authorizes changes to the replicated state.
     const CHANGES: bool;
 
-    /// Whether this kind of permit matches an action's permission. A mismatch is a bug in the
-    /// service.
+    /// Whether a `Permit` of this kind may be issued for a request that requires the permission
+    /// `right`. If not, the request handler asked for the wrong kind, which is a bug.
     fn covers(right: Option<Right>) -> bool {
         right.map_or(Self::GROUPS.is_empty(), |right| right.is_in(Self::GROUPS))
     }
@@ -67,8 +69,9 @@ pub trait UnwrapsKeys: PermitKind {}
 impl UnwrapsKeys for UseKeys {}
 impl UnwrapsKeys for ExportKeys {}
 
-/// The kinds of permits that a service can request directly. Permits for cryptographic operations
-/// come only from `CryptoOperations::perform`.
+/// The kinds of `Permit` (proof of authorization) that a request handler can obtain directly. This
+/// excludes those for cryptographic operations, which only `CryptoOperations::perform` issues, so
+/// that each operation is audited.
 pub trait DirectPermitKind: PermitKind {}
 
 impl DirectPermitKind for AuthenticatedOnly {}
@@ -83,7 +86,8 @@ impl DirectPermitKind for MakeBackup {}
 impl DirectPermitKind for ReadAudit {}
 impl DirectPermitKind for ReadSinks {}
 
-/// Implemented by the kinds of permits that can commit the changes in `Group`.
+/// Marks a kind of `Permit` as authorizing the state changes in the enum `Group`, such as
+/// `KeyChange`.
 pub trait Permits<Group>: PermitKind {}
 
 macro_rules! permits {

@@ -1,7 +1,8 @@
-//! Tests that a concurrent change invalidates an authorization decision exactly when it affects it.
+//! Tests that a state change between a request's authorization and its commit forces a retry if,
+//! and only if, the change is relevant to that authorization.
 //!
-//! The real pipeline builds the read set and the real state machine validates it. The expected
-//! result comes from an independent model that does not use read sets.
+//! The tests run the real authorization code and state machine, and compare the outcome with an
+//! independent model.
 
 mod world;
 
@@ -93,8 +94,9 @@ impl Event {
             | Self::RevokeToken(it)
             | Self::RevokePrincipal(it) => is_caller_or_parent(it),
             Self::RefuseCredential(it) => it == caller && has_issuer,
-            // A change checks its key's state when it is applied, so only policy inputs are in its
-            // read set.
+            // Any change to the key `k` invalidates a pending cryptographic operation on it. A
+            // pending update of the key is invalidated only by changes that policies can see,
+            // because the state machine checks the key's state itself.
             Self::Relabel(key) => key == "k" && (is_operation || has_policies),
             Self::Disable(key) => key == "k" && is_operation,
             Self::PolicyOnly(key) => key == "k",
@@ -218,7 +220,8 @@ fn request_context(world: &World, case: TestRequest) -> RequestContext {
     }
 }
 
-/// Authorizes the request and returns its read set, or `None` if the request is denied.
+/// Authorizes the test request and returns the records that were read to do so, or `None` if the
+/// request is denied.
 fn decide(world: &World, cache: &AuthorizationCache, case: TestRequest) -> Option<ReadSet> {
     let request = request_context(world, case);
     let mode = if case.is_operation { TrackingMode::Operation } else { TrackingMode::Change };
@@ -234,7 +237,8 @@ fn decide(world: &World, cache: &AuthorizationCache, case: TestRequest) -> Optio
     Some(authz.take_read_set().unwrap())
 }
 
-/// Commits the request and returns whether the state machine accepted its read set.
+/// Commits the test request, and returns whether the state machine found its earlier authorization
+/// still valid.
 fn commit(
     world: &mut World,
     case: TestRequest,
@@ -271,8 +275,9 @@ fn commit(
     }
 }
 
-/// Runs test cases that share one authorization cache. The cache is keyed by revision, so each case
-/// must use different revisions.
+/// Runs test cases that share one authorization cache. Cache entries are identified by record
+/// revision (a Raft index), so each case must use different revisions or it would hit another
+/// case's entries.
 struct CaseRunner {
     initial_world: World,
     cache: AuthorizationCache,

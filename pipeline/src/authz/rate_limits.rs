@@ -27,8 +27,9 @@ impl RateLimiter {
         now: Time,
     ) -> Result<(), Error> {
         let is_operation = right.is_in(&[RightGroup::UseKeys, RightGroup::ExportKeys]);
-        // Requests that fix a quota or respond to an incident are exempt, so a busy tenant cannot
-        // block them.
+        // Exempt namespace updates and incident response, such as revocations, from the rate limit.
+        // A tenant that uses up its limit must not prevent an admin from raising it or from
+        // revoking access.
         let is_exempt = || right.is_allowed_when_frozen() || right == Right::UpdateNamespace;
         let (quota, name) = if is_operation {
             (quotas.uses_per_second, "uses_per_second")

@@ -13,8 +13,9 @@ use crate::cache::AuthorizationCache;
 
 static NO_LABELS: BTreeMap<Label, Label> = BTreeMap::new();
 
-/// The cluster, a namespace or a key, with its access rules. The namespace or key may be missing:
-/// authorization runs first, so that an unauthorized caller cannot tell.
+/// The target of a request (the cluster, a namespace or a key), with its access rules. It can
+/// describe a namespace or key that does not exist, because permissions are checked before
+/// existence so as not to reveal to unauthorized callers what exists.
 #[derive(Clone, Debug)]
 pub struct ProtectedResource {
     pub scope: Scope,
@@ -22,8 +23,8 @@ pub struct ProtectedResource {
     /// The policies and group bindings of the cluster, the namespace and the key, in that order.
     pub rules: [Option<Arc<Rules>>; 3],
     namespace: Option<Arc<NamespaceRecord>>,
-    /// Whether access control is enabled. Until then, only the namespace `default` exists and there
-    /// are no rules.
+    /// Whether the cluster has been upgraded to support namespaces, role bindings and policies. If
+    /// not, only the `default` namespace exists, and `rules` is empty.
     has_access_control: bool,
 }
 
@@ -57,8 +58,8 @@ impl ProtectedResource {
         })
     }
 
-    /// Builds the resource for another key in the same namespace. The key must come from the same
-    /// state view.
+    /// Builds the `ProtectedResource` for another key in the same namespace as `self`. That key
+    /// must have been read from the same snapshot of the state as `self`.
     pub(crate) fn for_key(
         &self,
         cache: &AuthorizationCache,
@@ -97,8 +98,8 @@ impl ProtectedResource {
             && self.key.as_ref().is_none_or(|it| it.lifecycle.rules.is_empty())
     }
 
-    /// Whether the resource is a key that, for most actions, only its own policies can grant access
-    /// to.
+    /// Whether the resource is a key marked `policy_only`. For most actions on such a key, roles
+    /// are not enough: a policy attached to the key must permit the request.
     pub fn is_policy_only(&self) -> bool {
         self.key.as_ref().is_some_and(|key| key.lifecycle.rules.is_policy_only)
     }

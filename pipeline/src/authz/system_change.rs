@@ -1,4 +1,5 @@
-//! The complete list of changes that the cluster may commit without a caller's permit.
+//! Lists all state changes that the cluster may commit on its own initiative, without an authorized
+//! client request.
 
 use model::{
     Change, CreateKey, Key, KeyChange, ReceiptOf, RotateKey, SetPrimary, StageVersion, TypedChange,
@@ -39,7 +40,8 @@ macro_rules! system_changes {
 }
 
 system_changes! {
-    // The replicated clock, and upgrades of the state format.
+    // Changes that advance the state machine's clock, upgrade the state format, or initialize
+    // features after an upgrade.
     Tick, SwitchFormat, BeginAudit, BeginAccess, BeginCertificateNames, CountKeys,
     // Rotation of the KEK and the CA.
     ProposeEpoch, ProposeEscrowedEpoch, AcknowledgeEpoch, Rewrap, RetireEpoch, ForgetEpoch,
@@ -48,13 +50,15 @@ system_changes! {
     RotateExposed, RotateSucceeded,
     // Nodes that join, change their address, or are removed by scaling down.
     RequestJoin, ApplyToJoin, AdmitGranted, MoveMember, SetStanding,
-    // Auto-bootstrap, and the later handover of the cluster to its operators.
+    // Changes with which a cluster bootstraps itself automatically, and later transfers control to
+    // its human operators.
     ClaimFirstToken, ReplaceFirstToken, RotateOperators, CreateJoinToken, GrantJoins,
     // Removal of expired tokens.
     RevokeToken, RevokeJoinToken,
-    // Signing keys and group memberships learned from identity providers.
+    // Changes that store the signing keys and group memberships learned from identity providers.
     NoteKeys, NoteGroups,
-    // Access recovery is authorized by operator signatures instead of a credential.
+    // Recovering lost admin access has no authenticated caller. The operators' signatures authorize
+    // it instead.
     RecoverAccess,
     // Maintenance of the audit log.
     AddAuditKey, SealHead, Cosign, KeepCosignature, MoveSinks, PruneAudit, Tally,
@@ -77,8 +81,9 @@ impl From<CreateSystemKey> for Change {
     }
 }
 
-/// A step of a key's automatic rotation. Callers can request the same changes, so the inner types
-/// are not system changes themselves. A service therefore cannot skip their permit by accident.
+/// Wraps a key rotation command so that the rotation scheduler can commit it without a `Permit`
+/// (proof of authorization). Clients can request the same commands. Only this wrapper implements
+/// `SystemChange`, so a request handler cannot skip authorization by accident.
 #[derive(Clone, Debug)]
 pub enum ScheduledRotation {
     Stage(StageVersion),
@@ -103,7 +108,8 @@ impl From<ScheduledRotation> for Change {
     }
 }
 
-/// Lets a test commit any change without a permit, for example to simulate a compromised leader.
+/// Lets a test commit any state change without authorization, for example to simulate a compromised
+/// leader.
 #[cfg(feature = "testing")]
 #[derive(Clone, Debug)]
 pub struct UncheckedChange<C>(pub C);

@@ -5,7 +5,8 @@ use std::cell::{Cell, RefCell};
 use model::{Key, KeyVersion, ReadSetEntry, ReadValidation, Record, Records, StateReadError, view};
 use model_types::{KeyId, Namespace, Time, Version};
 
-/// Which reads go into the read set. This depends on what kind of request will be committed.
+/// Selects which of the records read during authorization are tracked, to be checked for changes at
+/// commit. This depends on the kind of request.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum TrackingMode {
     Off,
@@ -13,8 +14,9 @@ pub(crate) enum TrackingMode {
     Change,
 }
 
-/// A state view that builds a read set automatically. The read set is validated at commit, so a
-/// service cannot forget to declare a record that its decision depends on.
+/// A view of the replicated state that remembers every record read while a request is authorized.
+/// The state machine checks at commit that those records are unchanged. Tracking is automatic, so a
+/// request handler cannot forget a dependency.
 pub(crate) struct TrackingView<'a> {
     records: &'a dyn Records,
     mode: TrackingMode,
@@ -37,8 +39,8 @@ impl<'a> TrackingView<'a> {
         }
     }
 
-    /// A view that does not track reads. Use it for records that cannot change without changing the
-    /// revision of a record that is already in the read set.
+    /// Returns a view whose reads are not checked for changes at commit. Use it for a record only
+    /// if every change to it also bumps the revision of another record that is checked.
     pub(crate) fn untracked(&self) -> Self {
         Self::new(self.records, TrackingMode::Off, self.now)
     }
@@ -60,8 +62,8 @@ impl<'a> TrackingView<'a> {
         self.decoded_once(|records| view::version(records, key, version), entry)
     }
 
-    /// Reads one record and builds its read-set entry from the decoded value. Tracking it in `get`
-    /// would decode the record twice.
+    /// Reads and decodes one record, and uses the decoded value to note what must be checked again
+    /// at commit. The generic tracking in `get` would decode the record a second time.
     fn decoded_once<T>(
         &self,
         read: impl Fn(&Self) -> Result<Option<T>, StateReadError>,
@@ -84,8 +86,8 @@ impl<'a> TrackingView<'a> {
         self.valid_until.get()
     }
 
-    /// Takes the read set. Returns `None` if a cryptographic operation read something that the
-    /// state machine cannot validate.
+    /// Removes and returns the list of records read so far. Returns `None` if a cryptographic
+    /// operation read a kind of record that the state machine cannot check for changes at commit.
     pub(crate) fn take_entries(&self) -> Option<Vec<ReadSetEntry>> {
         let mut entries = self.entries.take();
         entries.sort_unstable();

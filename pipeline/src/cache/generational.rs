@@ -1,6 +1,7 @@
-//! A bounded cache for values derived from the state.
+//! A bounded cache for values derived from the replicated state.
 //!
-//! Entries are never invalidated. The reader must compare an entry's revision with the current one.
+//! Entries are never invalidated. Code that uses a cached value must check that the record it was
+//! derived from still has the same revision.
 
 use std::collections::HashMap;
 use std::hash::Hash;

@@ -1,4 +1,5 @@
-//! Structured error data, for protocols that distinguish more cases than the native API's error codes.
+//! Machine-readable error details, for API front ends that need finer error codes than Strongroom's
+//! own REST API has.
 
 use std::fmt;
 use std::ops::Deref;
@@ -37,10 +38,11 @@ pub enum EntityKind {
     Node,
 }
 
-/// The text of an error, with an optional [`ErrorDetail`].
+/// The text of an error, with an optional machine-readable [`ErrorDetail`].
 ///
-/// Only the text is serialized and compared, because older nodes expect a plain string. The gateway
-/// forwards the detail after the response, where older nodes ignore it.
+/// Only the text is serialized and compared, because nodes on older releases expect a plain string.
+/// Between nodes, the detail travels as extra bytes after the encoded response, which older nodes
+/// ignore.
 #[derive(Clone, Deserialize, Serialize)]
 #[serde(transparent)]
 pub struct ErrorMessage {
@@ -49,8 +51,9 @@ pub struct ErrorMessage {
     pub(super) detail: Option<Box<ErrorDetail>>,
 }
 
-// The state machine's rejections hold only text, and their encoding is part of the state format.
-// These functions recover the structured data in one place, so that no protocol has to parse text.
+// These functions extract an `ErrorDetail` from the text of a state machine error, so that no API
+// front end has to parse messages. The state machine's errors cannot carry the detail themselves,
+// because their stored encoding must not change.
 impl ErrorMessage {
     /// Finds the kind of entity in a description such as "the key orders".
     pub(super) fn parse_entity(text: String) -> Self {

@@ -123,8 +123,9 @@ impl LocalState {
         self.0.is_audited.load(Ordering::Relaxed)
     }
 
-    /// Whether this node has loaded the recent cryptographic operations from the audit log. Until then
-    /// it cannot tell a retry from a new operation, so it serves none.
+    /// Whether this node has loaded the recent cryptographic operations from the audit log. It
+    /// needs them to recognize retries, and serves no cryptographic operation until they are
+    /// loaded.
     pub fn knows_recent_operations(&self) -> bool {
         self.0.recent.is_complete()
     }

@@ -18,10 +18,11 @@ use crate::{
     RequestContext,
 };
 
-/// The maximum number of distinct AAD values whose HMAC tags go into one audit record.
+/// An audit record contains an HMAC of each distinct AAD value in a batch request, up to this many.
 const TAGS_MAX: usize = 64;
 
-/// What the pipeline must know about the input of a cryptographic operation.
+/// The properties of a cryptographic operation's input that are needed to authorize it, audit it
+/// and reserve memory for its result.
 #[derive(Debug, Default)]
 pub struct OperationInput<'a> {
     /// The additional authenticated data of each item in the batch.
@@ -39,20 +40,24 @@ struct TentativeDecision<F> {
     data: Result<F, Error>,
 }
 
-/// Runs cryptographic operations. This is the only source of permits to use or export keys.
+/// Authorizes, runs and audits cryptographic operations. No other type issues the `Permit` that
+/// code needs to use or export a key, so auditing cannot be bypassed.
 #[derive(Clone)]
 pub struct CryptoOperations {
     pub(super) recorder: AuditRecorder,
 }
 
 impl CryptoOperations {
-    /// Authorizes the request without a read barrier, runs `compute` on the data from `read`, and
-    /// commits the audit record.
+    /// Runs a cryptographic operation: authorizes it on the leader's local state, runs `compute` on
+    /// the data from `read`, and commits an audit record.
     ///
-    /// An authenticated caller gets a result, or an error, only after the state machine has validated
-    /// the decision's read set. No operation can therefore succeed after a revocation or without an
-    /// audit record. If validation fails, the result is discarded and [`Error::Superseded`] tells
-    /// [`ConflictRetry`](crate::ConflictRetry) to serve the request again.
+    /// An authenticated caller gets the result, or error, only after that commit confirms that the
+    /// records read for authorization are unchanged. No operation can therefore succeed after a
+    /// revocation or without an audit record.
+    ///
+    /// This check replaces a read barrier. If it fails, the result is discarded and
+    /// [`Error::Superseded`] tells [`ConflictRetry`](crate::ConflictRetry) to serve the request
+    /// again.
     pub async fn perform<
         V: PermitKind,
         F,
@@ -72,7 +77,9 @@ impl CryptoOperations {
             if request.dry_run {
                 return Err(Error::DryRun);
             }
-            // During the barrier, the cluster may have switched to a state format with an audit log.
+            // Check again that the cluster has no audit log before running the operation unaudited.
+            // An upgrade may have enabled the log while this request waited for the Raft read
+            // barrier.
             if !requests.system.ensure_audit_log(request.deadline).await? {
                 return Ok(compute(permit, response.value).await?.items);
             }
@@ -81,7 +88,9 @@ impl CryptoOperations {
         let (term, TentativeDecision { caller, scope, read_set, at, data }) =
             match local.replica().read_as_leader(&mut decide) {
                 Some((term, Ok(decision))) => (term, decision),
-                // A deposed leader must not reject a token that is newer than its own state.
+                // Before rejecting the caller, confirm leadership with a read barrier and try
+                // again. This node could be a deposed leader whose stale state lacks a newly
+                // created token.
                 Some((_, Err(_))) | None => {
                     local.barrier().await?;
                     let (term, decision) =
@@ -92,7 +101,9 @@ impl CryptoOperations {
         if data.as_ref().is_err_and(Error::is_denial)
             && self.recorder.count_excess_denial(request, &caller)
         {
-            // No audit record will be committed for this denial, so a read barrier must confirm it.
+            // This caller is denied so often that the denial is only counted, not committed as an
+            // audit record. That commit would have proved that the local state is current, so
+            // authorize again after a Raft read barrier instead.
             requests.decide_after_barrier::<V, F>(request, &input.aad, &read).await.map(drop)?;
             request.progress.conflict = Some(Conflict::DenialOverturned);
             return Err(Error::Superseded);
@@ -123,8 +134,9 @@ impl CryptoOperations {
         result
     }
 
-    /// Yields to other requests, and tells group commit that another audit record is on its way.
-    /// Without this call, a CPU-bound leader would look idle and commit each record separately.
+    /// Yields to other requests before a CPU-heavy operation, and signals that the next batch of
+    /// audit records should wait for this operation. Otherwise a CPU-bound leader would see records
+    /// arrive one by one, and commit each in its own Raft entry.
     pub async fn yield_before_slow_work(&self) {
         self.recorder.committer.yield_as_backlog().await;
     }

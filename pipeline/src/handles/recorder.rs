@@ -16,8 +16,8 @@ use crate::{
     RequestCounters, Tagger,
 };
 
-/// The outcome of a request that the receiving node handles itself, as reported to the leader for
-/// the audit log.
+/// The outcome of a request that a node serves locally instead of forwarding it to the leader. The
+/// node reports it to the leader, which writes the audit record.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub enum RemoteOutcome {
     /// The node has served the request, or will serve it if the caller is authorized.
@@ -65,7 +65,8 @@ impl AuditRecorder {
         {
             return Ok(());
         }
-        // Boxed to keep the future small for the many requests that are already recorded.
+        // Box this call to keep the enclosing future small. Most requests already have an audit
+        // record and never get here.
         Box::pin(self.write_record(request, kind, error)).await
     }
 
@@ -101,7 +102,8 @@ impl AuditRecorder {
                 return Ok(());
             }
         };
-        // The request was decided after a read barrier, so its read set needs no validation.
+        // Clear the list of records to check for changes at commit. The request was authorized
+        // after a Raft read barrier, so it is already known to have seen current state.
         let read_set = ReadSet { anchors: Vec::new(), ..read_set };
         let record = new_record(request, &caller, read_set, intent);
         let written = match self.local.replica().read_as_leader(|_| ()) {
@@ -122,8 +124,9 @@ impl AuditRecorder {
         Ok(())
     }
 
-    /// Records, on the leader, a request that another node responds to. Returns a log index that covers
-    /// every change acknowledged before the call.
+    /// Runs on the leader to write the audit record for a request that another node serves locally.
+    /// Returns a Raft read index: a node that has applied it sees every change acknowledged before
+    /// this call.
     pub async fn record_remote(
         &self,
         request: &mut RequestContext,
@@ -146,7 +149,9 @@ impl AuditRecorder {
                 let allowed = allowed.map(drop);
                 self.record_response(request, kind, allowed.as_ref().err()).await?;
                 allowed?;
-                // A full disk must not block a backup, so the request is only counted then.
+                // Requests other than reads, such as a backup, normally fail if they got no audit
+                // record. Make an exception when the disk is nearly full, because backups must
+                // still work then; the request is only added to a total.
                 let needs_leaf = kind != AuditKind::Read
                     && self.local.is_audited()
                     && self.local.replica().has_space_for_operations();
@@ -166,8 +171,8 @@ impl AuditRecorder {
         request.progress.last_decision().ok_or(Error::Unauthenticated)
     }
 
-    /// If the caller is denied too often for each denial to get an audit leaf, adds this denial to a
-    /// counter and returns `true`.
+    /// Rate-limits the audit records of denied requests. If the caller is over the limit, adds this
+    /// denial to a total and returns `true`, meaning that it needs no audit record of its own.
     pub(super) fn count_excess_denial(
         &self,
         request: &mut RequestContext,

@@ -23,7 +23,8 @@ use crate::{
     RequestProgress, RulesLease, SystemChanges,
 };
 
-/// Authorizes callers' reads and changes, and commits a change in exchange for its [`Permit`].
+/// Authorizes clients' requests to read or change the state. Authorization yields a [`Permit`],
+/// which must be passed back to commit a change.
 #[derive(Clone)]
 pub struct CallerRequests {
     pub(super) local: LocalState,
@@ -70,11 +71,12 @@ impl CallerRequests {
         self.decide_after_barrier(request, &[], read).await
     }
 
-    /// Like [`Self::decide`], but skips the read barrier for a change. The permit is valid only in
-    /// the current Raft term, and a commit in that term proves that this node was the leader.
+    /// Authorizes a state change like [`Self::decide`], but without a Raft read barrier. Instead,
+    /// the change must commit in the current term, which proves that this node was still the
+    /// leader.
     ///
-    /// A rejection or a dry run commits nothing, so it is decided again after a barrier. `read` may
-    /// therefore run twice.
+    /// A rejected request or a dry run commits nothing and so lacks that proof. It is authorized
+    /// again after a barrier, which runs `read` a second time.
     pub async fn decide_change<V: DirectPermitKind, T>(
         &self,
         request: &mut RequestContext,
@@ -108,8 +110,9 @@ impl CallerRequests {
         Ok(self.decide::<V, ()>(request, |_| Ok(())).await?.0)
     }
 
-    /// Authorizes a request on the local state, without a read barrier. Use this only after the
-    /// leader has recorded the request and this node has caught up with the leader.
+    /// Authorizes a request on this node's state, without a Raft read barrier. Use this only after
+    /// the leader has audited the request and this node has applied the log up to the index that
+    /// the leader returned.
     pub fn authorize_locally<V: DirectPermitKind>(
         &self,
         request: &RequestContext,
@@ -132,8 +135,8 @@ impl CallerRequests {
         Ok(ReadResponse { value, index: self.local.replica().status().applied_index })
     }
 
-    /// Like [`Self::read_authenticated`], but without a read barrier, for a request that has just
-    /// passed one and continues to read.
+    /// Like [`Self::read_authenticated`], but without a Raft read barrier. Use this for further
+    /// reads by a request that has already waited for a barrier.
     pub fn read_authenticated_locally<T>(
         &self,
         request: &mut RequestContext,
@@ -145,8 +148,9 @@ impl CallerRequests {
         self.local.read(decide).map(|(_, value)| value)
     }
 
-    /// Takes the lock that serializes changes to access rules. Hold it from the decision to the commit.
-    /// The request is authorized first, so an unauthorized caller cannot delay other requests.
+    /// Takes the lock that serializes changes to policies and role bindings. Hold it from
+    /// authorizing such a change until it is committed. The caller's permission is checked before
+    /// locking, so that unauthorized callers cannot delay other requests.
     pub async fn lock_rules(&self, request: &mut RequestContext) -> Result<RulesLease, Error> {
         self.authorize::<ChangeAccess>(request).await?.spend();
         request.progress.locks_rules = true;
@@ -160,7 +164,8 @@ impl CallerRequests {
         read: impl FnOnce(&AuthorizationContext<'_>) -> Result<T, Error>,
     ) -> Result<(Permit<V>, ReadResponse<T>), Error> {
         if !request.stale {
-            // A leader without a quorum must fail early enough for the gateway to try another node.
+            // Limit the wait for the read barrier. If this leader has lost its quorum, the node
+            // that forwarded the request needs time left to try another leader.
             let deadline = request.deadline.min(Instant::now() + BARRIER_TIMEOUT);
             self.local.replica().barrier(deadline).await?;
         }
@@ -182,8 +187,9 @@ impl CallerRequests {
         })
     }
 
-    /// Authenticates the caller and issues a permit if `decide` succeeds. The read set is saved for
-    /// the audit record even if `decide` fails.
+    /// Authenticates the caller, runs the authorization callback `decide`, and returns a `Permit`
+    /// if it succeeds. The list of records that it read is saved for the audit log even if it
+    /// fails.
     pub(super) fn decide_with<V: PermitKind, T>(
         &self,
         view: &View<'_>,
@@ -235,8 +241,9 @@ impl CallerRequests {
         Ok(value)
     }
 
-    /// The later of this node's clock and the replicated clock. If a leader with a slow clock used
-    /// only its own time, the state machine would reject its decisions as expired.
+    /// Returns the time at which a request counts as authorized: the later of this node's clock and
+    /// the state machine's. The state machine rejects authorizations that are too old, so a slow
+    /// local clock alone would make requests fail.
     pub(super) fn decision_time(&self, view: &View<'_>) -> Result<Time, Error> {
         Ok(self.local.now().max(view::now(view)?))
     }

@@ -1,4 +1,5 @@
-//! Commits the changes that the cluster makes by itself, which have no caller and no permit.
+//! Commits the state changes that the cluster initiates itself, such as KEK rotation steps. They
+//! come from no client and need no authorization.
 
 use std::sync::Arc;
 
@@ -23,8 +24,9 @@ pub struct SystemChanges {
 }
 
 impl SystemChanges {
-    /// Returns whether there is an audit log, after starting it if the state format supports one.
-    /// This way no request goes unrecorded once the format has been upgraded.
+    /// Starts the audit log if the cluster's state format supports one and it does not exist yet,
+    /// and returns whether it now exists. Requests call this first, so that none goes unaudited
+    /// just after an upgrade.
     pub async fn ensure_audit_log(&self, deadline: Instant) -> Result<bool, Error> {
         if self.local.is_audited() {
             return Ok(true);
@@ -38,8 +40,9 @@ impl SystemChanges {
         self.commit_prerequisite(BeginAudit { name, segment_level }, deadline).await.map(|()| true)
     }
 
-    /// Enables role bindings and namespaces in a cluster that was upgraded to a state format that has
-    /// them. Such a cluster predates the `minting` setting, so it gets the value `open`.
+    /// Enables role bindings and namespaces once the cluster has been upgraded to a state format
+    /// that has them. The `minting` setting starts as `open`, so that admins can still grant
+    /// themselves any role, as they could before the upgrade.
     pub async fn ensure_access_control(&self, deadline: Instant) -> Result<(), Error> {
         let local = &self.local;
         if local.has_access_control() || !local.is_leader() || local.state_format()? < ACCESS_FORMAT
@@ -50,20 +53,23 @@ impl SystemChanges {
         self.commit_prerequisite(BeginAccess { minting: Minting::Open }, deadline).await
     }
 
-    /// Commits a system change that a caller's request has to wait for.
+    /// Commits an internal change, such as starting the audit log, that must be applied before a
+    /// client's request can be served.
     async fn commit_prerequisite<C: SystemChange>(
         &self,
         change: C,
         deadline: Instant,
     ) -> Result<C::Receipt, Error> {
         match Box::pin(self.commit(change, deadline)).await {
-            // The caller's own request has not been proposed yet, so it is safe to retry.
+            // Only the outcome of this internal setup change is unknown. The client's own request
+            // has not been proposed yet, so return an error that lets it be retried.
             Err(Error::OutcomeUnknown) => Err(NOT_LEADER),
             result => result,
         }
     }
 
-    /// The channel through which proposers ask the cluster service to advance the replicated clock.
+    /// Returns the channel for asking the leader's background task to advance the state machine's
+    /// clock.
     pub fn log_time(&self) -> &LogTime {
         &self.committer.log_time
     }
@@ -91,8 +97,9 @@ impl SystemChanges {
         Ok(self.propose(change, deadline).await??)
     }
 
-    /// Proposes a system change. If the replicated clock is too far behind to accept the change,
-    /// advances the clock and proposes the change again.
+    /// Proposes a change that the cluster initiated. If the state machine rejects its timestamp as
+    /// too far ahead of the state machine's own clock, advances that clock and proposes the change
+    /// again.
     pub async fn propose<C: SystemChange>(
         &self,
         change: C,
@@ -109,7 +116,8 @@ impl SystemChanges {
         }
     }
 
-    /// Proposes a system change once, even if the replicated clock is too far behind to accept it.
+    /// Proposes a change that the cluster initiated. Unlike `propose`, does not retry if the state
+    /// machine rejects the timestamp as too far ahead of its own clock.
     pub async fn propose_once<C: SystemChange>(
         &self,
         change: C,
@@ -148,9 +156,9 @@ impl SystemChanges {
         }
     }
 
-    /// The new timestamp for a command that was rejected as too far ahead of the replicated clock.
-    /// If that happens again after a majority's clocks were polled, this node's clock is wrong, and
-    /// the replicated time is used.
+    /// Returns the timestamp for retrying a command that was too far ahead of the state machine's
+    /// clock. That clock is first synchronized with a majority of the members. If the command is
+    /// rejected again, this node's clock must be wrong, and the state machine's time is used.
     pub(super) async fn corrected_time(
         &self,
         log: Time,

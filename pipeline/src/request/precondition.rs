@@ -37,8 +37,9 @@ impl Precondition {
             && !self.none_of.contains(&revision)
     }
 
-    /// The revision that a change must expect, given the resource's `current` revision (`None` if
-    /// it is missing). If the precondition fails, the result matches no resource.
+    /// Converts this precondition to the single revision that the state machine must find, given
+    /// the resource's `current` revision (`None` if it does not exist). If the precondition fails,
+    /// returns a revision that no resource has, so that the change is rejected.
     pub fn expected(&self, current: Option<Revision>) -> Option<Revision> {
         let holds = match current {
             Some(current) => self.holds_for(current),
@@ -50,13 +51,15 @@ impl Precondition {
             .then(|| if holds { current.unwrap_or(NEVER) } else { Revision(u64::MAX) })
     }
 
-    /// The revision that the first attempt of a change expects. The state machine compares only one
-    /// revision; if it reports another that also satisfies the precondition, the change is retried.
+    /// Guesses the resource's revision for the first attempt of a conditional change. `If-Match`
+    /// can list several revisions, but a command can expect only one. If the guess is wrong and the
+    /// actual revision is also acceptable, the change is retried with it.
     pub fn first_guess(&self) -> Option<Revision> {
         if self.is_empty() {
             return None;
         }
-        // Revisions only increase, so the highest listed one is the most likely to be current.
+        // Of the revisions listed in `If-Match`, pick the highest. Revisions only increase, so it
+        // is the most likely to be current.
         let newest = self.any_of.iter().flatten().filter(|it| self.holds_for(**it)).max();
         Some(newest.copied().unwrap_or(NEVER))
     }

@@ -8,25 +8,31 @@ use model_types::{Name, Revision};
 
 use crate::Caller;
 
-/// What the pipeline has done for one request so far. This is kept apart from the result, because
-/// failed requests are audited too, and because retries must not be counted twice.
+/// Tracks what has already been done for one request, such as auditing and rate limiting. It
+/// outlives each attempt, so that a failed request can still be audited and a retry is not counted
+/// twice.
 #[derive(Clone, Debug, Default)]
 pub struct RequestProgress {
-    /// The index of the audit leaf that records the response. The caller gets it as a receipt.
+    /// The index of this request's record in the audit log. It is returned to the client, who can
+    /// use it to look the record up.
     pub leaf: Option<u64>,
     pub(crate) caller: Option<Arc<Caller>>,
-    /// The read set of the latest authorization decision for a read or a change.
+    /// The records that were read when this request was last authorized. Not set for cryptographic
+    /// operations.
     pub(crate) read_set: Option<Box<ReadSet>>,
     pub(crate) issuer_to_refresh: Option<Name>,
     /// The request was already charged to its namespace's rate limit, so a retry is free.
     pub(crate) passed_rate_limit: bool,
-    /// The service takes the lock on access rules itself, so the retry loop must not take it too.
+    /// Whether the request handler itself takes the lock that serializes changes to policies and
+    /// role bindings. If so, the retry loop must not take that lock as well.
     pub(crate) locks_rules: bool,
-    /// The request's denial was added to a counter, so it needs no audit leaf of its own.
+    /// Whether the request was denied and added to the caller's total of denials. If so, it gets no
+    /// audit record of its own.
     pub(crate) is_counted: bool,
     /// Why the latest attempt should be retried, if it lost a race with another change.
     pub(crate) conflict: Option<Conflict>,
-    /// The revision that the next attempt must expect, learned from a revision mismatch.
+    /// The target resource's actual revision, as reported when a conditional change expected a
+    /// different one. The next attempt expects this revision.
     pub(crate) revision: Option<Revision>,
     pub(crate) saved_work: Option<Arc<dyn Any + Send + Sync>>,
 }
@@ -45,8 +51,8 @@ pub(crate) enum Conflict {
 }
 
 impl RequestProgress {
-    /// If the caller's JWT was signed with an unknown key, returns its issuer once. Fetching that
-    /// issuer's keys again may let authentication succeed.
+    /// If the caller's JWT was signed with an unknown key, returns the JWT's issuer and clears it
+    /// from this request. Fetching that issuer's keys again may let authentication succeed.
     pub fn take_issuer_to_refresh(&mut self) -> Option<Name> {
         self.issuer_to_refresh.take()
     }

@@ -10,7 +10,8 @@ use crate::keys::step::LifecycleStep;
 use crate::keys::view;
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
-/// The maximum number of entries that one `Tick` command processes from each schedule queue.
+/// The maximum number of scheduled key actions of each type, such as destructions, that one
+/// periodic `Tick` command performs.
 pub(crate) const DUE_BATCH_SIZE: usize = 64;
 
 impl<R: Records> ApplyContext<'_, R> {
@@ -30,8 +31,9 @@ impl<R: Records> ApplyContext<'_, R> {
             return Err(Reject::WrongState(message.into()).into());
         }
         let at = self.destruction_time(after)?;
-        // The expected revision was checked above. Applying due transitions may have changed it
-        // since, so do not check it again.
+        // Do not check the caller's expected key revision a second time. It matched when the key
+        // was loaded above, but loading also applies overdue scheduled state changes, which can
+        // bump the revision.
         let target = KeyChangeTarget { revision: None, ..target.clone() };
         self.step(&target, version, &LifecycleStep::ScheduleDestruction { at })
     }
@@ -71,8 +73,8 @@ impl<R: Records> ApplyContext<'_, R> {
             self.destroy_version(&key, Version(version))?;
         }
         let key = self.save_key(key)?;
-        // Remove temporary import keys completely: nothing refers to them, and their number is
-        // unbounded.
+        // A destroyed key normally keeps its metadata. Delete the temporary wrapping keys of
+        // imports completely, because nothing refers to them and they would pile up without limit.
         if key.is_import_key() {
             self.draft.remove(at::version(id, Version::FIRST));
             self.draft.remove(at::key_name(id));

@@ -81,8 +81,9 @@ impl<R: Records> ApplyContext<'_, R> {
             } else if stored.state.destroy_at().is_some() {
                 stored.state = KeyState::Disabled;
             }
-            // Do not restore imported material that has expired. With deletion protection, it is
-            // restored and its expiry then disables the version.
+            // Do not restore imported key material whose expiry date has passed. The exception is a
+            // key with deletion protection: its material is restored, and the scheduled expiry then
+            // disables the key version.
             if !key.deletion_protection
                 && let Some(imported) = &mut stored.imported
                 && imported.expires_at.take_if(|at| *at <= self.now).is_some()
@@ -129,8 +130,9 @@ impl<R: Records> ApplyContext<'_, R> {
             return Err(exists(format!("as {}", key.name)).into());
         }
         for (stored, _) in it.versions.iter().take(key.latest().0 as usize) {
-            // A restored cluster and its predecessor may have rotated the key independently, so
-            // equal version numbers can mean different material.
+            // Check that the backup's key versions are the same as the stored ones. The backup may
+            // come from a related cluster that rotated the key independently, so equal version
+            // numbers can mean different key material.
             if self.load_version(&key, stored.version)?.created_at != stored.created_at {
                 return Err(exists(format!("with another version {}", stored.version)).into());
             }

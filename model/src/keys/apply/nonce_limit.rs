@@ -1,7 +1,8 @@
 //! Triggers key rotation before random nonces risk colliding.
 //!
-//! A version with short random nonces is flagged once it has encrypted half the safe number of
-//! messages. The other half gives the cluster time to rotate it.
+//! If a key's algorithm uses short random nonces, the key is flagged for rotation once its primary
+//! version has encrypted half the safe number of messages. The other half gives the cluster time to
+//! rotate it.
 
 use model_types::Version;
 
@@ -13,7 +14,8 @@ use crate::machine::records::read;
 use crate::machine::{ApplyContext, ApplyError, Records, StateReadError};
 use crate::operations;
 
-/// The number of keys that one `Tick` command examines in the scan for legacy keys.
+/// How many keys each periodic `Tick` command examines in the one-time search for keys that were
+/// created before encryptions were counted.
 const SCAN_BATCH_SIZE: usize = 1_000;
 
 fn rotation_threshold(key: &Key) -> Option<u64> {
@@ -30,8 +32,8 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(operations::view::usage(&self.draft, key.id, version)?.protected.uses >= threshold)
     }
 
-    /// Flags a key for rotation if its updated usage count has reached the threshold. The key's
-    /// revision does not change.
+    /// Flags a key for rotation if its primary version has encrypted half as many messages as
+    /// random nonces safely allow. The key's revision does not change.
     pub(crate) fn flag_rotation_if_needed(&mut self, mut key: Key) -> Result<(), ApplyError> {
         if !key.lifecycle.is_worn && self.reached_rotation_threshold(&key, key.primary)? {
             key.lifecycle.is_worn = true;
@@ -40,8 +42,9 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// Flags versions from before state format 4 for rotation, because the number of messages they
-    /// have encrypted is unknown.
+    /// Flags keys for rotation if their primary version predates usage counting (state format 4).
+    /// Such a version has encrypted an unknown number of messages, and may be near the safe limit
+    /// for random nonces.
     pub(crate) fn scan_legacy_keys(&mut self) -> Result<(), ApplyError> {
         let after = match read(&self.draft, &at::sweep())? {
             Some(LegacyKeyScan::After(id)) => Some(id),

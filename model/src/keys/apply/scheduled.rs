@@ -47,8 +47,8 @@ impl<R: Records> ApplyContext<'_, R> {
         self.save_key(key).map(drop)
     }
 
-    /// Deletes a version's expired imported material. With deletion protection, disables the
-    /// version instead.
+    /// Deletes the imported material of a key version when it expires. If the key has deletion
+    /// protection, disables the version instead.
     fn expire_material(&mut self, id: KeyId, version: Version) -> Result<(), ApplyError> {
         let mut key = self.load_key(id)?;
         let mut stored = self.load_version(&key, version)?;

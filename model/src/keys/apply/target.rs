@@ -11,7 +11,9 @@ use crate::keys::view;
 use crate::machine::{ApplyContext, ApplyError, Principal, Records, Reject};
 
 impl<R: Records> ApplyContext<'_, R> {
-    /// Loads the target key, checks its expected revision, and applies its due transitions.
+    /// Loads the key that a command modifies, and checks that it has the revision that the caller
+    /// expects. Then applies any scheduled state changes, such as an activation, whose time has
+    /// come.
     pub(crate) fn load_target(&mut self, target: &KeyChangeTarget) -> Result<Key, ApplyError> {
         let key = view::key(&self.draft, &target.namespace, &target.name)?
             .ok_or_else(|| Reject::NotFound(format!("the key {}", target.name)))?;
@@ -31,8 +33,9 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(key)
     }
 
-    /// Stores a key's due transitions. They are attributed to the cluster, not to the caller whose
-    /// command triggered them.
+    /// Applies and stores a key's scheduled state changes whose time has come, such as a
+    /// deactivation. They are recorded as actions of the cluster, not of the caller whose command
+    /// happened to load the key.
     pub(crate) fn apply_due_transitions(&mut self, before: Key) -> Result<Key, ApplyError> {
         if before.next_transition_at().is_none_or(|next| next > self.now) {
             return Ok(before);

@@ -28,8 +28,8 @@ impl<R: Records> ApplyContext<'_, R> {
                 None => key.labels.remove(name),
             };
         }
-        // Check the merged labels: two patches that are each within the limit can exceed it
-        // together.
+        // Check the number of labels after merging the patch into the key. Two patches that are
+        // each within the limit can exceed it together.
         Label::check_count(key.labels.len()).map_err(|error| Reject::Invalid(error.to_string()))?;
         if let Some(period) = patch.rotation_period {
             key.rotation = period.map(|period| Rotation { period, next_at: self.now.plus(period) });
@@ -39,8 +39,8 @@ impl<R: Records> ApplyContext<'_, R> {
             key.schedule_rotation(self.now);
         }
         if let Some(protection) = patch.deletion_protection {
-            // Deletion protection only prevents scheduling a destruction. An already scheduled one
-            // must be cancelled first.
+            // Reject turning on deletion protection while the key's destruction is scheduled.
+            // Protection would not stop that destruction, so the caller must cancel it first.
             if protection && key.state.destroy_at().is_some() {
                 return Err(Reject::WrongKeyState { state: key.state }.into());
             }
@@ -154,8 +154,9 @@ fn amend_rotation(key: &mut Key, patch: &LifecyclePatch, now: Time) -> Result<()
     Ok(())
 }
 
-/// Postpones or removes an expiry date. Adding or advancing one is rejected, because that would
-/// bypass the waiting period for destruction.
+/// Postpones or removes the expiry date of a key or of its imported material. Adding a date or
+/// moving it earlier is rejected: expiry destroys key material, so this would bypass the waiting
+/// period for destruction.
 pub(crate) fn postpone(
     name: &str,
     edit: Edit<Time>,

@@ -1,4 +1,5 @@
-//! Writes keys and versions, keeping their schedule queues, counters and state history up to date.
+//! Stores keys and key versions, and updates what is derived from them: the queues of scheduled
+//! actions, the counters, and each key's history of state changes.
 
 use model_types::limits::PUBLISHED_KEYS_MAX;
 use model_types::{KeyId, Namespace, Operation, Span, State, Time, Version};
@@ -109,8 +110,9 @@ impl<R: Records> ApplyContext<'_, R> {
         let before = self.load_version(key, stored.version)?;
         let stored = KeyVersion { revision: self.revision, ..stored };
         self.put_version(key.id, Some(&before), &stored);
-        // Destroying a key destroys all its versions. Recording each of them would flood the
-        // bounded state history.
+        // Add the version's state change to the key's history, unless the whole key is being
+        // destroyed. The history has a limited length, and one entry per destroyed version would
+        // push out everything else.
         if before.state.kind() != stored.state.kind() && key.state.destroyed_at().is_none() {
             self.record_transition(key, Some(stored.version), stored.state.kind())?;
         }
@@ -246,8 +248,8 @@ impl<R: Records> ApplyContext<'_, R> {
 }
 
 impl Key {
-    /// Schedules the next rotation. Jitter only shortens the period, and is derived from the random
-    /// key id so that all replicas agree.
+    /// Schedules the key's next automatic rotation. Jitter can move it earlier but never later. The
+    /// jitter is derived from the key id, so that all replicas compute the same time.
     pub(crate) fn schedule_rotation(&mut self, since: Time) {
         let version_salt = u128::from(self.latest().0).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let random = u128::from_be_bytes(self.id.0) ^ version_salt;
@@ -258,7 +260,8 @@ impl Key {
         }
     }
 
-    /// Makes `version` primary. It must have key material and be below its message limit.
+    /// Makes `version` the key's primary version. That version must have key material, and must not
+    /// have reached its algorithm's limit on encrypted messages.
     pub(crate) fn make_primary(&mut self, version: Version) {
         self.primary = version;
         (self.lifecycle.is_worn, self.lifecycle.awaits_import) = (false, false);
@@ -267,7 +270,8 @@ impl Key {
     }
 }
 
-/// Returns the time at which a key or version is due in one of the schedule queues.
+/// A function that returns when a scheduled action, such as rotation or destruction, is due for a
+/// key or key version.
 type DueTimeFn<T> = fn(&T) -> Option<Time>;
 
 pub(crate) fn check_key_state(key: &Key, operation: Operation) -> Result<(), Reject> {

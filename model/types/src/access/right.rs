@@ -166,13 +166,15 @@ impl Right {
         self.is_in(&[ReadKeys, ReadAccess, ReadCluster, ReadAuditLog])
     }
 
-    /// Whether roles and namespace or cluster policies can still grant this permission on a
-    /// `policy_only` key.
+    /// Whether this permission ignores a key's `policy_only` flag. Normally only policies attached
+    /// to such a key grant access to it; an exempt permission can also come from roles, or from
+    /// namespace or cluster policies.
     pub fn is_exempt_from_policy_only(self) -> bool {
         self.is_access_control() || self.is_in(&[RightGroup::RevokeKeys, RightGroup::ReadKeys])
     }
 
-    /// Whether this permission can be used in a frozen namespace.
+    /// Whether this permission can still be used in a frozen namespace, where cryptographic
+    /// operations and most changes are blocked.
     pub fn is_allowed_when_frozen(self) -> bool {
         self.reads() || self.revokes() || matches!(self, Self::ThawNamespace | Self::DeletePolicy)
     }
@@ -181,8 +183,8 @@ impl Right {
     /// namespace.
     pub fn is_cluster_scoped(self) -> bool {
         self.levels() == [ScopeLevel::Cluster]
-            // A tenant must not unfreeze its own namespace, or read or revoke resources that all
-            // tenants share.
+            // These permissions must be held cluster-wide. Otherwise a tenant could unfreeze its
+            // own namespace, or read or revoke resources that all tenants share.
             || matches!(self, Self::ThawNamespace | Self::RevokePrincipal | Self::ListIssuers | Self::ExportAudit)
     }
 

@@ -12,14 +12,16 @@ use crate::policy::Policy;
 use crate::statement::{Effect, Statement};
 use crate::syntax::{PolicyDiagnostic, start};
 
-/// Actions with the same effect that are already covered by one of the role action groups.
+/// More sets of actions with the same effect, which a policy should forbid together. They are not
+/// in `EFFECT_GROUPS`, because a Cedar action group that defines a role already contains each set.
 const ROLE_GROUPS: [(&str, &[Right]); 2] = [
     (RightGroup::ExportKeys.as_str(), &[Right::ExportKey, Right::BackUpKey]),
     (RightGroup::ReadAuditLog.as_str(), &[Right::ReadAudit, Right::ExportAudit]),
 ];
 
-/// Actions that `update_key` can schedule, and the field that does it. `update_key` is not in their
-/// groups, because a `permit` of such a group would then permit every update.
+/// Actions that a caller can also trigger by setting a field with `update_key`, each with that
+/// field's name. `update_key` is not in Cedar action groups such as `any_rotate`, because
+/// permitting the group would then permit every key update.
 const SCHEDULED: [(Right, &str); 3] = [
     (Right::ActivateKey, "activate_at"),
     (Right::DeactivateKey, "deactivate_at"),
@@ -32,16 +34,17 @@ pub(super) fn check(policy: &Policy) -> Vec<PolicyDiagnostic> {
     for statement in forbids() {
         let mut warn =
             |message| warnings.push(PolicyDiagnostic::new(start(statement.cedar.loc()), message));
-        // An action that the statement's conditions mention is assumed to be a deliberate
-        // exception.
+        // Find the actions that this `forbid` leaves allowed. Skip any that its conditions mention
+        // by name, because the author presumably exempted those on purpose.
         let is_open = |right: Right| {
             statement.could_cover(right, policy.scope())
                 && !statement.needs.actions.has(right)
                 && !forbids().any(|other| covers(other, right) && is_as_broad(other, statement))
         };
         for (group, members) in EFFECT_GROUPS.into_iter().chain(ROLE_GROUPS) {
-            // Forbidding only `create_token` is reasonable, so warn only if the statement is
-            // evidently about granting roles.
+            // Both `create_token` and `create_binding` can grant roles, but there are other good
+            // reasons to forbid only `create_token`. Warn about this pair only if the `forbid`
+            // reads the granted roles or applies to `create_binding`.
             let is_relevant = group != ASSIGN_ROLE
                 || statement.mentions().contains(AttributeSet::ROLES)
                 || covers(statement, Right::CreateBinding);
@@ -71,7 +74,8 @@ fn list(rights: &[Right], keep: impl Fn(Right) -> bool) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-/// Whether neither the statement's action constraint nor its conditions exclude the action.
+/// Whether a Cedar statement can apply to the action `right`: its action constraint matches, and
+/// its conditions do not rule the action out.
 fn covers(statement: &Statement, right: Right) -> bool {
     let is_excluded =
         |conditions| evaluate(conditions, &|it| test_action(it, right)) == Some(false);
@@ -92,7 +96,8 @@ fn test_action(expression: &Expr, right: Right) -> Option<bool> {
     })
 }
 
-/// Whether `other` evidently applies whenever `statement` does, apart from the action.
+/// Whether the Cedar statement `other` applies to every request that `statement` applies to,
+/// ignoring their actions. Returns `false` if a simple comparison cannot tell.
 fn is_as_broad(other: &Statement, statement: &Statement) -> bool {
     let resources = other.cedar.resource_constraint();
     [&PrincipalMatcher::Any, statement.principals()].contains(&other.principals())

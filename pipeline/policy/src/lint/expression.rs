@@ -1,4 +1,4 @@
-//! Patterns in Cedar's expression trees.
+//! Helpers with which the policy linter inspects Cedar expression trees.
 
 use cedar_policy_core::ast::{BinaryOp, EntityUID, Expr, ExprKind, Literal, UnaryOp, Var};
 use cedar_policy_core::parser::Loc;
@@ -31,7 +31,8 @@ pub(super) fn terms(statement: &Statement) -> Vec<Term<'_>> {
     all
 }
 
-/// Evaluates `!`, `&&` and `||` in three-valued logic. `known` evaluates all other expressions.
+/// Evaluates a Cedar condition to true, false or unknown (`None`). This function handles `!`, `&&`
+/// and `||`, and calls `known` for every other subexpression.
 #[expect(
     clippy::wildcard_enum_match_arm,
     reason = "only a few kinds of Cedar expressions matter here"

@@ -39,7 +39,8 @@ pub enum Referent {
     Key(KeyId),
     /// A string that the policy compares with `resource.name`.
     ResourceName(KeyName),
-    /// `context.mfa`, which only some issuers report.
+    /// The policy reads `context.mfa`, which works only with identity providers that report
+    /// multi-factor authentication.
     SecondFactor,
 }
 

@@ -12,13 +12,15 @@ const DAY: Duration = Duration::from_hours(24);
 
 pub(super) fn check(statement: &Statement) -> Option<PolicyDiagnostic> {
     let terms = terms(statement);
-    // It is enough to test midnight, each bound, and one second after each bound: a non-empty time
-    // window starts at one of them.
+    // To find out whether any time of day satisfies a condition, test midnight, each time that the
+    // condition mentions, and one second after each. Any non-empty time window starts at one of
+    // these.
     let bounds = terms.iter().filter_map(|term| duration(term.expression));
     let times = bounds.flat_map(|bound| [bound, bound.saturating_add(Duration::from_secs(1))]);
     let times: Vec<_> = times.chain([Duration::ZERO]).filter(|time| *time < DAY).collect();
-    // Check only `&&` expressions. Cedar rewrites `a >= b` as `!(a < b)`, so a single comparison
-    // may legitimately be always false.
+    // Warn only about `&&` expressions that are never true, not about single comparisons. Cedar
+    // rewrites `a >= b` as `!(a < b)`, so a harmless condition that is always true contains a
+    // comparison that is always false.
     let mut windows =
         terms.iter().filter(|term| matches!(term.expression.expr_kind(), ExprKind::And { .. }));
     let empty = windows.find(|term| {

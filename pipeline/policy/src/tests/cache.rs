@@ -50,7 +50,8 @@ fn a_replaced_policy_is_neither_applied_nor_held_in_memory() {
     case.put(ScopeLevel::Key, &[&when("permit", ON_LABEL)]);
     assert!(cache.decide(&case.query()).is_allowed);
     let former = std::sync::Arc::downgrade(&case.rules[2].as_ref().unwrap().policies()[0]);
-    // Replacing a policy must take effect even if the revision stays the same.
+    // Replacing a policy's text must bypass cached decisions, even if the revision number of the
+    // access rules stays the same.
     case.put(ScopeLevel::Key, &[&when("forbid", ON_LABEL)]);
     assert!(!cache.decide(&case.query()).is_allowed);
     assert_eq!(former.strong_count(), 0);
@@ -74,8 +75,8 @@ fn cross_check_detects_stale_entry_and_disables_cache() {
         |case: &Case, times| (0..times).filter(|_| cache.decide(&case.query()).is_allowed).count();
     // One cache miss, then 1,024 hits. The last hit is cross-checked against Cedar and agrees.
     assert_eq!(allowed(&case, 1_025), 1_025);
-    // Simulate a bug by changing the labels but not the revision. The next cross-check is not due
-    // for 10 s.
+    // Make the cached decision stale by changing the key's labels without bumping its revision. The
+    // cache will not notice until its next spot check against Cedar, 10 s later.
     case.key_labels = labels("env", "test");
     case.context.now = case.context.now.plus(Span(9_999));
     assert_eq!(allowed(&case, 1_024), 1_024);

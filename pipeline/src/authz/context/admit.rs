@@ -1,4 +1,5 @@
-//! Checks a request's main permission before the service reads anything.
+//! Checks the permission that a request's action requires, before the request handler reads any
+//! state.
 
 use model::view;
 use model_types::{Action, Namespace, Right, Scope};
@@ -8,11 +9,11 @@ use super::{AuthorizationContext, CheckResults, check_namespace};
 use crate::{Error, RequestTarget};
 
 impl AuthorizationContext<'_> {
-    /// Runs `read` if the caller has the request's permission. `aad` holds the AAD of each batch
-    /// item.
+    /// Checks that the caller may perform the request's action, and then runs `read`. `aad` holds
+    /// the AAD of each item of a batch request.
     ///
-    /// If the answer depends on the individual items, `read` runs provisionally. Unless it
-    /// authorizes at least one item, its result is replaced by `Forbidden`.
+    /// If permission depends on which key or key version each item uses, `read` runs first and must
+    /// check the items itself. If no item passes, the request fails with `Forbidden`.
     pub(crate) fn authorize_request<T>(
         &mut self,
         aad: &[&[u8]],
@@ -43,8 +44,9 @@ impl AuthorizationContext<'_> {
         if self.checks.borrow().last_permitted.is_some() { result } else { Err(Error::Forbidden) }
     }
 
-    /// Returns `true` if at least one batch item is allowed, and `false` if that depends on a key
-    /// version that is not known yet.
+    /// Returns `true` if the caller is authorized for at least one item of a batch request. Returns
+    /// `false` if that cannot be decided yet, because a policy depends on which key version each
+    /// item uses.
     fn permits_any_item(&self, right: Right, aad: &[&[u8]]) -> Result<bool, Error> {
         let version = self.resource.key.as_ref().map_or(0, |key| key.primary.0);
         let mut mentions = AttributeSet::default();
@@ -69,8 +71,9 @@ impl AuthorizationContext<'_> {
         }
     }
 
-    /// For a decrypt request without a key name: whether a role or policy could allow some key.
-    /// Other callers get `Forbidden`, the same as for a namespace that does not exist.
+    /// Whether any role or policy could let the caller decrypt with some key in the namespace. This
+    /// is a first check for decrypt requests that name no key. A caller who fails it gets
+    /// `Forbidden`, whether or not the namespace exists.
     fn may_decrypt_with_any_key(&self) -> Result<bool, Error> {
         let (caller, namespace) = (&self.caller, &self.request.namespace);
         let may_permit = |it: &Statement| {
@@ -83,7 +86,8 @@ impl AuthorizationContext<'_> {
         {
             return Ok(true);
         }
-        // This read need not be in the read set, because it only selects which error is returned.
+        // This lookup need not be checked again at commit. It grants no access, and only affects
+        // which error the caller gets.
         if !view::has_key_policies(&self.view.untracked(), namespace)? {
             return Err(Error::Forbidden);
         }

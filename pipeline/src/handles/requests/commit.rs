@@ -1,4 +1,5 @@
-//! Commits a caller's change in exchange for its permit.
+//! Commits a state change that a client requested. Each commit consumes a `Permit`, which proves
+//! that the request was authorized.
 
 use model::{
     AccessChange, Attribution, Change, Command, CommandResponse, IssueToken, ReadSet, Receipt,
@@ -34,8 +35,9 @@ macro_rules! self_service {
 self_service!(IssueToken, RenewToken, RevokeToken);
 
 impl CallerRequests {
-    /// Proposes a caller's change, which must be within the scope of the permit. A rejection by the
-    /// state machine is returned as `Ok(Err(..))`, so that the service can request a retry.
+    /// Proposes a client's change to Raft. The change must target the resource that `permit` was
+    /// issued for. A rejection by the state machine is returned as `Ok(Err(..))`, so that the
+    /// request handler can decide whether to retry.
     pub async fn propose<V, C>(
         &self,
         request: &mut RequestContext,
@@ -85,8 +87,9 @@ impl CallerRequests {
         Ok(self.propose(request, permit, change).await??)
     }
 
-    /// Commits the change that `build` returns. `build` must check that the change concerns only the
-    /// caller's own tokens. The permit never leaves this function, so it cannot be used for anything else.
+    /// Authenticates the caller and commits the change that `build` returns, without requiring any
+    /// permission. `build` must check that the change affects only the caller's own tokens. The
+    /// `Permit` created for this is not returned, so it cannot authorize anything else.
     pub async fn commit_self_service<C: SelfServiceChange>(
         &self,
         request: &mut RequestContext,
@@ -153,7 +156,8 @@ impl CallerRequests {
             Ok::<_, model::StateReadError>(outcome)
         })?;
         match outcome {
-            // The replicated clock lags on an idle cluster. A real change would advance it.
+            // A dry run also passes if its timestamp is too far ahead of the state machine's clock.
+            // That clock lags on an idle cluster, and a real request would advance it and retry.
             Ok(_) | Err(Reject::ClockAhead { .. }) => Err(Error::DryRun),
             Err(reject) => Ok(Err(reject)),
         }
