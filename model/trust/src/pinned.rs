@@ -68,8 +68,9 @@ impl TrustRoot {
         Self { lineage, operators, number: 0, vouched: BTreeSet::new() }
     }
 
-    /// Builds a root of trust from the operator keys stored in a cluster's state, without verifying
-    /// them. This is for restore and recovery, where the node has no pinned keys to verify against.
+    /// Builds a root of trust from the operator keys stored in a cluster's state, which the caller
+    /// must already trust. This is for restore and recovery, where the node has no pinned keys to
+    /// verify them against.
     pub fn latest(lineage: Lineage, operators: Operators, links: &[OperatorsLink]) -> Self {
         let latest = links.last().and_then(|link| verify_new_operators(lineage, link).ok());
         match latest.filter(|statement| statement.after == operators) {

@@ -21,7 +21,7 @@ const BYTES_MAX: usize = 128 << 10;
 const UNDELIVERED_MAX: usize = 256;
 const IN_FLIGHT_MAX: usize = 4;
 /// While a batch of audit records is still being committed, the next batch is proposed no sooner
-/// than this long after it.
+/// than this long after it, unless that next batch is full.
 const SPACING: Duration = Duration::from_micros(500);
 const BUSY_SPACING: Duration = Duration::from_millis(10);
 const BUSY_CALLERS: usize = 16;
