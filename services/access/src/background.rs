@@ -51,8 +51,8 @@ impl AccessService {
         self.record_groups().await
     }
 
-    /// Commits the group memberships seen in recent credentials, if they have changed or their
-    /// record is old.
+    /// Commits the group memberships seen in recently presented credentials, if they differ from
+    /// the stored memberships or those were stored long ago.
     pub(crate) async fn record_groups(&self) -> Result<(), Error> {
         let (now, mut observations) =
             (self.local.now(), Vec::from_iter(self.requests.observed_groups().take()));

@@ -14,7 +14,8 @@ use crate::validate::{self, invalid};
 const SCAN_MAX: usize = 10_000;
 
 impl AccessService {
-    /// Grants a role in the request's scope, subject to the privilege-escalation check.
+    /// Grants a role to a principal or group, in a namespace or cluster-wide. Callers cannot use
+    /// this to give themselves permissions that they lack.
     pub async fn create_binding(
         &self,
         request: &mut RequestContext,
@@ -110,8 +111,9 @@ pub(crate) fn manageable_bindings(
     principal: Principal,
     right: Right,
 ) -> Result<Vec<Binding>, Error> {
-    // Add the principal's account to the read set, because its revision changes whenever its
-    // bindings do.
+    // Read the principal's account record so that the commit fails if the principal's role bindings
+    // change concurrently. The commit checks the revision of each record that was read, and every
+    // binding change updates this record.
     view::account(authz, &principal)?;
     let bindings = view::bindings_of(authz, &RoleHolder::Principal(principal))?;
     if bindings.iter().any(|binding| binding.scope == Scope::Cluster) {

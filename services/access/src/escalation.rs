@@ -42,8 +42,8 @@ impl<'a> EscalationCheck<'a> {
     /// The principals to record as possibly knowing a token or secret that the caller creates.
     pub(crate) fn inherited_persons(&self) -> BTreeSet<Principal> {
         let creator = &self.authz.caller().principal;
-        // Omit an intermediate token in a chain of creators, because the start of the chain already
-        // identifies the person.
+        // If the creator is a token that another principal created, record only that original
+        // principal. It already identifies the person who controls the whole chain of tokens.
         let is_intermediate = matches!(creator, Principal::Token(_)) && self.persons.len() > 1;
         let is_inherited =
             |person: &&Principal| !(self.has_all_roles || (is_intermediate && *person == creator));
@@ -93,8 +93,9 @@ impl<'a> EscalationCheck<'a> {
     /// the caller log in as that machine.
     pub(crate) fn check_secret(&self, id: MachineId) -> Result<(), Error> {
         let principal = Principal::Machine(id);
-        // This adds the machine's account to the read set. Its revision covers the bindings and
-        // policies read below.
+        // `simulate_caller` reads the machine's account record, and the commit fails if that record
+        // changes in the meantime. This also detects concurrent changes to the machine's role
+        // bindings and policies, because they update the same record.
         let machine = self.authz.simulate_caller(&principal, &[], None, false)?;
         let Some(machine) = machine.filter(|_| !self.has_all_roles) else { return Ok(()) };
         for binding in view::bindings_of(self.authz, &RoleHolder::Principal(principal))? {
@@ -112,8 +113,9 @@ impl<'a> EscalationCheck<'a> {
         Ok(())
     }
 
-    /// Checks that the caller's roles include everything that `permit` grants. Permissions from
-    /// other policies do not count, because they may have narrower conditions.
+    /// Checks that the caller's roles allow every action that the policy statement `permit` grants.
+    /// Permissions that the caller has only through other policies do not count, because those may
+    /// have narrower conditions.
     fn check_permit(&self, permit: &Statement, resource: &ProtectedResource) -> Result<(), Error> {
         if self.is_exempt(resource) {
             return Ok(());
@@ -132,14 +134,16 @@ impl<'a> EscalationCheck<'a> {
         }
     }
 
-    /// Rejects a grant that would let the caller escape a `forbid` policy by using a new
-    /// credential. Checks this scope and all scopes inside it.
+    /// Rejects granting a permission to the caller's own new credential if a `forbid` policy denies
+    /// the caller that permission, since the credential would bypass the policy. Checks the
+    /// policies on `resource` and on the namespaces and keys inside it.
     fn check_forbids(
         &self,
         resource: &ProtectedResource,
         is_granted: &dyn Fn(Right) -> bool,
     ) -> Result<(), Error> {
-        // Ignore policy conditions, because they may depend on a specific key or request.
+        // Assume that a `forbid` applies whatever its conditions say. They may depend on a specific
+        // key or request, so they cannot be evaluated here.
         let applies_to = |forbid: &Statement, Caller { subject, .. }: &Caller| {
             let is_named =
                 *forbid.principals() != PrincipalMatcher::Any || forbid.names_caller(subject);
@@ -160,8 +164,8 @@ impl<'a> EscalationCheck<'a> {
             return Ok(());
         }
         check(resource)?;
-        // This scan need not be validated at commit: a token that races with a new `forbid` is
-        // equivalent to one created just before it.
+        // A `forbid` policy added between this scan and the commit is missed. That is safe: the
+        // result is the same as if the new token had been created just before the policy.
         let mut scopes = view::targeted_forbid_scopes(
             self.authz,
             resource.scope.namespace(),
@@ -208,8 +212,8 @@ impl<'a> EscalationCheck<'a> {
                 Ok(!persons.is_disjoint(&self.persons) || owner.as_ref() == Some(&caller.principal))
             }
             RoleHolder::Group(issuer, name) => {
-                // A token does not record its creator's groups, so treat it as a member of every
-                // group of the creator's issuer.
+                // If the caller is a token, the groups of the user who created it are unknown. To
+                // be safe, assume that this user belongs to every group of their identity provider.
                 let is_of_issuer =
                     |it: &Principal| *it != caller.principal && it.issuer() == Some(issuer);
                 Ok(caller.subject.groups().contains(&format!("{issuer}/{name}"))

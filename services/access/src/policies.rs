@@ -28,8 +28,8 @@ impl AccessService {
         id: &Name,
         messages::PutPolicy { text, description }: &messages::PutPolicy,
     ) -> Result<ChangeResponse<(messages::Policy, bool)>, Error> {
-        // Validation takes milliseconds, so authorize the caller first, and validate before taking
-        // any lock.
+        // Validating a policy takes milliseconds of CPU time. Authorize first, so that unauthorized
+        // callers cannot trigger that work, and validate before taking any lock.
         self.requests.decide::<ChangeAccess, _>(request, check_key_exists).await?.0.spend();
         if *id == "schema" {
             return Err(invalid(
@@ -89,8 +89,9 @@ impl AccessService {
         Ok(response)
     }
 
-    /// Lints a policy and checks the names that it refers to. These reads are not validated at
-    /// commit, because warnings do not affect any decision.
+    /// Returns warnings about a policy: lint findings, and references to principals or keys that do
+    /// not exist. Concurrent changes may make them outdated, which is harmless because they are
+    /// only advisory.
     async fn policy_warnings(
         &self,
         scope: &Scope,
@@ -103,7 +104,8 @@ impl AccessService {
         });
         let LintReport { mut warnings, mut references } =
             linting.await.map_err(|error| Error::Internal(error.to_string()))?;
-        // A malformed name already has a more precise warning.
+        // Do not look up names in the policy that the linter has already reported as malformed. Its
+        // warning is more precise than "does not exist".
         references
             .retain(|it| !warnings.iter().any(|warning| warning.offset as usize == it.offset));
         self.local.read(|view| {

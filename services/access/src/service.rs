@@ -89,8 +89,8 @@ impl AccessService {
         }
     }
 
-    /// Runs an authorized read of access control data. Fails if the cluster's state format predates
-    /// access control.
+    /// Authorizes the request and reads access control data. Fails if the replicated state has not
+    /// yet been upgraded to a format that supports access control.
     pub(crate) async fn read<T>(
         &self,
         request: &mut RequestContext,
@@ -123,8 +123,9 @@ impl AccessService {
         self.requests.commit(request, permit, response.value).await
     }
 
-    /// Like [`Self::change`], but holds a lock, because changing access rules invalidates
-    /// concurrent authorization decisions.
+    /// Like [`Self::change`], but for changes to access rules such as policies. A lock runs these
+    /// one at a time, because each would invalidate the authorization of the others before they
+    /// commit.
     pub(crate) async fn change_rules<C>(
         &self,
         request: &mut RequestContext,

@@ -106,8 +106,9 @@ impl AuditService {
         })
     }
 
-    /// Builds segment search indexes in the background. It stays close to the end of the log,
-    /// because leaves that are still in memory need not be read from disk and verified.
+    /// Background task that builds a search index for each audit log segment. It indexes records
+    /// soon after they are appended, while they are still in memory and need not be read from disk
+    /// and verified.
     async fn build_summaries(&self) {
         let mut next = 0;
         loop {
@@ -118,8 +119,8 @@ impl AuditService {
                     files.segment_of(next.max(files.retained_range().start)),
                 );
                 let end = Some(segment.end.min(retained.end)).filter(|end| *end > next);
-                // Ignore errors: if a segment has missing leaves, the first search that needs its
-                // index builds it.
+                // Ignore a failure to index this audit log segment, for example because records are
+                // missing. The first search that needs the index tries again.
                 Ok(end.inspect(|end| {
                     drop(SegmentSummary::load(files, end - 1, &shared.newest_summary));
                 }))

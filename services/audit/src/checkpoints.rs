@@ -89,8 +89,9 @@ impl AuditService {
         self.system.commit(Cosign { size, members }, commit_deadline()).await
     }
 
-    /// Cosigns the proposed checkpoint from this node's own state, so the requester has no control
-    /// over the signed bytes.
+    /// Signs the audit checkpoint that the leader proposed, once Raft entry `index` is applied. The
+    /// text to sign is built from this node's own state, so the requester cannot choose the signed
+    /// bytes.
     pub(crate) async fn cosign(&self, index: u64) -> Result<AuditPeerResponse, Error> {
         self.local.wait_applied(index, commit_deadline()).await?;
         self.unwrapper.check()?;
@@ -135,8 +136,10 @@ impl AuditService {
     }
 }
 
-/// Returns the size and text of the checkpoint to cosign. The origin is validated because it could
-/// come from a forged snapshot, and the same key also signs TLS handshakes.
+/// Returns the tree size and text of the audit checkpoint that members should cosign. The text
+/// starts with the log's name (origin), which is validated here. A forged snapshot could otherwise
+/// use the name to get arbitrary bytes signed by this node's identity key, which also signs TLS
+/// handshakes.
 fn proposed_checkpoint(log: &AuditLog) -> Result<(u64, String), Error> {
     let head = log.offered.as_ref().filter(|_| merkle_log::is_name(&log.origin()));
     let head = head.ok_or_else(|| Error::WrongState("no checkpoint is offered".into()))?;

@@ -1,5 +1,6 @@
-//! The audit log's internal keys, stored wrapped in the `_system` namespace: a checkpoint signing
-//! key, an HMAC key for tags, and an encryption key for each sink secret.
+//! The audit log's internal keys, stored wrapped in the `_system` namespace. One signs checkpoints,
+//! one computes the HMACs that replace callers' AAD in audit records, and the others encrypt the
+//! credentials of audit sinks.
 
 use std::sync::Arc;
 
@@ -25,8 +26,8 @@ impl Tagger for HmacTagger {
 }
 
 impl AuditService {
-    /// Loads the HMAC key that tags AAD in audit records, and returns whether it exists yet.
-    /// Followers load it too, so that tagging works immediately after a failover.
+    /// Loads the key for the HMACs that replace callers' AAD in audit records, and returns whether
+    /// the key exists yet. Followers load it too, so that it is ready immediately after a failover.
     pub(crate) async fn load_tag_key(&self) -> Result<bool, Error> {
         let find = || self.read(|view| view::key(view, &Namespace::system(), TAG_KEY));
         if self.local.is_leader() && find()?.is_none() {
@@ -78,8 +79,8 @@ impl AuditService {
         secret: &SinkSecret,
     ) -> Result<SecretBytes, Error> {
         let key = self.read(|view| view::key_by_id(view, secret.key))?;
-        // A restore may have destroyed this key, if the key was destroyed after the backup was
-        // taken.
+        // The key that encrypts this sink's credentials may be gone after a restore from backup,
+        // because a restore also applies key destructions that happened after the backup was taken.
         let key = key.filter(|key| key.state == model::KeyState::Enabled).ok_or_else(|| {
             Error::WrongState("its secret was destroyed: update the sink with the secret".into())
         })?;

@@ -51,7 +51,7 @@ pub(crate) enum AuditPeerResponse {
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub(crate) struct Report {
     pub(crate) missing: Vec<Range<u64>>,
-    /// The member has no disk space for audit leaves below this index.
+    /// The index of the oldest audit record that fits on the member's disk.
     pub(crate) floor: u64,
     pub(crate) failures: DeliveryFailures,
 }

@@ -44,8 +44,8 @@ impl AuditService {
             ));
         }
         if before > log.minimum {
-            // Measure the age with the replicated log time, which a single node's clock cannot move
-            // far.
+            // Measure the age of the audit records with the cluster's replicated clock, so that one
+            // node with a wrong clock cannot make them look old enough to prune.
             if !is_development
                 && self
                     .leaf_time(before - 1)
@@ -75,8 +75,9 @@ impl AuditService {
         Some(Time(LeafHeader::parse(&bytes).ok()?.at))
     }
 
-    /// Rejects the prune while a member is still fetching leaves below `before`. Ignores leaves
-    /// that no member has, or that the member has no space for.
+    /// Refuses to prune the audit log while a member is still copying records with an index below
+    /// `before` from its peers. Records that no member has, or that do not fit on that member's
+    /// disk, do not block pruning.
     async fn check_backfill_complete(&self, before: u64) -> Result<(), Error> {
         let reports = self.reports().await?;
         let received =

@@ -47,8 +47,8 @@ impl AuditService {
         Ok(AuditReader { service: self.clone(), request, scope })
     }
 
-    /// Returns the newest audit records since a given time that satisfy `filter`, limited to the
-    /// permit's scope. Policy tests replay these records.
+    /// Returns the newest audit records since a given time that satisfy `filter` and that the
+    /// caller may read. They are used to test draft access policies against past requests.
     pub async fn recent_entries(
         &self,
         permit: Permit<ReadAccess>,
@@ -250,8 +250,9 @@ impl AuditReader {
 
     /// Returns a tile of the audit log's Merkle tree (c2sp.org/tlog-tiles).
     pub async fn tile(&self, tile: Tile) -> Result<Vec<u8>, Error> {
-        // Serve a partial tile if any leaf of the full tile is retained, because proofs for later
-        // leaves need it.
+        // A tile is a fixed-width block of Merkle tree hashes. Serve a partial tile even if its own
+        // leaves were pruned, as long as the full-width tile has an unpruned leaf, because proofs
+        // for that leaf need these hashes.
         let whole = Tile { width: Tile::WIDTH, ..tile }.leaves().end.min(self.size()?);
         self.check_retained(tile.leaves().end.max(whole) - 1)?;
         self.service.with_files(move |files| proofs::tile(files, tile)).await
@@ -265,7 +266,8 @@ impl AuditReader {
         }
     }
 
-    /// Returns the operator-signed statements that vouch for the members' signing keys.
+    /// Returns the operator-signed documents that certify the public keys with which cluster
+    /// members cosign audit checkpoints.
     pub fn signers(&self) -> Result<AuditSigners, Error> {
         let signed = |statement, signatures: Vec<trust::Signature>| SignedStatement {
             statement: Bytes64(statement),

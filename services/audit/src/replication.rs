@@ -25,7 +25,7 @@ impl AuditService {
         Ok(Report { missing, floor: self.floor(), failures: lock(&self.shared.failures).clone() })
     }
 
-    /// The index below which this node has no disk space for audit leaves.
+    /// Returns the index of the oldest audit record that fits on this node's disk.
     pub(crate) fn floor(&self) -> u64 {
         self.shared.floor.load(Ordering::Relaxed).max(self.shared.dropped.load(Ordering::Relaxed))
     }
@@ -50,8 +50,8 @@ impl AuditService {
         Ok(all)
     }
 
-    /// Refreshes the leader's cache of member reports, so that status requests need not wait for an
-    /// unreachable member.
+    /// On the leader, asks each member about its copy of the audit log and caches the answers, so
+    /// that status requests need not wait for an unreachable member.
     pub(crate) async fn gather_reports(&self) -> Result<(), Error> {
         let reports = if self.local.is_leader() { self.reports().await? } else { Vec::new() };
         *lock(&self.shared.reports) = reports;
@@ -100,8 +100,9 @@ impl AuditService {
                     break;
                 }
                 if failures == others.len() {
-                    // No peer has the end of this segment. Continue with the previous segment,
-                    // which can be verified against its own root hash.
+                    // No peer has the next missing audit records. Records are verified backwards
+                    // from the end of their segment, so skip the rest of this segment. The previous
+                    // segment has its own root hash and can still be verified.
                     (end, failures, has_gaps) =
                         (self.replica.audit().segment_of(end - 1).start, 0, true);
                 } else if let Some(first) = self.fetch(others[0], wanted).await {
@@ -135,8 +136,9 @@ impl AuditService {
         .map(|()| first)
     }
 
-    /// Fetches audit leaves starting at `first` that this node deleted for lack of space. They are
-    /// verified backwards from the end of their segment, and are not stored.
+    /// Fetches audit records, starting at index `first`, that this node deleted for lack of disk
+    /// space. The records come from peers, are verified against their segment's Merkle root, and
+    /// are returned without being stored.
     pub(crate) async fn fetch_without_storing(
         &self,
         first: u64,

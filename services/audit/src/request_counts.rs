@@ -15,8 +15,8 @@ const TEXT_MAX: usize = 64;
 
 #[derive(Default)]
 pub(crate) struct PendingCounts {
-    /// The counts to send. They are retried unchanged until acknowledged, because an earlier
-    /// attempt may have been committed.
+    /// The request counts that are being sent to the leader. They are resent unchanged until
+    /// acknowledged, because an earlier attempt may already have been committed.
     tally: Option<Tally>,
     unauthenticated_sent_at: Option<Instant>,
 }

@@ -14,8 +14,9 @@ use tokio::time::Instant;
 use crate::metrics::{CHECKPOINT_SIZE, SIZE, STATE};
 use crate::service::{AuditService, commit_deadline, lock};
 
-/// How long a node that is short of space waits for a committed prune before deleting leaves on its
-/// own. No prune is committed if only a minority is short of space, or if all disks are full.
+/// How long a node that is low on disk space waits for the leader to prune the audit log
+/// cluster-wide, before it deletes old records from its own copy. The leader does not prune if only
+/// a minority is low on space, and cannot if all disks are full.
 const PRUNE_COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 const UNSIGNED_AGE_MAX: Duration = Duration::from_mins(1);
 pub(crate) const PROTECTED_AGE: Span = Span::from_hours(90 * 24);
@@ -25,12 +26,13 @@ const HOUR: Span = Span::from_hours(1);
 #[derive(Default)]
 pub(crate) struct RetentionState {
     short_since: Option<Instant>,
-    /// The size of the last checkpoint, and since when newer leaves have been waiting to be signed.
+    /// The tree size of the last signed audit checkpoint, and the time since which the log has had
+    /// newer records that no checkpoint includes.
     unsigned: Option<(u64, Instant)>,
 }
 
-/// The disk budget of the audit log: at most half the disk, while keeping twice the reserved space
-/// free.
+/// Returns how many bytes the audit log may use: at most half of the disk, and little enough to
+/// leave twice `capacity.reserve` free.
 fn disk_budget(used_bytes: u64, capacity: AuditCapacity) -> u64 {
     (capacity.total / 2)
         .min(used_bytes.saturating_add(capacity.free).saturating_sub(2 * capacity.reserve))
@@ -50,7 +52,8 @@ fn first_retained(
 }
 
 impl AuditService {
-    /// Returns the audit log's total bytes and timestamp at the start of `segment`.
+    /// Returns the cumulative size in bytes that the audit log had reached when `segment` began,
+    /// and the timestamp at that point.
     fn mark_before(&self, segment: u64) -> AuditMark {
         segment
             .checked_sub(1)
@@ -163,8 +166,8 @@ impl AuditService {
         {
             return Ok(());
         }
-        // Prune for space only what a majority of members cannot store, so that a single member
-        // cannot force a prune.
+        // To free disk space, prune only the audit records that a majority of members have no room
+        // for. One member that reports a full disk must not be able to erase history.
         let mut floors: Vec<_> = lock(&self.shared.reports)
             .iter()
             .map(|(_, report)| report.as_ref().map_or(0, |it| it.floor))

@@ -83,8 +83,8 @@ impl AuditQuery {
             let (lost, mut batches) =
                 (lost_responses(files, part.start, summary, newest)?, files.batches(part));
             while let Some(batch) = self.next_in_order(&mut batches) {
-                // If leaves are missing, return the results so far. The request for the next page
-                // reports the error.
+                // If audit records cannot be read, return the matches found so far. The client gets
+                // the error when it requests the next page.
                 if batch.is_err() && !page.entries.is_empty() {
                     return Ok(page);
                 }
@@ -146,9 +146,9 @@ impl AuditQuery {
     }
 }
 
-/// Returns the indexes of audit leaves whose response was later reported as lost. Such reports
-/// follow within a bounded time, so only the segment of `leaf` and the segments shortly after it
-/// are read.
+/// Returns the indexes of audit records for operations whose response never reached the client.
+/// Such a loss is noted in a later audit record, within the retry window, so only the log segment
+/// that contains `leaf` and those shortly after it are read.
 fn lost_responses(
     files: &AuditFiles,
     leaf: u64,
@@ -173,8 +173,9 @@ fn lost_responses(
     Ok(all)
 }
 
-/// Collects reports of lost responses by scanning leaves directly. Missing or newly detected
-/// corrupt ranges are skipped, so that they do not hide the leaves around them.
+/// Scans audit records, without the search index, for notes that an earlier operation's response
+/// never reached the client. Missing or corrupt ranges are skipped, so that the records around them
+/// are still read.
 fn scan_lost_responses(
     files: &AuditFiles,
     mut remaining: Range<u64>,

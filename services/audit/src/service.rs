@@ -82,10 +82,11 @@ pub struct AuditService {
 pub(crate) struct AuditTaskState {
     pub(crate) wants_checkpoint: AtomicBool,
     pub(crate) wants_cosigned: AtomicBool,
-    /// This node has no disk space for audit leaves below this index.
+    /// The index of the oldest audit record that fits on this node's disk.
     pub(crate) floor: AtomicU64,
-    /// This node has deleted the audit leaves below this index for lack of space. The deletion must
-    /// be recorded even if space becomes available again.
+    /// This node has deleted its audit records below this index for lack of disk space. Unlike
+    /// `floor`, the value is kept when space becomes available again, because the deletion must
+    /// still be recorded.
     pub(crate) dropped: AtomicU64,
     /// Why the audit log is degraded, if it is.
     pub(crate) degraded_reason: Mutex<Option<&'static str>>,

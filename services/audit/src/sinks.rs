@@ -1,5 +1,6 @@
-//! Delivers audit records to external sinks. Delivery reads the audit log from a replicated
-//! position, so an unreachable sink needs no queue and only costs periodic retries.
+//! Delivers audit records to external systems (sinks). Each sink's progress is an index into the
+//! audit log, stored in the replicated state. Records for an unreachable sink need no queue,
+//! because each retry reads them from the log again.
 
 mod delivery;
 mod filter;

@@ -19,7 +19,8 @@ pub(crate) struct SegmentSummary {
     pub(crate) duration_ms: u64,
     /// Hashes of the keys, principals, actions and outcomes that occur in the segment.
     term_hashes: BTreeSet<u32>,
-    /// The indexes of earlier audit leaves whose response this segment reports as lost.
+    /// The indexes of earlier audit records for operations whose response never reached the client,
+    /// according to records in this segment.
     pub(crate) undelivered: Vec<u64>,
 }
 
@@ -45,7 +46,8 @@ impl SegmentSummary {
                 summary.clone_from(&partial);
             }
             summary.read(files, segment.end)?;
-            // Ignore write errors, because a missing sidecar file is rebuilt on demand.
+            // Ignore a failure to save the search index to disk, because a missing index is rebuilt
+            // on demand.
             drop(files.write_sidecar(segment.start, &trust::encode(&summary)));
             return Ok(summary);
         }
@@ -72,8 +74,9 @@ impl SegmentSummary {
             let (header, rest) =
                 LeafHeader::split(bytes).map_err(|_| LeafError::HashMismatch(index))?;
             let is_released = header.outcome == Outcome::Released;
-            // Fast path: skip parsing a leaf that repeats the previous principal, action and keys.
-            // A first attempt cannot report a lost response, so it adds nothing to the index.
+            // Fast path: skip parsing a successful operation with the same principal, action and
+            // keys as the previous one, because those are already indexed. Retries are always
+            // parsed, since they may also note that an earlier response was lost.
             if !(is_released && header.attempt == 1 && topic.is_some_and(|it| rest.starts_with(it)))
             {
                 let leaf = LeafOf::parse(bytes).map_err(|_| LeafError::HashMismatch(index))?;

@@ -54,8 +54,9 @@ impl AuditService {
                     format!("`witnesses[{at}].{field}` {reason}"),
                 )
             };
-            // Normalize the verifier key to the cosigner form, which is the only form that version
-            // 0.2 nodes can parse.
+            // A witness's public key may be given with different signature type bytes. Convert it
+            // to the cosignature type, because nodes on release 0.2 cannot parse the plain
+            // signature type.
             let (vkey, url) = (cosigner_vkey(vkey.trim()), url.clone());
             let key = Verifier::parse_witness(&vkey).ok_or_else(|| {
                 invalid("vkey", "must be `name+id+key` of a cosigner, of type 0x01, 0x04 or 0x06")

@@ -72,7 +72,8 @@ pub struct BootstrapPlan {
     pub token: String,
     pub authority_pem: String,
     initialise: Box<model::Initialise>,
-    /// Further changes to commit after switching to the first node's state format.
+    /// Changes that cannot be in the first Raft entry, which uses the oldest state format. They are
+    /// committed after the new cluster has upgraded its format.
     extra_changes: Vec<Change>,
 }
 
@@ -82,7 +83,8 @@ impl std::fmt::Debug for BootstrapPlan {
     }
 }
 
-/// Generates the node's keys in its HSM slot, and random lineage and cluster IDs.
+/// The first step of creating a cluster: generates this node's keys in its HSM, a random cluster
+/// ID, and a random lineage ID, which clusters restored from this one will share.
 pub async fn prepare(
     environment: &Environment,
     slot: &Slot,
@@ -108,8 +110,9 @@ async fn prepare_with_lineage(
     Ok(PreparedBootstrap { cluster: ClusterId(environment.random_id()?), statement })
 }
 
-/// Generates the contents of the cluster's first log entry. `signatures` is the concatenation of
-/// the operators' 64-byte signatures over the prepared statement.
+/// Generates the contents of the cluster's first Raft entry. `signatures` is the concatenation of
+/// the operators' 64-byte signatures over the description of the first member that `prepare`
+/// returned.
 pub async fn plan_bootstrap(
     environment: &Environment,
     slot: &Slot,
@@ -126,8 +129,9 @@ pub async fn plan_bootstrap(
     build_plan(environment, slot, me, prepared, pinned, signatures).await
 }
 
-/// Like [`plan_bootstrap`], but needs no operator: the auto-bootstrap admission grant authorizes the first
-/// member and lets the others join immediately.
+/// Like [`plan_bootstrap`], but needs no operator to be present. An advance approval from the
+/// auto-bootstrap configuration authorizes the first member and lets the other nodes join
+/// immediately.
 pub async fn plan_auto_bootstrap(
     slot: &Slot,
     me: &JoiningNode,

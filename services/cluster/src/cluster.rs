@@ -350,8 +350,8 @@ impl ClusterServices {
             unwrapper,
             self.condition.clone(),
             self.leadership.clone(),
-            // Wait two election timeouts, so that a node with a working HSM has two chances to win
-            // first.
+            // A node with a failed HSM waits two election timeouts before it campaigns, so that a
+            // healthy node has two chances to win first.
             options.election_max * 2,
         );
         // Two round trips, for a vote and the first heartbeat, must fit within the election

@@ -23,7 +23,8 @@ use crate::wake::ReconcilerWaker;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Tracks the state formats that members support. Clones share state.
+/// Tracks which versions of the replicated state's format each member supports. Clones share the
+/// same data.
 #[derive(Clone, Debug)]
 pub(crate) struct FormatPoller {
     handles: Handles,
@@ -43,7 +44,7 @@ pub struct FormatSwitch {
 /// Why a member blocks the switch to a newer state format.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum UpgradeBlocker {
-    /// The member is unreachable, so its supported format is unknown.
+    /// The member is unreachable, so it is unknown whether it supports the newer state format.
     Absent,
     /// The member runs an older release or is configured with a lower `format_max`.
     ReadsOlder,

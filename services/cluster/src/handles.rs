@@ -5,7 +5,8 @@ use std::sync::Arc;
 use pipeline::{CallerRequests, LocalState, SystemChanges};
 use raft_store::Replica;
 
-/// The pipeline handles that the cluster service needs, and the Raft replica that it manages.
+/// The cluster service's access to the rest of the node: handles for authorizing requests and for
+/// reading and changing the replicated state, and the Raft replica.
 #[derive(Clone, Debug)]
 pub struct ClusterHandles {
     pub local: LocalState,

@@ -23,7 +23,8 @@ pub struct RecoveryKits {
     roster: Arc<Roster>,
 }
 
-/// A recovery kit and the KEKs wrapped to it.
+/// A recovery kit (an offline key pair for disaster recovery), and the KEKs that are encrypted to
+/// its public key.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct KitView {
     pub statement: KitStatement,
@@ -32,8 +33,8 @@ pub struct KitView {
     pub escrow: Vec<EscrowedKek>,
 }
 
-/// A KEK wrapped to a recovery kit, with the canary ciphertext that verifies the KEK after
-/// unwrapping.
+/// A KEK encrypted to an offline recovery key, with a test ciphertext for checking that the KEK was
+/// recovered correctly.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct EscrowedKek {
     pub epoch: Epoch,

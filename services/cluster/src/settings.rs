@@ -27,8 +27,9 @@ pub struct SettingsService {
     handles: Handles,
     roster: Arc<Roster>,
     name_validator: NameValidator,
-    /// Serializes updates from validation to commit. Otherwise an unsigned update, validated
-    /// against the old settings, could undo a concurrent tightening.
+    /// Held from validating a settings update until it is committed. Weakening a setting needs
+    /// operator signatures; without the lock, an unsigned update that was checked against the old
+    /// value could undo a concurrent tightening.
     update_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -83,8 +84,9 @@ impl SettingsService {
             .await
     }
 
-    /// Applies a partial update. Weakening a safeguard or changing `minting` requires operator
-    /// signatures in `patch.consent`; a development cluster needs them only for `minting`.
+    /// Updates some of the cluster settings. `patch.consent` must hold operator signatures to
+    /// weaken a security setting (except in a development cluster), or to change `minting`, which
+    /// controls whether admins may grant themselves roles that they lack.
     pub async fn patch(
         &self,
         context: &mut RequestContext,
@@ -122,15 +124,16 @@ impl SettingsService {
             )?;
         }
         if safeguards.certificate_names.is_some() {
-            // Initialize the certificate name allowlist first, because only its initialization
-            // records the members' current hosts.
+            // Make sure that the list of host names allowed in members' certificates exists before
+            // updating it. Creating the list also allows each member's current host, which an
+            // update alone would not do.
             self.name_validator.load_or_init_allowlist().await?;
         }
         let certificate_names =
             safeguards.certificate_names.clone().unwrap_or(before.certificate_names);
         let development = safeguards.development.unwrap_or(before.development);
-        // Use the oldest change type that can express the update, so that it also works on older
-        // state formats.
+        // Propose the oldest Raft command that can express this update, because newer commands are
+        // unavailable until the whole cluster has been upgraded.
         let done = if let Some(minting) = minting {
             let others = PatchSafeguards { settings, kek, safeguards };
             let others = PatchAuditSettings { others, audit: audit.unwrap_or_default() };

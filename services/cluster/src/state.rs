@@ -13,7 +13,8 @@ use crate::handles::Handles;
 
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Builds snapshots and lists tombstones.
+/// Serves operator requests to build a Raft snapshot, and to list the keys that must stay unusable
+/// after a restore (tombstones).
 #[derive(Clone, Debug)]
 pub struct StateService {
     handles: Handles,
@@ -27,8 +28,8 @@ pub struct TombstonePage {
     pub tombstones: Vec<Tombstone>,
     /// The page token for the next page, if there is one.
     pub last: Option<String>,
-    /// Whether the tombstones include their final lifecycle phases. A leader running version 0.2.0
-    /// omits them.
+    /// Whether each listed key or key version comes with its final lifecycle phase. False if the
+    /// leader runs release 0.2.0, which does not send that information.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_phases: bool,
 }
@@ -38,9 +39,9 @@ impl StateService {
         Self { handles }
     }
 
-    /// Returns one page of tombstones for keys and versions that may no longer be used. Each page
-    /// is read at its own log index. Every tombstone that existed at the first page is listed,
-    /// unless it was lifted in the meantime.
+    /// Returns one page of tombstones, which name the keys and key versions that may no longer be
+    /// used. Pages are not read from one snapshot. Still, every tombstone that existed when the
+    /// first page was read is listed, unless it was removed in the meantime.
     pub async fn tombstones(
         &self,
         context: &mut RequestContext,

@@ -303,8 +303,8 @@ impl TestCluster {
                     && status.voters.len() == 1
                     && status.voters[0].len() == voters
                     && node.unwrapper.can_unwrap()
-                    // Wait for the delegate key too. A node that loses its HSM before signing one
-                    // cannot open connections.
+                    // Also wait until the node's HSM has signed its in-memory fallback TLS key. If
+                    // a test unplugs the HSM before that, the node cannot open connections.
                     && node.roster.delegates().signed().is_some()
             })
     }

@@ -25,8 +25,8 @@ impl Subscriber for ReconcilerWaker {
         let work = match change {
             Change::Member(_) | Change::Join(_) | Change::Kit(_) | Change::Exposure(_) => true,
             Change::Cluster(change) => !matches!(change, ClusterChange::Tick(_)),
-            // Rewrap batches are frequent and come from the reconciler itself, so they need no
-            // wakeup.
+            // Wake the KEK background task for every KEK change except rewrapped keys. The task
+            // commits those itself, and they are frequent.
             Change::Kek(change) => !matches!(change, KekChange::Rewrap(_)),
             Change::Key(_)
             | Change::Audit(_)

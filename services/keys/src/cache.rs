@@ -112,8 +112,8 @@ impl KeyCache {
         }
     }
 
-    /// The current cache generation. Read it before unwrapping a key, and pass it when inserting
-    /// the key.
+    /// Returns a counter of cache invalidations. Read it before unwrapping a key and pass it to
+    /// `insert`, which does not cache the key if an invalidation happened in between.
     pub(crate) fn generation(&self) -> CacheGeneration {
         self.lock().generation
     }
@@ -210,7 +210,8 @@ impl Subscriber for KeyCache {
     }
 }
 
-/// Closes the cache when its maintenance task ends, even by panic or cancellation.
+/// A guard that empties and disables the key cache when the eviction task ends, even by panic or
+/// cancellation.
 struct CloseOnDrop<'a>(&'a KeyCache);
 
 impl Drop for CloseOnDrop<'_> {

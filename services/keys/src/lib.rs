@@ -1,9 +1,9 @@
 //! The key service: key management and cryptographic operations.
 //!
-//! Every operation gets a permit and its data from `pipeline`, uses the HSM through `wrapping` if
-//! it needs key material, and then commits a change or computes a result. The service knows no
-//! protocol. On a node that is not the leader it returns `NotLeader`, and the gateway tries another
-//! node.
+//! Every operation is authorized and reads its data through the `pipeline` crate, uses the HSM
+//! through the `wrapping` crate if it needs key material, and then commits a change or computes a
+//! result. The service is independent of the client protocol. On a node that is not the leader it
+//! returns `NotLeader`, and the gateway tries another node.
 #![forbid(unsafe_code)]
 
 mod cache;

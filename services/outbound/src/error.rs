@@ -4,8 +4,8 @@ use std::io;
 use std::ops::Range;
 use std::time::Duration;
 
-/// Why a destination is invalid. Each message is meant to follow the option's name, and never
-/// includes its value.
+/// Why a destination URL, address or path is invalid. Each message completes a sentence that starts
+/// with the name of the invalid option, and never repeats the option's value.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum DestinationError {
     #[error("must be `https://host[:port][/path]` or the same with `http`, without a user")]

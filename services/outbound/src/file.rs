@@ -28,8 +28,9 @@ pub struct LogFile {
     path: SinkPath,
     rotate_bytes: u64,
     keep: u32,
-    /// Stored in the position file. Records that were already written are skipped unless this
-    /// number changes.
+    /// A number that changes when the sink is repositioned in the audit log. It is saved on disk
+    /// with the write progress. While it stays the same, records that were already written are
+    /// skipped.
     generation: u64,
 }
 

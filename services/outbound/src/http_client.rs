@@ -138,8 +138,8 @@ pub(crate) fn success_body<B>(response: Response<B>) -> Result<B, SendError> {
     })
 }
 
-/// `Retry-After` has seconds or a date (RFC 9110, section 10.2.3). A date is compared with the server's own clock
-/// if the response states it.
+/// Parses the `Retry-After` header, which holds either seconds or a date (RFC 9110, section
+/// 10.2.3). A date is measured against the response's `Date` header, if there is one.
 #[expect(clippy::disallowed_methods, reason = "the time only paces retries")]
 fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let text = |name| headers.get::<http::HeaderName>(name)?.to_str().ok();

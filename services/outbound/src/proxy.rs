@@ -31,7 +31,8 @@ pub struct Proxy {
 pub enum NoProxy {
     /// Matches this domain and all its subdomains.
     Domain(String),
-    /// Hosts that are given as an address in this network. Names are not resolved for the comparison.
+    /// Matches hosts written as an IP address within this network. Host names are not resolved, so
+    /// they never match.
     Network(Network),
 }
 

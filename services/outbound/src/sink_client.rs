@@ -97,7 +97,8 @@ async fn post(
     }
     let response = url.post(head, body).await?;
     let status = response.status().as_u16();
-    // A 413 is only final for a single record. Otherwise the caller retries with a smaller batch.
+    // These HTTP statuses mean that resending the audit records is unlikely to help. 413 (too
+    // large) counts only for a single record, because a larger batch can be split and retried.
     if matches!(status, 400 | 409 | 422) || (status == 413 && batch.records.len() == 1) {
         let message = error_message(response.body(), secrets);
         return Err(SendError::BatchRejected { status, leaves: batch.leaves(), message });

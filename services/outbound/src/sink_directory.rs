@@ -10,8 +10,8 @@ use rustix::io::Errno;
 
 use crate::error::{DestinationError, SendError};
 
-/// The maximum length of a file name, leaving space for the suffixes of rotated files and the
-/// position file.
+/// The maximum length of a sink's file name. It leaves room for the suffixes added to name rotated
+/// files and the file that tracks write progress.
 const NAME_MAX: usize = 240;
 
 /// The directories in which this node allows file sinks to write.
@@ -50,8 +50,8 @@ impl SinkDirectory {
             .zip(below.file_name())
             .filter(|_| is_valid)
             .ok_or(DestinationError::OutsideDirectory)?;
-        // This check only reports mistakes early. The actual protection is `O_NOFOLLOW` when the
-        // file is opened.
+        // Look for symbolic links in the path only to report a misconfiguration early. The actual
+        // protection is `O_NOFOLLOW` when the file is opened.
         let metadata = |path: &Path| fs::symlink_metadata(root.join(path));
         let mut parents =
             subdirectories.ancestors().filter(|it| *it != Path::new("")).flat_map(metadata);

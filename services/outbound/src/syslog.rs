@@ -1,8 +1,10 @@
-//! RFC 5424 messages over TLS (RFC 5425) or TCP (RFC 6587).
+//! Sends audit records as RFC 5424 syslog messages over TLS (RFC 5425) or TCP (RFC 6587).
 //!
-//! Syslog has no acknowledgement. The best substitute is that the receiver closes the connection in response to our
-//! close, because it has then read to the end. A load balancer without a backend also closes cleanly, but at a time
-//! of its own. So we keep the connection open for a moment, and check when the other side closes.
+//! Syslog has no acknowledgements. A batch counts as delivered if the receiver closes the
+//! connection in response to our close, because it has then read to the end.
+//!
+//! A load balancer without a backend also closes cleanly, but does not wait for our close. To
+//! detect that, we keep the connection open for a moment and check when the other side closes.
 
 use std::fmt::Write;
 use std::io::ErrorKind;
@@ -24,7 +26,8 @@ const INFORMATIONAL: u8 = 6;
 const MESSAGE_MAX: usize = 8_096;
 /// The fields to drop from an oversized message, least useful first.
 const DROPPABLE_FIELDS: [&str; 4] = ["bytes", "rests_on", "details", "keys"];
-/// How long the other side may take to react, in addition to the time that connecting took.
+/// How long to allow for the syslog receiver to close the connection. The time that connecting took
+/// is added to account for network latency.
 const REACTION_TIME: Duration = Duration::from_millis(250);
 
 pub(crate) async fn send(
@@ -42,9 +45,10 @@ pub(crate) async fn send(
             })
             .await
     };
-    // A late close means either a slow receiver, or a load balancer that timed out on its backend.
-    // To tell them apart, send the batch again and stay connected for twice that delay: only a load
-    // balancer then closes first. A slow receiver gets the batch twice.
+    // The other side was slow to close the connection. It is either a slow syslog receiver, or a
+    // load balancer that timed out on its backend and lost the batch. To find out, resend the batch
+    // and keep the connection open for twice that delay: only a load balancer closes before we do.
+    // A slow receiver gets the batch twice.
     if let CloseTiming::Late(delay) = attempt(Duration::ZERO).await? {
         attempt(2 * delay).await?;
     }

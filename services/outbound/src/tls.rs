@@ -38,7 +38,9 @@ impl ClientCertificate {
             decode(&chain),
             default_provider().key_provider.load_private_key(key)?,
         );
-        // Only a mismatch is an error. The receiver may accept a certificate that rustls cannot parse, such as X.509 v1.
+        // Fail only if the private key definitely does not match the client certificate. Ignore
+        // parse errors, because the server may accept a certificate that rustls cannot parse, such
+        // as X.509 v1.
         if let Err(Error::InconsistentKeys(_)) = loaded.keys_match() {
             return Err(format!(
                 "{} is not the key of {}",
@@ -107,8 +109,9 @@ fn decode(pem: &str) -> Vec<CertificateDer<'static>> {
     CertificateDer::pem_slice_iter(pem.as_bytes()).flatten().collect()
 }
 
-/// Also accepts a server whose own certificate was configured as the CA. `openssl req -x509` marks such a
-/// certificate as a CA and gives it no alternative name, and webpki rejects both.
+/// A certificate verifier that extends webpki to accept a server whose exact certificate was
+/// configured as the trusted CA. webpki alone rejects self-signed certificates from `openssl req
+/// -x509`, because they are marked as CAs and have no subject alternative name.
 #[derive(Debug)]
 struct PinningVerifier {
     webpki: Arc<WebPkiServerVerifier>,

@@ -35,7 +35,8 @@ impl KeyBinding {
         }
     }
 
-    /// The numeric form of these attributes for the AAD, for key material of `length` bytes.
+    /// Encodes the key's identity and attributes as the numeric fields of the AAD with which it is
+    /// wrapped. `length` is the size of the key material in bytes.
     pub fn aad_fields(&self, length: u16) -> WrapContext {
         WrapContext {
             lineage: self.lineage.0,
@@ -145,8 +146,8 @@ pub async fn rewrap(
     valid.into_iter().map(assembled).map(Option::transpose).collect()
 }
 
-/// Reads the public key stored after a wrapped private key, without the HSM. Only unwrapping the
-/// private key authenticates it.
+/// Reads the plaintext public key that is appended to a wrapped private key, without using the HSM.
+/// The result is not checked for tampering; that happens only when the private key is unwrapped.
 pub fn public_key(algorithm: Algorithm, wrapped: &WrappedMaterial) -> Result<PublicKey, Error> {
     let (_, _, public) = crypto::wrapped::split(&wrapped.blob).map_err(damaged)?;
     Ok(PublicKey::new(algorithm, public.to_vec()))

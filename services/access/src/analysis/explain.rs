@@ -23,7 +23,8 @@ pub(crate) struct HypotheticalRequest<'a> {
     pub(crate) right: Right,
     pub(crate) resource: ProtectedResource,
     pub(crate) context: Context<'a>,
-    /// The context attributes that the caller supplied.
+    /// The request attributes, such as MFA status, for which the caller supplied a value. Policy
+    /// conditions read these attributes.
     pub(crate) supplied_attributes: AttributeSet,
     /// Whether the caller may also read cluster-wide policies.
     can_read_cluster_policies: bool,
@@ -45,8 +46,8 @@ impl AccessService {
         self.read(request, read).await
     }
 
-    /// On the leader, commits recently observed group memberships, so that the analysis includes
-    /// the latest callers.
+    /// On the leader, commits the group memberships seen in recently presented credentials, so that
+    /// access analysis uses each caller's latest groups.
     pub(crate) async fn flush_observed_groups(&self, request: &RequestContext) {
         if !request.stale && self.local.is_leader() {
             drop(self.record_groups().await);
@@ -112,8 +113,9 @@ impl<'a> HypotheticalRequest<'a> {
         })
     }
 
-    /// Whether roles and policies in `scope` can permit the request. A `policy_only` key ignores
-    /// wider scopes for most actions.
+    /// Whether roles and policies attached to `scope` can permit the request. For most actions, a
+    /// key marked `policy_only` honours only its own policies, not grants on its namespace or the
+    /// cluster.
     pub(crate) fn accepts_grants_from(&self, scope: &Scope) -> bool {
         scope.level() == ScopeLevel::Key
             || !self.resource.is_policy_only()
@@ -254,8 +256,9 @@ fn explain(
     } else {
         call.is_frozen().then_some("the namespace is frozen")
     };
-    // Do not report attributes as missing that have a known value: the time defaults to now, and a
-    // token has a fixed method and no MFA.
+    // The response lists the attributes that policies read but the caller did not supply. Leave out
+    // those with a known value: the time defaults to now, and an API token always has the same
+    // authentication method and no MFA.
     let is_certain = caller.principal.issuer().is_none() || Arc::ptr_eq(caller, authz.caller());
     let known = call.supplied_attributes | AttributeSet::NOW | AttributeSet::METHOD;
     let known = if is_certain { known | AttributeSet::MFA } else { known };

@@ -29,9 +29,9 @@ const EXAMPLES_MAX: usize = 100;
 const STATEMENTS_PER_READ: u32 = 1_000;
 
 impl AccessService {
-    /// Evaluates draft policies against recorded requests. `fetch_records` must fetch the newest audit
-    /// records in the permit's scope that satisfy [`AccessService::is_replayable`], given a start time and a
-    /// limit.
+    /// Evaluates draft policies against past requests from the audit log. `fetch_records` is given
+    /// a start time and a limit. It must return the newest audit records that the caller may read
+    /// and that satisfy [`AccessService::is_replayable`].
     pub async fn test_policies<F: Future<Output = Result<Vec<AuditEntry>, Error>>>(
         &self,
         request: &mut RequestContext,
@@ -82,8 +82,8 @@ impl AccessService {
         Ok(ReadResponse { value: test, index })
     }
 
-    /// Whether an audit record describes the final attempt of a caller's request that required a
-    /// permission.
+    /// Whether an audit record can be used to test draft policies. It must describe a single client
+    /// request that required a permission, and not an attempt that a retry superseded.
     pub fn is_replayable(entry: &AuditEntry) -> bool {
         required_right(entry).is_some()
             && Principal::parse(&entry.principal).is_some()
@@ -173,8 +173,10 @@ fn replay(
     Ok(evaluated)
 }
 
-/// Returns the current decision, the draft's decision, and whether the audit record has every
-/// attribute that they read. Returns `None` if the caller or key cannot be resolved any more.
+/// Authorizes a past request from the audit log twice. Returns the decision under the current
+/// policies, the decision under the draft policies, and whether the audit record has every
+/// attribute that the policies read. Returns `None` if the request's caller or key can no longer be
+/// found.
 fn verdicts(
     authz: &AuthorizationContext<'_>,
     draft: &Arc<Rules>,

@@ -19,8 +19,9 @@ use crate::service::AccessService;
 const LISTED_MAX: usize = 10_000;
 /// The maximum number of role bindings per scope, and of principals with recorded groups, to scan.
 const SCAN_MAX: usize = 100_000;
-/// The work budget of one search, which blocks Raft apply while it runs. Matching one statement's
-/// principal constraint costs one step.
+/// The maximum work for one who-can query, in steps. The limit is needed because Raft entries
+/// cannot be applied while the query runs. Matching a principal against one policy statement costs
+/// one step.
 const STEPS_MAX: usize = 1_000_000;
 /// The cost, in budget steps, of reading a principal or evaluating a policy condition.
 const EVALUATION_STEPS: usize = 50;
@@ -38,8 +39,8 @@ struct SubjectSearch<'a> {
     authentication: (Option<AuthMethod>, bool),
     /// The last known members of each group. Empty unless the request asked for them.
     members: HashMap<String, Vec<&'a Principal>>,
-    /// The `forbid` statements that may apply, each with its condition's result if that is the same
-    /// for all principals.
+    /// The `forbid` policy statements that may apply to the queried action. The `Option<bool>` is
+    /// the value of the statement's condition, if that value is the same for all principals.
     forbids: Vec<(&'a Policy, &'a Statement, Option<bool>)>,
     steps: Cell<usize>,
     subjects: Vec<PermittedSubject>,
@@ -89,12 +90,14 @@ impl AccessService {
 }
 
 impl<'a> SubjectSearch<'a> {
-    /// Collects the permitted subjects. Returns false if there were too many role bindings to scan.
+    /// Collects the principals and groups that may perform the action. Returns false if there were
+    /// too many role bindings to scan them all.
     fn run(&mut self) -> Result<bool, Error> {
         let call = self.call;
         let forbids = self.statements(Effect::Forbid);
-        // Evaluate conditions on the method or MFA separately for each principal, because tokens
-        // have fixed values for both.
+        // Most policy conditions can be evaluated once for all principals. Those that read the
+        // authentication method or MFA status cannot, because API tokens have their own fixed
+        // values for both.
         let is_common =
             |it: &Statement| !it.mentions().intersects(AttributeSet::METHOD | AttributeSet::MFA);
         let common_result =
@@ -160,8 +163,8 @@ impl<'a> SubjectSearch<'a> {
         self.subjects.len() > LISTED_MAX || self.steps.get() > STEPS_MAX
     }
 
-    /// Adds the subject to the results, unless the grant's condition is known to be false or a
-    /// `forbid` is known to match.
+    /// Adds `grantee` to the list of principals with access, unless the policy that grants the
+    /// access has a condition known to be false, or a `forbid` policy is known to apply.
     fn list(&mut self, grantee: &Grantee, source: GrantSource<'_>, via: &str) -> Result<(), Error> {
         if self.is_exhausted() {
             return Ok(());
@@ -233,8 +236,8 @@ impl<'a> SubjectSearch<'a> {
         })
     }
 
-    /// Evaluates a statement's conditions. Returns `None` if they read unknown attributes or the
-    /// work budget is exhausted.
+    /// Evaluates the conditions of a policy statement. Returns `None` if they read request
+    /// attributes whose value is unknown, or if the query has reached its work limit.
     fn evaluate_conditions(&self, statement: &Statement, caller: Option<&Caller>) -> Option<bool> {
         let HypotheticalRequest { resource, right, context, supplied_attributes: known, .. } =
             self.call;

@@ -1,4 +1,5 @@
-//! Machines: workloads without an issuer, which log in with a secret, `srm.<id>.<secret>`.
+//! Manages machines. A machine is an identity for a workload that has no external identity
+//! provider, and logs in with a secret of the form `srm.<id>.<secret>`.
 
 use model::{
     CreateMachine, CreateSecret, Machine, MachineSecret, Principal, RevokeMachine, RevokeSecret,

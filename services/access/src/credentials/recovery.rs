@@ -11,7 +11,7 @@ use crate::validate;
 
 const TTL_MAX: Span = Span::from_hours(24);
 
-/// The parameters that operators need to sign an access recovery.
+/// The values that operators must sign to obtain an emergency API token with every role.
 #[derive(Clone, Debug)]
 pub struct RecoveryParameters {
     pub cluster: ClusterId,
@@ -20,7 +20,8 @@ pub struct RecoveryParameters {
 }
 
 impl AccessService {
-    /// Returns the parameters of the next access recovery, from this node's local state.
+    /// Returns the values that operators must sign to obtain the next emergency API token. Reads
+    /// this node's copy of the replicated state.
     pub fn next_recovery(&self) -> Result<RecoveryParameters, Error> {
         let stored =
             self.local.read(|view| Ok::<_, Error>(view::cluster(view)?.zip(view::access(view)?)));

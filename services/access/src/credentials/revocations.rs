@@ -19,8 +19,9 @@ impl AccessService {
             let principal = validate::principal(authz, "principal", &params.principal)?;
             validate::check_exists(authz, "principal", &RoleHolder::Principal(principal.clone()))?;
             let not_before = params.not_before.map(|at| Time(at.0));
-            // Moving a future cutoff earlier restores access, so it also requires permission to
-            // grant roles.
+            // Credentials issued before `not_before` are rejected. Replacing a `not_before` that is
+            // still in the future with an earlier one gives the principal access again, so it
+            // requires permission to grant roles.
             let may_shorten =
                 not_before.is_some() && authz.is_allowed(Right::CreateBinding, &Scope::Cluster)?;
             Ok(RevokePrincipal { principal, not_before, may_shorten })

@@ -40,8 +40,9 @@ impl AccessService {
             Ok(token)
         };
         let result = self.requests.commit_self_service(&mut login, decide).await;
-        // Copy the progress back even if the login failed: it contains the audit record's index,
-        // and any issuer whose keys must be refetched.
+        // The login ran in its own request context. Copy its `progress` to the original request
+        // even after a failure, because it holds the index of the login's audit record and names
+        // any JWT issuer whose signing keys must be refetched.
         request.progress = login.progress;
         let created = result?;
         let (Some(Session { principal, groups, .. }), Some(end)) =

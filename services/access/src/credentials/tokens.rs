@@ -22,8 +22,8 @@ use crate::render;
 use crate::service::{AccessService, ListPage, paginate, require_access_control};
 use crate::validate::{self, invalid};
 
-/// The maximum number of ancestors of a child token. Every request with the child reads all of
-/// them.
+/// The maximum length of a token's chain of parent tokens. It is small because every request made
+/// with the token must read the whole chain.
 const ANCESTORS_MAX: usize = 3;
 
 impl AccessService {
@@ -44,7 +44,7 @@ impl AccessService {
         is_confined: bool,
     ) -> Result<ChangeResponse<(TokenId, Zeroizing<String>)>, Error> {
         let MintedToken { id, text, digest } = mint(self.local.environment(), "sr", "")?;
-        // A validation error is only returned after the caller has been authorized.
+        // Do not apply `?` yet: only an authorized caller may see a validation error.
         let token = build_token(request, (id, digest), new, is_confined);
         self.system.ensure_access_control(request.deadline).await?;
         let created = if new.parent.is_some() {
@@ -251,8 +251,8 @@ fn build_child(
         .as_ref()
         .ok_or_else(|| invalid("only a token or session can create a child token: log in first"))?;
     token.roles.iter().try_for_each(|(scope, role)| escalation.check_child(*role, scope))?;
-    // Creating a child requires no permission, so keep a child without roles in its parent's
-    // namespace. Otherwise it could use up another namespace's quota.
+    // Any token may create a child token that has no roles. Put such a child in its parent's
+    // namespace, so that the parent cannot use up the token quota of another namespace.
     if token.roles.is_empty() {
         token.details.namespace = parent_details.namespace.clone();
         token.details.is_of_cluster = parent_details.is_of_cluster;
@@ -267,8 +267,8 @@ fn build_child(
     Ok(IssueToken { until: caller.expires_at, ..token })
 }
 
-/// Checks that a child token's namespace exists and is not frozen. A parent's requests for its
-/// child skip the usual authorization, which would check this.
+/// Checks that a child token's namespace exists and is not frozen. Authorization normally checks
+/// this, but it is skipped when a token manages its own child tokens.
 fn check_child_namespace(
     authz: &AuthorizationContext<'_>,
     child: &TokenDetails,

@@ -58,8 +58,9 @@ pub(super) fn from_request(
             let issuer = Box::new(jwt_issuer(params)?);
             match jwt_options(options, verified_email.filter(|_| issuer.rules.has_email_subject()))?
             {
-                // Without options, use the variant that state format 4 supports. An unchanged
-                // issuer then compares equal and keeps its sessions.
+                // If no option is set, store the older `Jwts` variant, as releases with state
+                // format 4 did. Resubmitting an issuer from such a release then does not count as a
+                // configuration change, which would end the issuer's login sessions.
                 options if options == JwtOptions::default() => CredentialRules::Jwts(issuer),
                 options => CredentialRules::JwtsWithOptions(issuer, options),
             }
@@ -196,8 +197,9 @@ fn jwt_options(options: &IssuerOptions, verified_email: Option<bool>) -> Result<
     })
 }
 
-/// Parses the JWKs in the request. Keys for other purposes are skipped with a warning, because
-/// providers publish encryption keys in the same set.
+/// Parses the JWKs given in the request. Keys that are not for verifying signatures are skipped
+/// with a warning instead of an error, because identity providers publish encryption keys in the
+/// same key set.
 pub(super) fn inline_keys(
     params: &PutIssuer,
     config: &IssuerConfig,

@@ -88,8 +88,8 @@ impl AccessService {
         let retry_delay = refresh.min(RETRY_DELAY);
         let age = Duration::from_millis(self.local.now().0.saturating_sub(last.tried_at.0));
         let guard = self.fetch_lock(&issuer.name).try_lock_owned().ok();
-        // Also check the local time of the last fetch, because its result may not have been
-        // committed.
+        // The replicated time of the last key fetch is out of date if that fetch's result was not
+        // committed. Also check the time kept in memory, to avoid fetching again too soon.
         let guard = guard.filter(|it| it.scheduled.is_none_or(|at| at.elapsed() >= retry_delay));
         let mut guard =
             guard.filter(|_| age >= if last.error.is_some() { retry_delay } else { refresh });
@@ -99,7 +99,8 @@ impl AccessService {
         Ok(guard)
     }
 
-    /// Fetches and commits an issuer's keys as a system change. Returns whether the keys changed.
+    /// Fetches an issuer's signing keys and commits them on behalf of the cluster itself, not of a
+    /// caller. Returns whether the keys changed.
     pub(crate) async fn refresh_keys(&self, issuer: &Name, _: &FetchTimes) -> bool {
         let renewing = async {
             let update = self.fetch_key_update(issuer).await?;
@@ -209,8 +210,9 @@ impl AccessService {
             Ok(document) => Ok((identity::jwks_uri(&document, &jwt_issuer.rules.url)
                 != Err(identity::IssuerConfigError::IssuerMismatch))
             .then_some(local_api)),
-            // The API server may have OIDC discovery disabled. A token review is still safe,
-            // because the server only accepts its own tokens.
+            // The Kubernetes API server may have OIDC discovery disabled, so we cannot confirm that
+            // it is the configured issuer. Asking it to review a token is still safe, because it
+            // accepts only tokens that it issued.
             Err(SendError::Refused { status: 403 | 404, .. }) if jwt_issuer.review => {
                 Ok(Some(local_api))
             }
@@ -218,8 +220,9 @@ impl AccessService {
         }
     }
 
-    /// Returns the local Kubernetes API server, unless the issuer has its own CA, JWKS URL or
-    /// reviewer and so belongs to another cluster.
+    /// Returns the API server of the Kubernetes cluster that this node runs in. Returns `None` if
+    /// the issuer is configured with its own CA, JWKS URL or token review credentials, which
+    /// indicate a different Kubernetes cluster.
     fn candidate_kubernetes(
         &self,
         kind: IssuerKind,

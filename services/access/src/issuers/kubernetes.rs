@@ -1,4 +1,5 @@
-//! Sends the token of a login to a Kubernetes API server for review.
+//! Validates the service account token presented at login by sending a `TokenReview` to a
+//! Kubernetes API server.
 
 use std::sync::Arc;
 
@@ -49,8 +50,9 @@ impl AccessService {
                 continue;
             }
             let (issuer, body) = self.stored_issuer(&issuer.name)?;
-            // Skip the `iss` comparison if the login names the issuer, because a remote cluster's
-            // API server URL may differ from the `iss` of its tokens.
+            // If the login request names an issuer explicitly, do not require the JWT's `iss` claim
+            // to equal that issuer's URL. A remote Kubernetes API server may be reached at a URL
+            // other than the `iss` of its tokens.
             if !body.config.jwts().is_some_and(|jwt_issuer| {
                 jwt_issuer.review && (login.of.is_some() || jwt_issuer.rules.url == jwt.issuer())
             }) {
@@ -99,8 +101,9 @@ impl AccessService {
         let (jwt, jwt_issuer) =
             (Jwt::parse(token.as_bytes())?, config.jwts().ok_or(CredentialError::Issuer)?);
         let (url, reviewer) = match self.local_kubernetes(issuer.kind, jwt_issuer).await? {
-            // Check `iss` here, because the local API server would accept its tokens regardless of
-            // which issuer the login names.
+            // Compare the JWT's `iss` claim with the configured issuer. The local Kubernetes API
+            // server accepts any token that it issued, and does not know which issuer the login
+            // request named.
             Some(_) if jwt_issuer.rules.url != jwt.issuer() => {
                 return Err(CredentialError::Issuer.into());
             }

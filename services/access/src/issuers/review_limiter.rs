@@ -40,7 +40,8 @@ impl Default for ReviewLimiter {
 }
 
 impl ReviewLimiter {
-    /// Logs only the first of consecutive failures, because unauthenticated clients can cause them.
+    /// Records the result of a Kubernetes token review. Only the first of consecutive failures is
+    /// logged, so that unauthenticated clients cannot flood the log.
     pub(crate) fn record(&self, issuer: &Issuer, failure: Option<String>) {
         let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
         let previous = failures.remove(&issuer.name).filter(|it| it.0 == issuer.configured);

@@ -46,7 +46,8 @@ fn can_match(config: &IssuerConfig, pattern: &str) -> bool {
         CredentialRules::Certificates(rules) => match (&rules.trust_domain, rules.subject_from) {
             (Some(domain), _) => can_start_with(&format!("spiffe://{domain}/")),
             (None, SubjectSource::Dns) => !pattern.contains(char::is_uppercase),
-            // Subjects look like `CN=a,O=b`, but OpenSSL prints `/O=b/CN=a` or `O = b, CN = a`.
+            // Patterns must match certificate subjects written as `CN=a,O=b`. Warn if one seems to
+            // be copied from OpenSSL, which prints `/O=b/CN=a` or `O = b, CN = a`.
             (None, SubjectSource::Subject) => {
                 !(pattern.starts_with('/') || pattern.contains(", ") || pattern.contains(" ="))
             }

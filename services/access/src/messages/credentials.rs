@@ -52,8 +52,8 @@ pub struct Token {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Session {
     pub id: String,
-    /// `token` and `sealed` are always `None`, because the secret is returned separately. They are
-    /// part of the released message format.
+    /// `token` and `sealed` are always `None`, because the session's secret is returned outside
+    /// this struct. The fields remain for compatibility with nodes on earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -129,8 +129,8 @@ pub struct CreateMachineSecret {
     pub uses: Option<u32>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub source: Vec<String>,
-    /// Always `None`, because the gateway encrypts the secret for the recipient. The field is part of
-    /// the released message format.
+    /// Always `None`: the gateway, not this service, encrypts the new login secret to the client's
+    /// public key. The field remains for compatibility with nodes on earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }

@@ -38,7 +38,8 @@ impl<'a, R: Records> ReferenceChecker<'a, R> {
                 format!("principal.subject does not include the issuer: write {subject:?}")
             }),
             Referent::Namespace(name) => {
-                // A tenant must not learn which other namespaces exist.
+                // Warn about a missing namespace only in cluster-wide policies. Otherwise a tenant
+                // could use the warning to learn which other namespaces exist.
                 let is_missing = *scope == Scope::Cluster && view::namespace(records, name)?.is_none();
                 is_missing.then(|| format!("the namespace {name} does not exist"))
             }
@@ -52,8 +53,8 @@ impl<'a, R: Records> ReferenceChecker<'a, R> {
             }
             Referent::ResourceName(name) => {
                 let exists = match scope {
-                    // Skip the check for cluster policies, because it would search up to 10,000
-                    // namespaces for the key.
+                    // For a cluster-wide policy, assume that the named key exists. Checking would
+                    // mean searching up to 10,000 namespaces.
                     Scope::Cluster => true,
                     Scope::Namespace(own) => own == name.as_str() || view::key(records, own, name)?.is_some(),
                     Scope::Key(_, own) => own == name,

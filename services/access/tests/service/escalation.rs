@@ -17,8 +17,8 @@ enum Allowed {
     Never,
 }
 
-/// The test user Ann is in the group `ops`, an admin of namespace `a`, and a user of namespace `b`.
-/// Both callers send requests to `a`.
+/// The two callers of each test, who both send their requests to namespace `a`. `root` has every
+/// role. `ann` is in the group `ops`, and has the admin role in `a` and the user role in `b`.
 struct Setup<'n> {
     minting: Minting,
     root: Caller<'n>,
@@ -84,7 +84,8 @@ fn grants_to_own_groups_tokens_and_machines_count_as_grants_to_the_caller() {
         let own_token = ann.create_token(&[Admin]).unwrap();
         let intermediate = own_token.create_token(&[Admin]).unwrap();
         let descendant = intermediate.create_token(&[]).unwrap();
-        // The descendant must stay attributed to Ann when the token between them is gone.
+        // Revoke the token that created `descendant`. The escalation check must still treat
+        // `descendant` as belonging to the user Ann, who started this chain of tokens.
         ann.revoke_token(&intermediate).unwrap();
         let own_machine = ann.create_machine("own").unwrap();
         let shared_machine = root.create_machine("shared").unwrap();
@@ -110,7 +111,9 @@ fn grants_to_own_groups_tokens_and_machines_count_as_grants_to_the_caller() {
                 caller.put_policy(on_key("k"), "p", &permit(subject, "decrypt")).map(drop)
             });
         }
-        // A token does not know the groups of its creator, so it counts as a member of all of them.
+        // The user Ann may grant a role to a group that she is not in. For her token, the same
+        // grant counts as a grant to itself, because a token is assumed to be in every group that
+        // its creator could be in.
         for (allowed, caller) in [(Always, ann), (IfMintingIsOpen, &own_token)] {
             setup.check(allowed, "another group", caller, &|caller| {
                 caller.bind(RequestTarget::Namespace, "group:corp/sales", User).map(drop)
@@ -126,8 +129,8 @@ fn a_policy_that_could_match_the_caller_needs_the_permission_that_it_grants() {
         for (allowed, text) in [
             (IfMintingIsOpen, format!("permit(principal, {encrypt});")),
             (IfMintingIsOpen, format!("permit(principal is User, {encrypt});")),
-            // A grant to all tokens or services also counts, because Ann could create a token or
-            // machine later.
+            // A policy that permits all tokens or all services counts as a grant to its author, who
+            // could later create such a credential.
             (IfMintingIsOpen, format!("permit(principal is Token, {encrypt});")),
             (IfMintingIsOpen, format!("permit(principal is Service, {encrypt});")),
             (IfMintingIsOpen, format!("permit(principal, {encrypt}) when {{ context.mfa }};")),
@@ -147,7 +150,8 @@ fn a_policy_that_could_match_the_caller_needs_the_permission_that_it_grants() {
 fn a_machine_secret_needs_every_permission_of_the_machine() {
     for_each_minting(&|setup @ Setup { root, ann, .. }| {
         let other_admin = root.cluster_token(&[Admin]);
-        // In cases without a role, the machine gets a policy that permits key export instead.
+        // Each row creates a machine identity with the given role. If `role` is `None`, the machine
+        // gets a policy that permits key export instead.
         for (allowed, machine, namespace, target, role) in [
             (Always, "admin-of-a", "a", RequestTarget::Namespace, Some(Admin)),
             (Always, "user-of-b", "b", RequestTarget::Namespace, Some(User)),

@@ -106,8 +106,8 @@ fn who_can_lists_subjects_and_marks_those_that_depend_on_a_condition() {
     };
     check(Value::Null, &[(STAFF, false), (&root.principal, false), (BOB, true)]);
     check(json!({"mfa": false}), &[(STAFF, false), (&root.principal, false)]);
-    // Forbidding Bob makes the group's access conditional, because only the issuer knows whether
-    // Bob is a member.
+    // After a policy forbids the user Bob, `who-can` must report the access of the group `staff` as
+    // conditional. Bob might be in that group, and only the identity provider knows.
     root.put_policy(RequestTarget::Namespace, "not-bob", &forbid(BOB, "use_keys")).unwrap();
     check(Value::Null, &[(STAFF, true), (&root.principal, false)]);
 }

@@ -163,7 +163,8 @@ fn a_frozen_namespace_allows_revocations_but_no_operations_or_other_changes() {
     other.encrypt("k").unwrap();
     tenant.revoke_token(&roleless).unwrap();
 
-    // A stolen token of the tenant's admin must not be able to end the freeze.
+    // A namespace's own admin must not be able to unfreeze it, because that admin's token may have
+    // been stolen.
     tenant.send(&requests::ThawNamespace {}).assert_code("forbidden");
     assert_eq!(root.send(&requests::ThawNamespace {}).unwrap().value.state, NamespaceState::Active);
     let items = vec![DecryptItem { ciphertext, ..DecryptItem::default() }];

@@ -100,7 +100,8 @@ fn a_cached_decision_does_not_outlast_a_time_condition() {
     let end = node.now().plus(Span(3_000));
     let condition = format!(r#"context.now < datetime("{}")"#, values::Time(end.0));
     permit_only_when(&root, &caller, "encrypt", &condition);
-    // Advance only the node's clock, so that no state change invalidates the cached decision.
+    // Advance the node's clock without committing anything. A time-dependent authorization decision
+    // must change even though no write has invalidated the decision cache.
     for (step, expected) in [(0, "ok"), (2_999, "ok"), (1, "forbidden")] {
         node.set_clock(node.now().plus(Span(step)));
         caller.encrypt("k").assert_code(expected);
@@ -302,7 +303,8 @@ fn policy_writes_honour_revisions_idempotency_keys_and_dry_runs() {
         let response = root.send(&requests::ShowPolicy { place: target.clone(), id: name("p") });
         assert_eq!(response.unwrap().value, second);
 
-        // A caller who read the deleted policy must not overwrite a new one with the same id.
+        // Delete the policy and recreate it with the same id. A conditional update that names a
+        // revision of the deleted policy must then fail.
         root.if_match(second.revision).delete_policy(target.clone(), "p").unwrap();
         put(root.clone(), &old).unwrap();
         put(root.if_match(first.revision), &new).assert_code("revision_mismatch");

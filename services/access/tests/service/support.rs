@@ -27,7 +27,7 @@ pub(crate) trait AccessRequests: Sized {
     fn delete_policy(&self, target: RequestTarget, id: &str) -> Result<(), Error>;
     fn create_machine(&self, machine: &str) -> Result<messages::Machine, Error>;
     fn revoke_machine(&self, machine: &str) -> Result<(), Error>;
-    /// Returns the id and the text of the secret.
+    /// Creates a login secret for `machine`, and returns the secret's id and text.
     fn create_secret(&self, machine: &str, options: Value) -> Result<(TokenId, String), Error>;
 }
 
@@ -100,7 +100,7 @@ impl AccessRequests for Caller<'_> {
     }
 }
 
-/// A request body from its JSON form, in which optional fields can be left out.
+/// Builds a request body from JSON, so that tests can leave out optional fields.
 #[track_caller]
 pub(crate) fn parse<T: DeserializeOwned>(body: Value) -> T {
     serde_json::from_value(body).unwrap()

@@ -70,14 +70,16 @@ pub struct AuditConsistency {
     pub hashes: Vec<Bytes64>,
 }
 
-/// The operator-signed statements that a verifier needs to trust the members' signing keys.
+/// The operator-signed documents that certify each cluster member's public key. A client needs them
+/// to verify the members' signatures on audit checkpoints.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct AuditSigners {
     pub members: Vec<SignedStatement>,
     pub operators: Vec<SignedStatement>,
 }
 
-/// A statement with operators' signatures, each preceded by the signer's public key.
+/// A document that operators signed, such as a member's admission, with their signatures. Each
+/// signature is preceded by the signer's public key.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct SignedStatement {
     pub statement: Bytes64,

@@ -64,7 +64,8 @@ pub struct SinkTransport {
 }
 
 impl SinkTransport {
-    /// Whether no field is set. Messages then omit this struct, so that older nodes accept them.
+    /// Whether no option is set. The struct is then left out of serialized messages, because nodes
+    /// on older releases reject unknown fields.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
     }

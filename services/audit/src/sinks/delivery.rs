@@ -20,11 +20,12 @@ use crate::workers::{DeliveryError, POLL_INTERVAL, RetryTracker};
 /// A batch ends once it exceeds this size. Even encoded as OTLP, it stays below nginx's default
 /// limit of 1 MiB.
 const BYTES_MAX: usize = 512 << 10;
-/// Syslog batches are larger, because each one waits before closing its connection, which limits
-/// throughput.
+/// The maximum size of a batch of audit records for a syslog sink. It is larger than for other
+/// sinks to keep throughput up, because every syslog batch ends with a pause before its connection
+/// closes.
 const SYSLOG_BYTES_MAX: usize = 4 << 20;
-/// Timeouts do not shrink batches below this size. Most timeouts are outages, after which the sink
-/// must catch up quickly.
+/// The batch size is reduced after a delivery times out, but not below this many bytes. Most
+/// timeouts are caused by outages, and tiny batches would slow catching up afterwards.
 const BYTES_MIN_AFTER_TIMEOUT: usize = 16 << 10;
 const SCAN_MAX: u64 = 1 << 16;
 
@@ -45,7 +46,8 @@ pub(super) async fn deliver(
     position: u64,
     on_progress: impl Fn(u64),
 ) {
-    // Version 0.2 stored a principal that contains commas as several entries.
+    // Repair filters stored by release 0.2, which split a principal name that contains commas, such
+    // as `CN=app,O=Acme`, into several list items.
     sink.filter.principals =
         filter::join_principals(sink.filter.principals.iter().map(String::as_str));
     let mut attempts = RetryTracker::new(&service, DeliveryTarget::Sink(sink.id.clone()));
@@ -163,8 +165,8 @@ impl SinkDelivery {
                 (client.map_err(SendError::from)?, self.service.sink_secrets(&self.sink).await?)
             }
         };
-        // On failure the client is dropped, so the next attempt reloads the system's CA
-        // certificates.
+        // If sending fails, `client` is not kept for reuse. The next attempt builds a new one,
+        // which picks up any change to the system's CA certificates.
         let dropped = client.send(batch, &secrets).await?;
         // Increase the batch size only gradually, because each failure causes a retry delay.
         let limit = if let SinkClient::Syslog(..) = client { SYSLOG_BYTES_MAX } else { BYTES_MAX };

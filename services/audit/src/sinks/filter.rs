@@ -11,8 +11,8 @@ use crate::messages;
 
 pub(super) fn passes(filter: &SinkFilter, leaf: &Leaf) -> bool {
     let has = |terms: &[String], term: &str| terms.is_empty() || terms.iter().any(|it| it == term);
-    // Audit leaves that involve many keys omit the names. Treat those keys as matching, because an
-    // extra record is better than a missing one.
+    // An audit record that involves many keys omits their names. Treat an unnamed key as matching
+    // the filter, because delivering an extra record is better than missing one.
     let is_wanted = |key: &merkle_log::KeyUse| {
         key.name.is_empty()
             || has(&filter.keys, &key.name)
@@ -81,8 +81,9 @@ fn principals(old: Vec<String>, patch: &Patch<String>) -> Result<Vec<String>, Er
     Ok(all)
 }
 
-/// Reassembles a list that was split at commas. A subject may contain commas, as `CN=app,O=Acme` does, so it
-/// continues up to the next piece that starts a principal.
+/// Rebuilds a list of principals from text that was split at every comma. A principal may itself
+/// contain commas, as in `CN=app,O=Acme`, so a piece that does not start a new principal is joined
+/// to the previous piece.
 pub(super) fn join_principals<'a>(pieces: impl Iterator<Item = &'a str>) -> Vec<String> {
     let has_subject = |text: &str| text.starts_with("user:") || text.starts_with("service:");
     let starts_principal = |text: &str| {

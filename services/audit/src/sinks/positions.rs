@@ -15,8 +15,9 @@ use crate::peer_protocol::AuditPeerRequest;
 use crate::service::{AuditService, commit_deadline, lock};
 use crate::workers::{POLL_INTERVAL, WorkerSet};
 
-/// This node's delivery position for each sink, keyed by the revision at which the sink's position
-/// was last set.
+/// The index of the next audit record that this node will deliver to each sink. The map key is the
+/// revision at which the sink was created or repositioned, so repositioning a sink discards its
+/// earlier progress.
 #[derive(Clone, Default)]
 pub(crate) struct SinkPositions(Arc<Mutex<BTreeMap<Revision, u64>>>);
 
@@ -82,8 +83,8 @@ impl AuditService {
         }
     }
 
-    /// Commits the file sink positions reported by the member `from`. A member may only report its
-    /// own positions.
+    /// Commits how far the member `from` has written the audit log to each of its file sinks. A
+    /// member may report only its own progress.
     pub(crate) async fn save_reported_positions(
         &self,
         from: NodeId,
@@ -101,8 +102,8 @@ impl AuditService {
         self.system.commit(MoveSinks(moves), commit_deadline()).await
     }
 
-    /// The identity under which this node delivers to the sink, or `None` if another node is
-    /// responsible.
+    /// Returns whether this node delivers to the sink as the leader or as an individual member.
+    /// Returns `None` if only the leader delivers to this sink and this node is not the leader.
     fn sender(&self, sink: &Sink) -> Option<Sender> {
         Some(sink.destination.sender(self.local.node_id()))
             .filter(|it| *it != Sender::Leader || self.local.is_leader())

@@ -41,8 +41,8 @@ impl AuditService {
         if kind == SinkKind::Webhook && !keeps_key {
             check_length("secret", patch.secret.value().map_or("", SecretText::expose))?;
         }
-        // Changing the destination requires the authorization header again. Otherwise a caller
-        // could read the stored header by redirecting the sink.
+        // A caller who changes the sink's destination must supply the authorization header again.
+        // Otherwise they could learn the stored header by pointing the sink at their own server.
         if keeps_header && old.is_some_and(|old| old.destination != *destination) {
             return Err(invalid(
                 "authorization",
@@ -58,8 +58,9 @@ impl AuditService {
         if patch.secret.is_keep() && patch.authorization.is_keep() {
             return Ok(Patch::Keep);
         }
-        // Decrypt the old secrets only if one is kept, so that secrets destroyed by a restore can
-        // still be replaced.
+        // Decrypt the sink's stored secrets only if the update keeps one of them. Replacing all of
+        // them then works even if they can no longer be decrypted, as can happen after a restore
+        // from backup.
         let retained = match old.filter(|_| keeps_key || keeps_header) {
             Some(old) => self.sink_secrets(old).await?,
             None => SinkSecrets::default(),

@@ -45,7 +45,7 @@ impl Fixture {
         self.node.consent(SafeguardOverride::Prune { before, archived: None })
     }
 
-    /// The `reason` of the newest leaf that records a prune.
+    /// Returns the `reason` field of the audit record that describes the most recent pruning.
     fn prune_reason(&self) -> String {
         let entries = self.node.root().audit_entries();
         entries.into_iter().rfind(|entry| entry.action == "pruned").unwrap().reason.unwrap()
@@ -57,7 +57,8 @@ fn a_segment_is_pruned_when_its_last_leaf_is_older_than_the_retention() {
     let fixture = Fixture::start();
     let start = fixture.node.now();
     fixture.set_retention(Retention::For(Span(100 * DAY.0)));
-    // Two segments end on the first day. The third starts then too, but ends ten days later.
+    // Fill two audit log segments and start a third, then finish the third ten days later. It must
+    // expire ten days after the first two.
     fixture.grow_to(2 * SEGMENT_LEAVES + 1);
     fixture.node.advance(Span(10 * DAY.0));
     fixture.grow_to(5 * SEGMENT_LEAVES);

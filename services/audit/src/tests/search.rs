@@ -73,7 +73,8 @@ fn a_paged_search_equals_a_filter_over_all_entries() {
         root.create_key(new_key("other")).unwrap();
         let callers =
             [root.create_token(&[User]).unwrap(), root.create_token(&[]).unwrap(), root.clone()];
-        // Searches alternate with requests, because the summary of the newest segment is built incrementally.
+        // Alternate between appending audit records and searching, to test that the newest
+        // segment's search index is updated as the segment grows.
         for _ in 0..5 {
             for _ in 0..13 {
                 let (caller, key) = (random.pick(&callers), random.pick(&["k", "k", "other"]));

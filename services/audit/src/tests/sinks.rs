@@ -83,7 +83,8 @@ fn delivery_starts_at_the_creation_and_resumes_at_the_stored_position() {
         fixture.grow_to(size);
         assert_eq!(leaves(&fixture.deliver()), (10..size).collect::<Vec<_>>());
     }
-    // Setting the position back delivers those leaves again, and then the record of this change.
+    // Rewinding the sink to index 25 redelivers the audit records from there on, followed by the
+    // audit record of the rewind itself.
     fixture.update_sink(json!({"position": 25})).unwrap();
     assert_eq!(leaves(&fixture.deliver()), (10..30).chain(25..31).collect::<Vec<_>>());
 }

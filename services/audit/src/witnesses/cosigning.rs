@@ -58,8 +58,8 @@ impl AuditService {
         let is_due = last.size == 0
             || last.size < self.shared.wants_witnessed.load(Ordering::Relaxed)
             || last.at.plus(SUBMIT_INTERVAL) <= self.local.now().max(cosigned.head.at);
-        // Ignore a failure to save the proof hashes, because the proof can usually still be
-        // computed from the log.
+        // Try to save the hashes for this witness's next consistency proof. Ignore a failure,
+        // because they can be recomputed unless that part of the audit log is pruned.
         drop(self.save_proof_start(witness, &last).await);
         if is_due && last.size < cosigned.head.size {
             let signature = self.request_cosignature(witness, &last, &cosigned.head).await?;
@@ -85,8 +85,9 @@ impl AuditService {
             url.with_proxy(self.options.witness_proxy.as_ref().or(self.options.proxy.as_ref()));
         let text = self.log()?.0.checkpoint_of(head.size, head.root).to_string();
         let (mut old, mut start) = (last.size, &last.proof_start[..]);
-        // Retry once with the tree size that the witness reports, because a response or the
-        // witness's own state may have been lost.
+        // If the witness last saw a different tree size than we assumed, retry once with a
+        // consistency proof from that size. This happens if one of its responses was lost, or if it
+        // lost its own state.
         for _ in 0..2 {
             let path = consistency_path(old, head.size);
             let saved_hashes =
@@ -109,8 +110,9 @@ impl AuditService {
         Err(SendError::Forked.into())
     }
 
-    /// Saves the first hashes of the witness's next consistency proof, so that the proof survives
-    /// pruning. They are known once the segment is complete, which is before it can be pruned.
+    /// Saves the Merkle hashes that the witness's next consistency proof needs from the log segment
+    /// where its last cosigned checkpoint ends. The proof can then be built even after that segment
+    /// is pruned. Does nothing until the segment is complete; only complete segments are pruned.
     async fn save_proof_start(
         &self,
         witness: &Witness,

@@ -1,4 +1,5 @@
-//! Automatic admission of members, based on the auto-bootstrap join token and grant in the
+//! Admits the nodes listed in the configuration without manual approval. This relies on a join
+//! token and an admission grant (the operators' signed advance approval), both stored in the
 //! replicated state.
 
 use std::sync::{Arc, OnceLock};
@@ -29,19 +30,22 @@ pub struct AutoAdmission {
     config: Arc<OnceLock<Arc<AutoBootstrap>>>,
 }
 
-/// The status of the auto-bootstrap join token and admission grant.
+/// Whether an automatically bootstrapped cluster still admits nodes without manual approval, and
+/// whether operators have taken control of it.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct AutoBootstrapStatus {
-    /// Whether the operator key can still be derived from the shared secret, because no operator
-    /// has taken over yet.
+    /// Whether the cluster still uses its initial operator key, which is derived from the nodes'
+    /// shared bootstrap secret. False once operators have installed their own keys.
     pub operator_made: bool,
-    /// The active admission grant, or `None` if automatic admission has ended.
+    /// The operators' advance approval under which nodes join automatically, or `None` if automatic
+    /// admission has ended.
     pub grant: Option<GrantStatus>,
     /// Whether the bootstrap token is still unused.
     pub first_token_waits: bool,
 }
 
-/// The expiry and use count of an admission grant.
+/// The expiry and use count of an admission grant, the operators' advance approval for nodes to
+/// join.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct GrantStatus {
     /// When the grant expires. `None` means that it is valid until revoked.
@@ -63,7 +67,8 @@ impl AutoAdmission {
         self.config.get().map(|auto_bootstrap| &**auto_bootstrap)
     }
 
-    /// Returns the ID of the auto-bootstrap join token, which may not exist.
+    /// Returns the ID of the join token that nodes use to join automatically. The ID is computed,
+    /// so no such token need exist in the replicated state.
     pub(crate) fn token(&self) -> TokenId {
         auto_join_token_id(self.handles.local.lineage())
     }
@@ -107,7 +112,8 @@ impl AutoAdmission {
             let now = self.handles.local.now().max(view::now(view)?);
             let token = view::join_token(view, id)?.filter(|token| token.expires_at > now);
             let Some((token, grant)) = token.zip(view::grant(view, id)?) else { return Ok(None) };
-            // The grant no longer verifies if the operators changed and have not signed a new one.
+            // Automatic admission needs a grant signed by the operators. Verification fails if the
+            // operator keys were replaced and the new operators have not signed a new grant.
             if pinned.verify_grant(&grant).is_err() {
                 return Ok(None);
             }

@@ -1,5 +1,5 @@
-//! The auto-bootstrap configuration that all expected members share: a secret, and the admission
-//! grant under which they bootstrap, join and rejoin.
+//! The configuration with which a listed set of nodes forms a cluster automatically: a shared
+//! secret, and an admission grant (the operators' signed advance approval for nodes to join).
 //!
 //! A node is admitted if it knows the secret and is reachable at the configured address of a member
 //! that is not responding. Removing a member manually revokes the grant and ends automatic
@@ -33,7 +33,8 @@ pub struct AutoBootstrap {
     environment: Environment,
 }
 
-/// The admission grant and certificate names that operators signed before deployment.
+/// What operators signed before deployment: an approval for nodes to join automatically, and the
+/// host names allowed in the nodes' TLS certificates.
 #[derive(Clone, Debug)]
 pub struct OperatorAuthorization {
     pub operators: Operators,
@@ -48,7 +49,8 @@ pub fn auto_join_token_id(lineage: Lineage) -> TokenId {
     TokenId(join_token(&lineage.0))
 }
 
-/// The parameters of a new cluster: its lineage, its operators and their admission grant.
+/// The parameters of a new cluster: its lineage (an ID that survives restores), its operators'
+/// keys, and their signed approval for nodes to join automatically.
 pub(crate) struct BootstrapParameters {
     pub(crate) pinned: TrustRoot,
     grant: AdmissionGrant,
@@ -128,7 +130,8 @@ impl AutoBootstrap {
         Zeroizing::new(format!("sj.{id}.{}.{lineage}.{operators}", secret.as_str()))
     }
 
-    /// Returns the join token with the admission grant's private key appended.
+    /// Returns the join token followed by the private key with which a joining node signs its own
+    /// admission. Operators authorized that key in advance.
     pub(crate) fn full_token(&self, lineage: Lineage, operators: &[u8; 32]) -> Zeroizing<String> {
         let presented = self.presented_token(lineage, operators);
         let seed = self.secret.grant_key_seed(&lineage.0);
@@ -147,8 +150,9 @@ impl AutoBootstrap {
         Ok(Some(files.names.clone()))
     }
 
-    /// Returns the verified bootstrap parameters. If operators supplied no grant, one is signed
-    /// with an operator key derived from the shared secret.
+    /// Returns the verified parameters for creating a cluster. If the configuration has no
+    /// operator-signed approval for nodes to join, this signs one with an operator key derived from
+    /// the nodes' shared secret.
     pub(crate) fn bootstrap_parameters(&self) -> Result<BootstrapParameters, BootstrapConfigError> {
         let (pinned, grant) =
             if let Some(OperatorAuthorization { operators, grant, .. }) = &self.authorized {
@@ -182,7 +186,8 @@ impl AutoBootstrap {
         (TrustRoot::initial(lineage, operators), AdmissionGrant { statement, signatures })
     }
 
-    /// Builds the statement of a grant that admits any expected member until it is revoked.
+    /// Builds the admission grant for operators to sign: a document that lets any configured node
+    /// join until the grant is revoked.
     pub(crate) fn statement(&self, lineage: Lineage) -> GrantStatement {
         GrantStatement {
             lineage,
@@ -206,7 +211,8 @@ impl AutoBootstrap {
         self.secret.operator(&lineage.0)
     }
 
-    /// Returns the state changes that create the join token and attach its admission grant.
+    /// Returns the Raft commands that enable automatic joins: they create the join token and attach
+    /// the operators' signed approval to it.
     pub(crate) fn grant_changes(
         &self,
         pinned: &TrustRoot,
@@ -230,7 +236,8 @@ impl AutoBootstrap {
 }
 
 impl BootstrapParameters {
-    /// Signs the first member's statement with the admission grant's key.
+    /// Signs the admission of the cluster's first member, using the key that operators authorized
+    /// to admit nodes on their behalf.
     pub(crate) fn sign_first_member(
         &self,
         auto_bootstrap: &AutoBootstrap,

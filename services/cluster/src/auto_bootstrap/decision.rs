@@ -44,11 +44,12 @@ pub enum BootstrapStep {
     },
 }
 
-/// The result of querying another expected member's bootstrap stage.
+/// The result of asking another configured node whether it belongs, or ever belonged, to a cluster.
 #[derive(Clone, Debug, PartialEq)]
 enum PeerReport {
     Responded(BootstrapStage),
-    /// The query failed for the given reason, so the peer's stage is unknown.
+    /// The peer could not be queried, for the given reason, so it is unknown whether it belongs to
+    /// a cluster.
     Unknown(String),
 }
 

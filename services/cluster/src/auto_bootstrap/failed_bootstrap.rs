@@ -21,9 +21,9 @@ pub(crate) fn is_untouched(records: &impl Records) -> Result<bool, StateReadErro
     Ok(unused && view::count_keys(records, None, own + 1)?.0 == own)
 }
 
-/// Returns whether the quorum was lost before all expected members became voters. An empty voter
-/// set also counts, because the leader was then lost before it replicated the membership to this
-/// node.
+/// Returns whether a new cluster lost its quorum before all configured nodes became voters. Also
+/// true if this node knows of no voters, which means that the first leader was lost before it
+/// replicated the Raft membership here.
 pub(crate) fn is_quorum_lost(
     voter_sets: &[BTreeSet<NodeId>],
     expected: usize,

@@ -17,7 +17,7 @@ use super::admission::AutoAdmission;
 use super::config::AutoBootstrap;
 use crate::protocol::{BootstrapStage, Greeting, GreetingResponse, JoinRequest, JoinResponse};
 
-/// Why a peer's bootstrap stage could not be determined.
+/// Why asking a peer whether it belongs to a cluster failed.
 #[derive(Debug, Error)]
 pub(crate) enum GreetingError {
     #[error(transparent)]
@@ -34,7 +34,8 @@ pub(crate) enum GreetingError {
     Unexpected,
 }
 
-/// Queries the bootstrap stage of the node at `address` and authenticates the response.
+/// Asks the node at `address` whether it belongs to a cluster, and checks that the response was
+/// made with the shared bootstrap secret.
 pub(crate) async fn greet(
     peers: &Peers,
     own_spki: &[u8],
@@ -71,7 +72,8 @@ pub(crate) async fn greet(
     }
 }
 
-/// Verifies the greeting's MAC and returns `stage` in an authenticated response.
+/// Answers a peer that asks whether this node belongs to a cluster. Verifies the request's MAC, and
+/// returns `stage` with a MAC of its own.
 fn build_response(
     auto_bootstrap: &AutoBootstrap,
     own_spki: &[u8],
@@ -98,7 +100,8 @@ fn response_tag(
     auto_bootstrap.tag(&[b"greeted", by, to, nonce, &trust::encode(stage)])
 }
 
-/// The peer service of a node that has no cluster yet. It handles only auto-bootstrap greetings.
+/// The RPC handler of a node that has no cluster yet. It only answers peers that ask whether this
+/// node belongs to a cluster.
 #[derive(Debug)]
 pub struct GreetingServer {
     name: String,
@@ -166,7 +169,8 @@ impl Service for GreetingServer {
     }
 }
 
-/// Handles an auto-bootstrap greeting on a node that is already a cluster member.
+/// Answers a starting node that asks whether this node belongs to a cluster. Used once this node is
+/// a member.
 pub(crate) fn handle_greeting(
     auto_admission: &AutoAdmission,
     client_spki: &[u8],

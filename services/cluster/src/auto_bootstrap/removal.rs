@@ -121,8 +121,9 @@ impl RemovalDetector {
         (is_removed && admits).then_some(RejoinReason::Removed)
     }
 
-    /// Counts the members that reject this node's identity key. Returns 0 while the HSM is
-    /// unavailable, because peers may simply not know the delegate key used instead.
+    /// Counts the peers that reject this node as a non-member, which suggests that it was removed.
+    /// Returns 0 while this node's HSM is unavailable: the node then authenticates with a fallback
+    /// key, which peers may reject only because they have not learned it yet.
     async fn count_rejections(&self, others: &[(NodeId, Peer)]) -> usize {
         if !self.unwrapper.is_healthy() {
             return 0;

@@ -69,16 +69,17 @@ impl ScaleDown {
     async fn remove_unexpected(&self) -> Result<(), Error> {
         for (absence, Member { node, name, .. }) in self.removable().await? {
             match removal_risk(&self.status_poller.survey().await?.voter_sets, node) {
-                // The member is stopping anyway, so keeping it as a voter would not preserve any
-                // fault tolerance.
+                // Remove the member even if that appears to reduce fault tolerance. It is already
+                // stopping or unreachable, so keeping it as a voter would not help.
                 None | Some(RemovalRisk::FaultTolerance) => {}
                 Some(why @ (RemovalRisk::LastVoter | RemovalRisk::Quorum)) => {
                     tracing::warn!(%node, %why, "cannot remove a member that is no longer in the configuration");
                     continue;
                 }
             }
-            // Change the Raft membership first. That may need the member's acknowledgement, and
-            // marking it as removed disconnects it.
+            // Remove the node from the Raft configuration before marking it as removed. The mark
+            // disconnects the node, and the configuration change may need its acknowledgement to
+            // commit.
             if absence == Absence::Draining {
                 let removed =
                     self.handles.replica.remove(node, Instant::now() + COMMIT_TIMEOUT).await;
@@ -136,7 +137,8 @@ impl ScaleDown {
     }
 }
 
-/// Returns whether a member was admitted under this join token's admission grant.
+/// Returns whether the signatures on a member's admission show that it joined automatically with
+/// this join token, without manual approval.
 fn was_admitted_by(token: TokenId, signatures: &[Signature]) -> bool {
     signatures.iter().any(|signature| {
         trust::decode::<Voucher>(&signature.bytes)

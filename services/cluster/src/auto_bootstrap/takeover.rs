@@ -39,7 +39,8 @@ pub struct OperatorTakeover {
 /// The operator and admission status of an auto-bootstrapped cluster.
 #[derive(Clone, Debug)]
 pub struct TakeoverStatus {
-    /// Whether the operator key is still the one derived from the shared secret.
+    /// Whether the cluster still uses its initial operator key, which is derived from the nodes'
+    /// shared bootstrap secret.
     pub has_derived_operator: bool,
     pub operators: Operators,
     /// Whether expected members are admitted automatically.
@@ -60,8 +61,9 @@ pub struct ConnectionInfo {
     pub addresses: Vec<String>,
 }
 
-/// The statements that operators sign to take over the cluster. A field is `None` if it needs no
-/// signature.
+/// The documents that operators sign to take control of an automatically bootstrapped cluster: one
+/// installs their keys, and one lets nodes keep joining automatically. A field is `None` if that
+/// document is not needed.
 #[derive(Clone, Debug)]
 pub struct TakeoverStatements {
     pub operators: Option<Vec<u8>>,
@@ -139,8 +141,8 @@ impl OperatorTakeover {
         })
     }
 
-    /// Returns the statements to sign to make `after` the cluster's operators. `renew` also
-    /// re-enables automatic admission.
+    /// Returns the documents that must be signed to make the keys in `after` the cluster's operator
+    /// keys. With `renew`, they also re-enable the automatic admission of nodes.
     pub async fn prepare(
         &self,
         after: Operators,
@@ -188,7 +190,8 @@ impl OperatorTakeover {
         })
     }
 
-    /// Commits the statements from [`OperatorTakeover::prepare`] with the operators' signatures.
+    /// Hands the cluster to its new operators by committing the documents from
+    /// [`OperatorTakeover::prepare`] with their signatures.
     pub async fn take_over(
         &self,
         unsigned: TakeoverStatements,
@@ -233,11 +236,12 @@ impl OperatorTakeover {
         }
     }
 
-    /// Handles a takeover RPC on the leader.
+    /// On the leader, handles a request that a member sends when operators take control of an
+    /// automatically bootstrapped cluster.
     pub(crate) async fn handle(&self, rpc: TakeoverRpc) -> Result<(), Error> {
         match self.execute(rpc).await {
-            // Takeover requests are safe to repeat. Report `NotLeader`, the only error that makes
-            // the sender retry.
+            // The commit's outcome is unknown, but these requests are safe to repeat. Report
+            // `NotLeader`, the only error that makes the sender retry.
             Err(Error::OutcomeUnknown) => Err(Error::NotLeader { leader: None }),
             outcome => outcome,
         }
@@ -302,7 +306,8 @@ impl OperatorTakeover {
         loop {
             self.handles.system.first_token_used().await;
             let deadline = Instant::now() + COMMIT_TIMEOUT;
-            // If this fails, the next use of the token triggers a retry.
+            // If marking the bootstrap token as used fails, the next request with that token
+            // triggers another attempt.
             if let Err(error) = self.handles.system.commit(ClaimFirstToken, deadline).await {
                 tracing::debug!(%error, "the first token is not marked as used yet");
             }

@@ -75,7 +75,9 @@ impl BackupFolder<'_> {
             if existing.contains(&complete) {
                 continue;
             }
-            // If a segment has gaps, only the audit leaves after the last gap can be verified.
+            // If this node lacks some records of the audit log segment, archive only those after
+            // the last gap. Records are verified backwards from the end of the segment, so earlier
+            // ones could not be verified.
             let available =
                 log.holes(leaves.clone()).last().map_or(leaves.start, |hole| hole.end)..leaves.end;
             if available != leaves {

@@ -77,13 +77,15 @@ impl NameValidator {
         if !is_host_of(host, api_address) {
             return Ok(false);
         }
-        // The leader can use the CA key anyway, so checking its own host would add no security.
+        // Skip the check for the leader's own certificate. The leader has access to the CA key and
+        // could sign any name anyway.
         if *node == self.handles.local.node_id() {
             return Ok(true);
         }
         if is_host_of(host, peer_address) {
-            // Fail so that the member retries, since its DNS record may be new. With a certificate
-            // that omits its host, the member would report ready but clients would reject it.
+            // If the member is unreachable at this host name, fail so that it retries, since its
+            // DNS record may be new. Issuing the certificate without the name would be worse: the
+            // member would report ready, but clients would reject its certificate.
             let not_yet = || {
                 Error::WrongState(format!("node {node} is not reached at {peer_address}").into())
             };
@@ -107,8 +109,9 @@ impl NameValidator {
         }
     }
 
-    /// Returns the allowlist of certificate names. The leader creates it if it is missing. Returns
-    /// `None` before state format 4.
+    /// Returns the list of host names that members' TLS certificates may contain. The leader
+    /// creates the list if it is missing. Returns `None` if the replicated state is older than
+    /// format 4, which introduced the list.
     pub(crate) async fn load_or_init_allowlist(&self) -> Result<Option<CertificateNames>, Error> {
         let replica = &self.handles.replica;
         let format = self.handles.local.state_format()?;
@@ -119,8 +122,8 @@ impl NameValidator {
         let signed = self.auto_admission.config().map(|it| it.signed_names(&self.roster.pinned()));
         let granted = match signed {
             Some(Ok(Some(signed))) => signed,
-            // Ignore names that this cluster's operators did not sign, and use the configured names
-            // instead.
+            // There is no list of certificate host names with valid operator signatures, so use the
+            // names from this node's configuration.
             Some(Ok(None) | Err(_)) | None => {
                 self.naming.configured.iter().filter_map(|name| canonical(name).ok()).collect()
             }

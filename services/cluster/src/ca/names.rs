@@ -30,8 +30,9 @@ pub(super) fn is_allowed(name: &str, member: &Member, names: &CertificateNames) 
             .is_some_and(|host| host == name && is_host_of(name, &member.api_address))
 }
 
-/// Builds the initial allowlist of certificate names. Each member keeps its current host, and every
-/// given name that is not specific to one member is allowed for all.
+/// Builds the initial list of host names allowed in members' TLS certificates. Each member may use
+/// the host of its current API address. All members may use the names in `given`, except names that
+/// belong to one member.
 pub(super) fn initial_names(given: &BTreeSet<String>, members: &[Member]) -> CertificateNames {
     let is_shared =
         |name: &&String| !members.iter().any(|it| is_member_subdomain(name, &it.name, given));

@@ -1,8 +1,8 @@
-//! Bulk key rotation after a restore, a recovery or the loss of an HSM.
+//! Rotates many keys at once after a restore, a recovery or the loss of an HSM.
 //!
-//! Keys are processed in rate-limited batches, in ID order. System keys are skipped, because
-//! rotation would invalidate what they signed. So are keys whose callers a new version would break:
-//! see [`Key::is_left_to_owner`].
+//! Keys are processed in rate-limited batches, in ID order. The cluster's internal keys are
+//! skipped, because rotation would invalidate what they signed. A key is also skipped if an
+//! unannounced new version could break the applications that use it: see [`Key::is_left_to_owner`].
 
 use model::{KekEpoch, Key, NextVersion, Records, Reject, view};
 use model_types::{Family, KeyId, Namespace};
@@ -22,8 +22,9 @@ pub(crate) struct BulkRotator {
     pub(crate) rate_limiter: WrapRateLimiter,
 }
 
-/// Returns the number of keys per batch. It is small enough that waiting for the rate limit neither
-/// delays other reconciler steps nor misses the commit deadline.
+/// Returns how many keys to rotate per batch at `rate` keys per second. Batches are small, so that
+/// waiting for the rate limiter neither holds up other KEK and membership work nor exceeds the
+/// commit deadline.
 fn keys_per_batch(rate: u32) -> usize {
     batch_size(rate).min(MAX_BATCH_SIZE)
 }

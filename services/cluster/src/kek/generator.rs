@@ -11,7 +11,7 @@ use wrapping::{Unwrapper, hsm_error};
 use super::observed_state::ObservedState;
 use crate::handles::Handles;
 
-/// The KEK wrapped to each recovery kit.
+/// Copies of one KEK, each encrypted to a recovery kit (an offline key pair for disaster recovery).
 pub(crate) type Escrow = BTreeMap<KitId, Vec<u8>>;
 
 #[derive(Clone, Debug)]

@@ -1,4 +1,5 @@
-//! The input to the KEK and membership reconciler, and the predicates derived from it.
+//! The view of the cluster from which a background loop decides its next KEK or membership change,
+//! and the checks that it makes on that view.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,8 +23,8 @@ pub(crate) struct ObservedState {
     /// The number of key versions still wrapped under each outgoing KEK epoch.
     pub(crate) version_counts: BTreeMap<Epoch, VersionCounts>,
     pub(crate) members: Vec<Member>,
-    /// The verified, operator-signed statements of all members, including removed ones. A member
-    /// without one is not trusted.
+    /// Each member's name and public keys, as signed by the operators who admitted it. Includes
+    /// removed members. A member whose signatures do not verify is absent here and is not trusted.
     pub(crate) statements: BTreeMap<NodeId, MemberStatement>,
     /// The KEKs in this node's HSM slot.
     pub(crate) keks_in_slot: BTreeSet<KekId>,
@@ -42,7 +43,8 @@ pub(crate) struct ObservedState {
     pub(crate) policy: KekPolicy,
     /// The number of wrap operations performed with the active KEK.
     pub(crate) wraps: WrapCounts,
-    /// The current time according to the Raft log.
+    /// The cluster's replicated clock, which advances with the timestamps of committed Raft
+    /// entries.
     pub(crate) now: Time,
     /// The HSMs that were reported lost.
     pub(crate) exposures: Vec<Exposure>,
@@ -59,7 +61,7 @@ pub(crate) enum RotationReason {
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct VersionCounts {
     pub(crate) all: u64,
-    /// The number of versions that fail to unwrap, and so cannot be rewrapped.
+    /// The number of key versions that fail to unwrap, and so cannot be rewrapped under a new KEK.
     pub(crate) damaged: u64,
 }
 
@@ -81,7 +83,8 @@ impl ObservedState {
             .filter(|member| self.statements.contains_key(&member.node))
     }
 
-    /// Returns the members, and their enrolment keys, that a new KEK must be wrapped to.
+    /// Returns the members that must receive a new KEK, each with the public key to encrypt its
+    /// copy to.
     pub(crate) fn recipients(&self) -> Vec<(NodeId, Vec<u8>)> {
         self.verified_members()
             .filter_map(|member| self.statements.get(&member.node))
@@ -122,11 +125,12 @@ impl ObservedState {
             || due
     }
 
-    /// Returns a reason to rotate if the active KEK has reached its age or wrap limit and the
-    /// previous rotation has finished.
+    /// Returns a reason to rotate the active KEK if it is too old or has performed too many wraps,
+    /// and the previous rotation has finished.
     ///
-    /// The wrap limit is raised to at least twice the number of rewrapped keys. Otherwise a limit
-    /// below the number of stored keys would cause endless rotation.
+    /// A rotation rewraps every stored key, which counts as wraps of the new KEK. The wrap limit is
+    /// therefore raised to at least twice the number of rewrapped keys, or each rotation could
+    /// trigger the next.
     pub(crate) fn rotation_due(&self) -> Option<RotationReason> {
         let active = self.epoch(self.cluster.active_epoch)?;
         let has_policy = self.cluster.format >= KEK_POLICY_FORMAT;

@@ -128,7 +128,8 @@ impl StateObserver {
         Ok(Some(observed))
     }
 
-    /// Updates the cache after a KEK was imported or destroyed, to avoid querying the HSM again.
+    /// Records whether this node's HSM holds `kek`. Called after importing or destroying it, to
+    /// avoid querying the HSM again.
     pub(crate) fn set_kek_present(&self, kek: KekId, present: bool) {
         lock(&self.0.keks_in_slot).insert(kek, present);
     }

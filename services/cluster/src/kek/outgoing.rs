@@ -19,8 +19,8 @@ pub struct OutgoingEpoch {
     pub state: EpochState,
     /// The number of key versions still wrapped under this KEK.
     pub versions: u64,
-    /// How many of the remaining versions fail to unwrap. They stay under this KEK until they are
-    /// destroyed.
+    /// How many of the key versions still under this old KEK fail to unwrap. They cannot be
+    /// rewrapped, and stay under this KEK until they are destroyed.
     pub damaged: u64,
     /// The number of members that imported this KEK. `held_by` lists those that have not destroyed
     /// it yet.
@@ -33,7 +33,8 @@ pub struct OutgoingEpoch {
     pub in_backup: bool,
 }
 
-/// A draining or retired KEK epoch, as recorded in the replicated state.
+/// A KEK that has been replaced. It is either draining (keys are still being rewrapped under its
+/// successor) or retired.
 #[derive(Clone, Debug)]
 pub(crate) struct OldEpoch {
     epoch: KekEpoch,
@@ -56,7 +57,7 @@ pub(crate) fn count_versions(
     Ok(VersionCounts { all: view::count_under_epoch(records, epoch)?, damaged: damaged_count })
 }
 
-/// Returns the draining and retired KEK epochs.
+/// Returns the KEKs that have been replaced, whether or not all their keys have been rewrapped yet.
 pub(crate) fn old_epochs(
     records: &impl Records,
     epochs: &[KekEpoch],
@@ -91,8 +92,8 @@ pub(crate) fn outgoing(
     let outgoing = old.into_iter().map(|OldEpoch { epoch, counts, retired_at }| {
         let holds = |index: u64| match (epoch.state, retired_at) {
             (EpochState::Retired, Some(Revision(retired_at))) => index < retired_at,
-            // Older releases did not record when an epoch was retired, so its dependents are
-            // unknown.
+            // Older releases did not record when a KEK was retired, so there is no way to tell
+            // which Raft logs and backups still contain keys wrapped under it.
             (EpochState::Retired, None) => false,
             _ => true,
         };

@@ -34,7 +34,8 @@ pub(crate) struct Rewrapper {
     damaged: DamagedVersions,
 }
 
-/// A wrapped key version and the metadata that its AAD binds it to.
+/// A wrapped key version, with the key's identity and attributes, which form the AAD needed to
+/// unwrap it.
 type RewrapItem = (KeyBinding, WrappedMaterial);
 
 /// The active KEK epoch, the key versions to rewrap, and the cursor for the next batch.
@@ -160,7 +161,8 @@ impl Rewrapper {
                 KEK_REWRAPPED.add(rewrapped.into());
                 Ok(())
             }
-            // A newer KEK became active. The next pass rewraps these versions under that one.
+            // Another KEK became active while this batch was being rewrapped. The next run rewraps
+            // the same key versions under that KEK.
             Err(Reject::StaleEpoch { .. }) => Ok(()),
             Err(reject) => Err(reject.into()),
         }

@@ -14,14 +14,14 @@ use super::observed_state::ObservedState;
 
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub(crate) enum ReconcileStep {
-    // Steps that every node performs.
+    // Any node may perform the steps from here to `Destroy`.
     ReportAddress,
     /// Import this node's copy of the KEK into its HSM slot, and report that to the leader.
     Accept(Epoch),
     Acknowledge(Epoch),
     /// Destroy the KEK in this node's HSM slot, and report that to the leader.
     Destroy(Epoch),
-    // Steps that only the leader performs.
+    // Only the leader performs the steps from here on.
     HandOver,
     RemoveFromRaft(NodeId),
     SwitchFormat(u16),
@@ -36,7 +36,7 @@ pub(crate) enum ReconcileStep {
     RotateExposed(NodeId),
 }
 
-/// Returns the pending steps, most urgent first.
+/// Returns the KEK and membership actions that this node should perform now, most urgent first.
 pub(crate) fn next_steps(observed: &ObservedState) -> Vec<ReconcileStep> {
     let mut steps = own_steps(observed);
     if observed.is_leader {

@@ -23,7 +23,8 @@ use crate::protocol::{MemberRequest, MemberResponse};
 use crate::status::condition::{WarningKind, Warnings};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The shorter poll interval used after scheduled key actions ran, since more may be due.
+/// How soon to check again after scheduled key state changes, such as destructions, were applied.
+/// It is shorter than the normal interval, because more changes may be due.
 const BACKLOG_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const TICK_INTERVAL: Duration = Duration::from_secs(20);
 const RPC_TIMEOUT: Duration = Duration::from_millis(500);

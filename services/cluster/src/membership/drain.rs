@@ -1,8 +1,9 @@
-//! Coordinates drains, so that stopping nodes never costs the cluster its quorum.
+//! Coordinates graceful shutdowns (drains), so that stopping nodes never costs the cluster its
+//! quorum.
 //!
 //! An orchestrator stops nodes without regard to the quorum. A node that is asked to drain
 //! therefore keeps voting and serving until the leader grants permission to stop (`decide_drain`).
-//! Each member reports its own grant, so a new leader learns of earlier ones.
+//! Each member reports whether it has that permission, so a new leader learns of earlier grants.
 //!
 //! Two leaders cannot issue conflicting grants. A leader polls all members before deciding and
 //! confirms its leadership afterwards, and a member accepts a grant only from the node that polled
@@ -164,12 +165,11 @@ impl DrainCoordinator {
         Ok(DrainResponse::Granted { by: self.handles.local.node_id() })
     }
 
-    /// Delays a drain that may be part of a scale-down.
+    /// Withholds permission to stop from a node that may be leaving for good in a scale-down.
     ///
-    /// A scale-down looks like a restart until the leader reads the new configuration, which
-    /// Kubernetes delivers up to 90 s late. So only one voter may stop meanwhile, and the others
-    /// stay until they are removed. Otherwise stopped pods would count towards the size of the
-    /// quorum.
+    /// The leader cannot tell a scale-down from a restart until Kubernetes delivers the new member
+    /// list, up to 90 s late. Meanwhile only one voter may stop, and the others must run until they
+    /// are removed from Raft. Otherwise pods that never return would still count as voters.
     async fn hold_for_scale_down(
         &self,
         voters: &VoterStatuses,
@@ -219,8 +219,9 @@ impl DrainCoordinator {
         }
     }
 
-    /// Polls the health and drain status of every voter. Once polled, members reject drain grants
-    /// from any earlier leader.
+    /// Polls the health and drain status of every voter. A member accepts permission to stop only
+    /// from the node that polled it last, so this also invalidates permissions still in flight from
+    /// an earlier leader.
     async fn poll_voters(&self, tracker: &mut DrainTracker) -> Result<VoterStatuses, Error> {
         self.condition.drain_state().record_poll(self.handles.local.node_id());
         let polled = self.poll_statuses(|| PeerRpc::Drain(DrainRpc::Poll));

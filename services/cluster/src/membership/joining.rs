@@ -1,12 +1,12 @@
-//! The join protocol: a node presents a join token, an operator signs for it, and both sides verify
-//! each other.
+//! The join protocol: a new node presents a join token, an operator signs its admission, and both
+//! sides verify each other.
 //!
-//! The joining node ([`join`]) trusts only its token, which contains the lineage and a digest of
-//! the operator keys. The cluster ([`JoinHandler`]) trusts the key proved in the TLS handshake, and
-//! the operator who checks its fingerprint.
+//! The joining node ([`join`]) trusts only its token, which identifies the cluster and has a digest
+//! of the operator keys. The cluster ([`JoinHandler`]) trusts the key proved in the TLS handshake,
+//! and the operator who checks its fingerprint.
 //!
-//! A token only allows a node to request membership, unless operators have signed an admission
-//! grant for it.
+//! A token only allows a node to request membership, unless operators have approved its holders in
+//! advance by signing an admission grant.
 
 mod admission;
 mod approval;

@@ -20,7 +20,7 @@ use crate::status::poller::StatusPoller;
 
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
-/// The number of keys counted per read of the state.
+/// How many keys are read at a time when counting all keys in the cluster.
 const COUNT_PAGE_SIZE: usize = 1_000;
 
 /// Removes, cordons and uncordons members.
@@ -107,8 +107,8 @@ impl MemberService {
             self.handles.requests.decide::<ChangeCluster, _>(context, find).await?;
         let lost = matches!(kind, RemovalKind::Lost { .. });
         if member.value.standing == MembershipState::Removed {
-            // Propose anyway: if this is a retry of the request that removed the node, the state
-            // machine replays the original result.
+            // The node is already removed, but propose the change anyway. If this is a retry of the
+            // request that removed it, the state machine returns the original result.
             let done = self.handles.requests.propose(context, permit, change).await?;
             if lost {
                 return Ok(done?);

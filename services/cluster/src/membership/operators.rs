@@ -22,15 +22,16 @@ pub struct OperatorRotation {
     roster: Arc<Roster>,
 }
 
-/// The current operator keys and the signed statements that are still in effect.
+/// The current operator keys, and the member admissions and recovery kits that depend on operator
+/// signatures.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct OperatorsView {
     pub lineage: model_types::Lineage,
     /// The number of times that the operator keys have been rotated.
     pub number: u32,
     pub operators: Operators,
-    /// The signed statement of each member. New operators must endorse these, and those in `kits`,
-    /// for them to stay valid.
+    /// The operator-signed admission of each member. When the operator keys are replaced, the new
+    /// operators must approve these and the recovery kits in `kits` again, or they become invalid.
     pub members: Vec<Vec<u8>>,
     pub kits: Vec<Vec<u8>>,
 }
@@ -40,7 +41,8 @@ impl OperatorRotation {
         Self { handles, roster }
     }
 
-    /// Returns the current operator keys and the statements that new operators must endorse.
+    /// Returns the current operator keys, and the member admissions and recovery kits that new
+    /// operators must approve again when the keys are replaced.
     pub async fn show(
         &self,
         context: &mut RequestContext,

@@ -77,7 +77,8 @@ impl Roster {
         &self.delegates
     }
 
-    /// Verifies and stores the delegate key that a member uses during an HSM outage.
+    /// Verifies and stores the public half of the fallback key with which a member authenticates
+    /// while its HSM is unavailable.
     pub(crate) fn accept_delegation(
         &self,
         signed: &SignedDelegation,
@@ -119,8 +120,8 @@ impl Roster {
         self.snapshot(|snapshot| Arc::clone(&snapshot.sources.pinned))
     }
 
-    /// Returns the cluster's lineage ID. It never changes, so this does not read the replicated
-    /// state.
+    /// Returns the lineage ID, which this cluster shares with all clusters restored from it. It
+    /// never changes, so this does not read the replicated state.
     pub fn lineage(&self) -> Lineage {
         self.cached_snapshot().sources.pinned.lineage
     }
@@ -142,7 +143,8 @@ impl Roster {
         });
     }
 
-    /// Updates the pinned operator keys from signed changes that are not in the local state yet.
+    /// Updates the operator keys that this node trusts, from signed key rotations that it has not
+    /// yet received through the Raft log.
     pub fn apply_operator_changes(&self, links: &[OperatorsLink]) {
         self.update(|sources| {
             let (after, _) = sources.pinned.follow_links(links);
@@ -196,8 +198,8 @@ impl Roster {
         read(&self.cached_snapshot())
     }
 
-    /// Reloads the members from the replicated state. Signatures are re-verified only if the
-    /// cluster record has changed.
+    /// Reloads the trusted members from the replicated state. The operators' signatures on them are
+    /// verified again only if the revision of the cluster's metadata has changed.
     fn refresh(&self, state: &StateReader) {
         #[expect(
             clippy::redundant_closure_for_method_calls,

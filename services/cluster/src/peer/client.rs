@@ -1,4 +1,4 @@
-//! Sends RPCs to one or all other members over the forward channel.
+//! Sends RPCs other than Raft messages to one or all other cluster members.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -14,7 +14,8 @@ use transport::{Identity, MemoryKey, SignError};
 use crate::lock::lock;
 use crate::protocol::SignedDelegation;
 
-/// How long a delegate key is valid. Long enough to cover an HSM outage over a weekend.
+/// The lifetime of a delegate key, the in-memory key that authenticates a member while its HSM is
+/// down. It is long enough for an outage over a weekend.
 pub(crate) const DELEGATION_TTL: Duration = Duration::from_hours(72);
 /// The tolerated clock skew between members.
 const MAX_CLOCK_SKEW: Duration = Duration::from_hours(1);
@@ -39,7 +40,7 @@ struct VerifiedDelegation {
     until: Instant,
 }
 
-/// Why a member's delegate key was rejected.
+/// Why a member's delegate key (its fallback TLS key for HSM outages) was rejected.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub(crate) enum DelegationError {
     #[error("the delegation belongs to another cluster")]
@@ -53,14 +54,15 @@ pub(crate) enum DelegationError {
 }
 
 impl DelegateKeys {
-    /// Returns this node's delegate key for its identity key to sign. The same key is reused for
-    /// the life of the process.
+    /// Returns this node's in-memory fallback key for HSM outages, so that the caller can certify
+    /// it with the identity key in the HSM. The same key is reused for the life of the process.
     pub(crate) fn own_key(&self) -> Result<MemoryKey, SignError> {
         let own = lock(&self.own).as_ref().map(|own| own.key.clone());
         own.map_or_else(MemoryKey::generate, Ok)
     }
 
-    /// Stores this node's delegate key and the delegation that its identity key signed.
+    /// Stores this node's fallback key for HSM outages, with the proof of ownership that the node's
+    /// identity key signed.
     pub(crate) fn set_own(&self, key: MemoryKey, signed: SignedDelegation) {
         *lock(&self.own) =
             Some(OwnDelegation { key, signed, until: Instant::now() + DELEGATION_TTL });
@@ -75,20 +77,22 @@ impl DelegateKeys {
         self.own().map(|own| Arc::new(own.key) as Arc<dyn Identity>)
     }
 
-    /// Returns the signed delegation that proves to peers that the delegate key belongs to this
-    /// node.
+    /// Returns the signed document that proves to peers that this node's fallback key for HSM
+    /// outages belongs to it.
     pub(crate) fn signed(&self) -> Option<SignedDelegation> {
         self.own().map(|own| own.signed)
     }
 
-    /// Returns the member that owns this delegate key, unless the delegation has expired.
+    /// Returns the member that uses `key` as its fallback TLS key during HSM outages. Returns
+    /// `None` if the key is unknown or has expired.
     pub(crate) fn node(&self, key: &[u8]) -> Option<NodeId> {
         let others = lock(&self.others);
         let (node, verified) = others.iter().find(|(_, verified)| verified.key == key)?;
         (verified.until > Instant::now()).then_some(*node)
     }
 
-    /// Verifies a delegation against the member's identity key and stores the delegate key.
+    /// Stores another member's fallback key for HSM outages, after verifying that the member's
+    /// identity key signed it.
     pub(crate) fn accept(
         &self,
         signed: &SignedDelegation,
@@ -183,7 +187,7 @@ mod tests {
         accept(signed(&identity, good.clone())).unwrap();
         assert_eq!(delegates.node(key.spki()), Some(NodeId(2)));
         assert_eq!(delegates.node(newer.spki()), None);
-        // The member restarts and presents a new delegate key.
+        // Simulate a restart of the member, after which it presents a new in-memory fallback key.
         let later = after(DELEGATION_TTL + Duration::from_mins(1));
         let next = Delegation { key: newer.spki().to_vec(), until: later, ..good.clone() };
         accept(signed(&identity, next)).unwrap();

@@ -101,8 +101,9 @@ impl AddressDiscovery {
         from: NodeId,
         announcement: AddressAnnouncement,
     ) -> Result<AddressCheck, Error> {
-        // The IDs differ if the sender reuses a removed member's HSM and this node has not learned
-        // of the replacement yet.
+        // `from` is looked up from the sender's TLS key. It differs from the announced node ID if
+        // the sender reuses the HSM, and thus the key, of a removed member, and this node has not
+        // yet learned of the replacement.
         let is_mistaken = announcement.node != from;
         if is_mistaken || self.roster.locations().knows(from, &announcement) {
             return Ok(AddressCheck::Reached);
@@ -164,13 +165,14 @@ impl AddressDiscovery {
         match server.call(request, deadline).await.map(|response| trust::decode(&response)) {
             Ok(Ok(JoinResponse::Process(Some(process)))) => ProbeResult::Process(process),
             Err(CallError::Rejected(PeerRejection::Invalid(_))) => ProbeResult::Legacy,
-            // The process has withdrawn as a duplicate, or is shutting down.
+            // The probed node returned no process ID. It is shutting down, or has stopped
+            // participating because another process has the same node identity.
             Ok(_) | Err(_) => ProbeResult::Unreachable,
         }
     }
 
-    /// Returns this process's random ID, or `None` if it has withdrawn as a duplicate of another
-    /// process.
+    /// Returns the random ID that this process chose at startup. Returns `None` if it has stopped
+    /// participating because another process has the same node identity.
     pub(crate) fn process(&self) -> Option<ProcessId> {
         (!self.condition.is_duplicate()).then_some(self.process)
     }

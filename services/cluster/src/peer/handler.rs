@@ -35,7 +35,8 @@ pub struct PeerHandler {
 }
 
 impl PeerHandler {
-    /// Handles a member's request on the forward channel. The first byte selects the message type.
+    /// Handles a request, other than a Raft message, from an authenticated cluster member. The
+    /// first byte selects the message type.
     pub async fn handle_member(
         &self,
         from: NodeId,

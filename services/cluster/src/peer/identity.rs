@@ -13,7 +13,8 @@ use crate::membership::roster::Roster;
 pub struct SlotIdentity {
     slot: Slot,
     spki: Vec<u8>,
-    /// Provides the delegate key used during HSM outages. `None` until the node is a member.
+    /// Provides the in-memory fallback key that authenticates this node during HSM outages. `None`
+    /// until the node is a cluster member.
     roster: Option<Arc<Roster>>,
 }
 

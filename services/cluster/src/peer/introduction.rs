@@ -1,9 +1,11 @@
-//! Introduces this node to members that do not know its key yet.
+//! Proves this node's membership to peers that do not know its key yet.
 //!
-//! A node that was offline learns about new members from the Raft log, but the leader may itself be
-//! new and so be rejected. A rejected member therefore sends the operator-signed member statements,
-//! which are verifiable regardless of the sender. A member whose HSM is unavailable connects with
-//! its in-memory delegate key and sends the delegation signed by its identity key.
+//! A peer that was offline learns of new members from the Raft log, but it rejects the leader if
+//! the leader is itself new. A rejected node therefore sends the members' operator-signed
+//! admissions, which the peer can verify without trusting the sender.
+//!
+//! A node whose HSM is unavailable connects with an in-memory fallback (delegate) key, and sends
+//! its identity key's signature over that key.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,11 +27,12 @@ use crate::peer::discovery::AddressDiscovery;
 use crate::protocol::{Delegation, JoinRequest, JoinResponse, SignedDelegation};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// Poll faster while the HSM is unavailable, because peers reject this node until they have learned
-/// its delegate key.
+/// How often to contact peers while this node's HSM is down. The interval is short because the node
+/// then authenticates with a fallback key, which peers reject until it has been sent to them.
 const HSM_OUTAGE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often the identity key re-signs the in-memory delegate key.
+/// How often the identity key in the HSM re-signs the in-memory fallback key that authenticates
+/// this node during HSM outages.
 const DELEGATION_RENEWAL_INTERVAL: Duration = Duration::from_hours(1);
 
 #[derive(Debug)]
@@ -94,7 +97,8 @@ impl Introducer {
         }
     }
 
-    /// Signs the in-memory delegate key with the identity key in the HSM.
+    /// Signs this node's in-memory fallback key with its identity key in the HSM, so that peers
+    /// accept the fallback key during an HSM outage.
     async fn renew_delegation(&self) -> Result<(), Error> {
         let delegates = self.roster.delegates();
         let key = delegates.own_key().map_err(|error| Error::Internal(error.to_string()))?;
@@ -114,8 +118,9 @@ impl Introducer {
         Ok(())
     }
 
-    /// Announces this node's address to a peer, and introduces this node if it is rejected. This
-    /// also keeps a connection open for forwarding, in case the node later cannot open new ones.
+    /// Announces this node's address to a peer, and sends proof of membership if the peer does not
+    /// recognize this node. This also keeps a connection open for forwarding requests, in case an
+    /// HSM failure later prevents new TLS handshakes.
     async fn contact(&self, node: NodeId, peer: &Peer) {
         let announcement = self.discovery.announce(node).await;
         // If this node reuses a removed member's HSM, an outdated peer mistakes it for that member.
@@ -123,7 +128,8 @@ impl Introducer {
         let mistaken = announcement.is_ok() && self.reuses_removed_identity() && self.lags(node);
         let is_rejected = matches!(announcement, Err(CallError::NotSent(NotSent::NotAdmitted(_))));
         let has_unknown_key = matches!(announcement, Err(CallError::NotSent(NotSent::WrongKey(_))));
-        // A follower that has a leader does not need to introduce itself to other members.
+        // A follower that has a leader need not prove its membership to peers that reject it. They
+        // will learn of it from the Raft log.
         let follows = self.handles.local.leader().is_some() && !self.handles.local.is_leader();
         let result = if has_unknown_key || is_rejected && !self.unwrapper.is_healthy() {
             self.exchange_delegates(&peer.peer_address).await
@@ -137,8 +143,9 @@ impl Introducer {
         }
     }
 
-    /// Exchanges signed delegate keys with a peer. The peer need not be authenticated, because a
-    /// delegation is useless without its private key.
+    /// Exchanges with a peer the signed public keys that each node falls back to during an HSM
+    /// outage. The peer need not be authenticated, because a signed public key is useless without
+    /// its private key.
     async fn exchange_delegates(&self, address: &str) -> Result<(), Error> {
         let own = self.roster.delegates().signed().map(Box::new);
         let response = self.call(address, &JoinRequest::Delegate(own)).await?;

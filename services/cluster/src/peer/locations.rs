@@ -24,8 +24,8 @@ pub(crate) struct DiscoveredAddresses {
 #[derive(Clone, Debug)]
 struct VerifiedAddress {
     announcement: AddressAnnouncement,
-    /// The member's address in the replicated state at discovery time. If that changes later, it
-    /// overrides the discovered address.
+    /// The address that the replicated state had for the member when this node discovered a newer
+    /// one. If the replicated address changes later, the discovered one is ignored.
     recorded_address: String,
 }
 
@@ -38,8 +38,9 @@ pub(crate) enum ProbeResult {
     Legacy,
 }
 
-/// Classifies an address announcement, given the announcing process's ID and probes of the member's
-/// old and new addresses.
+/// Decides whether a member that announces a new address has really moved, is unreachable there, or
+/// is a clone of a process that still runs at the old address. Uses the results of probing both
+/// addresses.
 pub(crate) fn classify_announcement(
     announced: Option<ProcessId>,
     at_known: ProbeResult,

@@ -4,15 +4,16 @@
 use model_types::{Lineage, NodeId, Time};
 use serde::{Deserialize, Serialize};
 
-/// The domain separator that distinguishes delegations from everything else that an identity key
-/// signs.
+/// A prefix for the bytes that a node signs to certify its fallback key. It keeps the signature
+/// distinct from everything else that the node's identity key signs.
 const DOMAIN: &[u8] = b"strongroom delegated key\0";
 
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(crate) struct Delegation {
     pub(crate) lineage: Lineage,
     pub(crate) node: NodeId,
-    /// The delegate's public key, encoded as in the TLS handshake.
+    /// The public key that may authenticate the member while its HSM is down, encoded as in the TLS
+    /// handshake.
     pub(crate) key: Vec<u8>,
     pub(crate) until: Time,
 }

@@ -45,8 +45,9 @@ fn cluster_messages_match_the_golden_file() {
     suite.message::<RpcResponse<bool>>("rpc.settled.response");
     suite.message::<RpcResponse<AddressCheck>>("rpc.locate.response");
 
-    // Signed statements travel as opaque bytes, so pin these two here. The golden files of the
-    // `model` crate cover the other statement types.
+    // Messages carry operator-signed documents as opaque bytes, so the message samples do not test
+    // their encoding. Check two document types here; the golden files of the `model` crate check
+    // the others.
     suite.message::<trust::SettingsStatement>("statement.settings");
     suite.message::<trust::NamesStatement>("statement.names");
 

@@ -24,8 +24,8 @@ pub(crate) enum BootstrapStage {
     Returning,
     Member {
         lineage: Lineage,
-        /// The digest of the operator keys in the auto-bootstrap join token, or `None` if automatic
-        /// admission is off.
+        /// The digest of the operator keys, which the requesting node needs to build its join
+        /// token. `None` if the cluster does not admit nodes automatically.
         admits: Option<[u8; 32]>,
         /// Whether the requesting node was removed from this cluster.
         removed_you: bool,

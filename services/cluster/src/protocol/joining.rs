@@ -20,22 +20,23 @@ pub(crate) enum JoinRequest {
     Introduce(Vec<Member>),
     /// Requests the cluster's state format. Releases before state format 2 reject this request.
     Format,
-    /// Starts a join in state format 3 and later. The first attempt is answered with an HSM
-    /// challenge.
+    /// Asks to join a cluster that uses state format 3 or later. The cluster first responds with a
+    /// challenge that tests whether the node's HSM can import a KEK.
     Apply(Box<ApplyRequest>),
     Prove(Box<ChallengeResponse>),
-    /// The joining node's member statement, signed with the key of its token's admission grant.
+    /// Completes a join without manual approval. The joining node signs its own admission, with a
+    /// key from its join token that operators authorized in advance.
     Vouch(Box<GrantSignature>),
     /// Requests the history of operator key changes. Used in state format 3 and later.
     Operators,
     /// Operator key changes that the server may have missed. Sent before `Introduce`, so that the
     /// server can verify the member records.
     OperatorChanges(Vec<OperatorsLink>),
-    /// Requests the receiver's auto-bootstrap stage. Releases before state format 4 reject this
-    /// request.
+    /// Asks whether the receiver belongs, or ever belonged, to a cluster. Used for automatic
+    /// bootstrap. Releases before state format 4 reject this request.
     Greet(Box<Greeting>),
-    /// Exchanges the delegate keys that two members use during an HSM outage. Releases before state
-    /// format 4 reject this request.
+    /// Exchanges the fallback public keys with which two members authenticate during an HSM outage.
+    /// Releases before state format 4 reject this request.
     Delegate(Option<Box<SignedDelegation>>),
     /// Requests the receiver's random process ID. Releases before state format 4 reject this
     /// request.
@@ -63,8 +64,8 @@ pub(crate) enum JoinResponse {
     },
     /// A challenge that the joining node's HSM must answer before operators see the join request.
     Challenge(Box<Challenge>),
-    /// Like `Pending`, but the token has an admission grant, so a holder of the grant's key can
-    /// approve the join.
+    /// The join is waiting for approval, but needs no operator: the node may sign its own admission
+    /// with the key that operators authorized for its join token.
     Grantable {
         statement: MemberStatement,
         grant: AdmissionGrant,
@@ -79,8 +80,8 @@ pub(crate) enum JoinResponse {
 
 #[derive(Deserialize, Serialize)]
 pub(crate) struct JoinDetails {
-    /// The join token, without the admission grant's private key, which never leaves the joining
-    /// node.
+    /// The join token. A pre-approved token ends with a private signing key, which is omitted here
+    /// and never leaves the joining node.
     pub(crate) token: String,
     pub(crate) name: String,
     pub(crate) enrolment: Vec<u8>,

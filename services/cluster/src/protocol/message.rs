@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::backup::BackupStatus;
 use super::node::{NodeRecovery, NodeStatus};
 
-/// The first byte of a forward channel request that contains one of this module's messages.
+/// The first byte of a request between members that identifies it as a `MemberRequest`.
 pub const MESSAGE_PREFIX: u8 = 2;
 
 #[derive(Debug, Deserialize, Serialize)]

@@ -44,8 +44,9 @@ pub struct NodeStatus {
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct NodeRecovery {
     pub path: RecoveryPath,
-    /// Why the stored state was quarantined at startup, if it was.
+    /// Why the node set its stored state aside as unusable at startup, or `None` if it did not.
     pub quarantined: Option<String>,
-    /// The names of the entries currently in the quarantine directory.
+    /// The names of the files and folders in the quarantine directory, where the node moves stored
+    /// state that it cannot use.
     pub in_quarantine: Vec<String>,
 }

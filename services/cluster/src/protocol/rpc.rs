@@ -12,7 +12,7 @@ use trust::{AdmissionGrant, OperatorsLink};
 use super::drain::DrainRpc;
 use super::location::AddressAnnouncement;
 
-/// The first byte of a forward channel request that contains one of this module's RPCs.
+/// The first byte of a request between members that identifies it as a `PeerRpc`.
 pub const RPC_PREFIX: u8 = 3;
 
 #[derive(Debug, Deserialize, Serialize)]

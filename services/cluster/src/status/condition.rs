@@ -150,7 +150,8 @@ impl NodeCondition {
         self.0.handles.replica.watch_fence().borrow().as_ref().map(ToString::to_string)
     }
 
-    /// Background task that raises a warning in the status and metrics while this node is fenced.
+    /// Background task that raises a warning in the status and metrics while this node is fenced:
+    /// it may have lost Raft data, and so neither votes nor acknowledges entries.
     pub(crate) async fn warn_while_fenced(self) {
         let mut fence = self.0.handles.replica.watch_fence();
         fence.mark_changed();
@@ -317,8 +318,9 @@ impl NodeCondition {
             hsm::SlotHealth::Unhealthy(reason) => Some(reason.clone()),
         };
         NodeStatus {
-            // A fenced node still serves requests, but reports `Recovering` so that it is not
-            // counted towards a quorum.
+            // A fenced node may have lost Raft data, so it does not vote, although it still serves
+            // requests. Report it as `Recovering`, so that other members do not count on it for a
+            // quorum.
             phase: if self.fence_reason().is_some() { Phase::Recovering } else { health.phase },
             role: health.role,
             hsm_kind: health.hsm_kind.to_owned(),

@@ -34,8 +34,8 @@ pub(crate) struct KeyLists {
 
 #[derive(Debug, Default)]
 struct Candidates {
-    /// The cache key: the number of restores, recoveries and lost HSMs, and the active KEK epoch,
-    /// when the scan began.
+    /// The number of incidents (restores, recoveries and lost HSMs) and the active KEK epoch when
+    /// all keys were last scanned. If either changes, the scan is repeated.
     scanned_at: (usize, Option<Epoch>),
     keys: Vec<(KeyId, FollowUp)>,
 }
@@ -92,8 +92,9 @@ impl FollowUps {
         }
     }
 
-    /// Rechecks cached candidate keys until the lists are full, and drops those that no longer need
-    /// action.
+    /// Builds the size-limited lists of keys that need action from their owners, by checking the
+    /// current state of each key in `candidates`. Keys that no longer need action are removed from
+    /// `candidates`.
     fn recheck(&self, candidates: &mut Vec<(KeyId, FollowUp)>) -> Result<KeyLists, Error> {
         let (replica, mut lists) = (&self.handles.replica, KeyLists::default());
         for (id, last) in &mut *candidates {
@@ -112,8 +113,8 @@ impl FollowUps {
                     list.push((key.namespace.clone(), key.name.to_string()));
                 }
             }
-            // A key scheduled for destruction stays a candidate, because the destruction may be
-            // cancelled.
+            // Do not report a key that is scheduled for destruction, but check it again next time,
+            // because the destruction may be cancelled.
             if key.state.destroy_at().is_none() {
                 *last = current;
             }

@@ -74,7 +74,8 @@ pub struct ClusterStatus {
     pub exposures: Vec<ExposureView>,
     /// The auto-bootstrap status, or `None` if the cluster was bootstrapped manually.
     pub installation: Option<AutoBootstrapStatus>,
-    /// The status of the audit log's copies. Left empty here and filled in from the audit service.
+    /// Which audit records each member is missing. The cluster service leaves this empty, and it is
+    /// filled in later from the audit service.
     #[serde(default)]
     pub audit: Option<model::AuditCopies>,
     /// Keys that need rotation after an incident, but that only their owners may rotate.

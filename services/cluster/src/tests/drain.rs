@@ -164,8 +164,8 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
     let warnings = cluster.leader().condition.warnings().lines().join("\n");
     assert!(warnings.contains("s ahead of the others"), "{warnings}");
 
-    // Uncordon only one node. It may become the leader before a second request reaches the old
-    // leader.
+    // Make only one other node eligible for leadership again. It may take over at once, so a second
+    // uncordon request to the old leader could fail.
     cluster
         .leader()
         .members
@@ -215,8 +215,8 @@ async fn drain_grant_survives_a_leader_change() {
     let cluster = TestCluster::three_nodes().await;
     let ([granted, last], first) = (cluster.followers(), cluster.leader().node_id().0);
     assert_eq!(cluster.node(granted).drain.request_drain().await, Ok(()));
-    // The leader hands over before it requests its own drain, so the decision falls to a new leader
-    // that did not grant the first drain.
+    // The leader transfers leadership before it asks for permission to stop. The new leader must
+    // refuse, although it was the old leader that allowed another node to stop.
     let reason = blocked_reason(cluster.node(first).drain.request_drain().await);
     assert!(reason.contains(&format!("n{granted} was allowed to stop")), "{reason}");
     assert!(cluster.node(last).is_leader());

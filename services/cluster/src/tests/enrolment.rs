@@ -74,8 +74,8 @@ impl TestCluster {
         join(slot, token, &self.addresses(), &me, deadline, |_| {}).await
     }
 
-    /// Creates a join token with an admission grant, limited to `uses` nodes whose names match
-    /// `pattern`.
+    /// Creates a join token that needs no manual approval, limited to `uses` nodes whose names
+    /// match `pattern`.
     async fn granted_token(&self, pattern: &str, uses: u32) -> (TokenId, String) {
         let new = NewJoinToken {
             name: None,
@@ -296,8 +296,8 @@ async fn a_granted_token_admits_within_its_bounds() {
     assert!(own.verified(&admitted.pinned).is_ok(), "every node can verify it alone");
     assert!(cluster.leader().roster.peer(NodeId(2)).is_some());
 
-    // Without the grant's private key, the token needs operator approval. With the wrong key, it is
-    // rejected.
+    // A pre-approved join token ends with a private key. Without that key, the join must wait for
+    // an operator's approval. With the wrong key, it must be rejected.
     let presented = token.rsplit_once('.').unwrap().0;
     rejected(cluster.try_join("kms-1", presented, false).await, "awaits an operator's signature");
     let forged = format!("{presented}.{}", hex::encode([9; 32]));
@@ -305,7 +305,8 @@ async fn a_granted_token_admits_within_its_bounds() {
     assert_eq!(cluster.try_join("kms-1", &token, false).await.unwrap().node, NodeId(3));
     rejected(cluster.try_join("kms-2", &token, false).await, unusable_token);
 
-    // A grant's key can sign only member statements. It cannot stand in for an operator signature.
+    // The private key in a pre-approved join token may only sign the admission of members. It must
+    // not be accepted in place of an operator's key for anything else.
     let statement = GrantStatement {
         lineage: cluster.leader().roster.pinned().lineage,
         token: id,
@@ -386,7 +387,8 @@ async fn removed_member_is_rejected_immediately() {
         let requested = cluster.nodes[other].roster.peer(NodeId(*gone));
         assert_eq!(requested, None);
         assert_eq!(delegate_owner(other), None, "the delegate key must be rejected too");
-        // Concurrent introductions must not make the removed member trusted again, even briefly.
+        // Presenting the removed member's signed admission again, even concurrently, must not make
+        // a peer trust that member for a moment.
         let roster = &cluster.nodes[other].roster;
         std::thread::scope(|scope| {
             let introducing = scope

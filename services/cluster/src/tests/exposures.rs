@@ -1,4 +1,5 @@
-//! Tests of lost HSMs, and of KEK rotation at the wrap limit.
+//! Tests reporting an HSM as lost, and the automatic rotation of a KEK that has wrapped too many
+//! keys.
 
 use model::{KekPolicyPatch, SettingsPatch};
 use model_types::Epoch;

@@ -99,7 +99,8 @@ enum Forgery {
     Unsigned,
     ForeignKey,
     FlippedSignature,
-    /// The operator signature is genuine, but covers a different enrolment key.
+    /// The operator's signature is genuine, but the member's public key for receiving KEKs is not
+    /// the one that was signed.
     SwappedEnrolment,
 }
 

@@ -186,8 +186,8 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
     let config = raft_store::Config { segment_bytes: 1 << 20, format_max: 1, ..config };
     let roster = Arc::new(Roster::new(NodeId(1), pinned, vec![]));
     let rejected = Replica::open(config, peers, roster).await.map(drop).unwrap_err();
-    // The node detects the newer format in its state, or in its log if the state has not applied
-    // the switch.
+    // A node that supports only state format 1 must refuse to open the upgraded data, whether the
+    // upgrade has been applied or is still only in its Raft log.
     assert!(rejected.to_string().contains("reads up to format 1"), "{rejected}");
     cluster.stop().await;
 }

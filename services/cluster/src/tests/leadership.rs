@@ -119,8 +119,8 @@ async fn members_without_hsms_connect_and_elect_a_caretaker() {
     cluster.stop().await;
 }
 
-/// A cancelled operation must release its place in the backlog, or it would delay later commit
-/// batches.
+/// Commit batches wait for slow cryptographic operations that are queued. A cancelled operation
+/// must stop counting as queued, or it would delay later batches.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancelled_expensive_operation_does_not_block_batches() {
     let cluster = TestCluster::three_nodes().await;

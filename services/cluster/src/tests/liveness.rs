@@ -3,8 +3,8 @@
 
 use super::*;
 
-/// The default time limit for a revocation, generous enough for a busy machine. The full-size run
-/// sets a strict one through `LIVENESS_BOUND_MS`.
+/// The default time within which the cluster must manage to disable a key despite the injected
+/// faults. It is generous enough for a busy machine; set `LIVENESS_BOUND_MS` for a stricter limit.
 const BOUND_MS: u64 = 12_000;
 
 /// The faults to inject: cut network links and unplugged HSMs.
@@ -75,8 +75,8 @@ impl TestCluster {
         }
     }
 
-    /// Returns the public keys that a node may authenticate with: its identity key and its delegate
-    /// key.
+    /// Returns the public keys that a node may authenticate with: its identity key in the HSM, and
+    /// its in-memory fallback key.
     fn keys_of(&self, node: NodeId) -> (NodeId, Vec<Vec<u8>>) {
         let roster = &self.nodes[&node.0].roster;
         let identity = roster.peer(node).unwrap().statement.identity;

@@ -72,8 +72,9 @@ async fn unreachable_advertised_address_is_ignored() {
     cluster.stop().await;
 }
 
-/// Only the node that did not move can win the election, and it needs the moved node's vote. It
-/// must therefore learn the new address without a commit.
+/// One node is down, and another restarts at a new address with an outdated log. Only the third can
+/// win the election, and it needs the moved node's vote. It must therefore learn the new address
+/// while nothing can be committed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_moved_is_found_without_a_leader() {
     let mut cluster = TestCluster::three_nodes().await;

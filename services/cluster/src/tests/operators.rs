@@ -90,8 +90,8 @@ async fn operator_keys_change_only_through_signed_rotations() {
     );
     assert!(late.verified(&pinned).is_err());
 
-    // Join tokens from before and after the operator rotation must both lead to the new operator
-    // keys.
+    // A joining node must end up trusting the new operator keys, whether its join token was created
+    // before or after those keys were rotated.
     for (name, token) in [("n3", old_token), ("n4", cluster.join_token().await)] {
         let slot = open_slot(cluster.dir.path(), name);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

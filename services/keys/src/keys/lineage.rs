@@ -22,8 +22,8 @@ impl LineageKey {
         self.0.derive(label.as_bytes(), 32).map_err(internal)
     }
 
-    /// An HMAC of imported key material. It depends on the key id, so it does not reveal which keys
-    /// share material.
+    /// Computes an HMAC that recognizes imported key material when it is imported again. The key id
+    /// is mixed in, so two keys with the same material get different HMACs.
     pub(super) fn fingerprint(&self, id: KeyId, material: &Key) -> Result<[u8; 32], Error> {
         let key = Key::new(Algorithm::HmacSha256, self.derive(&format!("fingerprint {id}"))?);
         let mac = material.stored().expose(|bytes| key.mac(bytes)).map_err(internal)?;
@@ -42,8 +42,9 @@ impl LineageKey {
 }
 
 impl KeyService {
-    /// Creates the lineage key if it is missing. This is done early, because a cluster backup must
-    /// contain the key to decrypt key backups that are made later.
+    /// Creates the lineage key, the internal root key that protects single-key backups, if it is
+    /// missing. This happens before its first use, so that a cluster restored from an early full
+    /// backup has it and can decrypt single-key backups made later.
     pub(super) async fn ensure_lineage_key(&self, deadline: Instant) -> Result<(), Error> {
         let missing = self.local.read(|view| {
             let is_supported = state_format(view)? >= LIFECYCLE_FORMAT;
@@ -78,7 +79,8 @@ impl KeyService {
         Ok(LineageKey(self.unwrap_system_key(&key.ok_or_else(too_old)?).await?))
     }
 
-    /// Unwraps one of the cluster's internal keys, which needs no caller's permit.
+    /// Unwraps one of the cluster's internal keys. Unlike for a user's key, no proof of
+    /// authorization is required.
     pub(super) async fn unwrap_system_key(&self, key: &model::Key) -> Result<Key, Error> {
         self.unwrapper.check()?;
         let stored = self.local.read(|view| view::version(view, key.id, key.primary))?;

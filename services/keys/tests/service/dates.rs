@@ -63,7 +63,8 @@ fn no_operation_succeeds_outside_the_dates_while_the_clock_moves() {
     std::thread::scope(|scope| {
         for _ in 0..3 {
             scope.spawn(|| {
-                // Each caller moves the clock while the requests of the others are in flight.
+                // Each thread both encrypts and advances the test clock, so that the key's
+                // activation and expiry times pass while other threads have requests in flight.
                 while node.now() < end {
                     drop(root.encrypt("k"));
                     let mut completed = completed.lock().unwrap();

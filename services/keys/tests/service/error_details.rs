@@ -54,7 +54,9 @@ fn errors_distinguish_disabled_from_scheduled_for_destruction() {
         let ciphertext = root.encrypt(name).unwrap().bytes;
         root.rotate(name).unwrap();
 
-        // The key service rejects the decryption, and the state machine rejects the suspension.
+        // Put the key version into a state in which it can neither decrypt nor be suspended. This
+        // tests both sources of errors: the key service rejects a decryption, and the state machine
+        // rejects a suspension.
         root.transition_version(name, 1, operation).unwrap();
         let expected = ErrorDetail::KeyState { state, version: Some(Version(1)) };
         root.decrypt(name, &ciphertext).assert_detail(&expected);

@@ -120,8 +120,9 @@ fn material_leaves_only_in_the_forms_that_the_export_setting_allows() {
     let public = crypto::seal::Recipient::generate().unwrap().public();
     let recipient = || Some(Recipient::new(public.to_vec(), &[]));
     for (export, expected) in [
-        // Columns: plaintext, sealed and wrapped export, backup for another cluster, backup for
-        // this cluster.
+        // Each row has a key's `export` setting and the expected results of five requests: export
+        // in plaintext, export encrypted to a public key, export wrapped under another key, backup
+        // for another cluster, and backup for this cluster.
         (Export::None, [NO, NO, NO, NO, "ok"]),
         (Export::Sealed, [NO, "ok", "ok", "ok", "ok"]),
         (Export::Plaintext, ["ok"; 5]),
@@ -177,7 +178,7 @@ fn a_backup_restores_all_versions_and_counters_only_for_its_recipient() {
         assert_eq!(target_root.decrypt("k", &output.bytes).unwrap().version, output.version);
     }
 
-    // A backup must not undo a destruction.
+    // Restoring a key backup must not bring back a key that was destroyed.
     source_root.transition("k", Operation::ScheduleDestruction).unwrap();
     source.advance(DAY);
     restore(&source_root, &local).assert_code("wrong_state");

@@ -40,7 +40,8 @@ fn a_batch_succeeds_only_if_all_of_it_fits_both_limits() {
             }
             let counted = root.show_key(&name).unwrap().usage.protected;
             assert_eq!((counted.uses, counted.bytes), (uses, bytes));
-            // The limits apply to all versions together.
+            // Rotate the key now and then, to check that its usage limits apply to the total over
+            // all its versions.
             if random.one_in(5) {
                 root.rotate(&name).unwrap();
             }

@@ -18,7 +18,8 @@ fn the_primary_version_encrypts_and_every_allowed_version_decrypts() {
     for_each_seed(6, &|random| {
         let name = format!("k{}", random.seed());
         root.create_key(new_key(&name)).unwrap();
-        // The model: one ciphertext for each version, and whether that version is enabled.
+        // The expected state of the key: for each key version, a ciphertext that it produced and
+        // whether it is enabled.
         let mut versions = vec![(root.encrypt(&name).unwrap().bytes, true)];
         let mut primary = 0;
         let number = |index: usize| Version(u32::try_from(index).unwrap() + 1);
@@ -97,7 +98,8 @@ fn an_enabled_key_is_rotated_once_when_its_period_has_passed() {
     wait_until("the first key is rotated", &|| primary(&root, "due") > 1);
     assert_eq!(primaries(), [1, 2, 1]);
 
-    // Periods that were missed cause one rotation, and the next period starts from it.
+    // Skip several rotation periods at once. Each key must rotate only once, and its next period
+    // must start at that rotation.
     node.advance(Span(10 * DAY.0));
     wait_until("both keys are rotated", &|| {
         primary(&root, "due") > 2 && primary(&root, "later") > 1

@@ -1,4 +1,5 @@
-//! Versions that are published before they sign, and signing with a chosen version.
+//! Tests publishing a new key version before it becomes the primary version, and signing with an
+//! explicitly chosen key version.
 
 use gateway::{NewKey, SignItem, requests};
 use model::{Edit, LifecyclePatch};
@@ -42,8 +43,9 @@ fn each_item_signs_with_its_version_if_that_version_may_sign() {
 fn a_scheduled_rotation_publishes_first_and_retires_from_the_promotion() {
     let node = start_node();
     let root = node.root();
-    // `retire_after` exceeds the rotation period, to check that the second rotation does not
-    // postpone retiring version 1.
+    // A key version is disabled `retire_after` after it is replaced. Make that longer than the
+    // rotation period, to check that a second rotation does not restart the countdown for version
+    // 1.
     let lifecycle = LifecyclePatch {
         retire_after: Edit::Set(Span(DAY.0 + HOUR.0)),
         ..LifecyclePatch::default()

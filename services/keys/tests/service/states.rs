@@ -1,4 +1,5 @@
-//! Requests in every state get the result that the table in `model_types::lifecycle` specifies.
+//! Tests that each key lifecycle state allows exactly the operations that the table in
+//! `model_types::lifecycle` specifies.
 
 use gateway::{ClusterSettingsPatch, NewKey, requests};
 use model::{Edit, KeyPatch, KeySettingsPatch, LifecyclePatch};
@@ -66,7 +67,8 @@ fn every_algorithm_and_purpose_follows_the_table_in_every_state() {
         ..ClusterSettingsPatch::default()
     });
     for &algorithm in Algorithm::ALL {
-        // Large RSA keys are slow to generate, and RSA-2048 covers their other purposes.
+        // Large RSA keys are slow to generate, so test them with only one key purpose. RSA-2048 is
+        // tested with every purpose.
         let is_slow = matches!(algorithm, Algorithm::Rsa3072 | Algorithm::Rsa4096);
         for &purpose in algorithm.purposes().iter().take(if is_slow { 1 } else { usize::MAX }) {
             let name = format!("{algorithm}.{purpose}");
@@ -161,7 +163,8 @@ fn key_and_version_must_both_allow_an_operation_and_deactivation_is_final() {
         let key = root.create_key(new_key(&name)).unwrap().key;
         let (protected, mut is_final) = (protect(&root, &key).unwrap(), false);
         for _ in 0..12 {
-            // `Enable` is more frequent, or most sequences would end in a state that allows nothing.
+            // Pick `Enable` more often than other transitions. Otherwise most random sequences
+            // would leave the key in a state that allows no operation.
             let operation = if random.one_in(3) { Enable } else { *random.pick(&TRANSITIONS) };
             let result = if random.one_in(2) {
                 root.transition(&name, operation)

@@ -8,7 +8,7 @@ use super::tracker::DrainTracker;
 use crate::protocol::{DrainBlockers, DrainPhase, DrainStatus, Phase};
 use crate::status::poller::{MemberSurvey, NodeView};
 
-/// Member status, as seen by the node that grants a drain.
+/// The status of all members, as seen by the node that decides whether one of them may shut down.
 pub(crate) struct VoterStatuses {
     /// One set of voters, or the two halves of a joint configuration.
     pub(crate) voter_sets: Vec<Vec<VoterStatus>>,

@@ -12,15 +12,15 @@ use crate::status::poller::NodeView;
 
 /// A member that has been unreachable for this long is considered down, not just slow.
 const DOWN_THRESHOLD: Duration = Duration::from_secs(10);
-/// How long to remember the drain grant of an unreachable member. By then it should have restarted
-/// or been removed; otherwise an operator must step in.
+/// How long to remember that a now unreachable member was given permission to stop. By then it
+/// should have restarted or been removed; otherwise an operator must step in.
 const RESTART_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// Tracks which members have permission to stop and which are unreachable.
 #[derive(Debug, Default)]
 pub(crate) struct DrainTracker {
-    /// The members with permission to stop, which they may not have received yet, and the run ID of
-    /// the process that asked.
+    /// The members that were given permission to stop, even if the reply has not reached them yet.
+    /// The value identifies the member's process, so that the permission ends when it restarts.
     grant: BTreeMap<NodeId, u64>,
     /// The unreachable members, with the times of the first and the latest failed poll.
     unreachable: BTreeMap<NodeId, (Instant, Instant)>,
@@ -46,15 +46,15 @@ impl DrainTracker {
             Some(_) | None => now,
         };
         self.unreachable = unresponsive.map(|view| (view.node, (since(view.node), now))).collect();
-        // Also record drains granted by an earlier leader, because those members cannot report them
-        // once they have stopped.
+        // Also remember members that an earlier leader allowed to stop. Only the members themselves
+        // report this, and they cannot once they have stopped.
         let stopping =
             reported.iter().filter(|(_, reported)| reported.intent == DrainPhase::Stopping);
         self.grant.extend(stopping.map(|(node, reported)| (*node, reported.run)));
         let unresponsive = &self.unreachable;
         self.grant.retain(|node, run| match reported.get(node) {
-            // Drop the drain grant if the member has restarted (a new run ID) or is no longer
-            // draining.
+            // Forget a member's permission to stop if the member has restarted (its `run` ID
+            // changed) or no longer wants to stop.
             Some(reported) => reported.run == *run && reported.intent != DrainPhase::Idle,
             None => unresponsive
                 .get(node)

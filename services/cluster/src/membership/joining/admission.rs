@@ -39,7 +39,8 @@ pub(crate) struct AdmissionHandler {
 }
 
 enum AdmissionRequest {
-    /// The join request used before state format 3, which has no HSM challenge.
+    /// A join request in the older protocol (before state format 3), in which the node does not
+    /// have to prove that its HSM can import a KEK.
     Legacy(JoinDetails),
     New(ApplyRequest),
     Proved(ChallengeResponse),
@@ -212,8 +213,9 @@ impl AdmissionHandler {
                 .filter(|member| member.standing == MembershipState::Removed)
                 .map(|member| member.node)
                 .collect();
-            // Ignore the joins of removed members, so that the same token can admit their HSM
-            // again.
+            // Look for an earlier join request with the same join token and node keys. Skip those
+            // of members that were since removed, so that a node with the same HSM can join again
+            // as a new member.
             let is_same_request = |join: &Join| {
                 join.token == parsed_token.id
                     && !removed.contains(&join.node)
@@ -237,7 +239,8 @@ impl AdmissionHandler {
         })
     }
 
-    /// Handles a join request as releases before state format 3 did, without an HSM challenge.
+    /// Handles a join request in the older protocol (before state format 3), which does not test
+    /// whether the node's HSM can import a KEK.
     async fn handle_legacy(
         &self,
         parsed_token: &ParsedJoinToken,
@@ -342,9 +345,10 @@ impl AdmissionHandler {
         self.admission(node)
     }
 
-    /// Returns whether the member has run before, as a voter or by importing a KEK. It may then
-    /// have voted or acknowledged entries, so it must not return under the same ID with an empty
-    /// log.
+    /// Returns whether `node` is a current member that has already taken part in Raft. Being a
+    /// voter or having imported a KEK is taken as evidence of that. Such a node must not rejoin
+    /// under the same ID with an empty disk, because it would have forgotten its votes and the
+    /// entries that it acknowledged.
     fn has_run(&self, node: NodeId) -> Result<bool, Error> {
         let votes = self.handles.replica.status().voters.iter().any(|half| half.contains(&node));
         let has_imported = |epoch: &KekEpoch| epoch.acknowledged.contains(&node);

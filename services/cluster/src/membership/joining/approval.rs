@@ -29,7 +29,8 @@ impl JoinApprovals {
         Self { handles, roster, replacements }
     }
 
-    /// Lists the join requests, each with its enrolment record if it has one.
+    /// Lists the requests of nodes to join the cluster. Each comes with its additional details
+    /// (`Enrolment`), unless it was made with the older join protocol.
     pub async fn list(
         &self,
         context: &mut RequestContext,

@@ -1,5 +1,5 @@
-//! The unwrap challenge, which proves that a joining node's HSM can import a KEK with its enrolment
-//! key.
+//! A challenge that tests whether a joining node's HSM can import a KEK encrypted to the node's
+//! public key.
 //!
 //! The leader generates a throwaway KEK and wraps it to the joining node and to itself. The node
 //! imports it like a real KEK and uses it to encrypt a digest of its own identity, so no other node
@@ -52,7 +52,8 @@ type PendingChallenges = BTreeMap<[u8; 16], PendingChallenge>;
 
 #[derive(Debug)]
 struct PendingChallenge {
-    /// The throwaway KEK wrapped to the leader, which needs it to verify the response.
+    /// The leader's own encrypted copy of the throwaway KEK that it sent to the joining node. The
+    /// leader needs it to verify the node's answer to the challenge.
     share: Vec<u8>,
     canary: Vec<u8>,
     expected: [u8; 32],
@@ -65,8 +66,8 @@ impl UnwrapChallenges {
     }
 
     pub(crate) async fn issue(&self, joiner: &JoinerIdentity<'_>) -> Result<Challenge, Error> {
-        // Check capacity before doing any HSM work. It is checked again when the challenge is
-        // stored.
+        // Fail before doing any HSM work if too many challenges are outstanding. The limit is
+        // checked again when the new challenge is stored.
         drop(self.lock_with_capacity()?);
         let own = self.roster.peer(self.handles.local.node_id());
         let own = own.ok_or(Error::NotLeader { leader: None })?.statement.enrolment;

@@ -20,7 +20,8 @@ use crate::protocol::{
     JoinRequest, JoinResponse, MemberRequest, MemberResponse, SignedDelegation, unexpected_response,
 };
 
-/// The maximum number of members in an introduction, and of signatures on one operator change.
+/// Limits the lists in a request from a peer that is not yet trusted: the number of member records,
+/// and the number of signatures on one change of the operator keys.
 const MAX_REQUEST_ITEMS: usize = 128;
 
 #[derive(Clone, Debug)]
@@ -133,8 +134,9 @@ impl JoinHandler {
         self.verifier.verify(spki, PayloadKind::Operators, follow).await
     }
 
-    /// Accepts operator-signed member records from an unknown peer, unless the local state shows
-    /// that the peer was removed. The cheap state checks run before signature verification.
+    /// Handles a peer that this node does not know yet and that proves its membership by sending
+    /// operator-signed member records. A peer known to have been removed is rejected, before any
+    /// costly signature verification.
     async fn accept_introduction(&self, spki: &[u8], members: Vec<Member>) -> JoinResponse {
         let unsigned = || JoinResponse::Refused("no operator signed for this key".into());
         if members.len() > MAX_REQUEST_ITEMS {

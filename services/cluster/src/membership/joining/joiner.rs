@@ -298,7 +298,8 @@ impl JoinClient<'_> {
         Ok(AdmittedNode { cluster, node, pinned, members, authority_pem })
     }
 
-    /// Checks that a member statement has the expected lineage and this node's name and keys.
+    /// Checks that the description of the new member, as returned by the server, names the expected
+    /// cluster and has this node's name and public keys.
     fn check_own_statement(
         &self,
         pinned: &TrustRoot,

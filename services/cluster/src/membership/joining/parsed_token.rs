@@ -7,8 +7,9 @@ use thiserror::Error;
 use trust::{Operators, OperatorsLink, OperatorsStatement, StatementError, TrustRoot};
 use zeroize::Zeroizing;
 
-/// A parsed join token: `sj.<id>.<secret>.<lineage>.<digest of the operators>`. A token with an
-/// admission grant has the grant's private key appended.
+/// A parsed join token: `sj.<id>.<secret>.<lineage>.<digest of the operator keys>`, where the
+/// lineage identifies the cluster. A token that operators approved in advance also ends with a
+/// private key, with which the joining node signs its own admission.
 #[derive(Debug)]
 pub(crate) struct ParsedJoinToken {
     pub(crate) id: TokenId,
@@ -46,15 +47,18 @@ impl ParsedJoinToken {
         Some(Self { id: TokenId::parse(id)?, lineage: Lineage::parse(lineage)?, operators, key })
     }
 
-    /// Returns the token text to send to the cluster, without the admission grant's private key.
+    /// Returns the part of the join token that is sent to the cluster. A pre-approved token ends
+    /// with a private signing key, which is cut off because it must stay on this node.
     pub(crate) fn without_private_key(&self, text: &str) -> String {
         let part_count = if self.key.is_some() { 5 } else { usize::MAX };
         text.split('.').take(part_count).collect::<Vec<_>>().join(".")
     }
 
-    /// Determines the current operators, starting from those named in the token and following the
-    /// chain of signed operator changes. If the token's operators were installed by such a change,
-    /// they all signed it, so the earlier statements that it endorses are trusted too.
+    /// Determines the cluster's current operator keys. Starts from the keys whose digest is in the
+    /// join token, and follows the signed key rotations in `links`.
+    ///
+    /// If the starting keys were themselves installed by a rotation, they all signed that rotation.
+    /// The older member admissions that it lists as still valid are therefore trusted too.
     pub(crate) fn resolve_operators(
         &self,
         operators: &Operators,

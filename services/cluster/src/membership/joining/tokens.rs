@@ -1,5 +1,5 @@
-//! Join tokens. A token lets a node request membership. If operators signed an admission grant for
-//! the token, the node needs no further approval.
+//! Manages join tokens, which let a node request membership. An operator must approve each request,
+//! unless operators approved the token's holders in advance by signing an admission grant.
 
 use std::sync::Arc;
 
@@ -69,7 +69,8 @@ impl JoinTokens {
         Ok(created.map(|token| (token, text)))
     }
 
-    /// Lists the join tokens, each with a flag that is `true` if it has an admission grant.
+    /// Lists the join tokens, each with a flag that is `true` if nodes can join with it without
+    /// manual approval.
     pub async fn list(
         &self,
         context: &mut RequestContext,
@@ -87,9 +88,9 @@ impl JoinTokens {
             .await
     }
 
-    /// Attaches an admission grant to a join token, so that holders of the grant's key can join
-    /// without approval. `signatures` is the concatenation of the operators' 64-byte signatures
-    /// over `statement`.
+    /// Attaches an admission grant to a join token. The grant, `statement`, names a signing key
+    /// whose holders may join without manual approval. `signatures` is the concatenation of the
+    /// operators' 64-byte signatures over it.
     pub async fn grant(
         &self,
         context: &mut RequestContext,
@@ -109,7 +110,7 @@ impl JoinTokens {
         self.handles.requests.commit(context, permit, GrantJoins { token, grant }).await
     }
 
-    /// Revokes a join token, which also disables its admission grant.
+    /// Revokes a join token, together with any advance approval that operators signed for it.
     pub async fn revoke(
         &self,
         context: &mut RequestContext,

@@ -12,8 +12,8 @@ use crate::protocol::JoinResponse;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The kind of data to verify. Each kind has its own rate limit, because an introduction sends both
-/// back to back.
+/// The kind of signed data that an unknown peer sends to prove its membership. Each kind has its
+/// own rate limit, because a peer sends operator key changes and member records back to back.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub(super) enum PayloadKind {
     Operators,
@@ -22,8 +22,9 @@ pub(super) enum PayloadKind {
 
 #[derive(Debug, Default)]
 pub(crate) struct ThrottledVerifier {
-    /// The time of each peer key's last request. Evading the limit with a new key costs a TLS
-    /// handshake.
+    /// When each peer, identified by its public key, last asked for a signature verification. A
+    /// peer can evade the rate limit by using a new key, but that costs it a TLS handshake each
+    /// time.
     recent: Mutex<HashMap<(Vec<u8>, PayloadKind), Instant>>,
     running: tokio::sync::Mutex<()>,
 }

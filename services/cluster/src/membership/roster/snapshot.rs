@@ -108,7 +108,8 @@ pub(super) fn trusted_peers(
     seeds: &[Member],
     introduced: &BTreeMap<NodeId, Member>,
 ) -> BTreeMap<NodeId, Peer> {
-    // Once the state contains this node's own admission, it supersedes the seed members.
+    // The member list saved at join time or in an earlier run (the seeds) is needed only until the
+    // replicated state has caught up far enough to list this node.
     let admitted = members.iter().any(|member| member.node == me);
     let seeds = seeds.iter().filter(|_| !admitted);
     let candidates: BTreeMap<NodeId, &Member> = seeds

@@ -65,7 +65,8 @@ fn member_of_a_previous_cluster_cannot_be_introduced() {
         trusted_peers(&pinned, NodeId(4), NodeId(4), &[signed(4)], &[signed(4)], &introduced);
     assert_eq!(nodes(&peers), [4, 5]);
 
-    // A joining node without state infers the cluster's lowest node ID from its seed members.
+    // A node that has just joined has no replicated state yet. It takes the cluster's lowest node
+    // ID from the member list that it received on joining.
     let roster = Roster::new(NodeId(5), pinned, vec![signed(4)]);
     roster.introduce(&[signed(1), signed(6)]);
     assert_eq!(nodes(&roster.peers()), [4, 6]);

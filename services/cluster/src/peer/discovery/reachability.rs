@@ -10,8 +10,8 @@ use tokio::time::Instant;
 /// How long to suppress warnings after startup, while DNS caches may still resolve this node's name
 /// to its previous address.
 const DNS_GRACE: Duration = Duration::from_mins(1);
-/// How long a member's failure report stays valid. Members report every few seconds, so an older
-/// report is from one that has stopped.
+/// How long to keep a member's report that it cannot reach this node. Running members report every
+/// few seconds, so an older report comes from a member that has stopped.
 const REPORT_LIFETIME: Duration = Duration::from_secs(15);
 
 #[derive(Debug)]
@@ -41,8 +41,8 @@ impl Reachability {
         }
     }
 
-    /// Returns a warning if a member cannot reach this node. The text is independent of the order
-    /// of reports, because each change is logged.
+    /// Returns a warning if a member cannot reach this node. The warning is logged whenever its
+    /// text changes, so the text must not depend on the order in which members reported.
     pub(super) fn warning(&self) -> Option<String> {
         let (member, _) = self.failures.iter().find(|(_, at)| at.elapsed() < REPORT_LIFETIME)?;
         Some(format!("node {member} does not reach this node at {}", self.address))

@@ -19,8 +19,8 @@ pub enum WarningKind {
     BackupFolder,
     /// Clock skew. The leader raises this warning on behalf of all members.
     Clock,
-    /// This node is fenced, because another member reported that it has lost Raft votes or log
-    /// entries.
+    /// This node has stopped voting and acknowledging Raft entries, because a message from another
+    /// member suggests that this node has lost votes or entries.
     Fenced,
     LogFile,
     /// This node's TLS certificate lacks some of its host names.

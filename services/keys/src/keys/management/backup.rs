@@ -229,8 +229,8 @@ impl KeyService {
     }
 }
 
-/// Parses a decrypted backup. Anyone can encrypt to the recipient key, so the contents are
-/// validated like a caller's request.
+/// Parses a decrypted key backup. Anyone can encrypt a backup to this cluster's public key, so the
+/// contents are validated as untrusted input.
 fn parse(plaintext: &[u8]) -> Option<(BackupContents, Vec<Option<Material>>)> {
     let (contents, mut rest): (BackupContents, _) = trust::decode_first(plaintext).ok()?;
     let BackupContents { key, versions, .. } = &contents;
@@ -265,8 +265,8 @@ fn parse(plaintext: &[u8]) -> Option<(BackupContents, Vec<Option<Material>>)> {
     (is_valid && rest.is_empty()).then_some((contents, materials))
 }
 
-/// Checks the permission to create the key or, if it exists, to import into it, so that a restore
-/// cannot bypass those policies.
+/// Checks that the caller may create the key or, if it exists, import material into it. Otherwise
+/// restoring a key backup would bypass policies that forbid those actions.
 fn authorize_restore(authz: &AuthorizationContext<'_>, key: &Key) -> Result<(), Error> {
     if authz.key(&key.name)?.is_some_and(|present| present.id == key.id) {
         let scope = Scope::Key(key.namespace.clone(), key.name.clone());

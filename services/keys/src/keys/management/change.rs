@@ -29,7 +29,8 @@ impl CompromiseReport {
     }
 }
 
-/// Wraps any key change so that it can be proposed with an untyped result.
+/// An adapter for proposing any `KeyChange` variant to Raft. The result is the general `Receipt`
+/// enum instead of a type specific to the variant.
 pub(crate) struct AnyKeyChange(pub(crate) KeyChange);
 
 impl TypedChange for AnyKeyChange {
@@ -60,8 +61,8 @@ impl KeyService {
         };
         let change = |target| {
             let patch = patch.clone();
-            // Use the older command where possible, so that this also works before the state format
-            // is upgraded.
+            // Without lifecycle options, propose `UpdateKey` instead of the newer `AmendKey`, which
+            // is unavailable until the whole cluster has been upgraded.
             if lifecycle.is_empty() {
                 UpdateKey { target, patch }.into()
             } else {
@@ -71,8 +72,8 @@ impl KeyService {
         self.changed_key(typed_response(self.commit_change(request, name, &read, &change).await?)?)
     }
 
-    /// Records that the key's owner accepts the risk from all HSM losses, restores and recoveries
-    /// so far, and keeps using the key.
+    /// Records that the key's owner wants to keep using the key, although past incidents (a lost
+    /// HSM, or a restore or recovery of the cluster) may have exposed it.
     pub async fn accept_exposure(
         &self,
         request: &mut RequestContext,
@@ -242,8 +243,9 @@ pub(crate) fn target(request: &RequestContext, name: &KeyName) -> KeyChangeTarge
     }
 }
 
-/// Converts a rejected key change into an error. Asks for a retry if the change only lost a race with
-/// a new key version, a new KEK epoch, or a revision that the caller's precondition also accepts.
+/// Converts the state machine's rejection of a key change into an error. The error triggers a retry
+/// if the cause was only a concurrent key rotation, a concurrent KEK rotation, or an update after
+/// which the caller's `If-Match` condition still holds.
 pub(crate) fn handle_rejection(request: &mut RequestContext, reject: Reject) -> Error {
     if let Reject::RevisionMismatch { current } = reject {
         request.revision_mismatch(current)

@@ -65,8 +65,8 @@ impl KeyService {
         let id = KeyId(self.local.environment().random_id()?);
         let has_material = !request.dry_run && !new.traits.is_imported();
         let key = self.build_key(&request.namespace, id, new, &epoch, has_material).await?;
-        // Use the older command where possible, so that this also works before the state format is
-        // upgraded.
+        // Without lifecycle options, propose `CreateKey` instead of the newer `CreateKeyWith`,
+        // which is unavailable until the whole cluster has been upgraded.
         let proposed = if new.life.is_empty() {
             self.requests.propose(request, permit, key).await?
         } else {

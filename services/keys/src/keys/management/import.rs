@@ -62,7 +62,8 @@ impl KeyService {
             self.build_key(&Namespace::system(), id, &new, &epoch, !request.dry_run).await?;
         let change = BeginImport { target: target(request, name), import_key };
         match self.requests.propose(request, permit, change).await? {
-            // Omit the revision: it belongs to the internal import key, not to the caller's key.
+            // The commit returns the revision of the single-use import key. Leave it out of the
+            // response, where the caller would mistake it for the revision of their own key.
             Ok(response) => {
                 ChangeResponse { revision: None, ..response }.try_map(|it| self.parameters(&it))
             }
@@ -107,9 +108,9 @@ impl KeyService {
             Some(import_key) => {
                 self.rewrap_imported(request, item, (&key, &import_key), &epoch).await?
             }
-            // The import key is gone. Propose anyway: if this is a retry of the request that
-            // consumed it, the state machine replays the response, and otherwise rejects the
-            // change.
+            // The single-use key that decrypts this import no longer exists. Propose the change
+            // anyway: if this is a retry of a successful import, the state machine returns the
+            // original response, and otherwise it rejects the change.
             None => {
                 (key.primary, [0; 32], WrappedMaterial { epoch: epoch.epoch, blob: Vec::new() })
             }
@@ -151,8 +152,8 @@ impl KeyService {
         Ok((version, fingerprint, self.unwrapper.wrap(epoch, &binding, material).await?))
     }
 
-    /// Finds the newest key version that had the same material (`true`) or has never had any
-    /// (`false`).
+    /// Finds an existing key version to import material into: the newest that either held material
+    /// with this fingerprint before, or has never held any. The flag is `true` in the first case.
     fn version_for(
         &self,
         key: &Key,
@@ -196,8 +197,9 @@ fn scheme_of(import_key: &Key) -> Result<Scheme, Error> {
         .map_err(|_| Error::Internal("an import key has no scheme".into()))
 }
 
-/// The context string that binds encrypted material to one import. The import key's name contains
-/// both its own id and the target key's id.
+/// Returns the encryption context that ties uploaded key material to one import into one key. It
+/// includes the name of the single-use import key, which contains the ids of both that key and the
+/// target key.
 fn info(import_key: &Key) -> Vec<u8> {
     format!("strongroom {}", import_key.name).into_bytes()
 }

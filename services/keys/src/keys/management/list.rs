@@ -82,7 +82,8 @@ fn scan_by_name(
     Ok(None)
 }
 
-/// Reads the keys that the index found from the state, and applies the filter to them again.
+/// Loads the keys that the in-memory index matched and checks them against the filter again,
+/// because the index can return false matches.
 fn load_page(
     records: &impl Records,
     namespace: &Namespace,

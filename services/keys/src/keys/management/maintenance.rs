@@ -16,8 +16,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How many due rotations are read from the state at a time.
 const ROTATION_BATCH_SIZE: usize = 16;
-/// How long before a scheduled rotation a key in the JWKS gets its next version. This is twice the time
-/// for which verifiers may cache the set.
+/// How long before a scheduled rotation the next version of a signing key is published in the JWKS.
+/// It is twice the JWKS cache lifetime, so that verifiers know the new public key before it is
+/// used.
 const STAGING_LEAD: Span = Span(10 * 60_000);
 const STAGING_INTERVAL: Span = Span(30_000);
 /// How many upcoming rotations are scanned for keys that are published in a JWKS.
@@ -69,7 +70,8 @@ impl KeyService {
             let is_upcoming = key.rotates_at().is_some_and(|at| at <= horizon);
             if is_upcoming && key.is_published() && self.promotable(&key)?.is_none() {
                 let change = ScheduledRotation::Stage(StageVersion(self.rotation(&key).await?));
-                // After a conflict with another change, the next pass looks at the key again.
+                // If creating the key's next version conflicts with a concurrent change, the next
+                // maintenance run tries again.
                 if self.system.propose_once(change, Instant::now() + COMMIT_TIMEOUT).await?.is_ok()
                 {
                     tracing::info!(key = %id, "staged the next version");
@@ -79,7 +81,9 @@ impl KeyService {
         Ok(())
     }
 
-    /// The staged version that a scheduled rotation can promote instead of adding one.
+    /// Returns the key version that was created ahead of a scheduled rotation, if there is one and
+    /// it is still usable. The rotation then makes it the primary version instead of generating
+    /// another.
     fn promotable(&self, key: &Key) -> Result<Option<Version>, Error> {
         self.local.read(|view| {
             let Some(staged) = view::staged_version(view, key)? else { return Ok(None) };
@@ -139,7 +143,8 @@ impl KeyService {
     }
 }
 
-/// A change target that matches the key only while it still has its current revision.
+/// Identifies `key` for a conditional update, which is rejected if the key has been modified since
+/// it was read.
 fn target_at_current_revision(key: &Key) -> KeyChangeTarget {
     KeyChangeTarget {
         namespace: key.namespace.clone(),

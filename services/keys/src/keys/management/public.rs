@@ -19,7 +19,7 @@ pub struct PublicVersion {
     pub algorithm: Algorithm,
     pub purpose: Purpose,
     pub raw: Vec<u8>,
-    /// Set if a label overrides the default scheme for JWS.
+    /// The signature scheme for JWS, if one of the key's labels overrides the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jws_scheme: Option<Scheme>,
 }

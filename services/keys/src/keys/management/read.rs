@@ -35,7 +35,8 @@ pub struct VersionDetails {
 impl KeyDetails {
     pub(crate) fn load(records: &impl Records, key: Key) -> Result<Self, Error> {
         let mut transitions = view::transitions(records, &key)?;
-        // An idempotent replay returns the key as it was then, so omit later state transitions.
+        // A retry with the same idempotency key returns the key as it was after the original
+        // request. Omit any state transitions that happened since.
         transitions.retain(|transition| transition.revision <= key.revision);
         let primary = key.traits.is_imported().then(|| view::version(records, key.id, key.primary));
         let material_expires_at =

@@ -20,7 +20,8 @@ impl KeyService {
         self.add_version(request, name, KeyChange::from).await
     }
 
-    /// Adds a version that is published but not yet primary.
+    /// Adds a key version without making it the primary version, so that verifiers can fetch its
+    /// public key before it is used.
     pub async fn stage_version(
         &self,
         request: &mut RequestContext,

@@ -97,8 +97,8 @@ impl OperationItem for DecapsulateItem {
     }
 
     fn version_selector(&self) -> VersionSelector {
-        // Decapsulating with the wrong version yields a different secret, not an error, so versions
-        // cannot be tried in turn.
+        // Use exactly one key version. Trying several in turn cannot work, because decapsulating
+        // with the wrong version yields a wrong secret instead of an error.
         VersionSelector {
             accepts_compromised: self.accept_compromised,
             ..VersionSelector::exact_or_primary(self.version)

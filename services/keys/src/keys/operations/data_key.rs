@@ -91,7 +91,9 @@ impl KeyService {
                 (Right::MakeDataKeyPair, aad),
             )
         };
-        // RSA key generation can outlast the authorization decision, so a retry reuses the key pair.
+        // RSA key generation can take so long that the request's authorization expires and the
+        // request is retried. Keep the generated key pair across attempts, so that the retry is
+        // fast.
         let generated: OnceCell<Key> = request.progress.take_saved_work().unwrap_or_default();
         let pair = &generated;
         let deadline = request.deadline;
@@ -165,9 +167,9 @@ impl KeyService {
             .remove(0)
     }
 
-    /// Rejects an algorithm from a draft standard unless the cluster allows those. Used for data
-    /// key pairs and recipients. It reads the local state, so it may miss a very recent settings
-    /// change.
+    /// Rejects an algorithm whose standard is still a draft, unless the cluster settings allow such
+    /// algorithms. Applies to generated data key pairs and to public keys that responses are
+    /// encrypted to. The settings are read locally, so a very recent change may be missed.
     pub fn check_draft(&self, algorithm: Algorithm) -> Result<(), Error> {
         if !algorithm.is_draft() {
             return Ok(());

@@ -55,8 +55,9 @@ impl OperationItem for EncryptItem {
             ));
         }
         check::length("aad", self.aad.len(), AAD_MAX)?;
-        // Only deterministic encryption has a reason to choose a version. For other keys, that
-        // would just bypass rotation.
+        // Callers may choose a key version only for deterministic encryption, where they need it to
+        // reproduce an earlier ciphertext. For other algorithms, choosing an old version would only
+        // defeat key rotation.
         if self.version.is_some() && !key.algorithm.is_deterministic() {
             let message = format!(
                 "{} keys always encrypt with their primary version: leave out `version`",

@@ -14,8 +14,8 @@ use wrapping::KeyBinding;
 use super::select_versions::UsableVersion;
 use crate::keys::KeyService;
 
-/// Unwraps keys for one request, and can be created only by consuming a permit. Each key version is
-/// unwrapped once for all items of the batch.
+/// Unwraps keys for one request. Creating it consumes a `Permit`, which proves that the request was
+/// authorized. Each key version is unwrapped only once, however many batch items use it.
 pub(crate) struct KeyAccess<'a> {
     keys: &'a KeyService,
     deadline: Instant,
@@ -59,7 +59,8 @@ impl KeyAccess<'_> {
 
     async fn cached_or_unwrapped(&mut self, usable: &UsableVersion) -> Result<Arc<Key>, Error> {
         let KeyService { unwrapper, cache, .. } = self.keys;
-        // Check even for cached keys: a leader without a working HSM must not use keys.
+        // Check the HSM's health even if the key is cached: a leader without a working HSM must not
+        // use any key.
         unwrapper.check()?;
         if let Some(key) = cache.get(usable.key.id, usable.version) {
             return Ok(key);
@@ -90,9 +91,9 @@ impl KeyAccess<'_> {
         key
     }
 
-    /// Whether the key is unchanged since the request was authorized. The cache generation was read
-    /// later, so it would miss a revocation in between. Any change to a version also changes the
-    /// key's revision.
+    /// Whether the key and its versions are unmodified since the request was authorized, so that
+    /// its material may be cached. The cache itself only detects revocations that happen during the
+    /// unwrap, and would miss one between authorization and the start of the unwrap.
     fn is_unchanged(&self, UsableVersion { key, .. }: &UsableVersion) -> bool {
         let now = self.keys.local.read(|view| view::key(view, &key.namespace, &key.name));
         now.ok().flatten().is_some_and(|now| now.revision == key.revision)

@@ -48,7 +48,7 @@ pub struct OperationOutput {
     /// The public key of a newly generated data key pair.
     pub public_key: Vec<u8>,
     pub scheme: Option<Scheme>,
-    /// A signature or a MAC was checked, and is not valid.
+    /// Whether the operation verified a signature or MAC and found it invalid.
     pub is_invalid: bool,
 }
 
@@ -75,7 +75,6 @@ impl OperationOutput {
 #[derive(Debug)]
 pub struct VersionedOutput {
     pub output: OperationOutput,
-    /// The key's name.
     pub key: String,
     pub version: Version,
     pub is_compromised: bool,
@@ -98,7 +97,8 @@ impl KeyService {
         let read = |authz: &AuthorizationContext<'_>| {
             let request = authz.request();
             let (key, finder) = (Arc::new(load_key(authz, name)?), VersionFinder::new(authz));
-            // If the key or its primary version rules out every item, fail the whole request.
+            // If the key or its primary version does not allow this operation at all, fail the
+            // whole request instead of each batch item separately.
             check_key(&key, items[0].key_use(), true)?;
             if items.iter().all(|item| item.version_selector() == VersionSelector::default()) {
                 finder.check(&key, items[0].key_use())?;
@@ -196,7 +196,8 @@ impl KeyAccess<'_> {
     }
 }
 
-/// Collects the per-item lookup results. In a dry run, one failing item fails the whole request.
+/// Collects the results of looking up the key versions for each batch item. In a dry run, one
+/// failing item fails the whole request.
 pub(crate) fn collect_items<T>(
     request: &RequestContext,
     candidates: impl Iterator<Item = Result<T, Error>>,
