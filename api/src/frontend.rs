@@ -53,7 +53,8 @@ impl From<Route> for MeteredRoute {
 }
 
 impl MeteredRoute {
-    /// Counts and logs a response, and adds the audit receipt to it.
+    /// Records a response in the metrics and the debug log. `receipt` is the index of the request's
+    /// record in the audit log, and is returned to the caller in a header.
     fn finish(
         &self,
         mut response: Response,
@@ -64,7 +65,8 @@ impl MeteredRoute {
         let (route, status, took) = (&self.route, response.status(), started_at.elapsed());
         self.metrics.count(status, took);
         debug!(request_id = ids.request_id(), route = route.name, status = status.as_u16(), ?took);
-        // Only public routes succeed without authentication.
+        // Success on a non-public route proves that the caller authenticated. Mark such a response,
+        // so that the listener relaxes the limits on the caller's connection.
         let is_served = status.is_success() || status == StatusCode::NOT_MODIFIED;
         if is_served && route.kind != RequestKind::Public {
             response.extensions_mut().insert(AuthenticatedMarker);
@@ -87,7 +89,7 @@ impl<N: Node> RestFrontend<N> {
         Self { gateway }
     }
 
-    /// Renders a problem for a request that reaches no handler.
+    /// Builds the HTTP error response for a request that is rejected before it reaches a handler.
     pub(crate) fn reject(&self, headers: &HeaderMap, problem: Problem) -> Response {
         let ids = self.ids(headers);
         self.render(problem.reply(ids.request_id()), &ids)
@@ -158,7 +160,8 @@ where
         metered.finish(response, &ids, receipt, started_at)
     }
 
-    /// Runs `handler` inside the gateway's admission checks.
+    /// Parses the request and runs `handler` through the gateway, which applies the security checks
+    /// that all protocols share.
     async fn run<T>(
         &self,
         route: &Route,
@@ -169,7 +172,8 @@ where
         let (mut parts, body) = request.into_parts();
         let client = parts.extensions.remove::<ClientInfo>().unwrap_or_default();
         if route.action == Action::Login {
-            // A leftover session token must not take precedence over the client certificate.
+            // Ignore the `Authorization` header on a login. It may hold an old session token, which
+            // would otherwise be used instead of the client certificate.
             parts.headers.remove(AUTHORIZATION);
         }
         let credential = unique_header(&parts.headers, &AUTHORIZATION)
@@ -216,8 +220,8 @@ where
         RestRequest::new(route, request, headers, path, parts.uri.query(), body)
     }
 
-    /// Serves a request forwarded by a node that predates state format 4. The result is returned in a
-    /// response extension.
+    /// Serves an HTTP request that another node forwarded with the protocol of release 0.1. The
+    /// result is attached to the returned response as an `http` extension.
     async fn serve_legacy(
         &self,
         route: &Route,
@@ -243,7 +247,8 @@ where
     }
 }
 
-/// Extracts as much as possible from an invalid request for its audit record.
+/// Extracts the namespace, resource and dry-run flag from the URL of an invalid request, so that
+/// its rejection can be recorded in the audit log. Unparsable parts get default values.
 fn audit_target(route: &Route, path: &Pairs, uri: &Uri) -> AuditTarget {
     let name = path.iter().find(|(part, _)| part == "name");
     let key = name.and_then(|(_, name)| KeyName::new(name.as_str()).ok());

@@ -1,7 +1,8 @@
-//! Forwarding to and from nodes of release 0.1, which exchange the HTTP request itself with a hash
-//! instead of the token. It is used only below state format 4.
+//! Forwards requests to and from nodes of release 0.1 during a rolling upgrade. Those nodes send
+//! the leader the HTTP request itself, with the bearer token replaced by its hash.
 //!
-//! The format is frozen: a postcard header followed by the unchanged HTTP body.
+//! This protocol is unused once the cluster has upgraded its storage to state format 4. Its
+//! encoding must not change: a postcard header followed by the unchanged HTTP body.
 
 #[cfg(test)]
 mod golden_tests;
@@ -88,7 +89,8 @@ impl LegacyEncoder for LegacyRequest {
             },
             request_id: request.id.clone(),
             operation: request.operation,
-            // The legacy format supports only one revision in `If-Match`.
+            // Release 0.1 accepts only one `If-Match` revision. If the caller listed several,
+            // forward the newest, which is the most likely to match.
             if_match: request.precondition.first_guess(),
             idempotency_key: request
                 .idempotency
@@ -109,7 +111,8 @@ impl LegacyEncoder for LegacyRequest {
     }
 }
 
-/// Whether the response is an error that implies no effect, which is any error but `already_done`.
+/// Whether the response is an error that tells the caller that the request had no effect. The error
+/// `already_done` does not count, because it reports that an earlier attempt succeeded.
 fn is_rejection(reply: &Reply) -> bool {
     let code = || serde_json::from_slice::<wire::Problem>(&reply.body).map(|problem| problem.code);
     reply.is_problem && !code().is_ok_and(|code| code == Code::AlreadyDone)
@@ -120,8 +123,9 @@ pub(crate) fn path_and_query(uri: &Uri) -> &str {
     uri.path_and_query().map_or("/", |target| target.as_str())
 }
 
-/// The header of a legacy forwarded request. As a request extension, which clients cannot set, it
-/// marks the request as forwarded.
+/// The metadata of a request forwarded with the protocol of release 0.1. The receiving node
+/// attaches it to the HTTP request as an `http` extension, which marks the request as forwarded in
+/// a way that clients cannot forge.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub(crate) struct LegacyHead {
     method: String,

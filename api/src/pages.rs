@@ -26,7 +26,8 @@ use self::frame::STYLE;
 
 pub(crate) struct Page {
     pub(crate) path: String,
-    /// The path label for metrics. All error code pages share one.
+    /// The path under which metrics count requests for this page. The help pages of all error codes
+    /// share one value.
     pub(crate) pattern: &'static str,
     pub(crate) html: Bytes,
 }

@@ -15,7 +15,8 @@ use crate::problem::{Problem, overloaded};
 /// Parses REST credentials and renders overload errors for the gateway's HTTP server.
 #[derive(Debug)]
 pub struct RestProtocol {
-    /// `None` while the node is not yet a member of a cluster.
+    /// The gateway that checks and dispatches requests, or `None` until the node has joined a
+    /// cluster.
     pub gateway: Option<Gateway<Services>>,
 }
 

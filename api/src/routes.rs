@@ -37,7 +37,7 @@ pub(crate) fn table() -> RouteTable<Services> {
 #[rustfmt::skip]
 fn cluster_routes() -> RouteTable<Services> {
     RouteTable::default()
-        // Health probes
+        // Routes for health probes.
         .on(get("/v1/sys/live", Action::Live, "Check that the process responds")
             .returns::<wire::Live>(), sys::live)
         .on(get("/v1/sys/ready", Action::Ready, "Check that the node can serve requests")
@@ -46,7 +46,7 @@ fn cluster_routes() -> RouteTable<Services> {
             .returns::<wire::Settled>(), sys::settled)
         .on(get("/v1/sys/health", Action::Health, "Show the phase, role, HSM slot and storage of the node")
             .returns::<wire::Health>(), sys::health)
-        // Cluster administration
+        // Routes for cluster administration.
         .on(get("/v1/cluster", Action::ShowCluster, "Show the cluster, its nodes, and how many failures it tolerates")
             .returns::<wire::ClusterStatus>(), status::show)
         .on(post("/v1/cluster/join-tokens", Action::CreateJoinToken, "Create a join token for new nodes")
@@ -97,7 +97,7 @@ fn cluster_routes() -> RouteTable<Services> {
         .on(post("/v1/cluster/recovery-kits", Action::PinRecoveryKit, "Register a recovery kit, for which every KEK epoch is then encrypted")
             .takes::<wire::PinRecoveryKit>().creates::<wire::RecoveryKit>(), kits::pin)
         .on(delete("/v1/cluster/recovery-kits/{id}", Action::DropRecoveryKit, "Stop encrypting KEK epochs for a recovery kit"), kits::drop)
-        // The audit log
+        // Routes that read and manage the audit log.
         .on(get("/v1/audit", Action::ShowAudit, "Show the audit log and its copies")
             .returns::<wire::AuditStatus>(), audit_log::show)
         .on(get("/v1/audit/entries", Action::SearchAudit, "Search the audit log")
@@ -138,7 +138,7 @@ fn cluster_routes() -> RouteTable<Services> {
 #[rustfmt::skip]
 fn key_routes(table: RouteTable<Services>) -> RouteTable<Services> {
     table
-        // Key management
+        // Routes that manage keys.
         .on(post("/v1/keys", Action::CreateKey, "Create a key")
             .takes::<wire::CreateKey>().creates::<wire::Key>(), manage::create)
         .on(get("/v1/keys", Action::ListKeys, "List the keys")
@@ -169,7 +169,7 @@ fn key_routes(table: RouteTable<Services>) -> RouteTable<Services> {
             .named("accept_key_exposure").takes::<wire::AcceptExposure>().returns::<wire::Key>(), lifecycle::accept_exposure)
         .on(post("/v1/keys/{name}/primary", Action::SetPrimary, "Choose the primary version, which encrypts and signs")
             .takes::<wire::SetPrimary>().returns::<wire::Key>(), manage::set_primary)
-        // Key versions
+        // Routes that manage the versions of a key.
         .on(get("/v1/keys/{name}/versions", Action::ListVersions, "List the versions of a key")
             .query(&[pagination::SIZE, pagination::TOKEN]).returns::<wire::Versions>(), versions::list)
         .on(post("/v1/keys/{name}/versions/{version}/disable", Action::DisableVersion, "Disable a version of a key")
@@ -188,7 +188,7 @@ fn key_routes(table: RouteTable<Services>) -> RouteTable<Services> {
             .returns::<wire::Version>(), lifecycle::deactivate_version)
         .on(post("/v1/keys/{name}/versions/{version}/compromise", Action::CompromiseVersion, "Mark a version as compromised, permanently")
             .takes::<wire::CompromiseRequest>().returns::<wire::Version>(), lifecycle::compromise_version)
-        // Cryptographic operations
+        // Routes for cryptographic operations.
         .on(post("/v1/keys/{name}/encrypt", Action::Encrypt, "Encrypt a small value, or a batch of them")
             .takes_batch::<wire::Encrypt>().returns_batch::<wire::Ciphertext>(), encryption::encrypt)
         .on(post("/v1/keys/{name}/decrypt", Action::Decrypt, "Decrypt a ciphertext with this key")
@@ -221,7 +221,7 @@ fn key_routes(table: RouteTable<Services>) -> RouteTable<Services> {
             .takes::<wire::Decapsulate>().returns::<wire::SharedSecret>(), agreement::decapsulate)
         .on(post("/v1/keys/{name}/derive", Action::Derive, "Derive a key for a context")
             .takes::<wire::Derive>().returns::<wire::Derived>(), agreement::derive)
-        // Public keys and certificates
+        // Routes for public keys and certificates.
         .on(get("/v1/keys/{name}/public-key", Action::ShowPublicKey, "Show the public key of a version")
             .query(&[public::VERSION]).returns::<wire::PublicKey>(), public::public_key)
         .on(get("/v1/jwks", Action::ShowJwks, "List the public keys of all keys with the label jwks=true")
@@ -232,7 +232,7 @@ fn key_routes(table: RouteTable<Services>) -> RouteTable<Services> {
             .takes::<wire::CertificateRequest>().returns::<wire::Certificate>(), public::certificate)
         .on(get("/v1/keys/{name}/certificates", Action::ListCertificates, "List the certificates that are stored with a key")
             .query(&[pagination::SIZE, pagination::TOKEN]).returns::<wire::Certificates>(), public::certificates)
-        // Import and export of key material
+        // Routes that import and export key material.
         .on(post("/v1/keys/{name}/wrap", Action::Wrap, "Wrap key material, or another key")
             .takes::<wire::Wrap>().returns::<wire::Wrapped>(), transfer::wrap)
         .on(post("/v1/keys/{name}/unwrap", Action::Unwrap, "Unwrap key material")

@@ -1,5 +1,6 @@
-//! The two files with which operators authorize auto-bootstrap: the operator keys, and a pre-signed
-//! admission grant. Both are text with one entry per line, and `#` starts a comment.
+//! The two files that let nodes form a cluster unattended: the operators' public keys, and a grant,
+//! which is the operators' signed advance approval for nodes to join. Both are text with one entry
+//! per line, and `#` starts a comment.
 //!
 //! ```text
 //! threshold = 2                      statement = <hex: what was signed>
@@ -15,7 +16,7 @@ use std::fmt::Write as _;
 
 use thiserror::Error;
 
-/// The maximum size of the signed statement, in bytes.
+/// The maximum size in bytes of the data that operators sign to approve joining nodes in advance.
 const STATEMENT_MAX: usize = 4 * 1024;
 
 /// The file that lists a cluster's operator keys.
@@ -27,7 +28,8 @@ pub struct OperatorsFile {
     pub operators: Vec<[u8; 32]>,
 }
 
-/// The file that holds an operator-signed admission grant.
+/// The file that holds a grant: the operators' signed advance approval for nodes to join the
+/// cluster.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct GrantFile {
     pub statement: Vec<u8>,
@@ -39,7 +41,8 @@ pub struct GrantFile {
     pub names_signatures: Vec<([u8; 32], Vec<u8>)>,
 }
 
-/// A syntax error in an operators file or a grant file.
+/// A syntax error in the file of operator public keys, or in the file that approves joining nodes
+/// in advance.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
 pub enum AdmissionFileError {
     #[error("line {line}: {reason}")]
@@ -87,7 +90,7 @@ impl OperatorsFile {
 }
 
 impl GrantFile {
-    /// Formats the admission grant as the text of a grant file.
+    /// Serializes the operators' advance approval for joining nodes to its text file format.
     pub fn to_text(&self) -> String {
         let mut text = String::from(
             "# Signed by operators: whoever has the shared secret of the installation is admitted,\n\
@@ -108,7 +111,8 @@ impl GrantFile {
         text
     }
 
-    /// Parses a grant file without verifying its signatures.
+    /// Parses a file with the operators' advance approval for joining nodes. Does not verify the
+    /// signatures.
     pub fn parse(text: &str) -> Result<Self, AdmissionFileError> {
         let (mut statement, mut file) = (None, Self::default());
         for (line, name, value) in lines(text)? {

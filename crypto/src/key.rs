@@ -47,8 +47,8 @@ pub struct Key {
     expanded: OnceLock<Option<ParsedKey>>,
 }
 
-/// A key parsed for its cryptographic library. The variants are boxed, because most cached keys are
-/// never parsed.
+/// A key parsed into the type that its cryptographic library uses. The variants are boxed to keep
+/// `Key` small, since most keys in the cache never need this parsed form.
 enum ParsedKey {
     Hmac(Box<hmac::Key>),
     Rsa(Box<rsa::RsaKey>),
@@ -61,8 +61,8 @@ enum ParsedKey {
 }
 
 impl Key {
-    /// Wraps a key's stored bytes without validating them. If they are corrupt, operations on the
-    /// key fail.
+    /// Creates a key from its stored bytes without validating them. If they are corrupt, operations
+    /// on the key fail.
     pub fn new(algorithm: Algorithm, stored: SecretBytes) -> Self {
         Self { algorithm, stored, expanded: OnceLock::new() }
     }

@@ -45,13 +45,14 @@ impl KitPrivateKey {
         self.id
     }
 
-    /// Returns the kit's `SubjectPublicKeyInfo`, which operators sign and to which KEKs are
-    /// wrapped.
+    /// Returns the recovery kit's RSA public key as a `SubjectPublicKeyInfo`. Once operators have
+    /// signed it, the cluster wraps its KEKs to this key.
     pub fn public(&self) -> &[u8] {
         self.key.public()
     }
 
-    /// Splits the kit into shares, any `threshold` of which can reconstruct it.
+    /// Splits the recovery kit's private key into Shamir shares, any `threshold` of which can
+    /// reconstruct it.
     pub fn split(
         &self,
         name: &str,
@@ -75,7 +76,8 @@ impl KitPrivateKey {
         Ok(points.into_iter().map(share).collect())
     }
 
-    /// Reconstructs a kit from its shares. Duplicate shares count once.
+    /// Reconstructs a recovery kit's private key from its Shamir shares. Duplicate shares count
+    /// once.
     pub fn combine(shares: &[KitShare]) -> Result<Self, KitError> {
         let first = shares.first().ok_or(KitError::TooFew { needed: 1, found: 0 })?;
         let mut distinct = BTreeMap::new();
@@ -103,15 +105,15 @@ impl KitPrivateKey {
         Ok(Self { id: first.label.id, key: PrivateKey::from_pkcs8(pkcs8)? })
     }
 
-    /// Unwraps a KEK that was wrapped to this kit, and rewraps it to an HSM's enrolment key. The
-    /// plaintext KEK is briefly in memory and then zeroized.
+    /// Unwraps a KEK with this recovery kit's private key, and wraps it to `recipient`, the RSA
+    /// public key of a node's HSM. The plaintext KEK is briefly in memory and then zeroized.
     pub fn rewrap(&self, escrowed: &[u8], recipient: &[u8]) -> Result<Vec<u8>, KitError> {
         let kek = self.key.open(escrowed).map_err(|CryptographicFailure| KitError::WrongKit)?;
         Ok(kek_share::wrap(recipient, &kek)?)
     }
 
-    /// Checks, for a recovery drill, that this kit can unwrap the KEK and that the KEK decrypts its
-    /// canary ciphertext.
+    /// Checks that this recovery kit can unwrap the KEK in `escrowed`, and that the KEK decrypts
+    /// the known test ciphertext `canary`. Used to rehearse disaster recovery.
     pub fn check(&self, escrowed: &[u8], kek: &[u8; 16], canary: &[u8]) -> Result<(), KitError> {
         let opened = self.key.open(escrowed).map_err(|CryptographicFailure| KitError::WrongKit)?;
         canary::check(&opened, kek, canary).map_err(|CryptographicFailure| KitError::WrongKit)

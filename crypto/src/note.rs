@@ -1,5 +1,6 @@
-//! Signatures on audit log checkpoints (c2sp.org/signed-note): Ed25519 by the log key, ECDSA by
-//! members, and witness cosignatures (c2sp.org/tlog-cosignature).
+//! Signatures on audit log checkpoints (c2sp.org/signed-note). The audit log's own key signs with
+//! Ed25519, cluster members sign with ECDSA, and external witnesses add cosignatures
+//! (c2sp.org/tlog-cosignature).
 
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, ML_DSA_44, UnparsedPublicKey};
 use base64::Engine;
@@ -57,12 +58,13 @@ enum PublicKey {
 }
 
 impl Verifier {
-    /// Reads the verifier key of a log: `name+id+key`.
+    /// Parses an audit log's public key from the signed-note verifier key format, `name+id+key`.
     pub fn parse(vkey: &str) -> Option<Self> {
         Self::parse_any(vkey).filter(|it| matches!(it.key, PublicKey::Log(_)))
     }
 
-    /// Parses a witness's verifier key, after normalizing it with [`cosigner_vkey`].
+    /// Parses the public key of a witness, an external service that cosigns audit log checkpoints.
+    /// The key is first normalized with [`cosigner_vkey`].
     pub fn parse_witness(vkey: &str) -> Option<Self> {
         Self::parse_any(&cosigner_vkey(vkey))
     }
@@ -152,8 +154,8 @@ impl Verifier {
         )
     }
 
-    /// Returns the signature from the first line that names this key, if it is valid for `text`.
-    /// Other keys' lines are ignored.
+    /// Finds this key's first signature among a checkpoint's signature `lines`, and returns it if
+    /// it is valid for the checkpoint `text`. Other keys' lines are ignored.
     pub fn find_signature(&self, lines: &str, text: &str) -> Option<Vec<u8>> {
         let prefix = format!("\u{2014} {} ", self.name);
         let mut named =
@@ -170,9 +172,9 @@ impl Verifier {
     }
 }
 
-/// Converts a witness's plain Ed25519 verifier key (signed-note type 0x01) to a cosignature key
-/// (type 0x04). Many witnesses publish the former but sign under the ID of the latter. Any other
-/// text is returned unchanged.
+/// Converts an audit log witness's public key from signed-note type 0x01 (Ed25519) to type 0x04
+/// (cosignature). The type affects the key ID, and many witnesses publish a type 0x01 key but label
+/// their signatures with the type 0x04 ID. Any other input is returned unchanged.
 pub fn cosigner_vkey(vkey: &str) -> String {
     let Some(Verifier { name, key: PublicKey::Log(key), .. }) = Verifier::parse(vkey) else {
         return vkey.to_owned();

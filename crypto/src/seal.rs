@@ -48,7 +48,7 @@ impl Recipient {
         Self::from_private(SecretBytes::random(32)?)
     }
 
-    /// Takes a raw X25519 private key of 32 bytes.
+    /// Creates an HPKE recipient from a raw 32-byte X25519 private key.
     pub fn from_private(private: SecretBytes) -> Result<Self, CryptoError> {
         let public = private.expose(|bytes| {
             let bytes: [u8; 32] = bytes
@@ -162,8 +162,8 @@ mod tests {
         assert!(ours.open(b"other", &sealed).is_err());
         assert!(recipient().open(b"backup", &sealed).is_err());
         for bit in 0..sealed.len() * 8 {
-            // Even the top bit, which X25519 ignores, must be detected, because HPKE hashes the
-            // public key as sent.
+            // Flipping any bit must make decryption fail. That includes the top bit of the
+            // ephemeral public key: X25519 ignores it, but HPKE hashes the key's exact bytes.
             let mut bad = sealed.clone();
             bad[bit / 8] ^= 1 << (bit % 8);
             assert!(ours.open(b"backup", &bad).is_err(), "bit {bit}");

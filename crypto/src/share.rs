@@ -1,13 +1,14 @@
-//! A KEK share: a complete copy of a KEK, wrapped to one RSA key.
+//! The format of a KEK that is wrapped to one RSA public key. The code calls this a "share", but it
+//! is a complete copy of the KEK, not a Shamir share.
 //!
 //! ```text
 //! hash u8 (1: SHA-1, 2: SHA-256; MGF1 with the same, empty label) | RSA-OAEP ciphertext
 //! ```
 //!
-//! Shares are created with SHA-1, because SoftHSM 2.6 supports nothing else and a public key does
-//! not reveal what its holder supports. OAEP does not depend on collision resistance. Both hashes
-//! are accepted when unwrapping. The label is empty, also for SoftHSM; the signed record around a
-//! share binds its context.
+//! KEKs are wrapped with SHA-1 as the OAEP hash, because the recipient may be SoftHSM 2.6, which
+//! supports nothing else. This is safe, since OAEP does not depend on collision resistance. Both
+//! hashes are accepted when unwrapping. SoftHSM also requires an empty OAEP label, so a wrapped KEK
+//! is bound to its context by the signed record that contains it.
 //!
 //! This module also implements wrapping in software, for the embedded token and recovery kits.
 

@@ -1,9 +1,9 @@
 //! The secret shared by nodes that form a cluster automatically (auto-bootstrap), and the keys
 //! derived from it.
 //!
-//! A node with the secret can join and receive the KEK, so protect it like an HSM PIN. Derived keys
-//! are bound to the cluster's lineage ID, so keys from one cluster are useless in another that uses
-//! the same secret.
+//! A node with the secret can join and receive the KEK, so protect it like an HSM PIN. Each
+//! derivation includes an ID chosen when the cluster was first created (its lineage ID), so
+//! unrelated clusters with the same secret get different keys.
 
 use std::fmt;
 
@@ -15,12 +15,12 @@ use crate::SecretBytes;
 use crate::digest::sha256_parts;
 use crate::sign::OperatorKey;
 
-/// The minimum length of the shared secret. A shorter one could be brute-forced from the public key
-/// in an admission grant.
+/// The minimum length of the nodes' shared bootstrap secret. Public keys are derived from it, so an
+/// attacker who sees one could brute-force a short secret offline.
 pub const LENGTH_MIN: usize = 32;
 
-/// The expiry of a grant that lasts until it is revoked: 9999-01-01 in Unix milliseconds. RFC 3339
-/// cannot represent later years.
+/// The expiry time used when an advance approval for joining nodes should last until it is revoked:
+/// 9999-01-01 in Unix milliseconds. RFC 3339 cannot represent later years.
 pub const UNTIL_REVOKED_MS: u64 = 253_370_764_800_000;
 
 /// The error for a shared secret shorter than [`LENGTH_MIN`].
@@ -48,13 +48,13 @@ impl SharedSecret {
         OperatorKey::from_seed(&self.derive("operator", lineage))
     }
 
-    /// Derives the key that signs the admission of new members during auto-bootstrap.
+    /// Derives the key that signs approvals of joining nodes when a cluster forms automatically.
     pub fn grant_key(&self, lineage: &[u8; 16]) -> OperatorKey {
         OperatorKey::from_seed(&self.grant_key_seed(lineage))
     }
 
-    /// Derives the Ed25519 seed of the key that signs member admissions. The join token embeds this
-    /// seed.
+    /// Derives the Ed25519 seed of the key that signs approvals of joining nodes. The token with
+    /// which nodes join the cluster contains this seed.
     pub fn grant_key_seed(&self, lineage: &[u8; 16]) -> Zeroizing<[u8; 32]> {
         self.derive("admitting", lineage)
     }
@@ -87,8 +87,9 @@ impl fmt::Debug for SharedSecret {
     }
 }
 
-/// Returns the ID of the join token used for auto-bootstrap. It depends only on the cluster's
-/// lineage ID, so it can be recognized without the shared secret.
+/// Returns the ID of the token with which nodes join an automatically formed cluster. It is a hash
+/// of `lineage`, a public identifier of the cluster, so it can be computed without the nodes'
+/// shared secret.
 pub fn join_token(lineage: &[u8; 16]) -> [u8; 16] {
     let digest = sha256_parts(&[b"strongroom.installation.join-token", lineage]);
     digest[..16].try_into().expect("a SHA-256 digest has 32 bytes")

@@ -1,5 +1,5 @@
-//! Operators' private keys: Ed25519 (RFC 8032) in PKCS#8 PEM files. The `trust` crate defines and
-//! verifies the signed statements.
+//! The private keys with which cluster operators sign approvals: Ed25519 (RFC 8032) in PKCS#8 PEM
+//! files. The `trust` crate defines and verifies those approvals.
 
 use std::fmt;
 

@@ -17,12 +17,12 @@ use base64::engine::general_purpose::STANDARD;
 
 use crate::sign::{OperatorKey, OperatorPublic};
 
-/// The label of statements that list destroyed or revoked keys.
+/// The type label of an operator-signed file that lists destroyed or revoked keys.
 pub const TOMBSTONES: &str = "tombstones";
 
 const MAGIC: &str = "strongroom-signed-v1";
 
-/// A labelled statement and the operators' signatures over it.
+/// A document (statement) signed by cluster operators, with a label that identifies its type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignedStatement {
     label: String,

@@ -57,7 +57,8 @@ pub enum StreamError {
 pub struct StreamHeader {
     wrapped_key: Vec<u8>,
     salt: [u8; SALT_LEN],
-    /// The SHA-256 digest of the file's original header, to which the chunk key is bound.
+    /// The SHA-256 digest of the file's header before any rewrapping of its data key. It is an
+    /// input to deriving the key that encrypts the file's chunks.
     original_header_digest: [u8; 32],
 }
 
@@ -96,7 +97,7 @@ impl StreamHeader {
         }
     }
 
-    /// The data key as the cluster wrapped it.
+    /// Returns the file's data key, encrypted under a key that the cluster holds.
     pub fn wrapped_key(&self) -> &[u8] {
         &self.wrapped_key
     }

@@ -1,5 +1,5 @@
-//! HMAC-SHA-256 for the audit log: full length for webhook signatures, and truncated to 128 bits to
-//! tag caller-supplied text.
+//! HMAC-SHA-256 for the audit log. Full-length MACs sign webhook deliveries. MACs truncated to 128
+//! bits (tags) replace caller-supplied text in audit records.
 
 use aws_lc_rs::hmac;
 

@@ -27,8 +27,8 @@ const FORMAT: u8 = 1;
 const TAG_LEN: usize = 16;
 const HEADER_LEN: usize = 24;
 
-/// Whether the host or the HSM generated the IV. The choice is authenticated, and every HSM can
-/// unwrap both.
+/// Whether the host or the HSM generated a wrapped key's AES-GCM IV. This value is part of the AAD.
+/// Every HSM can unwrap keys of both kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WrapSuite {
     /// The host supplied a 12-byte IV, drawn from the HSM's RNG.
@@ -138,8 +138,8 @@ pub fn parse(blob: &[u8], context: &WrapContext) -> Result<ParsedBlob, Cryptogra
     Ok(wrapped)
 }
 
-/// Splits a stored blob into the part that [`parse`] accepts, the plaintext key length, and the
-/// trailing public key.
+/// Splits a stored key blob. Returns the wrapped key to pass to [`parse`], the length of its
+/// plaintext, and the public key that follows it, which is empty for a symmetric key.
 pub fn split(blob: &[u8]) -> Result<(&[u8], u16, &[u8]), CryptographicFailure> {
     let parts = || {
         let at = HEADER_LEN + 1 + usize::from(*blob.get(HEADER_LEN)?);

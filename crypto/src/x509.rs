@@ -40,8 +40,9 @@ const DATA_ENCIPHERMENT: u8 = 0x10;
 const KEY_CERT_SIGN: u8 = 0x04;
 const CRL_SIGN: u8 = 0x02;
 
-/// The content of the `AlgorithmIdentifier` of a signature (RFC 4055, RFC 5758). Ed25519 and ML-DSA use
-/// that of their keys.
+/// The DER content of the X.509 `AlgorithmIdentifier` for each signature scheme (RFC 4055, RFC
+/// 5758). Ed25519 and ML-DSA are not listed, because their signatures use the same identifier as
+/// their keys.
 const SIGNATURES: [(Scheme, &[u8]); 4] = [
     (Scheme::RsaPkcs1Sha256, b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0b\x05\x00"),
     (Scheme::EcdsaSha256, b"\x06\x08\x2a\x86\x48\xce\x3d\x04\x03\x02"),
@@ -49,11 +50,11 @@ const SIGNATURES: [(Scheme, &[u8]); 4] = [
     (Scheme::EcdsaSha512, b"\x06\x08\x2a\x86\x48\xce\x3d\x04\x03\x04"),
 ];
 
-/// A certificate request in PEM.
+/// Creates a certificate signing request for `key`, in PEM.
 pub fn csr(key: &Key, purpose: Purpose, subject: &Subject) -> Result<String, CryptoError> {
     let signer = Signer::for_key(key)?;
-    // Request key usages only for a dual-purpose key, since a CA cannot tell from the public key
-    // that it also encrypts.
+    // Request the `KeyUsage` extension only for a key that both signs and encrypts, because a CA
+    // cannot tell from the public key that it is also used for encryption.
     let usage = (purpose == Purpose::SignAndEncrypt).then(|| key_usage(purpose, false));
     let extensions: Vec<u8> =
         usage.into_iter().chain(alternative_names(subject)).flatten().collect();
@@ -160,7 +161,7 @@ fn key_usage(purpose: Purpose, is_ca: bool) -> Vec<u8> {
     if is_ca {
         bits |= KEY_CERT_SIGN | CRL_SIGN;
     }
-    // DER counts the trailing zeros of named bits as unused.
+    // DER requires the trailing zero bits of the `KeyUsage` BIT STRING to be declared as unused.
     let unused = u8::try_from(bits.trailing_zeros()).expect("a byte has 8 bits");
     extension(KEY_USAGE, TRUE, &element(der::BIT_STRING, &[&[unused, bits]]))
 }

@@ -1,4 +1,5 @@
-//! The security sequence that every request of every protocol passes through.
+//! Admission: the security checks that every request passes before it is served, whatever its
+//! protocol.
 
 mod error;
 mod ids;
@@ -28,10 +29,12 @@ use crate::requests::Authenticate;
 /// The total bytes of large request bodies that a node buffers for unauthenticated clients.
 pub const UNAUTHENTICATED_BODY_BUDGET: usize = 32 << 20;
 
-/// The first state format in which all nodes forward typed requests.
+/// The version of the cluster's storage format from which nodes stop using the forwarding protocol
+/// of release 0.1, and send the leader only typed `MessagePack` requests.
 pub const TYPED_FORWARDING_FORMAT: u16 = 4;
 
-/// Admits the requests of all protocols on one node. Clones share their limits.
+/// Applies the same security checks to the requests of every protocol on a node. Clones share their
+/// rate and memory limits.
 #[derive(Clone)]
 pub struct Gateway<N> {
     dispatcher: Dispatcher<N>,
@@ -52,11 +55,12 @@ pub struct IncomingRequest<'a, E> {
 #[derive(Debug)]
 pub struct CompletedRequest<T, E> {
     pub result: Result<T, E>,
-    /// The index of the audit leaf that records the request. Errors can have one too.
+    /// The index of the request's record in the audit log. Failed requests can have a record too.
     pub receipt: Option<u64>,
 }
 
-/// The metadata of a request that another node admitted and forwarded in the legacy format.
+/// The metadata of a request that another node has checked and then forwarded with the protocol of
+/// release 0.1.
 #[derive(Debug)]
 pub struct LegacyMetadata {
     pub credential: Credential,
@@ -71,12 +75,13 @@ impl<N: Node> Gateway<N> {
         Self { dispatcher, body_budget: Arc::new(Semaphore::new(UNAUTHENTICATED_BODY_BUDGET)) }
     }
 
-    /// The dispatcher to which handlers pass their admitted requests.
+    /// Returns the dispatcher, which handlers use to send requests to the leader.
     pub fn dispatcher(&self) -> &Dispatcher<N> {
         &self.dispatcher
     }
 
-    /// Assigns the ids of a new request. The request id that the client `proposed` is kept if valid.
+    /// Generates a new request's two ids: one for logs and one for deduplicating retries. If the
+    /// client `proposed` a valid id, it is used for logs.
     pub fn request_ids(&self, proposed: Option<&[u8]>) -> RequestIds {
         RequestIds::new(proposed, self.dispatcher.node().environment())
     }
@@ -88,9 +93,10 @@ where
 {
     /// Runs a protocol's `handler` for one request, between the checks that all protocols share.
     ///
-    /// Before the handler, this sets the deadline, requires a credential, stops addresses that guess
-    /// credentials and checks the state format. Afterwards it authenticates and audits a request that
-    /// the handler found invalid, and counts failed logins. A panic fails only this request.
+    /// Before the handler, this sets the deadline, requires a credential, throttles addresses that
+    /// guess credentials, and checks that the cluster's storage format supports the action.
+    /// Afterwards it authenticates and audits a request that the handler found invalid, and counts
+    /// failed logins. A panic fails only this request.
     pub async fn serve<T, E, F>(
         &self,
         incoming: IncomingRequest<'_, E>,
@@ -184,8 +190,9 @@ where
             let credential = || request.credential.to_verifiable();
             self.dispatcher.screen(request.source, credential, request.deadline).await?;
             if is_throttled {
-                // Under pressure, do not wait for the body of an unauthenticated client. Ask the
-                // leader, because a new token may not have been replicated to this node yet.
+                // The listener is overloaded, so authenticate this unrecognized client before
+                // reading its body. Ask the leader, because a new bearer token may not have been
+                // replicated to this node yet.
                 Box::pin(self.authenticate(request)).await?;
             }
         }
@@ -199,12 +206,14 @@ where
         Ok(())
     }
 
-    /// Fails only if the leader rejects the caller's credential.
+    /// Asks the leader to verify the caller's credential. Fails if the credential is rejected, and
+    /// ignores all other errors.
     async fn authenticate(&self, request: &RequestMetadata) -> Result<(), GatewayError> {
         only_authentication_error(self.dispatcher.send(request, &Authenticate {}).await)
     }
 
-    /// Asks the leader to audit an invalid request. Fails only if it rejects the caller's credential.
+    /// Asks the leader to record an invalid request in the audit log. Fails if the leader rejects
+    /// the caller's credential, and ignores all other errors.
     async fn record_rejection(
         &self,
         action: Action,
@@ -226,10 +235,11 @@ where
         only_authentication_error(result.map(drop))
     }
 
-    /// Runs `handler` for a request that another node admitted and forwarded in the legacy format.
+    /// Runs `handler` for a request that another node has checked and then forwarded with the
+    /// protocol of release 0.1.
     ///
-    /// The request is never forwarded again. This exists only for upgrades from release 0.1, and
-    /// rejects every request once the cluster has reached [`TYPED_FORWARDING_FORMAT`].
+    /// The request is never forwarded again. This exists only for rolling upgrades, and rejects
+    /// every request once the cluster's storage format has reached [`TYPED_FORWARDING_FORMAT`].
     pub async fn serve_legacy<T, E, F>(
         &self,
         action: Action,
@@ -280,9 +290,10 @@ fn only_authentication_error(result: Result<(), GatewayError>) -> Result<(), Gat
     }
 }
 
-/// Turns a panic into an internal error.
+/// Awaits `future`, and turns a panic in it into an internal error.
 ///
-/// The caller pins the future, because an `async fn` that pins its argument stores it twice.
+/// The future is passed already pinned to save memory: an `async fn` that pins its own argument
+/// reserves space for it twice.
 async fn catch_panic<T, E: From<GatewayError>>(
     future: Pin<&mut impl Future<Output = Result<T, E>>>,
 ) -> Result<T, E> {

@@ -32,22 +32,24 @@ use crate::metadata::{RequestMetadata, Routing};
 use crate::metrics::{Attempt, FORWARDED};
 use crate::node::{Node, Record, RequestKind, TypedRequest};
 
-/// How long to use the legacy format with a node before checking whether it was upgraded.
+/// How long to keep forwarding to a node with the protocol of release 0.1 before trying the current
+/// protocol again, in case the node was upgraded.
 const LEGACY_RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How long to wait for responses to cryptographic operations from a leader that just handed over.
-/// It has finished them, but the responses may still be in transit.
+/// How long to keep waiting for the result of a cryptographic operation after the leader changes. A
+/// leader finishes its operations before it transfers leadership, but the responses may still be in
+/// transit.
 const HANDOVER_GRACE: Duration = Duration::from_millis(100);
 
-/// The timeouts and limits of admission and dispatch.
+/// The gateway's request timeouts and its limit on failed logins.
 #[derive(Clone, Copy, Debug)]
 pub struct GatewayOptions {
     /// The total time that a request may take, including all retries.
     pub request_timeout: Duration,
     /// The total time that a request waits for a leader to become available.
     pub leader_wait: Duration,
-    /// How long this node serves stale reads after its last contact with a leader. Its state lacks
-    /// any revocations made since then.
+    /// How long this node serves stale reads after its last contact with a leader. The limit exists
+    /// because an isolated node does not learn about revoked credentials.
     pub stale_max: Duration,
     /// The number of failed logins after which an address is limited to one per second. 0 disables
     /// the limit.
@@ -65,7 +67,8 @@ impl Default for GatewayOptions {
     }
 }
 
-/// Routes admitted requests to the leader, which may be this node. Clones share their state.
+/// Sends requests that passed the gateway's checks to the leader, which may be this node. Clones
+/// share their state.
 #[derive(Clone)]
 pub struct Dispatcher<N> {
     /// The local node. It is in an `Arc` because every request clones the dispatcher.
@@ -139,7 +142,8 @@ impl<N: Node> Dispatcher<N> {
         let mut pending = PendingRequest::new(&*self.node, typed);
         let mut context = self.new_context(request, typed);
         if A::KIND == RequestKind::Read {
-            // A follow-up read within an already audited request needs no audit record of its own.
+            // One client request may dispatch several operations. If it already has an audit
+            // record, pass on that record's index, so that this read does not write a second one.
             context.progress.leaf = request.receipt();
         }
         let result = self.route(request, &mut context, &mut pending).await;
@@ -148,7 +152,8 @@ impl<N: Node> Dispatcher<N> {
         Ok(pending.into_response()?)
     }
 
-    /// Dispatches one of the gateway's own requests, which need no admission.
+    /// Sends the leader a request that the gateway itself created, bypassing the checks for client
+    /// requests.
     pub(crate) async fn send<A: TypedRequest<N>>(
         &self,
         request: &RequestMetadata,
@@ -209,7 +214,8 @@ impl<N: Node> Dispatcher<N> {
         self.record(request, &record, &mut context.progress).await
     }
 
-    /// Asks the leader to write an audit record, and stores its leaf index in `progress`.
+    /// Asks the leader to write an audit record, and stores the record's index in the audit log in
+    /// `progress`.
     pub(crate) async fn record(
         &self,
         request: &RequestMetadata,
@@ -228,8 +234,9 @@ impl<N: Node> Dispatcher<N> {
         Ok(pending.into_response()?)
     }
 
-    /// Whether this node may serve a stale read. The cluster status has no age limit, because
-    /// operators need it most when the node is partitioned.
+    /// Whether this node may serve a read from its possibly stale state. It must still be a member
+    /// and have heard from a leader recently. Reading the cluster status needs no recent contact,
+    /// because operators need it most during a partition.
     pub(crate) fn may_serve_stale(&self, action: Action) -> bool {
         let is_current =
             || self.node.leader_contact_age().is_some_and(|age| age < self.options.stale_max);
@@ -259,8 +266,9 @@ impl<N: Node> Dispatcher<N> {
                         unless_leader_changes(typed.serve(context), &watch, to, kind).await;
                     response.map_or(AttemptOutcome::Retry(AttemptError::Unknown), classify)
                 }
-                // An earlier attempt may have taken effect. A redirected request would get a new
-                // operation id and could be applied twice.
+                // Do not redirect the client if an earlier attempt may have taken effect. The
+                // leader would treat the redirected request as new, and could apply the change
+                // twice.
                 Some(_) if redirect && retry.may_have_happened() => {
                     return Err(Error::OutcomeUnknown.into());
                 }
@@ -272,7 +280,8 @@ impl<N: Node> Dispatcher<N> {
                 Some(to) => self.forward(to, request, context, typed, &watch).await,
             };
             let failure = match outcome {
-                // This attempt was rejected, but an earlier one may have taken effect.
+                // Report an unknown outcome: this attempt was rejected, but an earlier attempt that
+                // got no response may have taken effect.
                 AttemptOutcome::Completed(Err(error))
                     if retry.may_have_happened() && error.implies_no_effect() =>
                 {
@@ -290,8 +299,8 @@ impl<N: Node> Dispatcher<N> {
             if was_partitioned
                 || matches!(failure, AttemptError::NotLeader { .. } | AttemptError::NotSent)
             {
-                // A partitioned leader is slow to fail, so count the attempt against the wait
-                // budget.
+                // An attempt on a partitioned leader can take long to fail. Deduct that time from
+                // the total that this request may spend waiting for a leader.
                 retry.record_wait(started_at.elapsed());
             }
             target = match retry.next(target, failure, Instant::now() >= request.deadline) {
@@ -379,7 +388,8 @@ impl<N: Node> Dispatcher<N> {
                 }
                 Err(failure) => AttemptOutcome::Retry(failure),
             },
-            // The node was upgraded in the meantime and no longer accepts the legacy format.
+            // The target node has been upgraded and no longer accepts the forwarding protocol of
+            // release 0.1. Retry with the current protocol.
             Err(ForwardError::UnknownFormat) => {
                 self.set_legacy(to, false);
                 AttemptOutcome::Retry(AttemptError::NotSent)
@@ -434,8 +444,8 @@ fn leader(watch: &mut watch::Receiver<Option<(u64, NodeId)>>) -> Option<NodeId> 
     watch.borrow_and_update().map(|(_, leader)| leader)
 }
 
-/// Awaits an attempt on node `at`, but gives up if another node becomes leader first, because a
-/// paused or partitioned leader may never respond. Requests that cannot be retried keep waiting.
+/// Awaits the response from node `at`, but gives up if another node becomes leader first, because a
+/// paused or partitioned leader may never respond. Requests that are unsafe to retry keep waiting.
 async fn unless_leader_changes<T>(
     attempt: impl Future<Output = T> + Unpin,
     watch: &watch::Receiver<Option<(u64, NodeId)>>,
@@ -447,8 +457,9 @@ async fn unless_leader_changes<T>(
     }
     let mut watch = watch.clone();
     let leader_changed = async {
-        // React only to changes: the attempt may follow a leader hint that is newer than this
-        // node's view.
+        // Ignore the currently known leader and react only to later changes. The request may have
+        // been sent to a newer leader that another node reported and that this node has not seen
+        // yet.
         while watch.changed().await.is_ok() {
             if watch.borrow_and_update().is_some_and(|(_, leader)| leader != at) {
                 if kind == RequestKind::CryptoOperation {
@@ -457,7 +468,8 @@ async fn unless_leader_changes<T>(
                 return;
             }
         }
-        // The leader watch has closed. Let the attempt run to completion.
+        // The channel that reports leader changes has closed. Never complete this future, so that
+        // the request in flight can finish.
         std::future::pending::<()>().await;
     };
     tokio::select! {

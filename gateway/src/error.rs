@@ -1,4 +1,4 @@
-//! The errors of admission and dispatch.
+//! Errors from checking a request and sending it to the leader.
 
 use pipeline::Error;
 

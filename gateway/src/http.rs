@@ -104,7 +104,8 @@ impl HttpServer {
     }
 
     async fn serve_connection(&self, stream: ClientStream, connection: Arc<Connection>) {
-        // Take the version from ALPN. Detecting it from the first bytes would have no timeout.
+        // Take the HTTP version from ALPN. If hyper had to detect it, it would wait for the
+        // client's first bytes without a timeout.
         let is_http2 = connection.alpn_protocol.as_deref() == Some(ALPN_HTTP2);
         let service = service_fn(|request| self.serve_request(request, &connection, is_http2));
         let observer = Arc::clone(&connection);
@@ -119,7 +120,8 @@ impl HttpServer {
             result = session.as_mut() => Some(result),
             reason = connection.closing() => match reason {
                 CloseReason::HeadTimeout => return debug!("timed out reading request headers"),
-                // HTTP/1.1 can announce the close only in a response, so wait for one more request.
+                // An HTTP/1.1 server can send `Connection: close` only in a response, so wait
+                // briefly for one more request before closing the connection.
                 CloseReason::Reconnect if !is_http2 => {
                     timeout(LAST_REQUEST_GRACE, session.as_mut()).await.ok()
                 }
@@ -178,7 +180,8 @@ impl HttpServer {
             connection.finish_request(&mut slot, outcome(&response));
             let headers = response.headers_mut();
             if uses_certificate && headers.contains_key(WWW_AUTHENTICATE) {
-                // The client needs a new connection to present another certificate.
+                // The client certificate was rejected. Close the connection, because the client can
+                // present another certificate only in a new TLS handshake.
                 headers.insert(CONNECTION, HeaderValue::from_static("close"));
             }
             if is_http2 {
@@ -219,7 +222,8 @@ fn http1(options: &ServeOptions) -> Builder<TokioExecutor> {
     builder
         .http1()
         .timer(TokioTimer::new())
-        // This hyper timer also runs on idle connections, so set it beyond the listener's timeouts.
+        // hyper's header timeout also closes idle connections. Make it longer than the listener's
+        // own idle and header timeouts, so that those fire first.
         .header_read_timeout(options.idle_timeout + options.header_read_timeout)
         .max_buf_size(64 * 1024);
     builder

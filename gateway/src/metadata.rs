@@ -18,8 +18,9 @@ use crate::forwarding::legacy::{AttemptError, LegacyResponse};
 
 /// The credential exactly as the caller presented it.
 ///
-/// The token itself is forwarded, and the leader hashes it. The token hashes in the state are
-/// therefore useless to an attacker who has a copy of the state and can impersonate a node.
+/// Followers forward a bearer token itself, not its hash. If the leader accepted hashes, an
+/// attacker who can impersonate a node could authenticate with the token hashes from a stolen copy
+/// of the replicated state.
 #[derive(Clone, Deserialize, PartialEq, Serialize)]
 pub enum Credential {
     None,
@@ -51,7 +52,8 @@ pub struct RequestMetadata {
     /// The source address was reported by a trusted proxy.
     pub is_forwarded: bool,
     pub id: String,
-    /// Stays the same across retries, so that a change that is proposed twice is applied once.
+    /// An id that stays the same across retries of this request, so that the state machine applies
+    /// its change only once.
     pub operation: OperationId,
     pub namespace: Namespace,
     pub deadline: Instant,
@@ -65,8 +67,9 @@ pub struct RequestMetadata {
     pub legacy: Option<Arc<dyn LegacyEncoder>>,
 }
 
-/// Encodes a request for a leader that runs release 0.1 and accepts only wrapped HTTP requests. It
-/// keeps requests working during a rolling upgrade, and is unused from state format 4 on.
+/// Encodes a request for a leader that runs release 0.1, which expects followers to forward the
+/// HTTP request itself. It is needed only during a rolling upgrade, until the cluster's storage
+/// format reaches version 4.
 pub trait LegacyEncoder: fmt::Debug + Send + Sync {
     /// Encodes the request. `remaining` is the time that the leader has to respond.
     fn encode(&self, request: &RequestMetadata, remaining: Duration) -> Bytes;
@@ -130,7 +133,8 @@ impl RequestMetadata {
 
 /// Hashes a request, to detect an idempotency key that is reused for a different request.
 ///
-/// The replicated state stores fingerprints, so a protocol must never change what it passes here.
+/// These hashes are stored in the replicated state and compared with later retries, so every
+/// release must pass the same arguments for the same request.
 pub fn idempotency_fingerprint<'a>(
     operation: &'a str,
     parameters: impl IntoIterator<Item = (&'a str, &'a str)>,
@@ -154,7 +158,8 @@ impl Credential {
         }
     }
 
-    /// Converts the credential to the form that the pipeline verifies, which hashes a bearer token.
+    /// Converts the credential to the type that the request pipeline verifies. A bearer token is
+    /// replaced by its hash.
     pub fn to_verifiable(&self) -> pipeline::Credential {
         match self {
             Self::None => pipeline::Credential::None,

@@ -27,7 +27,8 @@ pub enum RequestKind {
     /// A cryptographic operation. It is safe to retry; the retry's audit record refers to the
     /// earlier attempt.
     CryptoOperation,
-    /// A state change. It is safe to retry, because its operation id makes it apply only once.
+    /// A change to the replicated state. It is safe to retry, because all attempts carry the same
+    /// operation id and the state machine ignores duplicates.
     Change,
     /// A request that is not idempotent. It is not retried once it may have started.
     NonIdempotent,
@@ -36,8 +37,8 @@ pub enum RequestKind {
 impl RequestKind {
     pub(crate) fn audit_kind(self, action: Action) -> AuditKind {
         match self {
-            // Audit a backup like a change, so that its record is committed before any data is
-            // sent.
+            // Audit a backup as a write rather than a read, so that its audit record is committed
+            // before any backup data is sent.
             Self::Local if action == Action::MakeBackup => AuditKind::Change,
             Self::Public | Self::Local | Self::Read => AuditKind::Read,
             Self::CryptoOperation => AuditKind::Operation,
@@ -46,8 +47,8 @@ impl RequestKind {
     }
 }
 
-/// Asks the leader to audit a request that this node serves or rejects itself. The response is a
-/// Raft log index that covers all changes acknowledged so far.
+/// Asks the leader to write the audit record for a client request that this node serves or rejects
+/// itself. The response is a Raft read index: no acknowledged change has a higher index.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Record {
@@ -70,7 +71,8 @@ impl<N: Node> TypedRequest<N> for Record {
     }
 }
 
-/// An internal request for the leader's read index, which covers all changes acknowledged so far.
+/// An internal request for the leader's Raft read index. A node that has applied the log up to that
+/// index has every change acknowledged so far.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct CatchUp {}
@@ -85,8 +87,8 @@ impl<N: Node> TypedRequest<N> for CatchUp {
     }
 }
 
-/// A request that a leader of type `N` can serve. It is served by reference, so that it can be
-/// retried.
+/// A request that the leader can execute. `N` is the node implementation: the real services or a
+/// test mock. Executing a request only borrows it, so that it can be retried.
 pub trait TypedRequest<N>: DeserializeOwned + Serialize + Send + Sync {
     const ACTION: Action;
     const KIND: RequestKind;
@@ -97,7 +99,8 @@ pub trait TypedRequest<N>: DeserializeOwned + Serialize + Send + Sync {
         RequestAttributes::default()
     }
 
-    /// For a login, the credential to screen against guessing. It is usually in the request body.
+    /// If this is a login request, returns its credential, which is usually in the body. The
+    /// gateway checks it locally when the client's address has too many failed logins.
     fn login_credential(&self, _connection: &Credential) -> Option<pipeline::Credential> {
         None
     }
@@ -115,11 +118,12 @@ pub trait TypedRequest<N>: DeserializeOwned + Serialize + Send + Sync {
     ) -> ResponseFuture<'a, Self::Response>;
 }
 
-/// A future response. It is boxed so that each calling crate does not compile the service code
-/// again.
+/// A future that yields a request's response. It is boxed so that the service code behind it is not
+/// compiled again in each calling crate.
 pub type ResponseFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
-/// The future encoded response to a forwarded request, or `None` if the request is not supported.
+/// A future that yields the encoded response to a forwarded request, or `None` if this node does
+/// not support the request.
 pub type EncodedFuture<'a> = Pin<Box<dyn Future<Output = Option<Encoded>> + Send + 'a>>;
 
 /// What the gateway needs from the local node. Tests implement this with a mock.
@@ -139,24 +143,25 @@ pub trait Node: Clone + Send + Sync + 'static {
     /// access.
     fn knows(&self, credential: &pipeline::Credential) -> bool;
 
-    /// Like [`Self::knows`], but also checks that the credential may be used from `source`.
+    /// Whether a credential is valid according to this node's possibly stale state, as in
+    /// [`Self::knows`], and may also be used from the IP address `source`.
     fn knows_from(&self, credential: &pipeline::Credential, source: Option<IpAddr>) -> bool;
 
-    /// Runs a read barrier on the leader, and returns a log index that covers all acknowledged
-    /// changes.
+    /// Runs a Raft read barrier on the leader, and returns a log index at or after every
+    /// acknowledged change.
     fn barrier(&self) -> ResponseFuture<'_, u64>;
 
     /// Waits until the local state machine has applied the log up to `index`.
     fn wait_applied(&self, index: u64, until: Instant) -> ResponseFuture<'_, ()>;
 
-    /// The version of the state format that the cluster uses, according to the local state.
+    /// Returns the version of the cluster's storage format, as far as this node knows.
     fn state_format(&self) -> Result<u16, Error>;
 
     /// Whether the cluster has an audit log.
     fn is_audited(&self) -> bool;
 
-    /// Writes, on the leader, the audit record of a request that a gateway serves or rejects
-    /// itself.
+    /// Runs on the leader to write the audit record for a request that the receiving node served or
+    /// rejected without forwarding it.
     fn record<'a>(
         &'a self,
         record: &'a Record,
@@ -166,7 +171,8 @@ pub trait Node: Clone + Send + Sync + 'static {
     /// Counts a rejected unauthenticated request for the audit log.
     fn count_unauthenticated(&self, source: Option<IpAddr>);
 
-    /// Whether this node was removed from the cluster. Its state may then lack revocations.
+    /// Whether this node was removed from the cluster. A removed node gets no updates, so it may
+    /// consider revoked credentials valid.
     fn was_removed(&self) -> bool;
 
     /// The time since this node last had contact with a leader, or `None` if it never had any.

@@ -32,7 +32,8 @@ pub struct Services {
 }
 
 impl Services {
-    /// Bundles the services. They are private from here on, so protocols must use the dispatcher.
+    /// Bundles the node's services. The fields are private, so protocol crates can reach the
+    /// services only through the dispatcher.
     pub fn new(
         pipeline: &Pipeline,
         keys: KeyService,
@@ -96,7 +97,8 @@ impl Node for Services {
         context: &'a mut RequestContext,
     ) -> ResponseFuture<'a, u64> {
         let Record { action, about: attributes, ending } = record;
-        // The audit record describes the caller's original request.
+        // The audit record must describe the client's original request, not this internal request
+        // to record it.
         context.action = *action;
         context.attributes = attributes.clone();
         let kind = registry::kind(*action).audit_kind(*action);

@@ -35,7 +35,8 @@ type ForwardFuture<'a> = Pin<Box<dyn Future<Output = Result<Bytes, ForwardError>
 /// Handles a forwarded request as a node of release 0.1 would.
 type LegacyHandler = Box<dyn Fn(NodeId, Bytes) -> ForwardFuture<'static> + Send + Sync>;
 
-/// Returns an admitted request without a credential, for unit tests of handlers.
+/// Returns a request without a credential that counts as having passed the gateway's checks, for
+/// unit tests of handlers.
 pub fn admitted_request(action: Action) -> AdmittedRequest {
     let request =
         RequestMetadata::new(Credential::None, "r-1".into(), OperationId([1; 16]), Instant::now());
@@ -58,7 +59,7 @@ pub struct MockCluster {
     legacy: OnceLock<LegacyHandler>,
     /// The executed requests in order, each with the node that executed it.
     executed: Mutex<Vec<(NodeId, RequestContext)>>,
-    /// The time since the last leader contact, which all nodes report.
+    /// The value that every mock node reports as the time since it last heard from a leader.
     leader_contact_age: Mutex<Option<Duration>>,
     /// The nodes that have not replicated [`TOKEN`] yet.
     lagging: Mutex<BTreeSet<NodeId>>,

@@ -1,4 +1,4 @@
-//! Tests the REST front end and the gateway's admission against a mock three-node cluster.
+//! Tests the REST front end and the gateway's security checks against a mock three-node cluster.
 
 mod callers;
 mod paths;
@@ -23,7 +23,7 @@ use crate::response::reply::Reply;
 use crate::routes::route::{get, post};
 use crate::routes::table::RouteTable;
 
-/// Builds an admitted request without parameters or a body.
+/// Builds a request without parameters or a body, ready to pass to a handler.
 pub(crate) fn call() -> RestRequest {
     let request = gateway::testing::admitted_request(Action::RotateKey);
     let route = post("/v1/x", Action::RotateKey, "X");
@@ -225,7 +225,7 @@ async fn no_forward_header_redirects_to_the_leader() {
     let location = "https://node-2:8443/v1/read?consistency=linearizable";
     assert_eq!(response.headers["location"], location);
     assert_eq!(nodes.send(2, with("GET /v1/read")).await.status, 200);
-    // Most clients drop the token when they follow a redirect.
+    // Imitate most HTTP clients, which drop the `Authorization` header when they follow a redirect.
     let mut followed = request("GET /v1/read");
     followed.headers_mut().remove("authorization");
     let response = nodes.send(2, followed).await;
@@ -233,7 +233,8 @@ async fn no_forward_header_redirects_to_the_leader() {
     assert!(response.is(401, "unauthenticated") && detail.contains("redirect"), "{response:?}");
 }
 
-/// The listener needs this marker to give authenticated connections a longer idle timeout.
+/// Responses to authenticated callers must carry `AuthenticatedMarker`, which tells the listener to
+/// give their connections a longer idle timeout.
 #[tokio::test]
 async fn responses_mark_authenticated_connections() {
     let nodes = nodes(2);

@@ -1,5 +1,5 @@
-//! Unauthenticated health endpoints under `/v1/sys`. Only `/v1/cluster` shows the causes of
-//! failures.
+//! Unauthenticated health endpoints under `/v1/sys`. They do not say why a node is unhealthy; the
+//! authenticated `/v1/cluster` endpoint does.
 
 use axum::http::StatusCode;
 use gateway::{DiskStatus, Dispatcher, NodeHealth, Phase, Role, Services, StorageState};
@@ -20,8 +20,8 @@ pub(crate) async fn ready(dispatcher: Dispatcher<Services>, _: RestRequest) -> H
     Ok(unavailable_unless(ready, Reply::json(&wire::Ready { ready })?))
 }
 
-/// The probe for rolling updates: whether they may proceed to the next node. It can also serve as a
-/// readiness probe.
+/// The health probe that tells a rolling update whether it may restart the next node. It can also
+/// serve as a readiness probe.
 pub(crate) async fn settled(dispatcher: Dispatcher<Services>, _: RestRequest) -> HandlerResult {
     let settled = dispatcher.report_settled();
     Ok(unavailable_unless(settled, Reply::json(&wire::Settled { settled })?))

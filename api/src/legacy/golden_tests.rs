@@ -1,4 +1,5 @@
-//! Pins the bytes of legacy forwarding, which nodes use until the cluster reaches state format 4.
+//! Checks the request forwarding protocol of release 0.1 against a golden file. Rolling upgrades
+//! from that release depend on these bytes.
 
 use bytes::Bytes;
 use golden::{Codec, Decoded, Suite};
@@ -8,7 +9,8 @@ use serde::de::DeserializeOwned;
 use super::LegacyHead;
 use super::outcome::{ResponseHead, frame, unframe};
 
-/// Stands in for the body, which is the JSON of the public API and is passed on unchanged.
+/// A placeholder HTTP body. Its content does not matter, because forwarding copies bodies
+/// unchanged.
 const BODY: &[u8] = b"{}";
 
 struct HeadAndBody;

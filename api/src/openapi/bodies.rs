@@ -10,7 +10,7 @@ use crate::routes::route::{Batch, BodySchema, Route};
 const PROBLEM: &str = "Problem";
 const DRY_RUN: &str = "DryRun";
 
-/// The batch and dry-run wrapper schemas that a route needs.
+/// Returns the extra named schemas that a route needs for its batch bodies and dry-run responses.
 pub(super) fn wrapper_schemas(route: &Route) -> Vec<(String, Value)> {
     let mut schemas = Vec::new();
     if let Some(body_schema) = &route.request

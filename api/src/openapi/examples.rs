@@ -43,7 +43,8 @@ fn for_access_field(schema: &str, field: &str) -> Option<Value> {
         ("Issuer" | "LoginIssuer", "name") => json!("corp"),
         ("PutIssuer" | "Issuer" | "LoginIssuer", "url") => json!("https://login.example.org"),
         ("PutIssuer" | "Issuer", "audiences") => json!(["strongroom"]),
-        // The key from RFC 8037, A.2. With an inline key, trying the example fetches no JWKS.
+        // The public key from RFC 8037, A.2. The example issuer lists its key inline, so that
+        // submitting the example does not make the server fetch keys from a URL.
         ("PutIssuer" | "Issuer", "keys") => json!([{
             "kty": "OKP", "crv": "Ed25519", "kid": "1", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo",
         }]),

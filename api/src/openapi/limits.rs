@@ -25,12 +25,13 @@ const BASE64: &str =
     "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/][AQgw]==|[A-Za-z0-9+/]{2}[AEIMQUYcgkosw048]=)?$";
 /// Matches an RFC 3339 time in UTC, from 1970 on.
 const TIME: &str = r"^(19[7-9]\d|[2-9]\d{3})-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(\.\d{1,9})?Z$";
-/// Matches a duration. The digit limits keep all but contrived values within 64 bits of
-/// milliseconds.
+/// Matches a duration such as `1h 30m`. The number of digits is limited so that nearly every match
+/// fits in a 64-bit count of milliseconds.
 const SPAN: &str = "^(([0-9]{1,8} ?(s|m|h|d|w|mo|y|(sec|second|min|minute|hr|hour|day|week|month|yr|year)s?)|[0-9]{1,19} ?ms) ?){1,6}$";
 const PLAIN_NAME: &str = "^[a-z0-9][a-z0-9-]{0,62}$";
 const ID: &str = "^[0-9a-f]{32}$";
-/// The maximum length of an issuer's lists, such as its audiences and scopes.
+/// The maximum number of entries in each list of an identity provider's configuration, such as its
+/// JWT audiences or OAuth scopes.
 const ISSUER_LIST_MAX: usize = 16;
 
 /// The constraints that apply to a named schema as a whole.
@@ -43,7 +44,8 @@ pub(super) fn for_schema(name: &str) -> Option<Value> {
         "CheckCredential" => one_of("jwt", "certificate_pem"),
         "Wrap" => one_of("key_material", "key"),
         "CertificateRequest" => one_of("self_signed", "pem"),
-        // A released OpenAPI document named the node id schema `u64`, so the name must stay.
+        // This is the schema of a node id. An earlier release published it under the name `u64`,
+        // and renaming it would break generated clients.
         "u64" => json!({
             "description": "The id that the cluster assigned to a node. Ids are never reused.",
             "minimum": 1,
@@ -229,7 +231,8 @@ fn list(max_value: usize, item: Value) -> Value {
     json!({"maxItems": max_value, "items": string(item)})
 }
 
-/// Matches a principal: a token, a machine, or one of `kinds` from an external issuer.
+/// Builds the pattern for a principal's name: `token:<id>`, `machine:<name>` or
+/// `<kind>:<issuer>/<subject>`. `kinds` lists the allowed kinds, separated by `|`.
 fn principal(kinds: &str) -> Value {
     let (name, id) = (Name::PATTERN.trim_matches(['^', '$']), ID.trim_matches(['^', '$']));
     let subject = format!("{}{{1,{SUBJECT_NAME_MAX}}}", LINE.trim_matches(['^', '*', '$']));

@@ -13,8 +13,9 @@ enum LinkSource {
     Field(&'static str, &'static str),
     /// The response's `name` and `primary_version` become the path parameters `name` and `version`.
     Version,
-    /// The response's `ciphertext` goes into the next request's body, for the same key. The link
-    /// says this in its description, because some generators reject a body in a link.
+    /// The response's `ciphertext` goes into the body of the linked request. The OpenAPI link says
+    /// this only in its description, because some client generators reject links that specify a
+    /// request body.
     Ciphertext,
 }
 
@@ -49,8 +50,8 @@ const LINKS: &[(Action, LinkSource, &[Action])] = &[
     (Action::FreezeNamespace, Field("name", "ns"), &[Action::ThawNamespace]),
 ];
 
-/// The links of a route's response. They keep the scope: `put_policy_at_key` links to
-/// `show_policy_at_key`.
+/// Builds the OpenAPI links from a route's response to follow-up operations. Each target has the
+/// same name suffix as the route: `put_policy_at_key` links to `show_policy_at_key`.
 pub(super) fn for_route(route: &Route) -> Option<Value> {
     let (_, source, next) = LINKS.iter().find(|(from, ..)| *from == route.action)?;
     let suffix = route.name.strip_prefix(route.action.as_str())?;
@@ -63,7 +64,8 @@ fn link(route: &Route, source: LinkSource, next: &str) -> Value {
     match source {
         Field(field, parameter) => {
             let mut parameters = json!({parameter: format!("$response.body#/{field}")});
-            // Pass on the key or machine that owns the returned resource.
+            // If this route's path names a key or a machine, pass that path parameter to the linked
+            // operation too.
             for owner in ["name", "machine"] {
                 if owner != parameter && route.path.contains(&format!("{{{owner}}}")) {
                     parameters[owner] = json!(format!("$request.path.{owner}"));

@@ -16,8 +16,8 @@ const JSON: &str = "application/json";
 /// Health probes, which report failure with status 503 and their normal body.
 const HEALTH_PROBES: [Action; 3] = [Action::Ready, Action::Settled, Action::Health];
 
-/// Builds the operation for a route or, if `namespace` names a path parameter, for its namespaced
-/// variant.
+/// Builds the OpenAPI operation for a route. If `namespace` gives the name of a path parameter,
+/// builds it for the route's copy under `/v1/namespaces/`.
 pub(super) fn for_route(route: &Route, schemas: &Schemas, namespace: Option<&str>) -> Value {
     let id = if namespace.is_some() {
         format!("{}_in_namespace", route.name)
@@ -54,8 +54,8 @@ pub(super) fn for_route(route: &Route, schemas: &Schemas, namespace: Option<&str
         });
     }
     if !route.action.is_public() {
-        // Any one role is sufficient. OpenAPI 3.1 allows role names in a bearer security
-        // requirement.
+        // List each permitted role as a separate security requirement, because the caller needs
+        // only one of them. OpenAPI 3.1 allows role names for bearer authentication.
         let mut roles: Vec<_> = roles(route).map(|role| json!({"bearer": [role]})).collect();
         if roles.is_empty() {
             roles.push(json!({"bearer": []}));
@@ -118,8 +118,8 @@ fn headers(route: &Route) -> &'static [(&'static str, &'static str)] {
     const IF_MATCH: (&str, &str) =
         ("If-Match", "The `ETag` that the resource must still have. Not all resources have one.");
     match route.kind {
-        // A login cannot be replayed, because its secret response is not stored, and it has no
-        // ETag.
+        // A login supports neither `Idempotency-Key` nor `If-Match`: its response contains a secret
+        // and is not stored for replay, and it has no ETag.
         _ if route.action == Action::Login => &[],
         _ if route.method == Method::PUT => &[
             IDEMPOTENCY_KEY,

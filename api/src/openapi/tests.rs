@@ -156,7 +156,8 @@ fn walk(value: &Value, references: &mut Vec<String>, ids: &mut Vec<String>) {
                 match (name.as_str(), value.as_str()) {
                     ("$ref", Some(reference)) => references.push(reference.to_owned()),
                     ("operationId", Some(id)) => ids.push(id.to_owned()),
-                    // Skip links, because their `operationId` refers to another operation.
+                    // Skip OpenAPI links: the `operationId` in a link refers to an operation
+                    // instead of defining one.
                     ("links", _) => {}
                     _ => walk(value, references, ids),
                 }
@@ -211,7 +212,8 @@ fn enums_list_the_api_values() {
     assert_eq!(values("Algorithm"), algorithms);
 }
 
-/// Client generators invent names for unnamed schemas, and those names change between releases.
+/// Schemas must have explicit names. Client generators would otherwise invent type names, which
+/// change between releases.
 #[test]
 fn every_body_has_a_name_and_an_example() {
     let mut bodies = 0;

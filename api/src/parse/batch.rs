@@ -25,15 +25,16 @@ pub(crate) struct BatchItems<T> {
 #[derive(Debug)]
 pub(crate) enum ResponseForm {
     One,
-    /// A batch, with the index and error of each invalid item, in order.
+    /// The request was a batch. `rejected` holds the index and error of each invalid item, in
+    /// order.
     Batch {
         rejected: VecDeque<(usize, Problem)>,
     },
 }
 
 impl<U> BatchItems<U> {
-    /// Parses the items. `convert` also gets a field prefix for error messages, such as
-    /// `batch[3].`.
+    /// Parses one item or a batch from the request body. `convert` receives each item and the
+    /// prefix to put before field names in error messages, such as `batch[3].`.
     pub(crate) fn read<T: DeserializeOwned>(
         call: &RestRequest,
         convert: impl FnMut(T, &str) -> Result<U, ApiError>,
@@ -88,7 +89,8 @@ impl ResponseForm {
         Reply::json(&self.response(results, render, call)?)
     }
 
-    /// Renders results that contain secrets. `size` bounds the JSON length if no item failed.
+    /// Builds the JSON response for results that contain secrets. `size` is the buffer size to
+    /// preallocate, and must be enough for a response in which every item succeeded.
     pub(crate) fn secret<T, U: Serialize>(
         self,
         results: Vec<Result<T, Error>>,
@@ -99,7 +101,8 @@ impl ResponseForm {
         let rejected = matches!(&self, Self::Batch { rejected } if !rejected.is_empty());
         let failed = rejected || results.iter().any(Result::is_err);
         let response = self.response(results, render, call)?;
-        // Error messages have no length bound, so measure the response if any item failed.
+        // The `size` estimate may be too small for error messages, so compute the exact JSON length
+        // if any item failed.
         let size = if failed { json::length(&response)? } else { size };
         Reply::secret(&response, size)
     }

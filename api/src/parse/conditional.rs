@@ -35,8 +35,8 @@ pub(crate) fn for_change(headers: &HeaderMap, route: &Route) -> Result<Precondit
     }
     let mut condition = match EntityTags::parse(headers, &IF_NONE_MATCH)? {
         None => condition,
-        // `If-None-Match: *` fails for any existing resource. A missing one is created by `PUT`,
-        // and is a 404 for other methods.
+        // `If-None-Match: *` must fail for every existing resource, whatever its revision. If the
+        // resource does not exist, `PUT` creates it and other methods return 404.
         Some(EntityTags::Any) => Precondition::never(),
         Some(EntityTags::List(tags)) => {
             Precondition { none_of: revisions(tags).collect(), ..condition }

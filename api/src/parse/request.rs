@@ -20,10 +20,11 @@ use crate::parse::headers::ChangeHeaders;
 use crate::problem::{ApiError, Problem};
 use crate::routes::route::{LITERAL_SEGMENTS, Route};
 
-/// An admitted REST request, as its handler receives it.
+/// A REST request that has passed the gateway's security checks, as its handler receives it.
 #[derive(Debug)]
 pub(crate) struct RestRequest {
-    /// The proof of admission that the dispatcher demands, with the request's metadata.
+    /// The request's metadata, in a type that proves that it passed the gateway's security checks.
+    /// Handlers need it to send the request to the leader.
     pub(crate) request: AdmittedRequest,
     body: Bytes,
     path: Pairs,
@@ -157,8 +158,8 @@ pub(crate) fn key_name(text: &str) -> Result<KeyName, ApiError> {
 #[serde(deny_unknown_fields)]
 struct EmptyBody {}
 
-/// Restores the last path parameter when the router matched it as a literal, as for a key named
-/// `restore`.
+/// Fills in a path parameter that the router did not capture, because its value equals a fixed
+/// segment of another route. For example, a key named `restore` collides with `/v1/keys/restore`.
 fn restore_literal_parameter(route: &Route, path: &mut Pairs) {
     let last =
         route.path.strip_suffix('}').and_then(|rest| rest.rsplit_once('{')).map(|(_, name)| name);
@@ -203,11 +204,13 @@ fn parse_query(route: &Route, query: Option<&str>) -> Result<Pairs, ApiError> {
     Ok(pairs)
 }
 
-/// Hashes the parts that must be equal when an idempotency key is reused. `If-Match` is left out,
-/// because a replay is detected before the precondition is checked.
+/// Hashes a request's route, parameters and body, to detect an idempotency key that is reused for a
+/// different request. `If-Match` is left out, because a repeated request is recognized before that
+/// header is checked.
 fn fingerprint(route: &Route, path: &Pairs, query: &Pairs, body: &[u8]) -> [u8; 32] {
-    // Ignore the namespace, because `/v1/keys` and `/v1/namespaces/default/keys` are equivalent.
-    // Token creation is the exception: its two paths bind roles to different scopes.
+    // Leave the namespace out of the hash, so that `/v1/keys` and `/v1/namespaces/default/keys`
+    // count as the same request. Keep it when creating a bearer token, because there the two URL
+    // forms grant roles at different scopes.
     let counts = |name: &str| name != "ns" || route.action == Action::CreateToken;
     let parameters = path.iter().filter(|(name, _)| counts(name)).chain(query);
     gateway::idempotency_fingerprint(

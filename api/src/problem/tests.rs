@@ -109,8 +109,8 @@ fn an_invalid_policy_lists_every_error_with_its_offset() {
     assert_eq!(errors, [(7, "first"), (30, "second")]);
 }
 
-/// `WWW-Authenticate` lets clients tell a bad credential, which is final, from a rate limit, which
-/// they retry.
+/// A 429 response for too many failed logins has a `WWW-Authenticate` header. Clients use it to
+/// distinguish a wrong credential from an ordinary rate limit, which is worth retrying.
 #[test]
 fn only_the_failed_login_429_has_www_authenticate() {
     let challenges = |error: ApiError| {

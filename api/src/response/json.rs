@@ -57,8 +57,9 @@ impl Reply {
         Ok(Self::json(value)?.status(if is_new { StatusCode::CREATED } else { StatusCode::OK }))
     }
 
-    /// Renders `rest` plus a text secret: in the field `name` if it is plaintext, otherwise in
-    /// `sealed`.
+    /// Builds a JSON object from the fields of `rest` and a secret such as a new bearer token. A
+    /// plaintext secret goes into the field that `name` specifies, and an encrypted one into the
+    /// field `sealed`.
     pub(crate) fn with_text(
         rest: &impl Serialize,
         name: &str,
@@ -91,7 +92,8 @@ impl Reply {
         Ok(Self { index: Some(index), ..render(value)? })
     }
 
-    /// Renders the result of a change, with its revision, Raft log index and replay flag.
+    /// Builds the reply to a write request. It includes the resource's revision, the Raft log
+    /// index, and whether the result was replayed from an earlier identical request.
     pub(crate) fn from_change<T>(
         changed: ChangeResponse<T>,
         render: impl FnOnce(T) -> Result<Self, ApiError>,

@@ -1,4 +1,5 @@
-//! Key versions as JSON Web Keys, with the members by which JOSE libraries select a key.
+//! Renders public keys as JSON Web Keys, including fields such as `alg` that JOSE libraries use to
+//! select a key.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +9,8 @@ use model_types::{Algorithm, KeyUse, Purpose, Scheme};
 
 type Jwk = BTreeMap<String, String>;
 
-/// The JWK of a version. A key that signs always has an `alg`, because libraries otherwise guess one.
+/// Builds the JWK of a key version. Signing keys always get an `alg` field, because JOSE libraries
+/// would otherwise guess the algorithm.
 pub(crate) fn render(public: &PublicVersion) -> Jwk {
     let PublicVersion { key, version, algorithm, purpose, raw, .. } = public;
     let signs = KeyUse::Sign.is_supported_by(*algorithm, *purpose);
@@ -23,8 +25,8 @@ pub(crate) fn render(public: &PublicVersion) -> Jwk {
     jwk
 }
 
-/// The entries of a version in the JWKS. Strict libraries do not encrypt with a JWK whose `alg` is a
-/// signature algorithm, so a key with both purposes gets a second entry.
+/// Builds the JWKS entries of a key version. A key that both signs and encrypts gets two, because
+/// strict JOSE libraries do not encrypt with a JWK whose `alg` is a signature algorithm.
 pub(crate) fn set_entries(public: &PublicVersion) -> Vec<Jwk> {
     let mut entries = vec![render(public)];
     if public.purpose == Purpose::SignAndEncrypt {
@@ -36,7 +38,8 @@ pub(crate) fn set_entries(public: &PublicVersion) -> Vec<Jwk> {
     entries
 }
 
-/// The JWS `alg` of a key. It is `None` for ML-DSA, whose JWK already includes `alg`.
+/// Returns the JWS algorithm name to add to a key's JWK. Returns `None` for ML-DSA, because its JWK
+/// encoding already includes `alg`.
 fn jws_algorithm(public: &PublicVersion) -> Option<&'static str> {
     const CURVES: [(&str, Algorithm); 5] = [
         ("ES256", Algorithm::EcdsaP256),

@@ -39,13 +39,15 @@ impl StreamedReply {
     }
 }
 
-/// An extra header for an error response, which does not follow from its status.
+/// Selects an extra header for an error response, where the HTTP status alone does not determine
+/// which header is needed.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum HeaderHint {
     /// Sends `Accept-Encoding: identity`, to show that the 415 is about compression, not the media
     /// type.
     IdentityEncoding,
-    /// Sends `WWW-Authenticate`, to show that the 429 replaces a 401.
+    /// Sends `WWW-Authenticate` with a 429 response, to show that the credential was wrong and that
+    /// the client has too many failed logins.
     Credential,
 }
 
@@ -149,7 +151,8 @@ impl Reply {
             headers.insert(CONTENT_TYPE, HeaderValue::from_static(json));
         }
         if suggests_another_node {
-            // Behind a load balancer, the client needs a new connection to reach another node.
+            // Close the connection, so that a load balancer can route the client's retry to another
+            // node.
             headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
         if let Some(index) = self.index {

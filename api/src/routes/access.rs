@@ -13,7 +13,7 @@ const PAGE: &[Parameter] = &[pagination::SIZE, pagination::TOKEN];
 #[rustfmt::skip]
 pub(super) fn access_routes(table: RouteTable<Services>) -> RouteTable<Services> {
     table
-        // Tokens and sessions
+        // Routes for bearer tokens and login sessions.
         .on(post("/v1/tokens", Action::CreateToken, "Create a bearer token")
             .takes::<wire::CreateToken>().creates::<wire::CreatedToken>(), tokens::create)
         .on(get("/v1/tokens", Action::ListTokens, "List the bearer tokens without their secrets")
@@ -34,7 +34,7 @@ pub(super) fn access_routes(table: RouteTable<Services>) -> RouteTable<Services>
             .takes::<wire::RevokePrincipal>(), auth::revoke_principal)
         .on(post("/v1/credentials/refuse", Action::RefuseCredential, "Revoke one JWT or certificate")
             .takes::<wire::RefuseCredential>(), auth::refuse_credential)
-        // Issuers of JWTs and client certificates
+        // Routes that manage the trusted issuers of JWTs and client certificates.
         .on(put("/v1/issuers/{issuer}", Action::PutIssuer, "Trust an issuer of JWTs or of client certificates")
             .takes::<wire::Extended<wire::PutIssuer, wire::IssuerOptions>>().returns::<wire::Issuer>(), issuers::put)
         .on(get("/v1/issuers", Action::ListIssuers, "List the issuers")
@@ -46,7 +46,7 @@ pub(super) fn access_routes(table: RouteTable<Services>) -> RouteTable<Services>
         .on(post("/v1/issuers/{issuer}/refresh", Action::RefreshIssuer, "Fetch the keys of an issuer now")
             .returns::<wire::Issuer>(), issuers::refresh)
         .on(delete("/v1/issuers/{issuer}", Action::DeleteIssuer, "Stop trusting an issuer"), issuers::delete)
-        // Machine identities
+        // Routes that manage machine identities.
         .on(post("/v1/machines", Action::CreateMachine, "Create a machine, which logs in with a secret")
             .takes::<wire::CreateMachine>().creates::<wire::Machine>(), machines::create)
         .on(get("/v1/machines", Action::ListMachines, "List the machines")
@@ -59,7 +59,7 @@ pub(super) fn access_routes(table: RouteTable<Services>) -> RouteTable<Services>
             .may_take::<wire::CreateMachineSecret>().creates::<wire::CreatedMachineSecret>(), machines::create_secret)
         .on(delete("/v1/machines/{machine}/secrets/{id}", Action::RevokeMachineSecret, "Revoke a secret and its sessions"),
             machines::revoke_secret)
-        // Role bindings
+        // Routes that grant and revoke roles.
         .on(post("/v1/bindings", Action::CreateBinding, "Grant a role in a namespace")
             .takes::<wire::CreateBinding>().creates::<wire::Binding>(), bindings::create)
         .on(get("/v1/bindings", Action::ListBindings, "List the role bindings of a namespace")
@@ -72,7 +72,7 @@ pub(super) fn access_routes(table: RouteTable<Services>) -> RouteTable<Services>
             .query(bindings::LIST).returns::<wire::Bindings>(), bindings::list)
         .on(delete("/v1/cluster/bindings/{id}", Action::DeleteBinding, "Delete a role binding at cluster scope").named("delete_binding_at_cluster"),
             bindings::delete)
-        // Cedar policies
+        // Routes that manage Cedar access policies.
         .on(put("/v1/policies/{policy}", Action::PutPolicy, "Create or replace a policy of a namespace")
             .takes::<wire::PutPolicy>().returns::<wire::Policy>(), policies::put)
         .on(get("/v1/policies", Action::ListPolicies, "List the policies of a namespace")
@@ -107,7 +107,7 @@ pub(super) fn access_routes(table: RouteTable<Services>) -> RouteTable<Services>
             .takes::<wire::Explain>().returns::<wire::Explanation>(), policies::explain)
         .on(post("/v1/who-can", Action::WhoCan, "List the principals that may perform an action")
             .takes::<wire::WhoCan>().returns::<wire::Permitted>(), policies::who_can)
-        // Namespaces
+        // Routes that manage namespaces.
         .on(post("/v1/namespaces", Action::CreateNamespace, "Create a namespace")
             .takes::<wire::CreateNamespace>().creates::<wire::Namespace>(), namespaces::create)
         .on(get("/v1/namespaces", Action::ListNamespaces, "List the namespaces that the caller may see")

@@ -43,8 +43,8 @@ const NAMESPACED: [&str; 11] = [
     "who-can",
 ];
 
-/// Path parameters and the literal segments that collide with them. A key named `restore` or a
-/// policy named `test` must still reach its own routes.
+/// Pairs of a path parameter and a value that is also a fixed segment of another route. For
+/// example, a key named `restore` collides with `/v1/keys/restore`, but must still be reachable.
 pub(crate) const LITERAL_SEGMENTS: [(&str, &str); 2] = [("name", "restore"), ("policy", "test")];
 
 /// The method, path, action and body types of one API operation.
@@ -148,8 +148,8 @@ impl Route {
         Self { request: Some(BodySchema::of::<T>(Batch::Items)), ..self.takes::<T>() }
     }
 
-    /// Accepts a batch with a higher size limit, so that the output of the largest `encrypt`
-    /// request fits.
+    /// Declares that the route accepts a batch of ciphertexts. Its body size limit is raised, so
+    /// that it can take the output of the largest `encrypt` request.
     pub(crate) fn takes_ciphertexts<T: ToSchema>(self) -> Self {
         self.takes_batch::<T>().with_ciphertexts()
     }
@@ -232,7 +232,8 @@ impl Route {
         is_namespaced.then(|| format!("/v1/namespaces/{{ns}}/{rest}"))
     }
 
-    /// The scope in which the route is authorized, unless its path names a key.
+    /// Returns whether permissions for this route are checked on a namespace or on the whole
+    /// cluster. If the path names a key, they are checked on that key instead.
     pub(crate) fn scope(&self) -> RequestTarget {
         if self.path.starts_with("/v1/namespaces/") || self.namespaced().is_some() {
             RequestTarget::Namespace

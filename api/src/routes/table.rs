@@ -98,8 +98,8 @@ where
             MethodFilter::try_from(route.method.clone()).expect("the table has no CONNECT");
         let serve = on(filter, serve);
         for path in route.namespaced().iter().map(String::as_str).chain([route.path]) {
-            // The path of an audit log tile contains slashes, which an OpenAPI path template cannot
-            // express.
+            // The `{tile}` parameter, which names a piece of the audit log's Merkle tree, contains
+            // slashes. OpenAPI paths have no wildcard syntax, so add axum's wildcard only here.
             self.router = self.router.route(&path.replace("{tile}", "{*tile}"), serve.clone());
             for (name, end) in LITERAL_SEGMENTS {
                 if let Some(rest) = path.strip_suffix(&format!("{{{name}}}")) {

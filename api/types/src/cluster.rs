@@ -27,8 +27,8 @@ use crate::{
 pub struct ClusterStatus {
     pub cluster_id: String,
     pub lineage_id: String,
-    /// With `consistency=stale`, how long ago the responding node last heard from a leader. Later
-    /// changes are not included.
+    /// How long ago the responding node last heard from a leader, if the request used
+    /// `consistency=stale`. This status does not reflect changes made since then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub age: Option<Span>,
     /// The id of the leader, or `null` during an election.
@@ -38,7 +38,8 @@ pub struct ClusterStatus {
     pub commit_index: u64,
     /// The state format (storage version) that the cluster currently uses.
     pub format: u32,
-    /// The pending upgrade of the state format. Absent if no newer format is known.
+    /// The pending upgrade of the format in which the cluster stores its state. Absent if no newer
+    /// format is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format_switch: Option<FormatSwitch>,
     pub kek: Kek,
@@ -48,13 +49,14 @@ pub struct ClusterStatus {
     /// leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audit_copies: Option<u32>,
-    /// The recovery kits, and whether the active epoch of the KEK is wrapped to each.
+    /// The recovery kits (offline key pairs for disaster recovery), and whether the active KEK has
+    /// been wrapped to each kit's public key.
     #[serde(default)]
     pub recovery_kits: Vec<RecoveryKitStatus>,
     /// The cluster from which this cluster was restored or recovered, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub succession: Option<Succession>,
-    /// Absent when no node is configured to make backups.
+    /// The status of scheduled backups. Absent if no node is configured to make them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backups: Option<BackupStatus>,
     /// Lost HSMs, and how many key versions each can still decrypt.
@@ -64,16 +66,16 @@ pub struct ClusterStatus {
     /// init`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub installation: Option<Installation>,
-    /// Up to 100 keys that their owners must rotate, because the automatic rotation after a restore
-    /// or a lost HSM skipped them.
+    /// Up to 100 keys that their owners must rotate manually. The cluster rotates keys
+    /// automatically after a restore or the loss of an HSM, but it skipped these.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keys_to_rotate: Vec<KeyToRotate>,
-    /// Up to 100 keys exposed by a lost HSM. Their owners must mark them as compromised or accept
-    /// the exposure.
+    /// Up to 100 keys that an attacker could unwrap with a lost HSM. Their owners must either mark
+    /// them as compromised or explicitly accept the risk.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exposed_keys: Vec<KeyToRotate>,
-    /// The most recent destruction of key material. Absent if there has been none since the upgrade
-    /// to state format 4.
+    /// The most recent destruction of key material. Absent if there has been none since the cluster
+    /// began to track destructions, in version 4 of its storage format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_destruction: Option<LastDestruction>,
 }

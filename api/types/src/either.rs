@@ -13,10 +13,10 @@ pub(crate) enum Either<T, U> {
     Fields(U),
 }
 
-/// Reads either `{"<name>": T}` or a `U`.
+/// Deserializes a JSON object that is either `{"<name>": T}` or a `U`.
 ///
-/// serde's `untagged` has two drawbacks: its errors do not name the wrong field, and it buffers the
-/// object, with its plaintexts, in memory that is not wiped.
+/// serde's `untagged` is unsuitable: its errors do not name the invalid field, and it copies the
+/// object, including any plaintexts, into memory that is not zeroized.
 pub(crate) fn named_or_fields<'de, D, T, U>(
     deserializer: D,
     name: &'static str,

@@ -1,7 +1,8 @@
-//! Adds a member to a released request body without changing its Rust type.
+//! Adds a JSON field to a request body without changing the body's public Rust struct.
 //!
-//! A new field in a public struct would break the struct literals of callers. `#[serde(flatten)]` cannot read such
-//! a body, because it stops rejecting unknown fields and loses the path in error messages.
+//! A new struct field would break the struct literals in users' code. Deserializing with
+//! `#[serde(flatten)]` is no alternative, because it accepts unknown fields and omits the field
+//! path from error messages.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -11,9 +12,9 @@ use serde::de::{DeserializeSeed, Error, IntoDeserializer, MapAccess, Visitor};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// An optional member of a request body.
+/// An optional JSON field that is added to an existing type of request body.
 pub trait Extension: Default + PartialEq {
-    /// The member's name in JSON.
+    /// The JSON name of the added field.
     const FIELD: &'static str;
 
     /// Whether the extension has its default value. It is then omitted from the JSON, so that older
@@ -70,7 +71,8 @@ impl<'de, T: Deserialize<'de>, E: Extension + Deserialize<'de>> Visitor<'de>
     }
 }
 
-/// A `MapAccess` that extracts the extension member and yields all other members.
+/// A `MapAccess` that takes the added (extension) field out of a JSON object, and passes all other
+/// fields to the base type's deserializer.
 struct BaseFields<A, E> {
     map: A,
     extension: Option<E>,
@@ -99,7 +101,8 @@ impl<'de, A: MapAccess<'de>, E: Extension + Deserialize<'de>> MapAccess<'de> for
     }
 }
 
-/// The schema keeps its released name, because generated clients name their types after it.
+/// Gives `Extended<T, E>` the same OpenAPI schema name as `T`. Generated clients name their types
+/// after the schema, so a new name would break them.
 #[cfg(feature = "openapi")]
 mod schema {
     use utoipa::openapi::{Ref, RefOr, Schema};

@@ -24,11 +24,12 @@ pub struct Problem {
     pub code: Code,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_id: Option<String>,
-    /// With `already_done`: the id of the resource that the first request created.
+    /// The id of the resource that an earlier attempt of the same request created. Present in an
+    /// `already_done` error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// When the key was last used. Present in a `wrong_state` error if a destruction requires
-    /// `force`.
+    /// When the key was last used. Present in the `wrong_state` error that rejects destroying a
+    /// recently used key without `force`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_used_at: Option<crate::Time>,
     /// The problems in the policy text. Present in an `invalid_policy` error.
@@ -65,8 +66,8 @@ impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let message = self.detail.as_deref().unwrap_or(&self.title);
         match self.r#type.strip_prefix(HELP_PATH) {
-            // This version does not know the server's error code, so take its name from the `type`
-            // URL.
+            // This client does not know the server's error code. Recover the code's name from the
+            // end of the help page URL in `type`.
             Some(code) if self.code == Code::Unknown => {
                 write!(f, "{}: {message}", code.replace('-', "_"))
             }

@@ -22,8 +22,8 @@ pub struct Decrypt {
     /// The additional authenticated data that the value was encrypted with.
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub aad: Bytes64,
-    /// A raw X25519, ML-KEM or X-Wing public key. If set, the secret is encrypted to this key and
-    /// returned in `sealed`.
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the operation's secret output is
+    /// encrypted to this key and returned in the `sealed` field instead of in plaintext.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
     /// The padding scheme, for RSA keys only. Defaults to `rsa-oaep-sha256`.
@@ -42,16 +42,16 @@ pub struct Decrypt {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct DataKeyRequest {
-    /// The length of the key: 128, 192, 256 or 512.
+    /// The length of the data key in bits: 128, 192, 256 or 512.
     pub bits: u32,
     /// Additional authenticated data. Decryption needs the same bytes.
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub aad: Bytes64,
-    /// Leaves the plaintext out of the response.
+    /// If true, the response contains only the encrypted data key, and omits its plaintext.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub wrapped_only: bool,
-    /// A raw X25519, ML-KEM or X-Wing public key. If set, the secret is encrypted to this key and
-    /// returned in `sealed`.
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the operation's secret output is
+    /// encrypted to this key and returned in the `sealed` field instead of in plaintext.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
@@ -63,13 +63,14 @@ pub struct DataKeyRequest {
 pub struct RandomRequest {
     /// The number of random bytes, from 1 to 65,536.
     pub bytes: u32,
-    /// A raw X25519, ML-KEM or X-Wing public key. If set, the secret is encrypted to this key and
-    /// returned in `sealed`.
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the operation's secret output is
+    /// encrypted to this key and returned in the `sealed` field instead of in plaintext.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
 
-/// A decrypted value: `plaintext`, or `sealed` when the request named a recipient.
+/// A decrypted value. It is returned in `plaintext`, or encrypted in `sealed` if the request
+/// supplied a recipient's public key.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Plaintext {
@@ -78,7 +79,8 @@ pub struct Plaintext {
     /// The name of the key.
     pub key: String,
     pub version: u32,
-    /// The key or the version is compromised: do not trust the result.
+    /// True if the key or key version that was used is marked as compromised. In that case, do not
+    /// trust the result.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub compromised: bool,
 }
@@ -91,8 +93,9 @@ pub enum PlaintextOrSealed {
     Sealed(Bytes64),
 }
 
-/// A data key in `plaintext`, or in `sealed` if the request has a recipient. Both are absent with
-/// `wrapped_only`. Store `ciphertext` with your data, and pass it to `decrypt` to recover the key.
+/// A generated data key. Store `ciphertext` with your data, and pass it to `decrypt` to recover the
+/// key. The key itself is in `plaintext`, or encrypted in `sealed` if the request supplied a
+/// recipient's public key. A request with `wrapped_only` gets neither of these two fields.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct DataKey {
@@ -113,8 +116,9 @@ pub enum Random {
     Sealed(Bytes64),
 }
 
-/// Describes each two-variant enum as an object with two optional fields, because OpenAPI client
-/// generators mishandle an `allOf` that contains a `oneOf`.
+/// OpenAPI schemas for the enums that hold either a plaintext or an encrypted secret. Each is
+/// described as an object with two optional fields, because client generators mishandle an `allOf`
+/// that contains a `oneOf`.
 #[cfg(feature = "openapi")]
 mod schema {
     use std::borrow::Cow;
@@ -157,7 +161,8 @@ mod schema {
     one_of! {
         /// A secret, either in the clear or encrypted to the request's recipient.
         PlaintextOrSealed { plaintext }
-        /// Random bytes: `random`, or `sealed` when the request named a recipient.
+        /// Random bytes. They are returned in `random`, or encrypted in `sealed` if the request
+        /// supplied a recipient's public key.
         Random { random }
     }
 }
@@ -177,7 +182,7 @@ pub struct Sealed {
 }
 
 impl Sealed {
-    /// The HPKE `info` with which the recipient opens `sealed`.
+    /// Returns the HPKE `info` parameter that the recipient needs to decrypt the `sealed` field.
     pub fn info(&self, request_id: &str, aad_digest: &[u8; 32]) -> Vec<u8> {
         sealing_info(request_id, &self.key, self.version, aad_digest)
     }

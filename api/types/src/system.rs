@@ -30,18 +30,18 @@ pub struct Settled {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Health {
-    /// `null` until the node belongs to a cluster.
+    /// The node's id, or `null` until the node belongs to a cluster.
     #[cfg_attr(feature = "openapi", schema(required = true))]
     pub node_id: Option<NodeId>,
     pub phase: Phase,
-    /// `null` until the node belongs to a cluster.
+    /// The node's Raft role, or `null` until the node belongs to a cluster.
     #[cfg_attr(feature = "openapi", schema(required = true))]
     pub role: Option<Role>,
     /// The leader, as far as this node knows.
     #[cfg_attr(feature = "openapi", schema(required = true))]
     pub leader: Option<NodeId>,
     pub hsm: HsmSlot,
-    /// Absent until the node belongs to a cluster.
+    /// Whether the node's disk has space for writes. Absent until the node belongs to a cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StorageState>,
     pub version: String,
@@ -59,11 +59,12 @@ pub struct Storage {
 }
 
 words! {
-    /// Whether the disk has space for changes. Reads and cryptographic operations continue in every
-    /// state.
+    /// Whether the node's disk has space for write requests. Reads and cryptographic operations
+    /// continue regardless.
     StorageState {
         Ok = "ok",
-        /// The node accepts only revocations and changes of the membership.
+        /// Disk space is low, so the only writes that the node accepts are revocations and cluster
+        /// membership changes.
         Low = "low",
         /// The disk is full, so the node rejects all changes.
         Full = "full",

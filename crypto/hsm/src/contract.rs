@@ -5,7 +5,7 @@
 //! - A KEK is generated inside a token and leaves it only wrapped with RSA-OAEP.
 //! - An imported KEK can never be exported. It is limited to AES-GCM and cannot wrap or unwrap key
 //!   objects.
-//! - The enrolment key can only unwrap, and the identity key can only sign.
+//! - A node's RSA (enrolment) key can only unwrap, and its ECDSA (identity) key can only sign.
 //! - No method returns a private key.
 
 use crypto::wrapped::WrapSuite;
@@ -27,8 +27,9 @@ pub(crate) trait Hsm: Send + Sync {
     /// Opens a session, which must stay on the thread that opened it.
     fn session(&self) -> Result<Box<dyn Session>, Fault>;
 
-    /// Performs a recovery step after a failed call. The second argument is the [`Hsm::generation`]
-    /// in which the call failed. Does nothing if another thread has recovered the token since.
+    /// Tries to restore access to the HSM after a failed call, for example by logging in again.
+    /// `failed_generation` is the value of the recovery counter ([`Hsm::generation`]) when the call
+    /// failed. Does nothing if another thread has recovered the HSM since.
     fn recover(&self, step: RecoveryStep, failed_generation: u64) -> Result<(), Fault>;
 
     /// Retries a rejected PIN at an operator's request. Does nothing if already logged in.
@@ -36,11 +37,12 @@ pub(crate) trait Hsm: Send + Sync {
         Ok(())
     }
 
-    /// Returns a counter that increases with each recovery. Sessions from an earlier generation are
-    /// invalid.
+    /// Returns a counter that increases each time access to the HSM is restored after a failure.
+    /// Sessions opened at a lower value are invalid.
     fn generation(&self) -> u64;
 
-    /// Reports a successful call, which resets the recovery backoff.
+    /// Reports a successful HSM call, which resets the delay between attempts to recover from
+    /// failures.
     fn call_succeeded(&self);
 
     /// Logs out and releases the module. Called once, after the last session is gone.
@@ -49,8 +51,8 @@ pub(crate) trait Hsm: Send + Sync {
 
 /// An HSM session, owned by one worker thread.
 pub(crate) trait Session {
-    /// Finds or generates the node's enrolment and identity keys. Rejects existing keys with unsafe
-    /// attributes.
+    /// Finds or generates the node's two key pairs: the enrolment key, which unwraps KEKs, and the
+    /// identity key, which signs. Rejects existing keys with unsafe attributes.
     fn node_keys(&mut self, name: &str) -> Result<NodeKeys, Fault>;
 
     /// Signs `message` with the named node's identity key, using ECDSA P-256 with SHA-256. Returns
@@ -82,16 +84,17 @@ pub(crate) trait Session {
         aad: &[u8],
     ) -> Result<SecretBytes, Fault>;
 
-    /// Reloads an in-memory KEK from the device, so that the next health check tests the device and
-    /// not the cached copy. Does nothing if the device performs the encryption.
+    /// If the KEK is cached in process memory, reloads it from the HSM, so that the next health
+    /// check tests the HSM and not just the cache. Does nothing for a KEK that stays inside the
+    /// HSM.
     fn refresh(&mut self, _kek: KekId) -> Result<(), Fault> {
         Ok(())
     }
 
     fn random(&mut self, length: usize) -> Result<SecretBytes, Fault>;
 
-    /// Returns whether the device still has the identity key, bypassing any cache. This
-    /// distinguishes a removed token from a missing KEK.
+    /// Returns whether the HSM still has the node's identity (signing) key, bypassing any cache.
+    /// When a KEK is not found, this shows whether the whole token is gone or only that KEK.
     fn has_identity(&mut self, name: &str) -> Result<bool, Fault>;
 }
 
@@ -102,6 +105,6 @@ pub(crate) enum RecoveryStep {
     Reopen,
     /// Log out of the HSM token and log in again.
     Relogin,
-    /// Finalize and initialize the module, find the token again, log in.
+    /// Reinitialize the PKCS#11 module, then find the HSM token and log in again.
     Reinitialize,
 }

@@ -45,7 +45,8 @@ pub enum OpenError {
     Damaged { path: PathBuf, reason: String },
     #[error("the PIN file {}: {reason}", path.display())]
     PinFile { path: PathBuf, reason: String },
-    /// The token has a weakness that the operator has not accepted.
+    /// The HSM token has a security weakness that the operator has not allowed in the `hsm.accept`
+    /// setting.
     #[error("the token is refused: {0}")]
     Refused(String),
     #[error("the token is not usable: {reason}")]
@@ -81,13 +82,13 @@ pub enum HsmError {
     Integrity,
     #[error("this slot does not hold the KEK {0}")]
     NoSuchKek(KekId),
-    /// The wrapped KEK cannot be unwrapped, or the resulting KEK does not decrypt its canary
-    /// ciphertext.
+    /// The wrapped KEK cannot be unwrapped, or the result is the wrong key: it fails to decrypt the
+    /// KEK's known test ciphertext.
     #[error("the wrapped KEK is invalid: {0}")]
     BadShare(String),
     #[error("the recipient's enrolment key must be an RSA key of 3072 to 8192 bits")]
     BadRecipient,
-    /// `node_keys` has not been called yet.
+    /// The node's own keys have not been loaded yet. Call `Slot::node_keys` first.
     #[error("this slot has no identity key yet")]
     NoIdentity,
     /// The device has an object whose attributes allow a key to be extracted, or it does not

@@ -57,7 +57,7 @@ impl FakeToken {
         self.open_sessions.load(Ordering::SeqCst)
     }
 
-    /// How many sessions were opened since the start.
+    /// Returns how many sessions have been opened on this fake HSM in total.
     pub(crate) fn sessions(&self) -> usize {
         self.sessions.load(Ordering::SeqCst)
     }

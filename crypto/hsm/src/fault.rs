@@ -6,7 +6,7 @@ use crate::error::HsmError;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// The device does not have the object. A removed token produces the same symptom.
+    /// The HSM did not find the requested key. This can also mean that the whole token was removed.
     Missing(HsmError),
     /// The session is no longer usable.
     Session(String),

@@ -28,7 +28,8 @@ pub struct NodeKeys {
     pub identity_spki: Vec<u8>,
 }
 
-/// A new KEK that no HSM has imported yet. It exists only as copies wrapped to the recipients.
+/// A new KEK that no HSM has imported yet. It exists only as copies wrapped to the RSA public keys
+/// of its recipients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GeneratedKek {
     /// The KEK wrapped to each recipient, in the order in which the recipients were given.

@@ -16,7 +16,7 @@ telemetry::label! {
         Unwrap = "unwrap",
         Rewrap = "rewrap",
         Random = "random",
-        /// The health check.
+        /// The HSM call made by the periodic health check.
         Canary = "canary",
     }
 }

@@ -41,8 +41,8 @@ pub struct PinFile {
     /// file is an error: it may be half written, and an empty PIN would waste one of the token's
     /// few login attempts.
     pub pin: Result<SecretString, OpenError>,
-    /// The PIN as version 0.1 parsed it from the same file, if that differs. An older embedded
-    /// token may be encrypted with it.
+    /// The PIN as release 0.1 would have parsed it from this file, if that differs from `pin`. A
+    /// software HSM file created by that release may still be encrypted with this value.
     pub legacy_pin: Option<SecretString>,
 }
 

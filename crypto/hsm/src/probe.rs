@@ -45,8 +45,9 @@ fn probe_pkcs11(
     node: &str,
     workers: usize,
 ) -> Result<ProbeReport, OpenError> {
-    // Accept every weakness so that the token opens and can be fully probed. Those that the
-    // operator has not accepted are then reported as failures.
+    // Temporarily allow every known security weakness, so that the HSM token opens and all checks
+    // can run. Weaknesses that the operator's configuration does not allow are then reported as
+    // failures.
     let accepted = std::mem::replace(&mut config.accept, TokenWeakness::ALL.into());
     let token = pkcs11::Pkcs11Token::open(config)?;
     let mut findings = pkcs11::probe(&token, node, workers);

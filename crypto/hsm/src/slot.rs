@@ -52,8 +52,8 @@ impl std::fmt::Debug for Slot {
 impl Slot {
     /// Opens the token and logs in, once. Blocks until that is done (about 100 ms).
     pub fn open(config: TokenConfig, options: PoolOptions) -> Result<Self, OpenError> {
-        // Clear the "replace this token" metric. Probing the device sets it again if a weakness is
-        // found.
+        // Reset the metric that tells operators to replace an insecure HSM token. Opening the token
+        // sets it again if the weakness is still present.
         REPLACE.set(false);
         let hsm: Arc<dyn Hsm> = match config {
             TokenConfig::Embedded { path, pin } => {
@@ -71,7 +71,7 @@ impl Slot {
         Self { pool, known_keys, remark: None }
     }
 
-    /// Adds a remark to the profile that [`Slot::info`] returns.
+    /// Appends a note to the description of the HSM that [`Slot::info`] returns.
     #[must_use]
     pub fn with_remark(self, remark: &'static str) -> Self {
         Self { remark: Some(remark), ..self }
@@ -86,9 +86,9 @@ impl Slot {
         }
     }
 
-    /// Finds or generates this node's two keys, rejecting any whose attributes would allow key
-    /// extraction. Afterwards, [`Slot::sign`] uses this identity key and [`Slot::import_kek`]
-    /// this enrolment key.
+    /// Finds or generates this node's two key pairs in the HSM: the identity key, with which
+    /// [`Slot::sign`] signs, and the enrolment key, with which [`Slot::import_kek`] unwraps KEKs.
+    /// Rejects keys whose attributes would allow key extraction.
     pub async fn node_keys(&self, name: &str) -> Result<NodeKeys, HsmError> {
         let name = name.to_owned();
         let node_name = name.clone();
@@ -114,8 +114,8 @@ impl Slot {
             .call_blocking(Operation::Sign, timeout, move |session| session.sign(&name, &message))
     }
 
-    /// Generates a KEK inside the token, wraps it to each recipient's enrolment key, and destroys
-    /// it. Only the wrapped copies remain, so the recipients should include this node.
+    /// Generates a KEK inside the HSM, wraps it to each recipient's RSA public key, and destroys
+    /// the original. This node can use the KEK later only if it is one of the recipients.
     pub async fn generate_kek(
         &self,
         kek: KekId,
@@ -124,8 +124,8 @@ impl Slot {
         self.call(Operation::MakeEpoch, move |session| session.generate_kek(kek, &recipients)).await
     }
 
-    /// Unwraps a KEK, verifies it against its canary ciphertext, and stores it in the token.
-    /// Idempotent.
+    /// Unwraps a KEK, verifies that it decrypts the known test ciphertext `canary`, and stores it
+    /// in the HSM. Importing the same KEK again has no effect.
     pub async fn import_kek(
         &self,
         kek: KekId,
@@ -144,8 +144,8 @@ impl Slot {
         let name = self.known_keys.node().ok();
         self.call(Operation::Holds, move |session| {
             let is_present = session.has_kek(kek)?;
-            // A removed token lists no objects and reports no error. Trust a negative result only
-            // if the identity key is still visible.
+            // A removed HSM token looks empty and reports no error. Before reporting the KEK as
+            // absent, confirm that the token is still there by looking up the node's identity key.
             if let Some(name) = name.as_deref().filter(|_| !is_present)
                 && !session.has_identity(name)?
             {
@@ -197,8 +197,9 @@ impl Slot {
         .await
     }
 
-    /// Unwraps a key. [`HsmError::Integrity`] means that the wrapped key is corrupt, because the
-    /// device passed a test decryption with the same KEK.
+    /// Unwraps a key. If decryption fails, the HSM is tested with a known ciphertext under the same
+    /// KEK. [`HsmError::Integrity`] means that this test passed, and hence that the wrapped key is
+    /// corrupt.
     pub async fn unwrap(
         &self,
         kek: KekId,
@@ -233,8 +234,8 @@ impl Slot {
         self.call(Operation::Random, move |session| session.random(length)).await
     }
 
-    /// Registers a KEK's canary ciphertext. The health check decrypts the most recently registered
-    /// one every second.
+    /// Registers a known test ciphertext (canary) for a KEK. Every second, the health check
+    /// decrypts the one that was registered last.
     pub fn set_canary(&self, kek: KekId, canary: Vec<u8>) {
         self.known_keys.set_canary(kek, canary);
     }

@@ -1,7 +1,8 @@
-//! DER encoding of public keys and signatures: `SubjectPublicKeyInfo` (RFC 5280, RFC 8017, RFC
-//! 5480) of the two kinds of keys a node has, and ECDSA signatures.
+//! DER encoding of RSA and P-256 public keys as `SubjectPublicKeyInfo` (RFC 5280, RFC 8017, RFC
+//! 5480), and of ECDSA signatures.
 //!
-//! PKCS#11 returns these values in parts. This is not a general DER library.
+//! PKCS#11 returns only their raw components, such as the modulus and exponent. This is not a
+//! general DER library.
 
 use crate::error::HsmError;
 
@@ -24,7 +25,8 @@ pub fn check_recipient(spki: &[u8]) -> Result<(), HsmError> {
     rsa_parts(spki).map(drop)
 }
 
-/// Encodes an uncompressed point, plain or in the OCTET STRING that `CKA_EC_POINT` contains.
+/// Encodes a P-256 public key as a `SubjectPublicKeyInfo`. `point` is the uncompressed point,
+/// either bare or inside a DER OCTET STRING as in `CKA_EC_POINT`.
 pub(crate) fn p256(point: &[u8]) -> Option<Vec<u8>> {
     let point = match point {
         [0x04, 0x41, point @ ..] if point.len() == 65 => point,
@@ -39,7 +41,7 @@ pub(crate) fn rsa(modulus: &[u8], exponent: &[u8]) -> Vec<u8> {
     element(SEQUENCE, &[&RSA_ALGORITHM[..], &bits].concat())
 }
 
-/// Modulus and exponent of an enrolment key, without leading zeros.
+/// Extracts the modulus and exponent, without leading zeros, from an RSA `SubjectPublicKeyInfo`.
 pub(crate) fn rsa_parts(spki: &[u8]) -> Result<(Vec<u8>, Vec<u8>), HsmError> {
     let parse = || {
         let (whole, rest) = take(spki, SEQUENCE)?;
@@ -92,7 +94,8 @@ fn element(tag: u8, content: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Splits off the first element. Returns its content, and the bytes after it.
+/// Parses the first DER element, which must have this tag. Returns its content and the bytes after
+/// it.
 fn take(bytes: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
     let (&first, rest) = bytes.split_first()?;
     let (&length, rest) = rest.split_first()?;

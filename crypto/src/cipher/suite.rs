@@ -14,13 +14,15 @@ pub(crate) const HEADER_LEN: usize = 1 + 1 + 16 + 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum Suite {
-    /// C2SP XAES-256-GCM: random 192-bit nonces, 2^80 messages.
+    /// XAES-256-GCM (C2SP) with random 192-bit nonces. One key can safely encrypt 2^80 messages.
     XAes256Gcm = 1,
     /// XChaCha20-Poly1305 (draft-irtf-cfrg-xchacha-03): random 192-bit nonces.
     XChaCha20Poly1305 = 2,
-    /// AES-128-GCM (NIST SP 800-38D): random 96-bit nonces, 2^32 messages.
+    /// AES-128-GCM (NIST SP 800-38D) with random 96-bit nonces. One key can safely encrypt 2^32
+    /// messages.
     Aes128Gcm = 3,
-    /// AES-192-GCM (NIST SP 800-38D): random 96-bit nonces, 2^32 messages.
+    /// AES-192-GCM (NIST SP 800-38D) with random 96-bit nonces. One key can safely encrypt 2^32
+    /// messages.
     Aes192Gcm = 4,
     /// AES-256-GCM-SIV (RFC 8452): random 96-bit nonces.
     Aes256GcmSiv = 5,

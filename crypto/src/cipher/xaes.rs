@@ -105,7 +105,8 @@ mod tests {
         );
     }
 
-    /// C2SP's accumulated test: inputs drawn from SHAKE128, ciphertexts hashed into SHAKE128.
+    /// The "accumulated" test vector from the XAES-256-GCM specification. It encrypts many inputs
+    /// generated with SHAKE128, and checks one hash of all the ciphertexts.
     #[test]
     fn ten_thousand_random_messages_accumulate_to_the_hash_of_c2sp() {
         let mut source = Shake128::default();

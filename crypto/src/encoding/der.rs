@@ -95,7 +95,8 @@ impl<'a> Reader<'a> {
             [short @ 0..=0x7f, rest @ ..] => (u16::from(*short), rest),
             [0x81, low @ 0x80..=0xff, rest @ ..] => (u16::from(*low), rest),
             [0x82, high @ 1..=0xff, low, rest @ ..] => (u16::from_be_bytes([*high, *low]), rest),
-            // Longer lengths are unsupported, because no key reaches 64 KiB.
+            // Reject DER lengths that need more than two bytes, because no key is as large as 64
+            // KiB.
             _ => return None,
         };
         let (content, rest) = rest.split_at_checked(length.into())?;

@@ -93,9 +93,10 @@ impl Curve {
         negated.min(s.to_vec())
     }
 
-    /// Resizes a digest to fit the curve's own hash, because AWS-LC supports few curve and hash
-    /// pairs. ECDSA uses the leftmost bits of a digest as an integer (FIPS 186-5, 6.4.1), so
-    /// truncating a longer digest or left-padding a shorter one with zeros preserves its value.
+    /// Resizes a digest to the length of the hash that AWS-LC requires for this curve, so that
+    /// other hashes can be used too. ECDSA reads only the leftmost bits of a digest, as an integer
+    /// (FIPS 186-5, 6.4.1). Truncating a longer digest or left-padding a shorter one with zeros
+    /// preserves that integer.
     fn digest(&self, scheme: Scheme, input: SigningInput<'_>) -> Option<Digest> {
         let digest = input.digest(scheme)?;
         let length = self.hash.output_len();

@@ -15,7 +15,7 @@ pub(super) struct AlgorithmNames {
     pub(super) jose: &'static str,
 }
 
-/// OID 1.2.840.113549.1.1.1 (RFC 8017), with NULL parameters.
+/// The `rsaEncryption` OID, 1.2.840.113549.1.1.1 (RFC 8017), with NULL parameters.
 const RSA: AlgorithmNames = AlgorithmNames {
     oid: b"\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01",
     parameters: b"\x05\x00",
@@ -36,7 +36,7 @@ const NAMES: [(Algorithm, AlgorithmNames); 19] = [
     (Algorithm::EcdhP256, P256),
     (Algorithm::EcdhP384, P384),
     (Algorithm::EcdhP521, P521),
-    // OIDs 1.3.101.110 and 1.3.101.112 (RFC 8410).
+    // The OIDs of X25519 (1.3.101.110) and Ed25519 (1.3.101.112), from RFC 8410.
     (Algorithm::X25519, plain(b"\x2b\x65\x6e", "X25519")),
     (Algorithm::Ed25519, plain(b"\x2b\x65\x70", "Ed25519")),
     // The ML-DSA OIDs, 2.16.840.1.101.3.4.3.17 to 19.

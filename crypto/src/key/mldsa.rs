@@ -1,4 +1,4 @@
-//! ML-DSA (FIPS 204), in its pure and hedged variant.
+//! ML-DSA signatures (FIPS 204), randomized ("hedged") and without pre-hashing ("pure").
 //!
 //! `aws-lc-rs` does not support context strings, so signatures with a context use the `ml-dsa`
 //! crate. All others use AWS-LC.
@@ -17,7 +17,7 @@ use model_types::Algorithm;
 use super::{PublicKey, SigningInput, lookup, secret};
 use crate::SecretBytes;
 
-/// Signs a message with a context.
+/// A function that signs a message with an ML-DSA context string.
 type Signer = Box<dyn Fn(&[u8], &[u8]) -> Option<Vec<u8>> + Send + Sync>;
 /// Verifies a signature, given the public key, message, context and signature.
 type Verify = fn(&PublicKey, &[u8], &[u8], &[u8]) -> Option<()>;

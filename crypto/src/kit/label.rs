@@ -4,7 +4,7 @@ use std::fmt;
 
 use crate::CryptoError;
 
-/// The maximum number of shares in a recovery kit.
+/// The maximum number of Shamir shares into which a recovery kit's private key can be split.
 pub const SHARES_MAX: u8 = 64;
 
 /// Why a recovery kit cannot be reconstructed or used.
@@ -30,7 +30,7 @@ pub enum KitError {
     Crypto(#[from] CryptoError),
 }
 
-/// The public metadata of a recovery kit, which every share repeats.
+/// The public metadata of a recovery kit. The file of every Shamir share contains a copy.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct KitLabel {
     pub id: [u8; 16],
@@ -40,8 +40,8 @@ pub struct KitLabel {
 }
 
 impl KitLabel {
-    /// Returns the AAD for the kit's encrypted private key. The name is informational and covered
-    /// only by the share's checksum.
+    /// Returns the AAD for encrypting a recovery kit's private key. It omits the kit's name, which
+    /// is only informational and is protected only by each share file's checksum.
     pub(super) fn aad(&self) -> Vec<u8> {
         [&b"strongroom.kit.v1\0"[..], &self.id, &[self.threshold, self.shares]].concat()
     }

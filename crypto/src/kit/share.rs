@@ -31,7 +31,8 @@ const FILE_MAX: usize = 64 * 1024;
 const FIELDS: [&str; 8] =
     ["strongroom-recovery-share", "kit", "name", "share", "threshold", "shares", "secret", "key"];
 
-/// One share of a recovery kit.
+/// One person's Shamir share of a recovery kit, the offline private key that can unwrap the
+/// cluster's KEKs.
 pub struct KitShare {
     pub(super) label: KitLabel,
     pub(super) point: Point,

@@ -108,7 +108,8 @@ fn debug_output_hides_the_secret() {
     assert!(!debug_output.contains(&secret) && debug_output.contains("offsite"), "{debug_output}");
 }
 
-/// A recovery drill must decrypt a canary ciphertext built the way an HSM builds it.
+/// The software check of a recovery kit must accept a KEK test ciphertext (canary) in the format
+/// that an HSM produces.
 #[test]
 fn check_accepts_only_the_matching_kek() {
     let (kit, _) = kit();

@@ -76,7 +76,8 @@ mod tests {
     use crate::key::tests::{bytes, unhex};
     use crate::seal::Recipient;
 
-    /// From the vectors of RFC 9180: mode 0, KEM 0x20, KDF 1, AEAD 2.
+    /// The RFC 9180 test vector for HPKE base mode with X25519 (KEM 0x20), HKDF-SHA256 (KDF 1) and
+    /// AES-256-GCM (AEAD 2).
     #[test]
     fn matches_the_rfc_9180_vector() {
         let shared = unhex("3101c54c3a4f87439eaac080699ed9bbcc726ffe44e860c0424ccb7e3e2ead7b");

@@ -25,8 +25,8 @@ impl Chain {
         let mut der = Vec::new();
         for (block, position) in pem::blocks(text).zip(1..) {
             if block.label != CERTIFICATE {
-                // Truncate the label in the error, because a malformed header line could include
-                // secret content.
+                // Truncate the PEM label before quoting it in the error. If the `BEGIN` line is
+                // malformed, the parsed label could include private key data.
                 let label = block.label.lines().next().unwrap_or_default();
                 return Err(X509Error::OtherBlock {
                     position,

@@ -1,5 +1,5 @@
-//! Parses and formats distinguished names (RFC 4514). The text lists components in the reverse of
-//! their DER order, so `CN=a,O=b` is `a` within `b`.
+//! Parses and formats X.509 distinguished names (RFC 4514). The text form lists components in the
+//! reverse of their DER order: `CN=a,O=b` is encoded with `O=b` first.
 
 use model_types::limits::SUBJECT_MAX;
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
@@ -14,7 +14,8 @@ struct Attribute {
     name: &'static str,
     oid: &'static [u8],
     tag: u8,
-    /// The maximum length, from RFC 5280, appendix A. For DC it is the limit of a DNS label.
+    /// The maximum length of this name attribute's value (RFC 5280, appendix A). A domain component
+    /// (DC) has the length limit of a DNS label.
     characters_max: usize,
 }
 

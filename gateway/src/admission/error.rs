@@ -8,21 +8,26 @@ use crate::error::GatewayError;
 /// Why a protocol's handler failed. `E` is the protocol's own error type.
 #[derive(Debug)]
 pub enum RequestError<E> {
-    /// An error from admission or dispatch. Pass it on with `?`, so that failed logins are counted.
+    /// An error that the gateway returned to the protocol's handler. The handler must propagate it
+    /// with `?`, so that the gateway can count failed logins.
     Gateway(GatewayError),
-    /// The request cannot be parsed. Only an authenticated caller gets this error.
+    /// The request cannot be parsed. A caller with an invalid credential gets an authentication
+    /// error instead.
     Malformed(E),
-    /// A value is out of range. The gateway authenticates the caller and audits the rejection.
+    /// A value in the request is out of range. The gateway authenticates the caller and records the
+    /// rejection in the audit log.
     Invalid(E, Box<AuditTarget>),
-    /// The request names a resource that cannot exist. It is audited like an invalid value.
+    /// The request names a resource that cannot exist, for example by a malformed id. The gateway
+    /// records the rejection in the audit log.
     NotFound(E, Box<AuditTarget>),
-    /// The request has no usable credential. This is not a guess, so the address is not throttled.
+    /// The credential is missing or malformed. Unlike a wrong credential, this does not count
+    /// against the client address's limit on failed logins.
     Unauthenticated(E),
     /// Any other error, which the gateway returns unchanged.
     Other(E),
 }
 
-/// What the audit record of a rejected request refers to.
+/// The namespace and resource to name in the audit record of a rejected request.
 #[derive(Clone, Debug, Default)]
 pub struct AuditTarget {
     pub namespace: Namespace,

@@ -1,4 +1,4 @@
-//! Assigns each request its request id and its operation id.
+//! Assigns each request a request id for logs, and an operation id for deduplicating retries.
 
 use model_types::OperationId;
 use pipeline::Environment;
@@ -15,7 +15,8 @@ pub struct RequestIds {
 
 impl RequestIds {
     pub(super) fn new(proposed: Option<&[u8]>, environment: &Environment) -> Self {
-        // Generate the bytes of both ids with one system call.
+        // Get the random bytes for the request id and the operation id together, to save a system
+        // call.
         let random =
             environment.random_secret().expect("the operating system provides random bytes");
         let (ids, _) = random.as_chunks();

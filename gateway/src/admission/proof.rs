@@ -1,4 +1,4 @@
-//! The values that prove how far a request has passed through admission.
+//! Types that prove at compile time which of the gateway's security checks a request has passed.
 
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
@@ -16,12 +16,14 @@ use crate::listener::KnownCallers;
 use crate::metadata::{LegacyEncoder, RequestMetadata, Routing};
 use crate::node::Node;
 
-/// Bodies up to this size do not count against the budget for unauthenticated clients.
+/// Request bodies up to this size are exempt from the limit on the total memory used by
+/// unauthenticated clients.
 const SMALL_BODY_BYTES: usize = 4 << 10;
 /// The time that an unauthenticated client has to send its body while the listener is busy.
 const THROTTLED_BODY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Receives the index of a request's audit leaf, even if the handler later fails or panics.
+/// A shared cell for the index of a request's record in the audit log. The gateway can read it even
+/// if the handler later fails or panics.
 pub(super) type Receipt = Arc<OnceLock<u64>>;
 
 /// A request body that has not been read yet.
@@ -33,7 +35,8 @@ pub trait BodySource {
     fn read(self, max_bytes: usize) -> impl Future<Output = Result<Bytes, BodyError>> + Send;
 }
 
-/// A request whose body may now be read. Only [`Gateway::serve`] creates one.
+/// A request that has passed the security checks that precede reading its body. Only
+/// [`Gateway::serve`] creates one.
 #[derive(Debug)]
 pub struct ScreenedRequest {
     pub(super) action: Action,
@@ -43,7 +46,8 @@ pub struct ScreenedRequest {
 }
 
 impl ScreenedRequest {
-    /// Reads the body within its size, time and memory limits, and completes the admission.
+    /// Reads the request body, subject to size, time and memory limits. This is the last check
+    /// before the request may be dispatched.
     pub async fn admit<N: Node>(
         self,
         gateway: &Gateway<N>,
@@ -70,10 +74,12 @@ impl ScreenedRequest {
     }
 }
 
-/// Proof that a request passed admission, which [`dispatch`](crate::Dispatcher::dispatch) demands.
+/// Proof that a request passed the gateway's security checks (admission).
+/// [`dispatch`](crate::Dispatcher::dispatch) requires it as an argument.
 ///
-/// Admission is not authorization: the leader still checks the credential and the permissions.
-/// A protocol can read the metadata, but cannot replace the credential, source or deadline:
+/// Admission is not authorization: the leader still checks the credential and the permissions. A
+/// protocol can read the request's metadata, but cannot replace the credential, source address or
+/// deadline:
 ///
 /// ```compile_fail,E0594
 /// fn replace(mut request: gateway::AdmittedRequest) {
@@ -85,7 +91,8 @@ pub struct AdmittedRequest {
     action: Action,
     metadata: RequestMetadata,
     receipt: Receipt,
-    /// The body's share of the budget for unauthenticated clients, released on drop.
+    /// Counts this request's body against the memory limit for unauthenticated clients, until the
+    /// request is dropped.
     _reservation: Option<OwnedSemaphorePermit>,
 }
 
@@ -133,13 +140,14 @@ impl AdmittedRequest {
         }
     }
 
-    /// Allows forwarding the request to a leader that predates state format 4.
+    /// Sets the encoder that is used to forward this request if the leader still runs release 0.1.
     pub fn set_legacy_encoder(&mut self, encoder: Arc<dyn LegacyEncoder>) {
         self.metadata.legacy = Some(encoder);
     }
 
-    /// Checks that this admission also covers `action`. A handler may dispatch another action than the
-    /// admitted one, but not one that needs stricter checks.
+    /// Checks that a handler may dispatch `action`, which can differ from the action that the
+    /// gateway checked the request for. Fails if `action` needs authentication and the original did
+    /// not, or if it needs a newer storage format.
     pub(crate) fn check_action(&self, action: Action) -> Result<(), Error> {
         let admitted = self.action;
         if (admitted.is_public() && !action.is_public())

@@ -22,8 +22,8 @@ pub(crate) struct FailedLogins {
     /// Whether any address has recent failures. If none has, requests skip the lock.
     has_any: AtomicBool,
     buckets: Mutex<Buckets>,
-    /// When this node last started to catch up with the leader. Requests that arrived earlier share
-    /// that round trip.
+    /// When this node last started to sync its state with the leader in order to check an unknown
+    /// credential. Requests that arrived before that time need no sync of their own.
     pub(crate) caught_up: tokio::sync::Mutex<Option<Instant>>,
 }
 

@@ -38,8 +38,9 @@ impl Dispatcher<Services> {
         ready
     }
 
-    /// Answers whether a rolling update may proceed past this node. The result is recorded like a
-    /// readiness probe, because it may also be used to route traffic.
+    /// Answers the health probe that asks whether a rolling update may restart the next node. Load
+    /// balancers may use this probe too, so the answer is recorded as the readiness that they last
+    /// saw.
     pub fn report_settled(&self) -> bool {
         let settled = self.node().cluster.condition.is_settled();
         self.node().cluster.condition.readiness_probes().record(settled);
@@ -58,7 +59,8 @@ impl Dispatcher<Services> {
         Ok(self.node().keys.published(namespace)?)
     }
 
-    /// The issuers that support interactive login, according to the local state.
+    /// Returns the identity providers that support interactive login, from this node's copy of the
+    /// replicated state.
     pub fn login_issuers(&self) -> Result<LoginIssuers, GatewayError> {
         Ok(self.node().access.login_issuers()?)
     }
@@ -68,15 +70,15 @@ impl Dispatcher<Services> {
         self.node().access.wants_certificates()
     }
 
-    /// Catches up with the leader, and returns the values that operators must sign to recover
-    /// access.
+    /// Returns the values that operators must sign to get a new admin token after all admin
+    /// credentials are lost. Syncs with the leader first, so that the values are current.
     pub async fn next_recovery(&self) -> Result<access_service::RecoveryParameters, GatewayError> {
         self.catch_up(Instant::now(), Instant::now() + ADMIN_TIMEOUT).await?;
         Ok(self.node().access.next_recovery()?)
     }
 
-    /// Creates an admin token that is authorized by the operators' signatures, for the admin
-    /// socket.
+    /// Creates an admin token, authorized by the operators' signatures instead of a credential.
+    /// This is available only through the node's local admin socket.
     pub async fn recover_access(
         &self,
         consent: OperatorConsent,
@@ -90,8 +92,8 @@ impl Dispatcher<Services> {
         .await
     }
 
-    /// Opens the local copy of the audit log, after the leader has audited the read and this node
-    /// has caught up.
+    /// Opens this node's copy of the audit log for a caller. First the leader authorizes and
+    /// records the access, and this node catches up with the leader.
     pub async fn audit(
         &self,
         request: &AdmittedRequest,

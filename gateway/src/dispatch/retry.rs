@@ -16,7 +16,8 @@ pub(crate) struct LeaderRetry {
     wait_budget: Duration,
     /// An earlier attempt got no response and may have taken effect.
     is_outcome_unknown: bool,
-    /// How many more leader hints to follow immediately, before pausing.
+    /// How many more times to retry without delay when a node replies that another node is the
+    /// leader.
     hints_left: u8,
 }
 
@@ -30,7 +31,8 @@ pub(crate) enum RetryStep {
 
 /// The pause before retrying when the presumed leader is unreachable or denies being leader.
 pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(20);
-/// Limits consecutive leader hints, so that nodes pointing at each other cannot cause a busy loop.
+/// The maximum number of consecutive immediate retries after a node names another node as leader.
+/// It prevents a busy loop when two nodes name each other.
 const HINTS_MAX: u8 = 2;
 
 impl LeaderRetry {

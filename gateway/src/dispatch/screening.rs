@@ -11,8 +11,9 @@ use crate::metadata::RequestMetadata;
 use crate::node::{CatchUp, Node};
 
 impl<N: Node> Dispatcher<N> {
-    /// If `source` has too many failed logins, accepts only credentials that the local state knows.
-    /// Catches up with the leader before rejecting, because the credential may be new.
+    /// If the address `source` has too many failed logins, checks its credential on this node, so
+    /// that wrong guesses are not forwarded to the leader. Syncs with the leader before rejecting a
+    /// credential, because it may have just been created.
     pub(crate) async fn screen(
         &self,
         source: Option<IpAddr>,
@@ -34,7 +35,8 @@ impl<N: Node> Dispatcher<N> {
         }
     }
 
-    /// Counts a rejected credential. If this fails, return its error instead of "unauthenticated".
+    /// Counts a failed login from `source`. Fails with `TooManyFailures` if the address is over its
+    /// limit, in which case the client should get that error instead of "unauthenticated".
     pub(crate) fn count_failed_login(&self, source: Option<IpAddr>) -> Result<(), GatewayError> {
         if self.failures.take(source, Instant::now()) {
             Ok(())
@@ -43,8 +45,9 @@ impl<N: Node> Dispatcher<N> {
         }
     }
 
-    /// Brings the local state up to date as of `since`. Concurrent callers share one round trip,
-    /// which bounds the load that a flood puts on the leader.
+    /// Waits until this node has applied the changes that the leader acknowledged before `since`.
+    /// Concurrent callers share one request to the leader, so that a flood of credential guesses
+    /// cannot overload it.
     pub(crate) async fn catch_up(
         &self,
         since: Instant,
@@ -60,8 +63,9 @@ impl<N: Node> Dispatcher<N> {
             );
             match self.send(&request, &CatchUp {}).await {
                 Ok(index) => self.node().wait_applied(index, deadline).await?,
-                // Fall back to the local state. Either there is no leader, so no new credentials
-                // are being issued, or the leader is too old to support this request.
+                // Syncing with the leader failed, so continue with this node's possibly stale
+                // state. Either there is no leader, in which case no new credentials are being
+                // issued, or the leader's release does not support the sync request.
                 Err(error) => tracing::debug!(?error, "this node could not catch up"),
             }
             *last = Some(started_at);

@@ -50,7 +50,7 @@ pub struct Decoder<'a>(Deserializer<ReadRefReader<'a, [u8]>>);
 impl<'a> Decoder<'a> {
     pub(crate) fn new(bytes: &'a [u8]) -> Self {
         let mut deserializer = Deserializer::from_read_ref(bytes);
-        // The limit of `rmp-serde` is exclusive.
+        // Add one, because `rmp-serde` rejects nesting that reaches its depth limit.
         deserializer.set_max_depth(DEPTH_MAX + 1);
         Self(deserializer)
     }

@@ -43,7 +43,8 @@ struct RequestHead {
     signed: Option<Vec<u8>>,
     id: String,
     operation: OperationId,
-    /// The number of earlier attempts whose outcome is unknown.
+    /// How many earlier attempts to forward this request got no response, and so may have been
+    /// executed.
     #[serde(default)]
     repeats: u16,
     namespace: Namespace,
@@ -64,7 +65,7 @@ enum ResponseEnvelope<T> {
     Answered(Result<T, Error>),
     /// The leader does not support the request and did not execute it.
     NotServed,
-    /// A result, with the index of the audit leaf that records it.
+    /// The request's result, and the index of its record in the audit log.
     Recorded(Result<T, Error>, u64),
 }
 
@@ -108,8 +109,8 @@ fn request_head(
     }
 }
 
-/// Splits a forwarded request into its undecoded body and its context. Returns `None` if the head
-/// is invalid or has unknown fields.
+/// Decodes the metadata of a forwarded request, and returns it with a decoder for the body. Returns
+/// `None` if the metadata is invalid or has unknown fields.
 pub(crate) fn decode_request(
     from: NodeId,
     payload: &[u8],
@@ -145,10 +146,12 @@ pub(crate) fn decode_request(
     ))
 }
 
-/// Serves a request that the member `from` has admitted and forwarded, and never forwards it again.
+/// Serves a client request that the member `from` has checked and forwarded to this node. The
+/// request is never forwarded again.
 ///
-/// `payload` is the message after [`REQUEST_PREFIX`]. It contains a credential, so its buffer should
-/// be zeroized on drop. Protocol crates cannot call this function, because they never get `node`.
+/// `payload` is the message after [`REQUEST_PREFIX`]. It contains a credential, so its buffer
+/// should be zeroized on drop. Protocol crates cannot use this function to bypass the gateway's
+/// checks, because they have no access to a `Node`.
 pub async fn serve_forwarded<N: Node>(node: &N, from: NodeId, payload: Bytes) -> Bytes {
     let response = match decode_request(from, &payload, Instant::now()) {
         Some((body, context)) => node.serve(body, context).await,
@@ -172,8 +175,9 @@ pub(crate) async fn serve<N, A: TypedRequest<N>>(
     Some(encode_response(result, context.progress.leaf, A::item_errors))
 }
 
-/// Encodes a response. If any error in it has an [`ErrorDetail`], a list with one entry per error
-/// follows the envelope. Release 0.2.0 stops reading after the envelope, so it ignores the list.
+/// Encodes the leader's response to a forwarded request. If any error in it has an [`ErrorDetail`],
+/// the details are appended after the main message, one list entry per error. This is compatible
+/// with release 0.2.0, which ignores trailing data.
 fn encode_response<T: Serialize>(
     mut result: Result<T, Error>,
     leaf: Option<u64>,
@@ -205,8 +209,9 @@ fn collect_details(errors: &[&mut Error]) -> Option<ErrorDetails> {
     details.iter().any(Option::is_some).then_some(details)
 }
 
-/// Attaches the details that follow the envelope. The errors stay valid without them: an older node
-/// sends none, and a newer node may send details that this release cannot decode.
+/// Reads the optional error details appended to the leader's response, and attaches them to
+/// `errors`. Missing or undecodable details are ignored, because the leader may run an older or a
+/// newer release.
 fn restore_details(errors: Vec<&mut Error>, trailer: &mut Decoder<'_>) {
     if errors.is_empty() {
         return;
@@ -219,7 +224,8 @@ fn restore_details(errors: Vec<&mut Error>, trailer: &mut Decoder<'_>) {
     }
 }
 
-/// Turns a panic into an internal error, so that the request is not retried on another node.
+/// Turns a panic while serving a request into an internal error. Without a response, the request
+/// would be retried and could cause the same panic on another node.
 pub(crate) async fn catch_panic<T>(future: ResponseFuture<'_, T>) -> Result<T, Error> {
     let response = panics::contain_future(pin!(future)).await;
     response.unwrap_or_else(|panicked| Err(Error::Internal(panicked.to_string())))
@@ -229,8 +235,9 @@ pub(crate) fn not_served() -> Encoded {
     encode(&ResponseEnvelope::<()>::NotServed)
 }
 
-/// Decodes the leader's response and stores its audit receipt in `leaf`. `Ok(None)` means that the
-/// leader does not support the request. After a decoding error the outcome is unknown.
+/// Decodes the leader's response, and stores the index of the request's audit record in `leaf`.
+/// `Ok(None)` means that the leader does not support the request. If decoding fails, the request
+/// may or may not have taken effect.
 pub(crate) fn decode_response<T: serde::de::DeserializeOwned>(
     response: &[u8],
     leaf: &mut Option<u64>,

@@ -1,4 +1,4 @@
-//! The results of forwarding that a protocol's legacy encoder reports to the dispatcher.
+//! The possible results of forwarding a request to a leader that runs release 0.1.
 
 use bytes::Bytes;
 use model_types::NodeId;

@@ -29,8 +29,9 @@ pub(super) fn request_client(
     ClientInfo::forwarded(client(lines, |hop| proxies.trusts(hop)))
 }
 
-/// Returns the last untrusted address, or the first address if all are trusted. Returns `None` at
-/// an unparsable entry, because the entry after it is a proxy and the one before it may be forged.
+/// Finds the client in the `X-Forwarded-For` list: the rightmost address that is not a trusted
+/// proxy, or the leftmost if all are trusted. Returns `None` if the search meets an unparsable
+/// entry, because anything further left may be forged.
 fn client<'a>(
     lines: impl DoubleEndedIterator<Item = &'a [u8]>,
     is_trusted: impl Fn(IpAddr) -> bool,

@@ -1,4 +1,4 @@
-//! A response body that keeps its request counted against the limits until the body is sent.
+//! A response body that keeps its request counted as in progress until the whole body is sent.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};

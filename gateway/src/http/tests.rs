@@ -181,7 +181,7 @@ fn test_router() -> Router {
     Router::new().route("/", get(|| async { "ok" })).route("/known", get(known))
 }
 
-/// Long enough for a client to start a request, and short enough to keep the tests fast.
+/// An idle timeout that gives a client time to start a request, but keeps the tests fast.
 const SHORT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Listener options that close idle unauthenticated connections quickly.
@@ -193,8 +193,8 @@ fn short_timeouts() -> ServeOptions {
     }
 }
 
-/// Load balancers keep idle connections for up to ten minutes, and return 502 if the server closes
-/// one just as they reuse it.
+/// Authenticated connections must stay open while idle. Load balancers keep idle connections for up
+/// to ten minutes, and return 502 if the server closes one just as they reuse it.
 #[tokio::test]
 async fn authenticated_connections_may_stay_idle() {
     let server = start(test_router(), short_timeouts()).await;
@@ -221,7 +221,8 @@ async fn idle_unauthenticated_http2_connections_are_closed() {
     assert!(!open.is_finished());
 }
 
-/// A streamed response can take minutes, during which the client sends nothing.
+/// A connection must not time out as idle while a response is streaming, although the client may
+/// send nothing for minutes.
 #[tokio::test]
 async fn a_connection_is_not_idle_while_a_response_streams() {
     let (chunks, taken) = tokio::sync::mpsc::unbounded_channel::<&str>();
@@ -275,7 +276,8 @@ async fn a_connection_over_the_limit_evicts_the_oldest() {
     assert_eq!(with_timeout(read_to_close(&mut first)).await, "");
 }
 
-/// Behind a load balancer, a client needs a new connection to reach another node.
+/// A response must be able to close its connection, so that a load balancer can route the client's
+/// retry to another node.
 #[tokio::test]
 async fn a_connection_close_header_closes_the_connection() {
     let elsewhere = || async { ([("connection", "close")], "elsewhere") };
@@ -355,7 +357,8 @@ async fn a_client_that_writes_before_reading_gets_the_response() {
     assert!(response.starts_with("HTTP/1.1 413"), "{response}");
 }
 
-/// Many HTTP/2 clients lose the response if the server resets the request stream.
+/// Responding before the request body is read must not reset the HTTP/2 stream, because many
+/// clients would then discard the response.
 #[tokio::test]
 async fn a_rejected_http2_body_is_drained() {
     const PIECES: usize = 96;

@@ -29,7 +29,8 @@ pub(super) fn track(body: Incoming, headers: &HeaderMap) -> (Body, UnreadBody) {
         return (Body::empty(), UnreadBody(None));
     }
     let remainder = Arc::new(Mutex::new(None));
-    // A client that sent `Expect` withholds the body. Reading it would send `100 Continue`.
+    // A client that sent `Expect: 100-continue` is not sending its body yet. Do not drain that
+    // body, because reading it would tell the client to start sending.
     let is_sending = !headers.contains_key(EXPECT);
     let tracked = TrackedBody { body: Some(body), is_sending, remainder: Arc::clone(&remainder) };
     (Body::new(tracked), UnreadBody(Some(remainder)))

@@ -72,7 +72,8 @@ pub async fn serve(
                 tasks.spawn(Arc::clone(&acceptor).serve_until_evicted(stream, slot));
             }
             Err(error) => {
-                // Usually the process is out of file descriptors, and some are freed shortly.
+                // An accept error usually means that the process has temporarily run out of file
+                // descriptors, so keep listening.
                 warn!(%error, "a connection could not be accepted");
                 sleep(Duration::from_millis(50)).await;
             }
@@ -105,7 +106,8 @@ impl Acceptor {
                 sleep(LAST_REQUEST_GRACE).await;
             }
         };
-        // Serve in a separate task, so that requests do not wake the task that waits for eviction.
+        // This task waits to abort the connection if it is evicted to make room for another. Serve
+        // the connection in a separate task, so that its traffic does not wake this one.
         let mut task =
             tokio::spawn(self.serve_connection(stream, Arc::clone(&slot), Arc::clone(&state)));
         tokio::select! {
@@ -142,7 +144,8 @@ impl Acceptor {
         slot: &ConnectionPermit,
     ) -> io::Result<(TlsStream<TcpStream>, ClientInfo)> {
         let count = |error: &io::Error, source| {
-            // Count only invalid handshakes: a load balancer's probe connects and sends nothing.
+            // Count a failed TLS handshake only if the client sent invalid data. Load balancer
+            // health checks, which connect and send nothing, should not count.
             if error.kind() == io::ErrorKind::InvalidData {
                 self.shared.callers.count_unauthenticated(source);
             }

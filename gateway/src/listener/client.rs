@@ -12,8 +12,8 @@ use tokio::net::TcpStream;
 
 use super::proxy_header::{self, ProxyOrigin};
 
-/// A connection is closed this long before its client certificate expires, so that its last
-/// requests reach the leader in time.
+/// A connection is closed this long before its client certificate expires, so that the certificate
+/// is still valid when the leader checks the last requests.
 const EXPIRY_MARGIN: Duration = Duration::from_secs(2);
 
 /// What the listener knows about the client that sent a request.
@@ -25,7 +25,8 @@ pub struct ClientInfo {
     pub certificates: Arc<[Vec<u8>]>,
     /// The source address was reported by a trusted proxy.
     pub is_forwarded: bool,
-    /// The caller is not authenticated and the listener is under pressure, so stricter limits apply.
+    /// Whether stricter limits apply to this request, because the caller is not authenticated and
+    /// the listener is overloaded.
     pub is_throttled: bool,
 }
 
@@ -45,8 +46,9 @@ impl ClientInfo {
         Self { certificates, ..self }
     }
 
-    /// Completes shortly before the client's certificate expires, because only a new handshake can present the
-    /// renewed one. Never completes for a certificate that is not valid now: that client may use a token.
+    /// Completes shortly before the client's certificate expires, so that the client can be made to
+    /// reconnect with a renewed one. Never completes if the certificate is already invalid, because
+    /// that client may be authenticating with a bearer token instead.
     pub(crate) async fn certificate_expires(&self) {
         let remaining = |der: &Vec<u8>| {
             let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
@@ -55,7 +57,8 @@ impl ClientInfo {
             remaining.checked_sub(EXPIRY_MARGIN)
         };
         match self.certificates.iter().filter_map(remaining).min() {
-            // Wait at least long enough for a new connection to send its first request.
+            // Even if the client certificate is about to expire, keep a new connection open long
+            // enough for its first request.
             Some(remaining) => tokio::time::sleep(remaining.max(EXPIRY_MARGIN / 2)).await,
             None => std::future::pending().await,
         }
@@ -65,8 +68,8 @@ impl ClientInfo {
 #[derive(Debug)]
 pub(crate) struct ProxyTrust {
     pub(crate) trusted: Vec<Network>,
-    /// The proxies pass TLS through and use the PROXY protocol. HTTP headers then come from the
-    /// client and are not trusted.
+    /// Whether the trusted proxies pass TLS through and report the client's address with the PROXY
+    /// protocol. If so, `X-Forwarded-For` comes from the client itself and is not trusted.
     pub(crate) proxy_protocol: bool,
 }
 

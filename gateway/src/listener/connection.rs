@@ -1,4 +1,5 @@
-//! A protocol's handle to one connection: it counts requests and learns when to close.
+//! A handle to one client connection. A protocol server uses it to report each request to the
+//! listener, and to learn when it must close the connection.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -17,7 +18,8 @@ use crate::metadata::Credential;
 
 /// Lets a listener tell known callers from unauthenticated clients, which get stricter limits.
 pub trait KnownCallers: fmt::Debug + Send + Sync + 'static {
-    /// Whether the local, possibly stale state accepts the credential. This never grants access.
+    /// Whether the credential is valid according to this node's possibly stale state. The result
+    /// only selects which load limits apply, and never grants access.
     fn knows(&self, credential: &Credential) -> bool;
 
     /// Counts a rejected request or a failed TLS handshake for the audit log.
@@ -79,7 +81,8 @@ impl ListenerState {
 /// Why a protocol must close a connection.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum CloseReason {
-    /// The connection is idle, was evicted or had too many errors. Finish the active requests.
+    /// The connection is idle, was evicted to make room for another, or had too many errors. The
+    /// server should finish the active requests and then close it.
     NoMoreRequests,
     /// The listener is draining or the client certificate is about to expire. If possible, tell the
     /// client to reconnect.
@@ -98,7 +101,8 @@ pub struct Connection {
     pub(super) activity: Activity,
 }
 
-/// Counts a request against the listener's limits. Keep it until the response is written.
+/// A guard that counts a request as in progress, for the listener's concurrency limits and idle
+/// timeout. Hold it until the response is written.
 #[derive(Debug)]
 pub struct RequestSlot {
     client: ClientInfo,
@@ -121,7 +125,8 @@ impl RequestSlot {
 }
 
 impl Connection {
-    /// Counts a new request whose head had `head_bytes` bytes. Without a bearer `token`, the client
+    /// Registers a new request, or rejects it if the limits for unauthenticated clients are
+    /// exceeded. `head_bytes` is the size of its headers. Without a bearer `token`, the client
     /// certificate identifies the caller.
     pub fn begin_request(
         &self,
@@ -136,8 +141,9 @@ impl Connection {
         )
     }
 
-    /// Counts a new request from `client`, which may be behind a proxy. The closures are skipped
-    /// when the connection's last known caller sent the same `token`.
+    /// Registers a new request from `client`, which may be behind a proxy. The header size and the
+    /// credential are computed lazily, because neither is needed if `token` is the one last
+    /// recognized on this connection.
     pub(crate) fn begin_request_from(
         &self,
         mut client: ClientInfo,
@@ -168,7 +174,8 @@ impl Connection {
         }
     }
 
-    /// Reports that bytes arrived. On an idle connection this starts the request head timeout.
+    /// Reports that bytes arrived from the client. On an idle connection, this starts the timeout
+    /// for receiving complete request headers.
     pub fn record_bytes(&self) {
         self.activity.record_bytes();
     }

@@ -42,7 +42,8 @@ impl Headroom {
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum IdlePhase {
     Request,
-    /// The rest of a request head whose first bytes have arrived. Not used for HTTP/2.
+    /// The connection is waiting for the rest of a partly received request header. Not used for
+    /// HTTP/2.
     Head,
 }
 
@@ -74,7 +75,8 @@ impl Activity {
         Self(Arc::new(Mutex::new(ActivityState { active_requests: 0, phase, since })))
     }
 
-    /// Starts the request head timeout if bytes arrive on an idle connection.
+    /// Starts the timeout for receiving complete request headers, if the connection was idle until
+    /// these bytes arrived.
     pub(super) fn record_bytes(&self) {
         let mut state = self.state();
         if state.active_requests == 0 && state.phase == IdlePhase::Request {
@@ -91,8 +93,8 @@ impl Activity {
         ActiveRequest(self.clone())
     }
 
-    /// Completes when the connection has timed out, and returns what it was waiting for. It polls
-    /// periodically, so that requests need not wake it.
+    /// Completes when the connection has timed out, and returns what the connection was waiting to
+    /// receive. This future checks periodically, which avoids waking its task for every request.
     pub(super) async fn timed_out(
         &self,
         limits: IdleTimeouts,
@@ -106,8 +108,9 @@ impl Activity {
                 let remaining = limit.saturating_sub(state.since.elapsed());
                 match state.active_requests {
                     0 if remaining.is_zero() => return state.phase,
-                    // Under pressure, also close an unauthenticated client that does not read its
-                    // response, because it uses up shared capacity.
+                    // When the listener is nearly full, also time out an unauthenticated client
+                    // that does not read its response, because it occupies a connection that others
+                    // need.
                     _ if remaining.is_zero() && !is_known() && headroom() != Headroom::Enough => {
                         return IdlePhase::Request;
                     }

@@ -1,7 +1,8 @@
 //! Applies backpressure to unauthenticated clients by reading their connections slowly.
 //!
-//! HTTP/2 decodes all received data before it yields the first request, and a compressed request
-//! takes only about twenty bytes. Unread data stays in the kernel, and soon blocks the sender.
+//! The HTTP/2 library decodes all received data at once, and a request takes only about twenty
+//! bytes, so one large read could create many requests before any limit applies. Data left unread
+//! stays in the kernel, and soon blocks the sender.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -44,7 +45,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for PacedStream<S> {
             ReadPace::SmallChunks => {}
         }
         if std::mem::take(&mut self.must_yield) {
-            // Yield, so that the requests in one chunk are checked before the next chunk is read.
+            // Yield after each small read, so that the server checks the requests received so far
+            // against its limits before it reads more.
             context.waker().wake_by_ref();
             return Poll::Pending;
         }

@@ -11,8 +11,8 @@ use tokio::net::TcpStream;
 
 const SIGNATURE: &[u8; 12] = b"\r\n\r\n\0\r\nQUIT\n";
 const HEAD_BYTES: usize = 16;
-/// The size limit for the addresses and extensions. Senders fit the whole header in one TCP
-/// segment.
+/// The maximum size of the addresses and extensions in a PROXY header. Real headers are smaller,
+/// because proxies fit them in one TCP segment.
 const BLOCK_BYTES_MAX: usize = 4_096;
 
 /// The version and command byte: version 2 with the LOCAL or the PROXY command.
@@ -48,8 +48,8 @@ impl From<ProxyHeaderError> for io::Error {
     }
 }
 
-/// Reads exactly the PROXY header, if the first byte shows that there is one: health checks send
-/// none. The caller must apply a timeout.
+/// Consumes the PROXY header from the stream, and nothing after it. The header is optional, because
+/// load balancer health checks send none. The caller must apply a timeout.
 pub(super) async fn read(stream: &mut TcpStream) -> io::Result<ProxyOrigin> {
     let mut first = [0];
     if stream.peek(&mut first).await? == 0 || first[0] != SIGNATURE[0] {
@@ -90,8 +90,8 @@ impl Head {
         if self.is_local {
             return Ok(ProxyOrigin::Peer);
         }
-        // The block holds the source address, the destination address and both ports, in that
-        // order.
+        // The PROXY header's address block holds the source address, the destination address and
+        // both ports, in that order.
         let source = match (self.family >> 4, self.family & 0x0f) {
             (1, 1) => {
                 block.get(..12).and_then(<[u8]>::first_chunk::<4>).map(|it| IpAddr::from(*it))
@@ -99,8 +99,8 @@ impl Head {
             (2, 1) => {
                 block.get(..36).and_then(<[u8]>::first_chunk::<16>).map(|it| IpAddr::from(*it))
             }
-            // The client is not on TCP. Report no address, because the proxy's address might grant
-            // the client extra permissions.
+            // The client did not reach the proxy over TCP, so report its address as unknown.
+            // Falling back to the proxy's own address could wrongly satisfy IP-based access rules.
             (0..=3, 0..=2) => return Ok(ProxyOrigin::Relayed(None)),
             _ => return Err(ProxyHeaderError::Family(self.family)),
         };

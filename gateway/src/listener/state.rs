@@ -10,13 +10,16 @@ use tokio::time::Instant;
 
 use super::unauthenticated::{Overload, RequestLoad, UnauthenticatedLimiter};
 
-/// Under pressure, reading from a connection is paused after this many rejected requests. A few are
-/// free, because a load balancer's new connection may start with some.
+/// While the listener is overloaded, it pauses reading from an unauthenticated connection after
+/// this many rejected requests. A few are tolerated, because a load balancer's connection carries
+/// the requests of both invalid and valid callers.
 const REJECTIONS_BEFORE_PAUSE: usize = 4;
-/// A connection is closed after this many rejected requests, which also frees its unread responses.
+/// An unauthenticated connection is closed after this many of its requests were rejected during
+/// overload. Closing it also frees any responses that the client has not read.
 const REJECTIONS_MAX: usize = 256;
 
-/// How a request ended, as far as the limits of its connection are concerned.
+/// How a request ended, which determines whether its connection is treated as authenticated or is
+/// throttled.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum RequestOutcome {
     /// The request succeeded for an authenticated caller.
@@ -31,8 +34,8 @@ pub enum RequestOutcome {
 
 #[derive(Debug)]
 pub(super) struct ConnectionState {
-    /// The connection's slot in the connection limiter. It is weak, because requests can outlive
-    /// their connection.
+    /// The permit that counts this connection against the connection limit. The reference is weak,
+    /// so that a request that outlives the connection does not keep the permit.
     slot: Weak<ConnectionPermit>,
     /// Notified when the connection must stop accepting requests.
     pub(super) close_requested: Notify,
@@ -40,7 +43,8 @@ pub(super) struct ConnectionState {
     pub(super) is_expiring: AtomicBool,
     limiter: Arc<UnauthenticatedLimiter>,
     is_known: AtomicBool,
-    /// A keyed hash of the last recognized credential, which saves a state lookup on every request.
+    /// A keyed hash of the last valid credential seen on this connection. Further requests with the
+    /// same credential skip the lookup in the replicated state.
     credential: AtomicU64,
     hasher: RandomState,
     unauthenticated_requests: AtomicUsize,
@@ -48,7 +52,7 @@ pub(super) struct ConnectionState {
     paused_until: Mutex<Option<Instant>>,
 }
 
-/// One request's share of the capacity that all unauthenticated clients have together.
+/// A permit that counts one request against the limit on concurrent unauthenticated requests.
 #[derive(Debug)]
 pub(super) struct UnauthenticatedPermit {
     pub(super) is_throttled: bool,
@@ -80,8 +84,9 @@ impl ConnectionState {
         }
     }
 
-    /// Takes a permit for an unauthenticated request, or returns `None` for a known caller. Each
-    /// request is checked, because a load balancer mixes callers on one connection.
+    /// Applies the limit on concurrent unauthenticated requests. Returns a permit, or `None` if the
+    /// credential is recognized and needs none. Every request is checked, because a load balancer
+    /// sends different callers' requests over one connection.
     pub(super) fn admit(
         self: &Arc<Self>,
         token: Option<&[u8]>,
@@ -100,8 +105,8 @@ impl ConnectionState {
             rejections: self.rejections.load(Relaxed),
         })?;
         self.unauthenticated_requests.fetch_add(1, Relaxed);
-        // Pause now. Waiting until this request is rejected would let more requests be read
-        // meanwhile.
+        // If this connection has had too many rejected requests, pause reading from it now. Waiting
+        // for this request's outcome would let more requests in meanwhile.
         self.pause_if_due();
         Ok(Some(UnauthenticatedPermit {
             is_throttled: self.limiter.is_under_pressure(),
@@ -111,8 +116,8 @@ impl ConnectionState {
     }
 
     fn recognises(&self, token: Option<&[u8]>, is_known: impl FnOnce() -> bool) -> bool {
-        // Without a token the client certificate applies. It needs no hashing, because it cannot
-        // change on a connection.
+        // The bearer token alone is enough as a cache key. A request without one uses the client
+        // certificate, which cannot change during a connection.
         let hash = self.hasher.hash_one(token);
         if self.credential.load(Relaxed) == hash {
             return true;
@@ -143,7 +148,8 @@ impl ConnectionState {
         match outcome {
             RequestOutcome::Authenticated => return self.mark_known(),
             RequestOutcome::Other => return,
-            // The cached credential may have been revoked.
+            // Authentication failed, so forget the credential that this connection cached as valid:
+            // it may have been revoked.
             RequestOutcome::Unauthenticated => self.credential.store(0, Relaxed),
             RequestOutcome::ClientError => {}
         }
@@ -178,8 +184,9 @@ impl ConnectionState {
 }
 
 impl UnauthenticatedPermit {
-    /// Returns a throttled request's permit as soon as its response is ready, so that clients that
-    /// never read responses cannot hold all permits. The request still counts for its connection.
+    /// Releases the request's concurrency permit early if the listener was overloaded when the
+    /// request arrived. Called once the response is ready, so that clients that never read
+    /// responses cannot hold all permits. The per-connection request count is unchanged.
     pub(super) fn release_if_throttled(&mut self) {
         self.permit.take_if(|_| self.is_throttled);
     }

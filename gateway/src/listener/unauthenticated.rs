@@ -1,9 +1,11 @@
 //! Limits the concurrent requests of all unauthenticated clients together.
 //!
-//! Such requests cannot simply be rejected: health probes have no credential, and a lagging node
-//! does not know a new token. Once half of the permits are taken, the listener is *under pressure*:
-//! request heads must be small, each connection gets few concurrent requests, and rejections delay
-//! further reads. The pressure lasts while those delays accumulate.
+//! Such requests cannot all be rejected: health probes have no credential, and a lagging node does
+//! not recognize a newly created bearer token.
+//!
+//! Once half of the limit is in use, the listener is *under pressure*: request headers must be
+//! small, each connection gets few concurrent requests, and each rejected request delays further
+//! reads. These stricter rules last for as long as the delays keep accumulating.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -12,11 +14,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 pub(crate) const UNAUTHENTICATED_MAX: usize = 512;
-/// Permits reserved for connections that have a single active request and no rejections so far.
+/// The part of the limit on concurrent unauthenticated requests that is reserved for well-behaved
+/// connections: those with no other active request and no rejected ones.
 const RESERVED_PERMITS: usize = UNAUTHENTICATED_MAX / 4;
 const HEAD_BYTES_MAX: usize = 8 << 10;
 const STREAMS_MAX: usize = 4;
-/// The read delay that each rejection adds for connections with many rejected requests.
+/// How much longer the listener pauses reading from misbehaving connections for each further
+/// rejected request.
 const REJECTION_DELAY: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// How long the stricter limits stay in force after the last sign of overload.
@@ -25,15 +29,16 @@ const PRESSURE_COOLDOWN: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(super) struct UnauthenticatedLimiter {
     permits: Arc<Semaphore>,
-    /// When the delays from all rejections so far have passed, or `None` if there was never an
-    /// overload.
+    /// Until when reading from misbehaving connections is paused. Each rejected request extends the
+    /// pause. `None` if the listener was never overloaded.
     busy_until: Mutex<Option<Instant>>,
 }
 
 /// The properties of an unauthenticated request and its connection that the limiter checks.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RequestLoad {
-    /// A request without a credential is cheap, because this node answers it without the leader.
+    /// Whether the request has a credential. A request without one is cheaper, because this node
+    /// answers it without contacting the leader.
     pub(super) has_credential: bool,
     pub(super) head_bytes: usize,
     /// The number of other unauthenticated requests in progress on the same connection.
@@ -44,7 +49,8 @@ pub(super) struct RequestLoad {
 /// Why the listener rejected a request of an unauthenticated client.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Overload {
-    /// The request head exceeds the size that is allowed while the listener is under pressure.
+    /// The request's headers exceed the reduced size limit that applies while the listener is
+    /// overloaded.
     HeadTooLarge { max_bytes: usize },
     /// Too many unauthenticated requests are in progress.
     TooManyRequests,
@@ -67,8 +73,9 @@ impl UnauthenticatedLimiter {
         if self.is_under_pressure() {
             load.fits(free)?;
         }
-        // A single request without a credential needs no permit: it may be a liveness probe, whose
-        // failure would restart the node. The connection limit bounds these requests.
+        // Exempt a request from the concurrency limit if it has no credential and is alone on its
+        // connection. It may be a liveness probe, and rejecting that would get the node restarted.
+        // The connection limit still bounds the number of such requests.
         let needed = u32::from(load.has_credential || load.concurrent_requests > 0);
         Arc::clone(&self.permits)
             .try_acquire_many_owned(needed)

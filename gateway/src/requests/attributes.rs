@@ -16,8 +16,9 @@ pub(super) fn grant_attributes(target: RequestTarget, roles: &[TokenRole]) -> Re
     RequestAttributes { giving: roles.iter().copied().collect(), ..target.into() }
 }
 
-/// The scope in which creating a token is authorized. A token with only cluster roles uses the
-/// cluster scope, so that freezing the `default` namespace does not block it.
+/// Returns whether permission to create this bearer token is checked on the namespace or on the
+/// cluster. A token with only cluster-wide roles is checked on the cluster, so that it can be
+/// created even while the `default` namespace is frozen against changes.
 pub(super) fn token_scope(new: &CreateToken, is_confined: bool) -> RequestTarget {
     let is_cluster_role =
         |role: &TokenRole| model::default_scope(*role) == model_types::Scope::Cluster;

@@ -121,7 +121,7 @@ impl ServiceRequest for DeleteSink {
     }
 }
 
-/// Lists the audit log witnesses.
+/// Lists the witnesses: the external services that cosign audit log checkpoints.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListWitnesses {}
@@ -140,7 +140,7 @@ impl ServiceRequest for ListWitnesses {
     }
 }
 
-/// Updates the audit log witnesses.
+/// Replaces the list of witnesses: the external services that cosign audit log checkpoints.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct UpdateWitnesses {

@@ -12,7 +12,8 @@ use crate::metadata::Credential;
 use crate::node::RequestKind;
 use crate::services::Services;
 
-/// Checks only the caller's credential, before the gateway reports an invalid request.
+/// Verifies the caller's credential and does nothing else. The gateway sends this before it
+/// explains why a request is invalid, because only authenticated callers may learn that.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Authenticate {}
@@ -45,7 +46,8 @@ impl ServiceRequest for Login {
     type Response = ChangeResponse<(messages::Session, SecretOutput)>;
 
     fn login_credential(&self, connection: &Credential) -> Option<pipeline::Credential> {
-        // The local state cannot screen a token that only the Kubernetes API server can verify.
+        // Exempt Kubernetes logins from this node's check for guessed credentials, because only the
+        // Kubernetes API server can verify their tokens.
         (self.shown.method != LoginMethod::Kubernetes)
             .then(|| self.shown.credential().unwrap_or_else(|| connection.to_verifiable()))
     }

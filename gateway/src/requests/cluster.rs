@@ -13,7 +13,7 @@ use super::execute::ServiceRequest;
 use crate::node::RequestKind;
 use crate::services::Services;
 
-/// Starts a new KEK epoch.
+/// Starts a rotation of the key-encryption key (KEK).
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct RotateKek {}
@@ -91,7 +91,7 @@ impl ServiceRequest for DropFormerCa {
     }
 }
 
-/// Reads the cluster operators.
+/// Reads the public keys of the cluster's operators.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ShowOperators {}
@@ -110,7 +110,8 @@ impl ServiceRequest for ShowOperators {
     }
 }
 
-/// Replaces the set of operator keys with a statement that the operators signed.
+/// Replaces the operators' public keys. `statement` describes the new keys and must be signed by
+/// the operators.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct RotateOperators {
@@ -133,7 +134,7 @@ impl ServiceRequest for RotateOperators {
     }
 }
 
-/// Lists the recovery kits.
+/// Lists the recovery kits: the offline key pairs to which KEKs are wrapped for disaster recovery.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListRecoveryKits {}
@@ -152,7 +153,8 @@ impl ServiceRequest for ListRecoveryKits {
     }
 }
 
-/// Registers a recovery kit with a statement that the operators signed.
+/// Registers a recovery kit, an offline key pair to which KEKs are wrapped for disaster recovery.
+/// `statement` describes the kit and must be signed by the operators.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct PinRecoveryKit {

@@ -43,7 +43,8 @@ impl ServiceRequest for Encrypt {
     }
 }
 
-/// Decrypts a batch of ciphertexts. `recipients` has one entry per item, in the same order.
+/// Decrypts a batch of ciphertexts. For each item, `recipients` optionally holds a public key to
+/// which the plaintext is encrypted in the response.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Decrypt {

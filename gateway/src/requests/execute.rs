@@ -1,4 +1,5 @@
-//! Runs a request against the services: retries it on conflicts, then writes its audit record.
+//! Passes a request to the service that handles it, retries it if it conflicts with a concurrent
+//! change, and then writes its audit record.
 
 use model_types::Action;
 use pipeline::{ConflictRetry, Error, RequestAttributes, RequestContext};
@@ -9,9 +10,11 @@ use crate::metadata::Credential;
 use crate::node::{RequestKind, ResponseFuture, TypedRequest};
 use crate::services::Services;
 
-/// A request that a service handles. See [`TypedRequest`] for the items that both traits have.
+/// A request that one of the node's services handles. Trait items without documentation mean the
+/// same as in [`TypedRequest`].
 ///
-/// This trait is not exported, so other crates cannot call `handle` and skip the audit record.
+/// This trait is not exported, so that other crates cannot bypass audit logging by calling `handle`
+/// directly.
 pub trait ServiceRequest: DeserializeOwned + Serialize + Send + Sync {
     const ACTION: Action;
     const KIND: RequestKind;
@@ -29,7 +32,7 @@ pub trait ServiceRequest: DeserializeOwned + Serialize + Send + Sync {
         Vec::new()
     }
 
-    /// Calls the service once.
+    /// Makes one attempt to execute the request, without retrying it after a conflict.
     fn handle(
         &self,
         services: &Services,
@@ -54,7 +57,8 @@ impl<R: ServiceRequest> TypedRequest<Services> for R {
         <R as ServiceRequest>::item_errors(response)
     }
 
-    /// This is the only loop that retries a request whose read set changed before it committed.
+    /// Executes and audits the request. If data that the request read changes before it commits, it
+    /// is executed again. No other layer retries such conflicts.
     fn serve<'a>(
         &'a self,
         services: &'a Services,
@@ -70,7 +74,8 @@ impl<R: ServiceRequest> TypedRequest<Services> for R {
                     break result;
                 }
             };
-            // Release the lock that a conflicting request may hold before waiting for the audit log.
+            // After a conflict with a concurrent change, `retries` may hold a lock. Release it now,
+            // so that other requests are not blocked while the audit record is written.
             drop(retries);
             record_response(services, context, <R as ServiceRequest>::KIND, result.as_ref().err())
                 .await?;
@@ -85,8 +90,9 @@ struct Retries {
 }
 
 impl Retries {
-    /// Whether to call the service again: after a conflict, or once after fetching new signing keys
-    /// from the issuer of a rejected JWT.
+    /// Decides whether to execute a failed request again. It is retried after a conflict with a
+    /// concurrent change, and once if its JWT was rejected and the JWT's issuer turns out to have
+    /// new signing keys.
     fn should_retry<'a>(
         &'a mut self,
         services: &'a Services,

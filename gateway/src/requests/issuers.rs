@@ -9,7 +9,8 @@ use super::execute::ServiceRequest;
 use crate::node::RequestKind;
 use crate::services::Services;
 
-/// Creates or replaces an issuer. The `bool` in the response is true if it was created.
+/// Creates or replaces a trusted identity provider or CA. The `bool` in the response is true if it
+/// was created.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct PutIssuer {
@@ -33,7 +34,7 @@ impl ServiceRequest for PutIssuer {
     }
 }
 
-/// Lists the issuers.
+/// Lists the trusted identity providers and CAs.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListIssuers {
@@ -54,7 +55,7 @@ impl ServiceRequest for ListIssuers {
     }
 }
 
-/// Reads an issuer.
+/// Reads the configuration of a trusted identity provider or CA.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ShowIssuer {
@@ -118,7 +119,7 @@ impl ServiceRequest for RefreshIssuer {
     }
 }
 
-/// Deletes an issuer.
+/// Removes a trusted identity provider or CA.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeleteIssuer {

@@ -115,7 +115,8 @@ impl ServiceRequest for ImportKey {
     }
 }
 
-/// Exports key material: wrapped by the key `under`, sealed to `recipient`, or in plaintext.
+/// Exports key material in one of three forms: wrapped by the key named in `under`, encrypted to
+/// the public key in `recipient`, or in plaintext.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ExportKey {

@@ -85,8 +85,9 @@ impl ServiceRequest for ShowKey {
     }
 }
 
-/// Changes a key's settings or, if `accept_exposure` is set, only accepts its exposure by a lost
-/// HSM. Both share one action, because release 0.2.0 could not read a new action in the log.
+/// Changes a key's settings. If `accept_exposure` is set, it instead records that the owner accepts
+/// the risk that a lost HSM can unwrap the key. That is not a separate `Action`, because nodes of
+/// release 0.2.0 could not decode a new variant in the log.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct UpdateKey {

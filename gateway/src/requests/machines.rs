@@ -37,7 +37,7 @@ impl ServiceRequest for CreateMachine {
     }
 }
 
-/// Lists the machines.
+/// Lists the machine identities (workloads that log in with a secret).
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListMachines {
@@ -62,7 +62,7 @@ impl ServiceRequest for ListMachines {
     }
 }
 
-/// Reads a machine.
+/// Reads a machine identity (a workload that logs in with a secret).
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ShowMachine {
@@ -112,7 +112,7 @@ impl ServiceRequest for RevokeMachine {
     }
 }
 
-/// Creates a machine secret.
+/// Creates a login secret for a machine identity.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct CreateMachineSecret {
@@ -141,7 +141,7 @@ impl ServiceRequest for CreateMachineSecret {
     }
 }
 
-/// Revokes a machine secret.
+/// Revokes a login secret of a machine identity.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct RevokeMachineSecret {

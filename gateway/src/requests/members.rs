@@ -32,7 +32,7 @@ impl ServiceRequest for ShowCluster {
     }
 }
 
-/// Creates a join token.
+/// Creates a token with which new nodes can ask to join the cluster.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct CreateJoinToken {
@@ -53,7 +53,8 @@ impl ServiceRequest for CreateJoinToken {
     }
 }
 
-/// Lists the join tokens. The `bool` of each is true if it admits nodes without an approval.
+/// Lists the tokens with which nodes can join the cluster. Each is paired with a `bool` that is
+/// true if its nodes need no individual operator approval.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListJoinTokens {}

@@ -122,7 +122,7 @@ impl ServiceRequest for PutPolicy {
     }
 }
 
-/// Lists the policies.
+/// Lists the Cedar access policies.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListPolicies {
@@ -148,7 +148,7 @@ impl ServiceRequest for ListPolicies {
     }
 }
 
-/// Reads a policy.
+/// Reads a Cedar access policy.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ShowPolicy {
@@ -174,7 +174,7 @@ impl ServiceRequest for ShowPolicy {
     }
 }
 
-/// Deletes a policy.
+/// Deletes a Cedar access policy.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeletePolicy {

@@ -9,7 +9,8 @@ use pipeline::{ChangeResponse, Error, RequestAttributes, RequestContext};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-/// The raw public key to which a secret is sealed, and the hash of the request's AAD.
+/// The public key to which the caller wants a returned secret encrypted, and the hash of the
+/// request's AAD, to which that encryption is bound.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Recipient {
@@ -17,7 +18,8 @@ pub struct Recipient {
     pub aad_digest: [u8; 32],
 }
 
-/// A secret in a response, in plaintext or sealed to a recipient.
+/// A secret in a response, either in plaintext or encrypted to a public key that the caller
+/// supplied.
 #[derive(Debug, Deserialize, Serialize)]
 pub enum SecretOutput {
     Plain(#[serde(with = "crypto::between_members")] SecretBytes),
@@ -92,7 +94,8 @@ pub(crate) fn seal_secret(
     sealed.map(SecretOutput::Sealed).map_err(|_| invalid())
 }
 
-/// Seals a newly issued token or machine secret, if there is a recipient.
+/// Encrypts a newly issued token or machine login secret to the caller's `recipient` public key, if
+/// one was supplied.
 pub(crate) fn seal_credential<T>(
     generated: ChangeResponse<(T, Zeroizing<String>)>,
     recipient: Option<&Recipient>,
@@ -132,7 +135,8 @@ pub(crate) fn to_result(
     })
 }
 
-/// Converts the results of a batch, sealing each secret to the recipient at the same position.
+/// Builds the results of a batch. The secret in each result is encrypted to the public key at the
+/// same index of `recipients`, if there is one.
 pub(crate) fn to_batch_results(
     results: Vec<Result<VersionedOutput, Error>>,
     recipients: &[Option<Recipient>],
@@ -177,8 +181,9 @@ pub(crate) async fn decrypt(
     items: &[key_service::DecryptItem],
     recipients: &[Option<Recipient>],
 ) -> Result<BatchResults, Error> {
-    // An invalid recipient key fails only its own item. It needs no check up front, because
-    // decryption does not count against usage limits.
+    // Check only that recipient keys use no disallowed draft algorithm. A malformed recipient key
+    // fails its own batch item after decryption, which is harmless because decryption does not
+    // count against a key's usage limits.
     check_drafts(keys, recipients.iter().flatten())?;
     to_batch_results(keys.decrypt(context, name, items).await?, recipients, context)
 }
@@ -194,8 +199,8 @@ pub(crate) fn data_key(
     to_result(generated, recipient, context)
 }
 
-/// Fails the whole batch if an item reports a dry run, lost leadership or an unknown outcome. Other
-/// errors stay with their items.
+/// Turns a batch item's error into an error for the whole batch if it concerns the whole request: a
+/// completed dry run, lost leadership or an unknown outcome. Other errors remain per item.
 fn hoist_request_errors<T>(results: Vec<Result<T, Error>>) -> Result<Vec<Result<T, Error>>, Error> {
     let request_error = results.iter().find_map(|result| match result {
         Err(error @ (Error::DryRun | Error::NotLeader { .. } | Error::OutcomeUnknown)) => {

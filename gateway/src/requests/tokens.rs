@@ -14,7 +14,8 @@ use super::execute::ServiceRequest;
 use crate::node::RequestKind;
 use crate::services::Services;
 
-/// Creates a token. If `is_confined` is set, all its roles are bound to the request's namespace.
+/// Creates a bearer token. If `is_confined` is set, all its roles apply only in the request's
+/// namespace.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct CreateToken {
@@ -40,7 +41,7 @@ impl ServiceRequest for CreateToken {
     }
 }
 
-/// Lists the tokens.
+/// Lists the bearer tokens.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListTokens {
@@ -66,7 +67,8 @@ impl ServiceRequest for ListTokens {
     }
 }
 
-/// Lists the tokens that a node may have seen, so that they can be revoked if it is compromised.
+/// Lists the bearer tokens that a node may have seen, so that they can be revoked if that node is
+/// compromised.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListSeenTokens {
@@ -87,7 +89,7 @@ impl ServiceRequest for ListSeenTokens {
     }
 }
 
-/// Revokes a token.
+/// Revokes a bearer token.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct RevokeToken {
@@ -112,7 +114,7 @@ impl ServiceRequest for RevokeToken {
     }
 }
 
-/// Renews a token.
+/// Extends the lifetime of a bearer token.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct RenewToken {

@@ -59,7 +59,9 @@ async fn an_error_after_a_lost_response_becomes_outcome_unknown() {
         (first, cluster.dispatcher(1).send(&request, &typed).await)
     }
     let unauthenticated: SendResult = Err(Error::Unauthenticated.into());
-    // The second request lost no response, so it gets the original error.
+    // The first request revokes its own token and loses the response, so its retry fails
+    // authentication and the outcome is unknown. The second request needs no retry, and gets the
+    // plain authentication error.
     assert_eq!(result(request(), RevokeOwnToken {}).await, (UNKNOWN, unauthenticated.clone()));
     assert_eq!(result(dry(), RevokeOwnToken {}).await.0, unauthenticated);
     let done: SendResult = Err(Error::AlreadyDone { id: "7f".into() }.into());
@@ -164,7 +166,8 @@ async fn a_truncated_request_is_not_executed() {
     assert_eq!(cluster.executed().len(), 1);
 }
 
-/// Stale reads have an age limit, because a partitioned node misses revocations.
+/// A node must stop serving stale reads after too long without a leader, because it does not learn
+/// about revoked credentials.
 #[tokio::test]
 async fn a_partitioned_node_stops_serving_stale_reads() {
     let cluster = MockCluster::new(Some(2));

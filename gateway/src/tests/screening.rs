@@ -8,7 +8,8 @@ use super::*;
 
 const THROTTLED: Option<IpAddr> = Some(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)));
 
-/// Creates a cluster in which node 2 is the leader and node 1 throttles [`THROTTLED`].
+/// Creates a cluster in which node 2 is the leader, and the address [`THROTTLED`] has reached its
+/// limit of failed logins on node 1.
 fn throttled_cluster() -> Arc<MockCluster> {
     let cluster = MockCluster::new(Some(2));
     let taken = (0..100)
@@ -45,7 +46,8 @@ async fn only_guesses_from_the_throttled_address_are_stopped() {
 #[tokio::test(start_paused = true)]
 async fn a_token_that_is_not_yet_replicated_is_accepted() {
     let cluster = throttled_cluster();
-    // In the second round, the token is created just after the node last caught up.
+    // The second iteration simulates a bearer token that was created just after the node synced
+    // with the leader. The node must sync again to find it.
     for barriers in 1..=2 {
         cluster.lag(1);
         assert_eq!(screen(&cluster, THROTTLED, TOKEN).await, Ok(()));

@@ -21,7 +21,8 @@ fn request_from(source: IpAddr, token: Option<&str>, call: &str) -> Request {
 
 #[tokio::test(start_paused = true)]
 async fn guessing_is_throttled_without_locking_out_valid_callers() {
-    // A malformed request also reveals whether a token is valid, so it must be throttled too.
+    // The error for a malformed request depends on whether its bearer token is valid. An attacker
+    // could guess tokens that way, so malformed requests must be throttled too.
     for call in [CHANGE, "POST /v1/use?dryrun=true", LOGIN] {
         let nodes = nodes(2);
         let guess = async |source| nodes.send(1, request_from(source, Some("guess"), call)).await;
@@ -59,7 +60,8 @@ async fn only_rejected_credentials_count_as_failed_logins() {
 async fn throttled_guesses_do_not_reach_the_leader() {
     let nodes = nodes(2);
     nodes.cluster.throttle(1, SOURCE);
-    // With the leader down, a request that was forwarded would fail with `no_leader`.
+    // Make the leader unreachable, to prove that the following requests are not forwarded to it: a
+    // forwarded request would fail with `no_leader`.
     nodes.cluster.inject_fault(2, Fault::Dead);
     let response = nodes.send(1, request_from(SOURCE, Some("guess"), CHANGE)).await;
     assert!(response.is(429, "rate_limited"), "{response:?}");

@@ -27,7 +27,8 @@ pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) 
     })
 }
 
-/// Parses a token creation request. The `name` of a child token defaults to `child`.
+/// Parses a request to create a bearer token. If it has a `parent` token but no `name`, the name
+/// defaults to `child`.
 fn new_token(call: &RestRequest) -> Result<wire::CreateToken, ApiError> {
     call.json().or_else(|error| {
         let fields = call.json::<serde_json::Map<String, serde_json::Value>>().ok();
@@ -86,7 +87,8 @@ pub(crate) fn created_reply(id: &str, secret: &str) -> HandlerResult {
         id: &'a str,
         token: &'a str,
     }
-    // Borrow the secret, because a copy in `wire::CreatedToken` would not be zeroized.
+    // Serialize the token's secret from a reference. Building a `wire::CreatedToken` would copy it
+    // into memory that is not zeroized.
     let size = id.len() + secret.len() + 32;
     Ok(Reply::secret(&Created { id, token: secret }, size)?.status(StatusCode::CREATED))
 }

@@ -197,8 +197,9 @@ pub(crate) async fn tail(
     let first = first_after(&call)?;
     let reader = open_reader(&dispatcher, &call, Action::TailAudit).await?;
     let (mut next, until) = (first.unwrap_or(reader.size()?), Instant::now() + TAIL_DURATION_MAX);
-    // Read the first page now, because an error status can only be sent before streaming starts.
-    // A later error just ends the stream, and the client sees it when it reconnects.
+    // Read the first page of audit records before streaming starts, while a failure can still be
+    // reported as an HTTP status. A later failure just ends the stream, and the client gets the
+    // error when it reconnects.
     let first_page =
         Some(read_json_lines(&reader, &mut next).await?).filter(|lines| !lines.is_empty());
     let rest = stream::unfold(

@@ -17,8 +17,8 @@ pub(crate) async fn rotate_kek(
 ) -> HandlerResult {
     call.no_body()?;
     let changed = dispatcher.dispatch(&call.request, &RotateKek {}).await?;
-    // The number of key versions to rewrap is only informational, so a failed read must not fail
-    // the rotation.
+    // Read the cluster status to report how many key versions need rewrapping. That number is only
+    // informational, so the KEK rotation succeeds even if this read fails.
     let status = dispatcher.dispatch(&call.request, &ShowCluster {}).await;
     let total = status.map_or(0, |response| response.value.kek.total);
     Reply::from_change(changed, |epoch| {

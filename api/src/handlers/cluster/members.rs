@@ -101,7 +101,8 @@ pub(crate) async fn remove_node(
     Reply::from_change(removed, |_| Ok(Reply::no_content()))
 }
 
-/// Lists the key versions that an attacker with a node's lost HSM and its Raft log can unwrap.
+/// Lists the key versions that an attacker could unwrap with a node's lost or stolen HSM and a copy
+/// of the Raft log.
 pub(crate) async fn exposed_versions(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,

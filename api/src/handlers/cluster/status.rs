@@ -187,7 +187,8 @@ fn kek(status: KekStatus) -> wire::Kek {
 }
 
 fn node(view: NodeView, format_max: Option<u16>, report: Option<NodeRecovery>) -> wire::NodeStatus {
-    // A learner that does not respond must not be counted as a lost voter.
+    // An unreachable node reports no Raft role. If the membership lists it as a learner, show that
+    // role anyway, so that clients do not mistake it for a failed voter.
     let mut role = (view.role == model_types::MemberRole::Learner).then_some(wire::Role::Learner);
     let (mut phase, mut hsm, mut applied_index, mut digest) = (None, None, None, None);
     if let Some(status) = view.status {

@@ -192,8 +192,8 @@ pub(crate) fn recipient(
     Ok(Some(Recipient::new(key.clone(), aad)))
 }
 
-/// Renders a result that contains a secret. `render` gets the secret in plaintext or sealed to the
-/// recipient.
+/// Builds the JSON response for a result that contains a secret. `render` receives the secret
+/// either in plaintext or encrypted to the public key that the caller supplied.
 pub(crate) fn with_secret<T: Serialize>(
     mut result: OperationResult,
     render: impl FnOnce(OperationResult, Option<SecretBase64>, Option<Bytes64>) -> T,
@@ -235,13 +235,14 @@ fn to_ciphertext(
     Ciphertext { ciphertext: bytes.into(), key, version: version.0, compromised: is_compromised }
 }
 
-/// An upper bound for the JSON size of one result, including base64, sealing, field names and error
-/// text.
+/// An upper bound on the JSON size of an operation's result, given the lengths of its payload and
+/// key name. It allows for base64, encryption overhead, field names and error text.
 fn json_size(bytes: usize, name: usize) -> usize {
     (bytes + 64).div_ceil(3) * 4 + name + 512
 }
 
-/// Fails if a field is longer than `max` bytes. The error names the field, with its batch prefix.
+/// Fails if a request field is longer than `max` bytes. The error names the field, preceded by
+/// `prefix`, such as `batch[3].`.
 pub(crate) fn check_size(
     prefix: &str,
     field: &str,

@@ -8,7 +8,8 @@ use crate::problem::ApiError;
 use crate::response::json::HandlerResult;
 use crate::response::render;
 
-/// Defines a key handler and a key version handler for each state transition that takes no body.
+/// Defines two handlers for each lifecycle action that needs no request body, such as enable or
+/// disable: one for a whole key and one for a single key version.
 macro_rules! steps {
     ($($key_handler:ident: $key_request:ident, $version_handler:ident: $version_request:ident;)+) => {
         $(

@@ -24,8 +24,8 @@ pub struct Login {
     /// Shortens the session's lifetime to this duration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Span>,
-    /// A raw public key. If set, the response contains the token encrypted to this key in `sealed`,
-    /// instead of `token`.
+    /// A raw public key. If set, the session token is encrypted to this key and returned in the
+    /// `sealed` field instead of the `token` field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
@@ -91,6 +91,6 @@ pub struct RevokePrincipal {
 pub struct RefuseCredential {
     /// The SHA-256 hash of the JWT text or of the DER certificate, in hexadecimal.
     pub sha256: String,
-    /// The credential's own expiry time.
+    /// When the revoked JWT or certificate itself expires.
     pub until: Time,
 }

@@ -10,8 +10,8 @@ use crate::{Time, Word};
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct CreateBinding {
-    /// `token:<id>`, `user:<issuer>/<subject>`, `service:<issuer>/<subject>`, `machine:<id or name>` or
-    /// `group:<issuer>/<name>`.
+    /// The principal or group that gets the role: `token:<id>`, `user:<issuer>/<subject>`,
+    /// `service:<issuer>/<subject>`, `machine:<id or name>` or `group:<issuer>/<name>`.
     pub subject: String,
     /// The role to grant. `operator` can only be granted at cluster scope.
     pub role: TokenRole,
@@ -25,17 +25,18 @@ pub struct Binding {
     pub subject: String,
     #[cfg_attr(feature = "openapi", schema(value_type = TokenRole))]
     pub role: Word<TokenRole>,
-    /// `cluster` or `namespace:<name>`.
+    /// Where the role applies: `cluster` or `namespace:<name>`.
     pub scope: String,
-    /// Whether an upgrade created this binding, so that an operator token kept its ability to grant
-    /// every role.
+    /// Whether this role binding was created automatically by a cluster upgrade. Tokens with the
+    /// `operator` role could grant every role before the upgrade, and this binding preserves that
+    /// permission.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub inherited: bool,
     pub created_at: Time,
     pub revision: u64,
 }
 
-/// A page of bindings.
+/// One page of a list of role bindings.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Bindings {

@@ -17,7 +17,7 @@ pub struct Explain {
     /// recorded for the principal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<Vec<String>>,
-    /// The name of an action in the policy schema.
+    /// The action to evaluate, as named in the Cedar policy schema.
     pub action: String,
     /// The name of the key, for an action on a key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -64,7 +64,7 @@ pub struct CallContext {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Explanation {
-    /// `allow` or `deny`.
+    /// The authorization decision: `allow` or `deny`.
     pub decision: String,
     /// The matching `forbid` policies if there are any, otherwise the role bindings and policies
     /// that permit the request.
@@ -72,7 +72,8 @@ pub struct Explanation {
     pub forbids: Vec<Reason>,
     /// Reserved for future use. Always empty.
     pub grants: Vec<String>,
-    /// Attributes that a policy reads but that `context` omits. The decision may depend on them.
+    /// The request attributes that an access policy reads, but that you did not supply in
+    /// `context`. Supplying them may change the decision.
     pub missing_context: Vec<String>,
     /// A reason for denial other than a policy, such as a frozen namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -85,7 +86,7 @@ pub struct Explanation {
 pub struct Reason {
     pub id: String,
     pub scope: String,
-    /// `permit` or `forbid`.
+    /// The effect of the matching policy or role binding: `permit` or `forbid`.
     pub effect: String,
     /// The granted role, if the match is a role binding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -136,7 +137,7 @@ pub struct PermittedSubject {
     /// How the subject gets access: `binding`, `policy`, or the name of a group that the principal
     /// belongs to.
     pub via: String,
-    /// The id of the binding or the policy.
+    /// The id of the role binding or access policy that grants the access.
     pub by: String,
     pub scope: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]

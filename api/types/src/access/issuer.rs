@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Extension, SecretText, Span, Time, Word};
 
-/// An issuer to create or replace. Changing an issuer ends all sessions created from its
-/// credentials.
+/// The configuration of a trusted identity provider or CA (an issuer). Changing it ends all login
+/// sessions created with that issuer's credentials.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -28,10 +28,11 @@ pub struct PutIssuer {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Vec<Object>>))]
     pub keys: Option<Vec<serde_json::Value>>,
-    /// How often keys are fetched. Defaults to `15m`.
+    /// How often the issuer's JWT signing keys are fetched. Defaults to `15m`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refresh: Option<Span>,
-    /// How long fetched keys remain valid while refreshing them fails. Defaults to `24h`.
+    /// How long the issuer's cached signing keys remain valid if they cannot be fetched again.
+    /// Defaults to `24h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale_for: Option<Span>,
     /// How long after its `iat` time a JWT is accepted, even if it expires later. Defaults to `1h`.
@@ -76,12 +77,12 @@ pub struct IssuerOptions {
     /// any text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups_filter: Vec<String>,
-    /// If `subject.claim` is `email`: whether a JWT must have `email_verified`. When absent, it is true for a new
-    /// issuer, and an existing one keeps its value.
+    /// Whether a JWT must have the `email_verified` claim when its `email` claim names the
+    /// principal. If omitted, this is true for a new issuer and unchanged for an existing one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub require_verified_email: Option<bool>,
-    /// The OAuth client secret for `login`, for providers that require one from public clients.
-    /// Anyone can read it.
+    /// The OAuth client secret for interactive login, which some identity providers require even
+    /// from public clients. It is not confidential: anyone can read it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_secret: Option<String>,
 }
@@ -118,7 +119,8 @@ pub struct CredentialCheck {
     /// When the credential stops being accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
-    /// Why an accepted credential may not have the expected rights.
+    /// Warnings that explain why the credential, although accepted, may not get the permissions
+    /// that you expect.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

@@ -30,7 +30,8 @@ pub struct Machine {
     pub session_ttl: Span,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub source: Vec<String>,
-    /// The machine's secrets that have logins left. Omitted in lists of machines.
+    /// The metadata of the machine's login secrets, except those that have reached their limit on
+    /// logins. Omitted when machines are listed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<MachineSecret>,
     pub created_at: Time,
@@ -58,16 +59,17 @@ pub struct CreateMachineSecret {
     /// How many logins the secret allows. Unlimited by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uses: Option<u32>,
-    /// The networks from which the secret may be used. The machine's own restriction also applies.
+    /// The networks from which this login secret may be used. If the machine has its own list of
+    /// allowed networks, a login must satisfy both.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub source: Vec<String>,
-    /// A raw public key. If set, the response contains the secret encrypted to this key in
-    /// `sealed`, instead of `secret`.
+    /// A raw public key. If set, the new login secret is encrypted to this key and returned in the
+    /// `sealed` field instead of the `secret` field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
 
-/// A new secret. This is the only response that contains it.
+/// A newly created login secret for a machine. The secret cannot be retrieved again later.
 #[derive(Clone, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct CreatedMachineSecret {

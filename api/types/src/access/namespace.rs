@@ -40,7 +40,8 @@ pub struct Quotas {
     /// The maximum rate of cryptographic requests. A batch counts as one request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uses_per_second: Option<u32>,
-    /// The maximum rate of changes. Revocations do not count.
+    /// The maximum rate of write requests in the namespace. Requests that revoke access do not
+    /// count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changes_per_second: Option<u32>,
 }

@@ -20,13 +20,13 @@ pub struct PutPolicy {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Policy {
     pub id: String,
-    /// `cluster`, `namespace:<name>` or `key:<namespace>/<name>`.
+    /// Where the policy applies: `cluster`, `namespace:<name>` or `key:<namespace>/<name>`.
     pub scope: String,
     pub text: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub description: String,
-    /// Whether this release fails to parse the policy. If so, only revocations and policy changes
-    /// are permitted in the policy's scope.
+    /// Whether the running server version cannot parse this stored policy. If so, requests in the
+    /// policy's scope are denied, except those that revoke access or change policies.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unreadable: bool,
     pub revision: u64,
@@ -101,7 +101,8 @@ pub struct PolicyTest {
     /// The number of requests that cannot be evaluated, because a policy reads data that audit
     /// records lack, such as `aad`.
     pub undecidable: u32,
-    /// The first 100 requests whose decision would change.
+    /// The first 100 recorded requests that the draft policies would decide differently from the
+    /// current policies.
     pub examples: Vec<ChangedCall>,
 }
 
@@ -118,6 +119,7 @@ pub struct ChangedCall {
     /// The decision under the current policies: `allow` or `deny`.
     pub before: String,
     pub after: String,
-    /// The policies and roles that would determine the new decision.
+    /// The policies and roles that would allow or deny this request if the draft policies were
+    /// applied.
     pub by: Vec<String>,
 }

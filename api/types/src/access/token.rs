@@ -15,9 +15,10 @@ pub struct CreateToken {
     #[serde(deserialize_with = "span_or_never")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Span>,
-    /// The roles to grant. A token without roles can only do what policies permit. `/v1/tokens`
-    /// grants `officer` and `user` in the `default` namespace, and other roles at cluster scope. A
-    /// namespaced path grants all roles in that namespace.
+    /// The roles to grant to the new token. Without roles, it can only do what access policies
+    /// permit. If the request URL names a namespace, all roles apply in that namespace. Otherwise
+    /// `officer` and `user` apply in the `default` namespace, and other roles apply to the whole
+    /// cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub roles: Vec<TokenRole>,
     /// The networks from which the token may be used. Defaults to any network.
@@ -84,7 +85,8 @@ pub struct Token {
     pub parent: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub source: Vec<String>,
-    /// All role bindings of the token. Unlike `roles`, this includes `admin`.
+    /// All role bindings of the token. They include the `admin` role, which the `roles` field never
+    /// lists.
     #[serde(default)]
     pub bindings: Vec<Binding>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -19,8 +19,8 @@ pub struct AuditStatus {
     /// The public key that verifies checkpoints (c2sp.org/signed-note). Empty until the key has
     /// been generated.
     pub log_key: String,
-    /// `ok`, `degraded` or `failing`. Cryptographic operations are rejected while the log is
-    /// `failing`.
+    /// The health of the audit log: `ok`, `degraded` or `failing`. Cryptographic operations are
+    /// rejected while it is `failing`.
     pub state: String,
     /// Why `state` is not `ok`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -52,8 +52,8 @@ pub struct PruneAudit {
     /// but not verified.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archived_sha256: Option<String>,
-    /// The operator-signed statement that is required to prune records less than 90 days old.
-    /// `strongroom audit prune` creates it.
+    /// The approval that the cluster's operators must sign to prune audit records less than 90 days
+    /// old. `strongroom audit prune` creates it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub statement: Option<Bytes64>,
     /// The operators' Ed25519 signatures of `statement`, concatenated, 64 bytes each.
@@ -114,7 +114,8 @@ pub struct AuditConsistency {
     pub hashes: Vec<Bytes64>,
 }
 
-/// A request to compute the tag (keyed hash) that represents a text in audit records.
+/// A request to compute the keyed hash (tag) of a string. Audit records store such hashes in place
+/// of text that callers supplied.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
@@ -122,14 +123,15 @@ pub struct AuditText {
     pub text: String,
 }
 
-/// The tags (keyed hashes) that represent a text in audit records.
+/// The keyed hashes (tags) that audit records contain in place of the requested string.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditTags {
     pub tags: Vec<String>,
 }
 
-/// The chain of trust from the operators' keys to the member keys that sign checkpoints.
+/// The chain of trust from the operators' public keys to the keys with which cluster members sign
+/// audit log checkpoints.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditSigners {
@@ -138,7 +140,7 @@ pub struct AuditSigners {
     pub operators: Vec<SignedStatement>,
 }
 
-/// A statement signed by operators.
+/// An approval signed by the cluster's operators, such as for a new member or new operator keys.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SignedStatement {
@@ -155,8 +157,8 @@ pub struct AuditSettingsPatch {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<AuditReads>))]
     pub reads: Patch<AuditReads>,
-    /// How long audit records are kept. Shortening it requires the operators' `statement` and
-    /// `signatures`.
+    /// How long audit records are kept. Shortening this period requires the operators' signed
+    /// approval in the `statement` and `signatures` fields.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
     pub retention: Patch<AuditRetention>,
@@ -182,14 +184,14 @@ pub struct AuditSettings {
     pub retention: AuditRetention,
     pub checkpoint_interval: Span,
     pub cosign_interval: Span,
-    /// The audit log is `degraded` if fewer than this many witnesses have kept up with it in the
-    /// last hour.
+    /// How many witnesses (external services that cosign checkpoints) must have kept up with the
+    /// audit log in the last hour. With fewer, the log's status is `degraded`.
     pub witnesses_required: u32,
 }
 
 model_types::words! {
-    /// Whether each read request gets its own audit record (`noted`), or one record per minute
-    /// counts them (`counted`).
+    /// How read requests are audited: with one audit record each (`noted`), or with one record per
+    /// minute that counts them (`counted`).
     AuditReads {
         Noted = "noted",
         Counted = "counted",

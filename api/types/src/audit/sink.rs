@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Extension, Patch, SecretText, SinkKind, SyslogFraming};
 
-/// Protocol details that depend on the receiver. In an update, an absent field keeps its value.
+/// The transport settings of an audit sink, such as syslog framing. In an update, an absent field
+/// keeps its value.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
@@ -13,7 +14,8 @@ pub struct SinkTransport {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<SyslogFraming>))]
     pub framing: Patch<SyslogFraming>,
-    /// For `webhook` and `otlp`: the header that carries `options.authorization`; default: `Authorization`.
+    /// The HTTP header in which a `webhook` or `otlp` sink sends its `options.authorization`
+    /// credential. Defaults to `Authorization`.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
     pub header: Patch<String>,
@@ -36,7 +38,7 @@ pub struct Sink {
     pub filter: Option<SinkFilter>,
     /// The index of the next audit record to deliver.
     pub position: u64,
-    /// The number of audit records from `position` to the end of the log.
+    /// The number of audit records that the sink has yet to process.
     pub lag: u64,
     /// Why the last delivery attempt failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -117,7 +119,8 @@ pub struct CreateSink {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<SinkFilter>))]
     pub filter: Patch<SinkFilter>,
-    /// The index of the first audit record to deliver. Defaults to the record of this request.
+    /// The index of the first audit record to deliver. By default, delivery starts with the record
+    /// of the sink's own creation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<u64>,
 }

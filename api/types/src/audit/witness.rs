@@ -35,16 +35,18 @@ pub struct UpdateWitnesses {
     pub witnesses: Vec<WitnessConfig>,
 }
 
-/// A witness to use. It must already be configured with this audit log's origin and public key.
+/// An external service (witness) to ask for cosignatures on audit log checkpoints. It must already
+/// be configured with the log's name (origin) and public key.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct WitnessConfig {
-    /// The name of the witness. Defaults to the name in `vkey`.
+    /// The name of the witness. Defaults to the name embedded in its verifier key, `vkey`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The base URL of the witness, without `/add-checkpoint`.
     pub url: String,
-    /// The witness's verifier key, of type 0x04 (Ed25519) or 0x06 (ML-DSA-44).
+    /// The witness's public key in the signed-note verifier key format, of type 0x04 (Ed25519) or
+    /// 0x06 (ML-DSA-44).
     pub vkey: String,
 }

@@ -18,7 +18,7 @@ pub struct MakeBackup {
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct BackupStatus {
-    /// When the newest backup was written and read back.
+    /// When the newest backup was written and then verified by reading it back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_verified_at: Option<Time>,
     /// The index of the last Raft log entry in the newest backup.
@@ -32,21 +32,22 @@ pub struct BackupStatus {
     /// The node that is making a backup now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running: Option<NodeId>,
-    /// Why the last attempt failed. Absent when it succeeded.
+    /// Why the last scheduled backup failed. Absent if it succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
 }
 
-/// Every key and version that is disabled or destroyed now, or that has a scheduled destruction. Operators
-/// sign this document, and a restore applies it.
+/// A list of all keys and key versions that are disabled, destroyed or scheduled for destruction.
+/// Operators sign it and supply it when they restore a backup, so that the restore does not make
+/// those keys usable again.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Tombstones {
-    /// The format version of the list: 2 if it records compromises, deactivations and suspensions.
-    /// Absent in version 1.
+    /// The format version of this list of disabled and destroyed keys. Version 2 also lists
+    /// compromised, deactivated and suspended keys. Version 1 omits this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
-    /// The list includes all changes up to this Raft log index.
+    /// The Raft log index up to which this list of disabled and destroyed keys is complete.
     pub index: u64,
     pub cluster_id: String,
     pub lineage_id: String,
@@ -76,9 +77,9 @@ pub struct Tombstone {
     pub compromised: Option<Compromise>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deactivated: bool,
-    /// Whether the key or version can still decrypt and verify, because it is only compromised,
-    /// deactivated or suspended. `state` is then `disabled` for the sake of readers of format
-    /// version 1.
+    /// True if the key or key version is only compromised, deactivated or suspended, and so may
+    /// still decrypt and verify. The `state` field then says `disabled`, because older releases do
+    /// not know those three states.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub still_processes: bool,
 }

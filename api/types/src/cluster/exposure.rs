@@ -18,9 +18,11 @@ pub struct Exposure {
     pub versions: u64,
     /// The number of keys in the cluster when the HSM was lost.
     pub keys: u64,
-    /// How many keys the leader has checked so far, and rotated where necessary.
+    /// The progress of automatic key rotation after the HSM was lost: how many keys the leader has
+    /// checked so far and, where necessary, rotated.
     pub rotated: u64,
-    /// When the leader finished rotating keys. Keys that it skipped are listed in `keys_to_rotate`.
+    /// When the leader finished rotating the keys that the lost HSM exposes. The cluster status
+    /// lists any skipped keys in `keys_to_rotate`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotated_at: Option<Time>,
 }

@@ -16,7 +16,7 @@ pub struct Joins {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Join {
-    /// The node id that the node will get.
+    /// The id that the joining node will get once it is approved.
     pub id: String,
     pub name: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -31,8 +31,8 @@ pub struct Join {
     /// The member of the same name that is removed when this node is admitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<NodeId>,
-    /// The member that verified that the joining node's HSM can unwrap with the node's enrolment
-    /// key.
+    /// The cluster member that verified that the joining node's HSM can unwrap keys sent to its
+    /// enrolment key, the RSA key with which it receives KEKs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proved_to: Option<NodeId>,
 }

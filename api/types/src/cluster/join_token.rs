@@ -26,8 +26,8 @@ pub struct CreateJoinToken {
     pub uses: Option<u32>,
     /// How long the token is valid, at most `168h`.
     pub ttl: Span,
-    /// Must not be `true`. To approve nodes automatically, create the token and then submit a
-    /// signed grant for it.
+    /// Setting this to `true` is rejected. To let nodes join without individual approval, first
+    /// create the join token, then submit an operator-signed advance approval (a grant) for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_approve: Option<bool>,
 }
@@ -68,7 +68,8 @@ pub struct JoinTokenStatus {
     pub role: Word<MemberRole>,
     pub uses_left: u32,
     pub expires_at: Time,
-    /// Whether operators signed a grant, so that the token admits nodes without an approval.
+    /// Whether operators approved this join token in advance, so that nodes that use it need no
+    /// individual approval.
     pub auto_approve: bool,
 }
 
@@ -77,8 +78,8 @@ pub struct JoinTokenStatus {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct GrantJoins {
-    /// The signed statement. It describes the nodes that may join, and contains the public key that
-    /// verifies their admission.
+    /// The bytes that the operators signed. They describe which nodes may join, and contain the
+    /// public key that verifies each node's automatic approval.
     pub statement: Bytes64,
     /// Ed25519 signatures from the required number of operators, concatenated, 64 bytes each.
     pub signatures: Bytes64,

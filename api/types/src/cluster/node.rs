@@ -20,7 +20,8 @@ pub struct NodeStatus {
     pub role: Option<Role>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<Phase>,
-    /// A cordoned node serves requests but does not become leader.
+    /// Whether the node is cordoned, which means that it serves requests but does not become
+    /// leader.
     #[serde(default)]
     pub cordoned: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -30,10 +31,10 @@ pub struct NodeStatus {
     /// How many Raft log entries the node is behind the commit index.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<u64>,
-    /// When the reporting node last heard from this node.
+    /// When the node that produced this cluster status last heard from this member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_contact: Option<Time>,
-    /// Why the reporting node cannot reach this node. Absent if it is reachable.
+    /// Why the node that produced this cluster status cannot reach this member. Absent if it can.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_answer: Option<String>,
     /// Non-fatal problems with the node's configuration.
@@ -44,8 +45,8 @@ pub struct NodeStatus {
     /// The node's disk status. Absent if the leader has no status report from the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<Storage>,
-    /// The newest state format that the node supports. Absent if the leader has no status report
-    /// from the node.
+    /// The newest version of the cluster's storage format that the node supports. Absent if the
+    /// leader has no status report from the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format_max: Option<u32>,
     /// How the node loaded its state at startup. Absent if the leader has no status report from the
@@ -76,10 +77,12 @@ pub struct NodeLeaving {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeRecovery {
     pub path: RecoveryPath,
-    /// Why the node's previous state was moved to the quarantine directory.
+    /// Why the node could not use its stored state at startup, and set it aside in a quarantine
+    /// directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The contents of the quarantine directory. They are never deleted automatically.
+    /// The contents of the quarantine directory, where the node sets aside stored state that it
+    /// cannot use. They are never deleted automatically.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub quarantine: Vec<String>,
 }
@@ -89,13 +92,13 @@ words! {
     RecoveryPath {
         /// The node had no stored state and created an empty one.
         Created = "created",
-        /// The state was intact.
+        /// The node's stored state was intact and needed no rebuilding.
         Whole = "whole",
         /// The state was rebuilt from a local snapshot.
         FromSnapshot = "from_snapshot",
         /// The state was rebuilt by replaying the whole Raft log.
         FromLog = "from_log",
-        /// Rebuilt from a snapshot of another member.
+        /// The node rebuilt its state from another member's Raft snapshot.
         FromPeer = "from_peer",
         ..Unknown
     }
@@ -114,7 +117,8 @@ pub struct NodeHsm {
     pub profile: String,
 }
 
-/// The digest of a node's state at an index. Nodes at the same index must have the same digest.
+/// A hash of a node's replicated state at a Raft log index. Nodes at the same index must have the
+/// same hash.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct StateDigest {

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::Bytes64;
 
-/// The operators' public keys, and the statements signed by them that are currently valid.
+/// The operators' public keys, and their currently valid approvals of cluster members and recovery
+/// kits.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ClusterOperators {
@@ -15,10 +16,11 @@ pub struct ClusterOperators {
     pub operators: Vec<Bytes64>,
     /// How many of the operators must sign.
     pub threshold: u32,
-    /// The signed statements that admitted the members. New operators confirm these during a
-    /// rotation.
+    /// The operator-signed approvals of the current cluster members. When the operator keys are
+    /// replaced, the new operators must confirm these approvals.
     pub members: Vec<Bytes64>,
-    /// The signed statements about the recovery kits.
+    /// The operator-signed approvals of the recovery kits (offline key pairs for disaster
+    /// recovery).
     pub recovery_kits: Vec<Bytes64>,
 }
 
@@ -27,7 +29,8 @@ pub struct ClusterOperators {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RotateOperators {
-    /// The statement about the new operators.
+    /// The encoded description of the new operator keys, which the current and the new operators
+    /// sign.
     pub statement: Bytes64,
     /// Ed25519 signatures from the required number of current operators and from every new
     /// operator, concatenated, 64 bytes each.

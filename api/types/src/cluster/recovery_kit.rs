@@ -12,7 +12,8 @@ pub struct RecoveryKits {
     pub recovery_kits: Vec<RecoveryKit>,
 }
 
-/// A recovery kit that operators signed.
+/// A recovery kit that the operators have approved: an offline key pair to which KEKs are wrapped
+/// for disaster recovery.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RecoveryKit {
@@ -43,7 +44,8 @@ pub struct Escrow {
     pub kek_id: String,
     /// The wrapped KEK. Only the recovery kit's private key can unwrap it.
     pub share: Bytes64,
-    /// A known value encrypted under the KEK. It proves that `share` holds the right KEK.
+    /// A known value encrypted under the KEK. Decrypting it proves that the KEK unwrapped from the
+    /// `share` field is the right one.
     pub canary: Bytes64,
 }
 
@@ -52,7 +54,7 @@ pub struct Escrow {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PinRecoveryKit {
-    /// The statement about the kit that operators sign.
+    /// The encoded description of the recovery kit, which operators sign to approve it.
     pub statement: Bytes64,
     /// Ed25519 signatures of this cluster's operators, concatenated, 64 bytes each.
     pub signatures: Bytes64,

@@ -82,8 +82,8 @@ impl Default for Settings {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SettingsPatch {
-    /// The minimum waiting period before a destruction. Lowering it below 24 hours requires the
-    /// operators' `statement` and `signatures`.
+    /// The minimum waiting period before a key is destroyed. Lowering it below 24 hours requires
+    /// the operators' signed approval in the `statement` and `signatures` fields.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Span>))]
     pub min_destruction_after: Patch<Span>,
@@ -103,7 +103,8 @@ pub struct SettingsPatch {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Vec<String>>))]
     pub certificate_names: Patch<Vec<String>>,
-    /// Turning development mode on requires the operators' `statement` and `signatures`.
+    /// Whether this is a development cluster. Turning this on requires the operators' signed
+    /// approval in the `statement` and `signatures` fields.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<bool>))]
     pub development: Patch<bool>,
@@ -119,7 +120,9 @@ pub struct SettingsPatch {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<bool>))]
     pub draft_algorithms: Patch<bool>,
-    /// Changing the `minting` setting requires the operators' `statement` and `signatures`.
+    /// The `minting` setting decides whether callers may give themselves permissions that they
+    /// lack. Changing it requires the operators' signed approval in the `statement` and
+    /// `signatures` fields.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Minting>))]
     pub minting: Patch<Minting>,

@@ -28,9 +28,11 @@ pub struct Succession {
     pub reason: String,
     /// The number of keys at the time of the restore or recovery.
     pub keys: u64,
-    /// How many keys the leader has checked so far, and rotated where necessary.
+    /// The progress of automatic key rotation after the cluster was restored or recovered: how many
+    /// keys the leader has checked so far and, where necessary, rotated.
     pub rotated: u64,
-    /// When the leader finished rotating keys. Keys that it skipped are listed in `keys_to_rotate`.
+    /// When the leader finished the automatic key rotation that follows a restore or recovery. The
+    /// cluster status lists any skipped keys in `keys_to_rotate`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotated_at: Option<Time>,
 }

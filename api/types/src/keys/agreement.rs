@@ -15,8 +15,8 @@ pub struct Agree {
     /// The key version to use. Defaults to the primary version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
-    /// A raw X25519, ML-KEM or X-Wing public key. If set, the secret is encrypted to this key and
-    /// returned in `sealed`.
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the operation's secret output is
+    /// encrypted to this key and returned in the `sealed` field instead of in plaintext.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
@@ -26,8 +26,8 @@ pub struct Agree {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Encapsulate {
-    /// A raw X25519, ML-KEM or X-Wing public key. If set, the secret is encrypted to this key and
-    /// returned in `sealed`.
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the operation's secret output is
+    /// encrypted to this key and returned in the `sealed` field instead of in plaintext.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
@@ -41,8 +41,8 @@ pub struct Decapsulate {
     /// The key version to use. Defaults to the primary version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
-    /// A raw X25519, ML-KEM or X-Wing public key. If set, the secret is encrypted to this key and
-    /// returned in `sealed`.
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the operation's secret output is
+    /// encrypted to this key and returned in the `sealed` field instead of in plaintext.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
     /// Allows the operation even if the key or version is marked as compromised.
@@ -56,7 +56,8 @@ pub struct Decapsulate {
 pub struct SharedSecret {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_secret: Option<SecretBase64>,
-    /// The secret encrypted to the request's `recipient` key. Replaces the plaintext field.
+    /// The operation's secret output, encrypted to the `recipient` public key in the request. If
+    /// this field is present, the plaintext is omitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sealed: Option<Bytes64>,
     /// Returned by `encapsulate`. Pass this ciphertext to `decapsulate` to recover the secret.
@@ -65,7 +66,8 @@ pub struct SharedSecret {
     /// The name of the key.
     pub key: String,
     pub version: u32,
-    /// The key or the version is compromised: do not trust the result.
+    /// True if the key or key version that was used is marked as compromised. In that case, do not
+    /// trust the result.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub compromised: bool,
 }
@@ -82,8 +84,8 @@ pub struct Derive {
     /// The key version to use. Defaults to the primary version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
-    /// A raw X25519, ML-KEM or X-Wing public key. If set, the secret is encrypted to this key and
-    /// returned in `sealed`.
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the operation's secret output is
+    /// encrypted to this key and returned in the `sealed` field instead of in plaintext.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
@@ -94,7 +96,8 @@ pub struct Derive {
 pub struct Derived {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub derived: Option<SecretBase64>,
-    /// The secret encrypted to the request's `recipient` key. Replaces the plaintext field.
+    /// The operation's secret output, encrypted to the `recipient` public key in the request. If
+    /// this field is present, the plaintext is omitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sealed: Option<Bytes64>,
     /// The name of the key.
@@ -112,11 +115,12 @@ pub struct DataKeyPairRequest {
     /// Additional authenticated data. Decryption needs the same bytes.
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub aad: Bytes64,
-    /// Leaves `private_key` out of the response.
+    /// If true, the response contains only the encrypted private key, and omits the plaintext
+    /// `private_key`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub wrapped_only: bool,
-    /// A raw X25519, ML-KEM or X-Wing public key. If set, the secret is encrypted to this key and
-    /// returned in `sealed`.
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the operation's secret output is
+    /// encrypted to this key and returned in the `sealed` field instead of in plaintext.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
@@ -125,12 +129,13 @@ pub struct DataKeyPairRequest {
 #[derive(Debug, Deserialize, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct DataKeyPair {
-    /// `SubjectPublicKeyInfo` in DER.
+    /// The generated public key, as a DER `SubjectPublicKeyInfo`.
     pub public_key: Bytes64,
-    /// PKCS#8 in DER.
+    /// The generated private key, as PKCS#8 DER.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub private_key: Option<SecretBase64>,
-    /// The secret encrypted to the request's `recipient` key. Replaces the plaintext field.
+    /// The operation's secret output, encrypted to the `recipient` public key in the request. If
+    /// this field is present, the plaintext is omitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sealed: Option<Bytes64>,
     /// The encrypted private key. Pass it to `decrypt` to recover the private key.

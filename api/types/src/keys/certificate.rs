@@ -68,7 +68,7 @@ pub struct Certificate {
     pub not_after: Time,
 }
 
-/// A page of chains that are stored with a key, by version.
+/// One page of the certificate chains stored with a key, ordered by key version.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Certificates {

@@ -70,7 +70,8 @@ pub struct Key {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destroy_at: Option<Time>,
     pub exportable: bool,
-    /// Where the key material is used. Absent if it is `software`.
+    /// The protection level. With `software`, the unwrapped key is cached in memory. With `hsm`,
+    /// the HSM unwraps it for every use. Absent means `software`.
     #[serde(default = "software", skip_serializing_if = "is_software")]
     #[cfg_attr(feature = "openapi", schema(value_type = Protection))]
     pub protection: Word<Protection>,
@@ -81,10 +82,11 @@ pub struct Key {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Origin>))]
     pub origin: Option<Word<Origin>>,
-    /// The principal that created the key. Absent for keys created before state format 4.
+    /// The principal that created the key. Absent for keys created before version 4 of the
+    /// cluster's storage format, which introduced this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// The newest version.
+    /// The number of the key's newest version.
     #[serde(default)]
     pub latest_version: u32,
     /// The oldest version that may process existing data, such as decrypting or verifying.
@@ -110,7 +112,8 @@ pub struct Key {
     /// Destroying the key or a version requires `force` if it was used within this period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destruction_unused_for: Option<Span>,
-    /// The unused part of `limits`. Updates to this field do not change `revision`.
+    /// How much of the key's usage limits remains. Changes to this field do not increase the key's
+    /// `revision`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits_left: Option<Limits>,
     /// The key's usage counters. Updates to this field do not change `revision`.
@@ -125,8 +128,8 @@ pub struct Key {
     pub remains: Option<crate::Remains>,
     /// Increases with every change. The `ETag` is derived from it.
     pub revision: u64,
-    /// If true, only policies attached to this key can permit using or changing it. Roles still
-    /// permit reads and revocations.
+    /// If true, only access policies attached to this key can permit using or changing it. Callers'
+    /// roles then permit only reading its metadata and revoking it, for example by disabling it.
     #[serde(default)]
     pub policy_only: bool,
 }
@@ -168,7 +171,8 @@ pub struct RotationRequest {
     /// How long after a rotation the replaced version is disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retire_after: Option<Span>,
-    /// Read-only, because it is computed from `period`. A request that sets it is rejected.
+    /// The time of the next rotation, which the server computes from `period`. A request that sets
+    /// this field is rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_at: Option<Time>,
 }
@@ -189,7 +193,8 @@ pub struct RotationPatch {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Span>))]
     pub retire_after: Patch<Span>,
-    /// Read-only, because it is computed from `period`. A request that sets it is rejected.
+    /// The time of the next rotation, which the server computes from `period`. A request that sets
+    /// this field is rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_at: Option<Time>,
 }
@@ -216,10 +221,12 @@ pub struct CreateKey {
     pub labels: Option<BTreeMap<String, String>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotation: Option<RotationRequest>,
-    /// Setting this to `true` is equivalent to setting `export` to `sealed`.
+    /// Whether the key may be exported, encrypted to a recipient's public key. `true` is equivalent
+    /// to setting `export` to `sealed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exportable: Option<bool>,
-    /// Where the key material is used. Defaults to `software`.
+    /// The protection level. With `software`, the unwrapped key is cached in memory. With `hsm`,
+    /// the HSM unwraps it for every use. Defaults to `software`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protection: Option<Protection>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -312,8 +319,8 @@ pub struct ScheduleDestruction {
     /// setting is both the minimum and the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Span>,
-    /// Schedules the destruction even if the key or version was used within
-    /// `destruction_unused_for`.
+    /// Schedules the destruction even if the key or key version was used recently, as defined by
+    /// the `destruction_unused_for` setting.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
 }
@@ -340,8 +347,8 @@ pub struct Version {
     pub destroy_at: Option<Time>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destroyed_at: Option<Time>,
-    /// Since when this version can be decrypted with a lost HSM and a copy of the Raft log. Only
-    /// included in lists.
+    /// When this key version became exposed by the loss of an HSM, which can unwrap it from a copy
+    /// of the Raft log. Only included when versions are listed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exposed_at: Option<Time>,
     /// When the version's imported key material is deleted.
@@ -351,7 +358,7 @@ pub struct Version {
     pub compromised: Option<Compromise>,
     #[serde(default)]
     pub usage: Usage,
-    /// The same value as `usage.last_used_at`.
+    /// When this key version was last used. It equals `usage.last_used_at`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_used_at: Option<Time>,
 }

@@ -40,13 +40,14 @@ pub struct Compromise {
     pub reason: String,
 }
 
-/// Accepts the risk to a key from all HSM losses, restores and recoveries so far, and keeps the key
-/// unchanged.
+/// A request to keep using a key unchanged, although a lost HSM or a cluster restore or recovery
+/// may have exposed it. It accepts the risk from all such events so far.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AcceptExposure {
-    /// One line of at most 256 bytes, for the audit log.
+    /// Why the risk to the key is accepted, as one line of at most 256 bytes. It is recorded in the
+    /// audit log.
     pub reason: String,
 }
 

@@ -118,7 +118,7 @@ impl<T> From<Result<T, Problem>> for Outcome<T> {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Encrypt {
-    /// At most 64 KiB. Encrypt larger data with a data key.
+    /// The data to encrypt, at most 64 KiB. Encrypt larger data with a data key.
     pub plaintext: SecretBase64,
     /// Additional authenticated data, at most 8 KiB. Decryption needs the same bytes.
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
@@ -156,7 +156,7 @@ pub struct Reencrypt {
     /// The additional authenticated data of the ciphertext.
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub aad: Bytes64,
-    /// The key to encrypt under. Defaults to the same key.
+    /// The key to re-encrypt under. Defaults to the key of the original ciphertext.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to_key: Option<String>,
     /// The additional authenticated data for the new ciphertext. Defaults to `aad`.
@@ -189,7 +189,8 @@ pub struct Plaintext {
     /// The name of the key.
     pub key: String,
     pub version: u32,
-    /// The key or the version is compromised: do not trust the result.
+    /// True if the key or key version that was used is marked as compromised. In that case, do not
+    /// trust the result.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub compromised: bool,
 }
@@ -203,7 +204,7 @@ pub struct DataKeyRequest {
     pub bits: u32,
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub aad: Bytes64,
-    /// Leaves the plaintext out of the response.
+    /// If true, the response contains only the encrypted data key, and omits its plaintext.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub wrapped_only: bool,
 }

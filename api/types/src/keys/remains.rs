@@ -17,8 +17,8 @@ pub struct Remains {
     pub in_backup: bool,
 }
 
-/// The most recent destruction of key material. Once its copies are gone, so are the copies from
-/// all earlier destructions.
+/// The most recent destruction of key material, and where wrapped copies of that material remain.
+/// Once these copies are gone, the copies of all keys destroyed earlier are gone too.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LastDestruction {

@@ -31,7 +31,7 @@ pub struct Sign {
 }
 
 impl Sign {
-    /// Chooses the version that signs; `None` is the primary one.
+    /// Selects the key version to sign with. `None` selects the primary version.
     pub fn with_version(self, version: Option<u32>) -> SignRequest {
         let Self { message, digest, scheme, encoding, context } = self;
         SignRequest { message, digest, scheme, encoding, context, version }
@@ -70,7 +70,8 @@ pub struct SignRequest {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Signature {
-    /// Standard base64; with the encoding `jws`, base64url without padding.
+    /// The signature in standard base64, or in unpadded base64url if the `jws` encoding was
+    /// requested.
     pub signature: String,
     /// The name of the key.
     pub key: String,
@@ -114,7 +115,8 @@ pub struct Verified {
     /// The key version that created the signature or MAC. Absent if it is invalid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
-    /// The key or the version is compromised: do not trust the result.
+    /// True if the key or key version that was used is marked as compromised. In that case, do not
+    /// trust the result.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub compromised: bool,
 }
@@ -183,8 +185,8 @@ pub struct PublicKey {
     pub algorithm: Word<Algorithm>,
     /// The `SubjectPublicKeyInfo` in PEM.
     pub pem: String,
-    /// PKCS#1 DER for RSA, the uncompressed point for ECDSA and ECDH, and the algorithm's standard
-    /// encoding otherwise.
+    /// The raw public key: PKCS#1 DER for RSA, the uncompressed point for ECDSA and ECDH, and the
+    /// algorithm's standard encoding otherwise.
     pub raw: Bytes64,
     /// A JSON Web Key. Its `kid` is `name:version`.
     pub jwk: BTreeMap<String, String>,

@@ -51,8 +51,8 @@ pub struct Unwrap {
     /// The key version to use. By default, all usable versions are tried, newest first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
-    /// A raw X25519, ML-KEM or X-Wing public key. If set, the secret is encrypted to this key and
-    /// returned in `sealed`.
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the operation's secret output is
+    /// encrypted to this key and returned in the `sealed` field instead of in plaintext.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
     /// Allows the operation even if the key or version is marked as compromised.
@@ -66,13 +66,15 @@ pub struct Unwrap {
 pub struct KeyMaterial {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_material: Option<SecretBase64>,
-    /// The secret encrypted to the request's `recipient` key. Replaces the plaintext field.
+    /// The operation's secret output, encrypted to the `recipient` public key in the request. If
+    /// this field is present, the plaintext is omitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sealed: Option<Bytes64>,
     /// The name of the key.
     pub key: String,
     pub version: u32,
-    /// The key or the version is compromised: do not trust the result.
+    /// True if the key or key version that was used is marked as compromised. In that case, do not
+    /// trust the result.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub compromised: bool,
 }
@@ -122,19 +124,20 @@ pub struct ImportParameters {
     pub expires_at: Time,
 }
 
-/// Key material for a key whose `origin` is `external`.
+/// A request to import key material into a key that was created with `origin` set to `external`.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Import {
     pub import_id: String,
-    /// The key material (raw bytes, a seed or PKCS#8 DER), encrypted with the import parameters.
+    /// The key material (raw bytes, a seed or PKCS#8 DER), encrypted to the public key that the
+    /// cluster issued for this import.
     pub sealed: Bytes64,
     /// When the cluster deletes the imported material. You can import it again afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub material_expires_at: Option<Time>,
-    /// Imports different key material as a new primary version, instead of restoring the previous
-    /// material.
+    /// If true, the material becomes a new primary version of the key. Otherwise a repeated import
+    /// must supply the same material as before.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub new_version: bool,
 }
@@ -144,13 +147,13 @@ pub struct Import {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeyBackupRequest {
-    /// The backup recipient key of an unrelated cluster (one of another lineage). This counts as an
-    /// export, so the key must be exportable.
+    /// The public key of an unrelated cluster that should be able to restore this key backup.
+    /// Setting it counts as an export, so the backed-up key must be exportable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
 
-/// A key with all its versions, encrypted.
+/// An encrypted backup of one key and all its versions.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeyBackup {

@@ -34,8 +34,9 @@ const VERIFIER_OFFSET: usize = SALT_OFFSET + SALT_LEN;
 const NONCE_OFFSET: usize = VERIFIER_OFFSET + VERIFIER_LEN;
 const CIPHERTEXT_OFFSET: usize = NONCE_OFFSET + NONCE_LEN;
 
-/// The Argon2id cost. It takes 60 to 100 ms in a release build, paid once at startup and by an
-/// attacker for every PIN guess.
+/// The Argon2id parameters for deriving the file encryption key from the PIN. One derivation takes
+/// 60 to 100 ms in a release build. A node pays that once at startup, and an attacker for every PIN
+/// guess.
 const COST: Argon2Cost = Argon2Cost { memory_kib: 64 * 1024, passes: 2, lanes: 1 };
 
 /// The encryption key derived from the PIN, and the file header that holds the derivation

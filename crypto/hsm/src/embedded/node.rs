@@ -1,4 +1,5 @@
-//! A node's enrolment and identity keys in the embedded token.
+//! A node's two key pairs in the software HSM: the enrolment key, which unwraps KEKs, and the
+//! identity key, which signs.
 
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair};
@@ -11,7 +12,7 @@ use crate::fault::Fault;
 use crate::keys::NodeKeys;
 use crate::spki;
 
-/// A node's enrolment and identity keys, parsed and ready for use.
+/// A node's RSA key for unwrapping KEKs and its ECDSA signing key, parsed and ready for use.
 pub(super) struct NodeKeyPairs {
     enrolment: PrivateKey,
     identity: EcdsaKeyPair,

@@ -1,5 +1,5 @@
-//! The embedded token's implementation of the `Hsm` trait. Its sessions share in-memory state, so
-//! it never needs recovery.
+//! Implements the `Hsm` trait for the built-in software HSM. Its sessions are only handles to
+//! shared memory and cannot be lost, so recovery after a failure has nothing to do.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

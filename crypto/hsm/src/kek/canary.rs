@@ -11,8 +11,8 @@ pub(crate) fn aad(kek: KekId) -> Vec<u8> {
     crypto::canary::aad(&kek.0)
 }
 
-/// Returns whether the KEK decrypts its canary ciphertext. If there is no canary, tests an encrypt
-/// and decrypt round trip instead.
+/// Returns whether the KEK decrypts its known test ciphertext (canary). If none is given, tests an
+/// encrypt and decrypt round trip instead.
 pub(crate) fn verify_kek(
     session: &mut dyn Session,
     kek: KekId,

@@ -1,6 +1,6 @@
-//! The keys that the token is expected to hold: the node's keys, and KEKs with their canary
-//! ciphertexts. Testing them distinguishes a corrupt wrapped key or a missing KEK from a failing
-//! device.
+//! Tracks the keys that the HSM should hold: the node's own keys, and each KEK with a known test
+//! ciphertext. After a failed call, testing these keys shows whether the HSM itself is failing, or
+//! whether a wrapped key is corrupt or a KEK is missing.
 
 use std::sync::Mutex;
 

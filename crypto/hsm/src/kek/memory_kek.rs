@@ -65,7 +65,8 @@ impl MemoryKek {
         })
     }
 
-    /// Verifies this KEK by decrypting its canary ciphertext.
+    /// Verifies this KEK by decrypting `canary`, a known plaintext that was encrypted when the KEK
+    /// was generated.
     pub(crate) fn check(&self, kek: KekId, canary: &[u8]) -> Result<(), Fault> {
         let decrypted = canary::parse(canary).map(|canary| self.open(&canary, &canary::aad(kek)));
         match decrypted {
@@ -77,8 +78,8 @@ impl MemoryKek {
     }
 }
 
-/// Wraps a new KEK to each recipient and creates its canary ciphertext. The plaintext KEK is not
-/// retained.
+/// Generates a KEK, wraps it to each recipient's RSA public key, and encrypts a known test value
+/// with it for later verification. The plaintext KEK is not retained.
 pub(crate) fn generate_kek(
     kek: KekId,
     key: &SecretBytes,

@@ -12,7 +12,8 @@ use crate::config::RejectedPinPolicy;
 use crate::error::OpenError;
 use crate::slow_hash::{Argon2Cost, slow_hash};
 
-/// OWASP's minimum Argon2id cost for passwords. Only 16 bits of the hash are stored.
+/// The Argon2id parameters for hashing attempted PINs. OWASP's minimum for passwords is enough,
+/// because only 16 bits of each hash are stored.
 const COST: Argon2Cost = Argon2Cost { memory_kib: 19 * 1024, passes: 2, lanes: 1 };
 
 /// The token to log in to.

@@ -13,16 +13,17 @@ use serde::{Deserialize, Serialize};
 pub(super) type PinFingerprint = [u8; 2];
 pub(super) type Salt = [u8; 16];
 
-/// The number of PINs to remember. With a full history, a correct PIN collides with a rejected one
-/// 1 time in 4,096; `strongroom hsm retry-pin` overrides that.
+/// The number of attempted PINs to remember, each as a 16-bit hash. With a full history, there is a
+/// 1 in 4,096 chance that a correct PIN has the same hash as a rejected one and is blocked.
+/// `strongroom hsm retry-pin` overrides the block.
 const PINS_MAX: usize = 16;
 /// How many login attempts with an unknown outcome a PIN gets before it is blocked.
 const MAX_INTERRUPTED_LOGINS: u8 = 2;
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub(super) struct PinHistory {
-    /// The salt for PIN fingerprints. It never changes, so the history never reveals more than the
-    /// same 16 bits about a PIN.
+    /// The salt for the 16-bit PIN hashes. It never changes, because each new salt would reveal
+    /// another 16 bits about the same PIN.
     pub(super) salt: Salt,
     /// The recorded PIN attempts, oldest first.
     pins: Vec<PinRecord>,
@@ -80,8 +81,9 @@ impl PinHistory {
         Ok(())
     }
 
-    /// Records a login attempt that an operator forced despite the PIN's history. If its outcome is
-    /// lost, the operator must force it again.
+    /// Records a login attempt that an operator forced with a blocked PIN. If the process dies
+    /// before it learns the result, the PIN stays blocked until the operator forces another
+    /// attempt.
     pub(super) fn begin_forced(&mut self, fingerprint: PinFingerprint) {
         self.record(
             fingerprint,
@@ -97,8 +99,9 @@ impl PinHistory {
         self.record(fingerprint, PinOutcome::Rejected);
     }
 
-    /// Records a login failure unrelated to the PIN, which does not count against the PIN. If the
-    /// token did count a failed login, [`PinHistory::begin`] detects that.
+    /// Records that a login failed for a reason unrelated to the PIN, so that the PIN may be tried
+    /// again. If the HSM nevertheless counted a wrong PIN, the next [`PinHistory::begin`] sees that
+    /// in the token's flags.
     pub(super) fn record_inconclusive(&mut self, fingerprint: PinFingerprint) {
         if let Some(PinOutcome::Unknown { times, failures_before }) = self.outcome(fingerprint) {
             let times = times.saturating_sub(1);
@@ -163,7 +166,8 @@ mod tests {
         let mut history = PinHistory::new([0; 16]);
         history.begin(PIN, false).unwrap();
         assert_eq!(history.begin(PIN, true), Err(RetryBlocked::Rejected));
-        // A failed login that predates the first attempt with this PIN does not count against it.
+        // The HSM already reports a failed login before this PIN is first tried. That failure must
+        // not be blamed on this PIN.
         history.begin(OTHER, true).unwrap();
         assert_eq!(history.begin(OTHER, true), Ok(()));
         assert_eq!(history.begin(OTHER, true), Err(RetryBlocked::Interrupted));

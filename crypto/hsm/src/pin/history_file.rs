@@ -56,8 +56,8 @@ impl PinHistoryFile {
     pub(super) fn read(&self) -> io::Result<PinHistory> {
         let mut sector = [0; SECTOR_LEN];
         let length = self.file.read_at(&mut sector, 0)?;
-        // An empty file means that no PIN was tried yet, even if a crash occurred after the file
-        // was created.
+        // Treat an empty or all-zero file as a new PIN history. A crash just after the file was
+        // created can leave it that way, but no PIN was tried in that case.
         if sector[..length].iter().all(|byte| *byte == 0) {
             let mut salt = Salt::default();
             crypto::random(&mut salt).map_err(io::Error::other)?;
@@ -74,8 +74,8 @@ impl PinHistoryFile {
     }
 }
 
-/// Returns the history file's name. It starts with `token`, because such files are allowed in an
-/// otherwise unused data directory.
+/// Returns the name of the PIN history file for an HSM token. The name starts with `token`, because
+/// the check that a new node's data directory is empty ignores files with that prefix.
 fn name(label: &str, serial: &str) -> String {
     let token = sha256(format!("{label}\0{serial}").as_bytes());
     format!("token-{}.tries", hex::encode(&token[..8]))

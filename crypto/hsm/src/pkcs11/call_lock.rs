@@ -21,7 +21,8 @@ struct State {
     exclusive: bool,
 }
 
-/// Held during a call into the module.
+/// A guard held during each call into the PKCS#11 module, which prevents the module from being
+/// reinitialized meanwhile.
 pub(super) struct CallGuard<'a>(&'a CallLock);
 
 /// Blocks all new calls into the PKCS#11 module while it is held.

@@ -57,8 +57,8 @@ pub(super) fn seal(
         IvSource::Appended | IvSource::Omitted => {
             let at = ciphertext.len().checked_sub(APPENDED_IV_LEN).ok_or_else(unexpected)?;
             iv = ciphertext.split_off(at);
-            // Some devices just echo the all-zero placeholder IV, which would reuse it for every
-            // key.
+            // Some HSMs return the all-zero placeholder that they were given instead of generating
+            // an IV. Reject that, or every key would be wrapped with the same IV.
             if iv == given {
                 return Err(unexpected());
             }

@@ -27,7 +27,8 @@ pub(super) struct DeviceKeks {
     handles: HashMap<KekId, ObjectHandle>,
 }
 
-/// Generates a KEK, wraps it to the recipients and destroys it.
+/// Generates a KEK inside the HSM, wraps it to each recipient's RSA public key, and destroys the
+/// original, so that only the wrapped copies remain.
 pub(super) fn generate_kek(
     objects: &TokenObjects,
     iv_source: IvSource,
@@ -42,8 +43,9 @@ pub(super) fn generate_kek(
     let key =
         optional::create_with_fallback([&template], generate, |key| drop(raw.destroy_object(key)))?;
     let created = wrap_for_recipients(objects, iv_source, kek, key, recipients);
-    // The generated KEK is extractable, so it must not stay in the device. If destroying it fails,
-    // report a session fault, since closing the session also destroys it.
+    // The generated KEK is extractable, so it must not stay in the HSM. If destroying it fails,
+    // report the session as broken. The worker then closes the session, which also destroys the
+    // KEK.
     match raw.destroy_object(key) {
         Ok(()) => created,
         Err(error) => Err(Fault::Session(error.to_string())),
@@ -166,8 +168,9 @@ impl DeviceKeks {
 fn are_equal(objects: &TokenObjects, one: ObjectHandle, other: ObjectHandle) -> bool {
     let KekLocation::Device(iv_source) = objects.shared().kek_location() else { return false };
     let (raw, aad) = (objects.raw(), b"equal");
-    // A device that repeats IVs is never used to encrypt, so it cannot pick the wrong key and the
-    // check can pass.
+    // Encryption is disabled on an HSM that repeats IVs, so the two keys cannot be compared there.
+    // Treat them as equal: such an HSM only decrypts, so nothing can get encrypted under the wrong
+    // key.
     let Ok(sealed) = cipher::seal(raw, iv_source, one, b"strongroom", aad) else {
         return iv_source == IvSource::Repeated;
     };

@@ -30,7 +30,8 @@ const REQUIRED: [MechanismType; 4] = [
 
 const GCM: [MechanismType; 2] = [MechanismType::AES_KEY_GEN, MechanismType::AES_GCM];
 
-/// Probes the device and returns its profile. The caller must already be logged in.
+/// Tests the HSM and returns a description of its capabilities. The caller must already be logged
+/// in.
 pub(super) fn discover(
     context: &Pkcs11,
     slot: Slot,
@@ -98,8 +99,8 @@ enum GcmTestResult {
     Works(Enforcement),
 }
 
-/// Finds the first IV source with which AES-GCM works and records it in the profile. If there is
-/// none, returns a description of the problem.
+/// Tries AES-GCM with each way of supplying the IV (by this process or by the HSM), and records the
+/// first that works in the device profile. If none works, returns a description of the problem.
 fn test_gcm(
     context: &Pkcs11,
     slot: Slot,
@@ -138,8 +139,8 @@ fn test_gcm(
     Ok(None)
 }
 
-/// Tests an AES-GCM round trip with this IV source, and whether the device restricts the key to
-/// AES-GCM.
+/// Tests whether an AES-GCM round trip works when the IV is supplied as `iv_source` specifies. Also
+/// tests whether the HSM enforces a key's restriction to AES-GCM.
 fn test_ivs(raw: &Raw, iv_source: IvSource) -> Result<GcmTestResult, OpenError> {
     let generate = |[template]: [Vec<Attribute>; 1]| {
         let is_limited = template
@@ -156,8 +157,8 @@ fn test_ivs(raw: &Raw, iv_source: IvSource) -> Result<GcmTestResult, OpenError> 
             Err(Fault::Permanent(HsmError::Refused(reason))) => {
                 return Ok(GcmTestResult::Fails(reason));
             }
-            // Other faults do not mean that AES-GCM is unsupported. The device is failing or
-            // waiting for an operator.
+            // These errors mean that the HSM is failing or waiting for an operator. Report them
+            // instead of concluding that it lacks AES-GCM.
             Err(fault) => {
                 return Err(OpenError::Unusable { reason: fault.into_error().to_string() });
             }

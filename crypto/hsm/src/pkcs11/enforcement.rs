@@ -1,8 +1,9 @@
-//! Tests whether the device enforces key attributes, by attempting the attacks that they should
+//! Tests whether the HSM enforces key attributes, by attempting the attacks that they should
 //! prevent.
 //!
-//! The attacks use the node's enrolment key on throwaway keys. The same tests detect which OAEP
-//! hash and attributes the device requires to unwrap a KEK.
+//! The attacks try to extract throwaway keys by misusing the node's enrolment key, the RSA key that
+//! unwraps KEKs. The same tests detect which OAEP hash and attributes the HSM requires to unwrap a
+//! KEK.
 
 use crypto::SecretBytes;
 use crypto::share::{OaepHash, wrap_with};
@@ -79,8 +80,9 @@ fn check_unwrapping(
     Ok(())
 }
 
-/// Tests whether the enrolment key can unwrap to a sensitive but extractable key. Many devices
-/// reject readable keys in any case, but only `CKA_UNWRAP_TEMPLATE` stops this variant.
+/// Tests whether an attacker could unwrap a KEK into a key that is unreadable but can be exported
+/// by wrapping it again. Many HSMs always refuse to create readable keys, but stop this attack only
+/// if they enforce `CKA_UNWRAP_TEMPLATE`.
 fn check_exporting(
     raw: &Raw,
     profile: &mut DeviceProfile,
@@ -109,8 +111,8 @@ fn check_exporting(
     Ok(())
 }
 
-/// Checks that the enrolment key is not modifiable. Otherwise an attacker could enable decryption
-/// on it and read wrapped KEKs.
+/// Checks that the attributes of the node's RSA unwrapping (enrolment) key cannot be changed.
+/// Otherwise an attacker could enable decryption on it and read wrapped KEKs.
 fn check_immutable(
     raw: &Raw,
     profile: &mut DeviceProfile,
@@ -125,8 +127,9 @@ fn check_immutable(
     Ok(())
 }
 
-/// Finds an OAEP hash and unwrap attributes that the device accepts, and records them in the
-/// profile. Returns `key` wrapped to the enrolment key, and the handle of its unwrapped copy.
+/// Finds an OAEP hash and key attributes with which the HSM can unwrap keys, and records them in
+/// the device profile. Returns the test `key` wrapped to the node's RSA key, and the handle of its
+/// unwrapped copy.
 fn find_unwrap_parameters(
     raw: &Raw,
     profile: &mut DeviceProfile,

@@ -1,12 +1,12 @@
-//! Classifies PKCS#11 error codes for recovery, for opening a token and for invalidating cached
-//! handles.
+//! Classifies PKCS#11 error codes, to decide how to recover from a failed call, why a token cannot
+//! be opened, and whether a cached handle is stale.
 
 use cryptoki::error::{Error, RvError};
 
 use crate::error::{HsmError, OpenError};
 use crate::fault::Fault;
 
-/// nShield's `CKR_FIPS_TOKEN_NOT_PRESENT`.
+/// The vendor-specific error code `CKR_FIPS_TOKEN_NOT_PRESENT` of nShield HSMs.
 const NO_CARD: RvError = RvError::VendorDefined(0x8000_00e0);
 
 /// Classifies an error by the recovery that may help. Ambiguous codes count as device failures. For
@@ -72,8 +72,8 @@ pub(super) fn classify(error: &Error) -> Fault {
             Fault::Permanent(HsmError::BadShare(reason))
         }
 
-        // This includes `GeneralError`, `DeviceError`, `TokenNotPresent` and
-        // `CryptokiNotInitialized`.
+        // Treat all other codes as device failures, including `GeneralError`, `DeviceError`,
+        // `TokenNotPresent` and `CryptokiNotInitialized`.
         _ => Fault::Device(reason),
     }
 }

@@ -1,4 +1,4 @@
-//! Signing with the identity key, whose handle is cached.
+//! Signs with the ECDSA key that identifies this node, and caches that key's PKCS#11 handle.
 
 use cryptoki::mechanism::Mechanism;
 use cryptoki::object::ObjectHandle;

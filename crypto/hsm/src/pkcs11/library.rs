@@ -24,7 +24,7 @@ static LIBRARIES: Mutex<BTreeMap<PathBuf, Arc<Library>>> = Mutex::new(BTreeMap::
 /// The delays between successive reinitializations of the module while calls keep failing.
 const BACKOFF: [Duration; 3] =
     [Duration::from_millis(200), Duration::from_secs(1), Duration::from_secs(5)];
-/// How long a recovery waits for calls that are in progress.
+/// How long to wait for PKCS#11 calls in progress to return before the module can be finalized.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) struct Library {
@@ -35,7 +35,8 @@ pub(super) struct Library {
     generation: AtomicU64,
     recovery: Mutex<()>,
     backoff: Mutex<Backoff>,
-    /// Whether no call has succeeded since the last reinitialization.
+    /// True from a reinitialization of the PKCS#11 module until the next successful call. Further
+    /// reinitializations are rate-limited meanwhile.
     is_backing_off: AtomicBool,
 }
 
@@ -46,7 +47,8 @@ struct Backoff {
 }
 
 impl Library {
-    /// Loads the library if that has not been done, and initializes it for its first user.
+    /// Returns the shared handle to the PKCS#11 library at `path`, loading and initializing the
+    /// library if necessary.
     pub(super) fn acquire(path: &Path) -> Result<Arc<Self>, OpenError> {
         let missing = |reason: String| OpenError::MissingLibrary { path: path.to_owned(), reason };
         let path = path.canonicalize().map_err(|error| missing(error.to_string()))?;
@@ -105,8 +107,9 @@ impl Library {
         &self.context
     }
 
-    /// Acquires the guard that every call into the module needs. It is not reentrant: taking a
-    /// second guard deadlocks with a recovery that starts in between.
+    /// Acquires the guard that must be held during every PKCS#11 call. Never take two on one
+    /// thread: a reinitialization that starts in between would wait for the first guard while
+    /// blocking the second.
     pub(super) fn call(&self) -> CallGuard<'_> {
         self.calls.call()
     }
@@ -117,12 +120,14 @@ impl Library {
         self.initialization.load(Ordering::Acquire)
     }
 
-    /// Returns a counter that increases with every recovery.
+    /// Returns a counter that increases each time access to the HSM is restored after a failure.
     pub(super) fn generation(&self) -> u64 {
         self.generation.load(Ordering::Acquire)
     }
 
-    /// Runs one recovery at a time. Does nothing if another has completed since generation `failed_generation`.
+    /// Runs an action that restores access to the HSM, one thread at a time. `failed_generation` is
+    /// the value of the recovery counter when the caller's HSM call failed. If it has changed,
+    /// another thread has already recovered and this does nothing.
     pub(super) fn recover(
         &self,
         failed_generation: u64,

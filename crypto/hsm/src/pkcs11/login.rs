@@ -32,7 +32,8 @@ struct State {
 
 /// An idle session that keeps the login alive, since closing a token's last session logs out.
 struct LoginSession {
-    /// The module's initialization counter when the session was opened.
+    /// The PKCS#11 module's initialization counter when this session was opened. If the counter has
+    /// changed, the session handle is invalid.
     initialization: u64,
     slot: Slot,
     raw: Raw,
@@ -83,7 +84,8 @@ impl Login {
         }
     }
 
-    /// Logs in, unless that was done since the module was initialized.
+    /// Logs in to the HSM token, unless this process has already done so since the PKCS#11 module
+    /// was last initialized.
     pub(super) fn ensure(&self) -> Result<Slot, OpenError> {
         self.log_in(&mut lock(&self.state))
     }
@@ -165,8 +167,9 @@ impl Login {
         Ok(slot)
     }
 
-    /// Takes the login session, unless the module has been reinitialized and the handle may now
-    /// refer to another session.
+    /// Removes and returns the session that keeps this process logged in. Returns `None` if the
+    /// PKCS#11 module has been reinitialized since, because the handle may now refer to another
+    /// session.
     fn take_session(&self, state: &mut State) -> Option<Raw> {
         let session = state.session.take()?;
         (session.initialization == self.library.initialization()).then_some(session.raw)
@@ -210,8 +213,9 @@ fn try_pins(
     }
 }
 
-/// Fails if the token is locked or on its final login attempt. These flags can change, so the PIN
-/// is not recorded as rejected.
+/// Fails if the HSM token reports that it is locked, or that one more wrong PIN would lock it and
+/// no operator has forced the attempt. The PIN is not recorded as rejected, so it can be tried once
+/// the token is unlocked.
 fn check_flags(token: &TokenInfo, retry_policy: RejectedPinPolicy) -> Result<(), OpenError> {
     if token.user_pin_locked() {
         return Err(OpenError::PinRefused("the token says that it is locked".to_owned()));

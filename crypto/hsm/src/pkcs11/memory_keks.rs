@@ -1,10 +1,11 @@
-//! In-memory KEKs for devices without AES-GCM. The token stores each KEK encrypted to the enrolment
-//! key with RSA-OAEP, and decrypts it into this process.
+//! In-memory KEKs for HSMs without AES-GCM. The HSM stores each KEK encrypted to the node's RSA
+//! (enrolment) key, and decrypts it into this process's memory.
 //!
-//! The operator must explicitly accept this mode. The device still protects the KEK at rest, and
-//! the node's private keys at all times.
+//! The operator must explicitly accept this mode. The HSM still protects the KEK at rest, and the
+//! node's private keys at all times.
 //!
-//! Nodes that share a token each store their own copy, unless they can decrypt another node's.
+//! Nodes that share an HSM token each store their own copy of a KEK, unless they can decrypt
+//! another node's copy.
 
 use std::sync::Arc;
 
@@ -98,8 +99,9 @@ fn open(objects: &TokenObjects, object: ObjectHandle) -> Result<MemoryKek, Fault
     Ok(MemoryKek::new(&unseal(objects, &unwrapping_node(objects, owner)?, &share)?)?)
 }
 
-/// Returns the node whose enrolment key decrypts a stored KEK: its recorded owner, or this node if
-/// the device did not keep the owner's name.
+/// Returns the name of the node whose RSA key should decrypt a KEK stored in the HSM. This is
+/// `owner`, the node that stored the KEK, if it is known and its key is present. Otherwise it is
+/// this node.
 fn unwrapping_node(objects: &TokenObjects, owner: Option<String>) -> Result<String, Fault> {
     if let Some(owner) = owner
         && objects.find(ObjectClass::PRIVATE_KEY, NodeKeyRole::Enrolment.id(&owner))?.is_some()

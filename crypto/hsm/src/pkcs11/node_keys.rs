@@ -1,4 +1,5 @@
-//! Creates and validates a node's enrolment and identity key pairs, and reads their public keys.
+//! Creates and validates a node's two key pairs in the HSM: the enrolment key, which unwraps KEKs,
+//! and the identity key, which signs.
 
 use cryptoki::mechanism::Mechanism;
 use cryptoki::object::{Attribute, AttributeType, ObjectClass, ObjectHandle};
@@ -18,8 +19,9 @@ use crate::spki;
 
 const ROLES: [NodeKeyRole; 2] = [NodeKeyRole::Enrolment, NodeKeyRole::Identity];
 
-/// Finds or creates the node's keys. If the token is rejected as insecure, new keys are deleted,
-/// because they would stay weak even after the token is fixed.
+/// Finds or creates the node's key pairs in the HSM. If the HSM fails the security checks, any keys
+/// just created are deleted, because they would keep their weak attributes even after the HSM is
+/// fixed.
 pub(super) fn find_or_create(objects: &TokenObjects, name: &str) -> Result<NodeKeys, Fault> {
     let is_new = objects.find(ObjectClass::PRIVATE_KEY, NodeKeyRole::Enrolment.id(name))?.is_none();
     let keys = find_or_create_each(objects, name);
@@ -58,7 +60,8 @@ fn create(objects: &TokenObjects, role: NodeKeyRole, name: &str) -> Result<(), F
     }
 }
 
-/// Generates the enrolment key pair and returns the public and private handles, in that order.
+/// Generates the RSA key pair with which the node receives KEKs (its enrolment key). Returns the
+/// public and private handles, in that order.
 pub(super) fn create_enrolment(
     objects: &TokenObjects,
     name: &str,
@@ -119,7 +122,8 @@ pub(super) fn check_enforcement(
     Ok(())
 }
 
-/// Notes in the profile which other nodes have keys in this token.
+/// Finds the other cluster nodes that keep their keys in this HSM token, and records their names in
+/// the device profile.
 pub(super) fn record_other_nodes(objects: &TokenObjects, name: &str) -> Result<(), Fault> {
     let private = [Attribute::Class(ObjectClass::PRIVATE_KEY), Attribute::Token(true)];
     let mut other_nodes = Vec::new();

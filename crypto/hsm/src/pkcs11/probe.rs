@@ -1,6 +1,7 @@
-//! Examines a PKCS#11 token for an operator: its keys, its speed, its sessions and its profile.
+//! Examines a PKCS#11 token for `strongroom hsm probe`: its keys, speed, session limit and
+//! capabilities.
 //!
-//! Keys that it creates are session objects, which are destroyed again.
+//! Any test keys are temporary session objects, and are destroyed afterwards.
 
 use std::time::{Duration, Instant};
 
@@ -53,8 +54,8 @@ fn examine_keys(token: &Pkcs11Token, node: &str) -> Result<Vec<Finding>, Fault> 
     Ok(findings)
 }
 
-/// Runs the attribute enforcement tests on the node's enrolment key, or on a temporary key if the
-/// node has none.
+/// Tests whether the HSM enforces key attributes. Uses the node's RSA key for unwrapping KEKs, or a
+/// temporary key if the node has none yet.
 fn examine_node_keys(objects: &TokenObjects, node: &str) -> Result<Finding, Fault> {
     let check_name = "keys of the node";
     let has = |role| objects.private_key(role, node).is_ok();
@@ -71,8 +72,9 @@ fn examine_node_keys(objects: &TokenObjects, node: &str) -> Result<Finding, Faul
     }
     let (public, private) =
         match node_keys::create_enrolment(objects, node, ObjectLifetime::Session) {
-            // Devices without AES-GCM may not support session keys, so defer the tests to the first
-            // startup.
+            // The HSM refused to create a temporary RSA key. HSMs without AES-GCM may support only
+            // persistent keys, so leave the security tests to the node's first startup, which
+            // creates such a key.
             Err(Fault::Permanent(HsmError::Refused(_)))
                 if objects.shared().kek_location() == KekLocation::Memory
                     && node_keys::check_size(objects).is_ok() =>
@@ -128,7 +130,8 @@ fn measure(objects: &TokenObjects, iv_source: IvSource) -> Result<Finding, Fault
     })
 }
 
-/// Opens as many sessions as there will be workers, and closes them again.
+/// Checks that the HSM allows one session per worker thread, by opening that many sessions and
+/// closing them again.
 fn count_sessions(token: &Pkcs11Token, workers: usize) -> Finding {
     let check_name = "sessions";
     let _call = token.login().library().call();

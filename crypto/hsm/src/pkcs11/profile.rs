@@ -1,8 +1,8 @@
-//! A device's profile: its capabilities, the attributes that it enforces, and how it must be
+//! An HSM's profile: its capabilities, the key attributes that it enforces, and how it must be
 //! called.
 //!
-//! The profile is plain data. `discovery.rs` tests the ciphers when the token is opened, and
-//! `enforcement.rs` runs the remaining tests once the enrolment key exists.
+//! This module only holds the data. `discovery.rs` fills it in when the token is opened, and
+//! `enforcement.rs` completes it with tests that need the node's RSA key.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -16,7 +16,7 @@ use crate::weakness::TokenWeakness;
 
 #[derive(Clone, Debug)]
 pub(super) struct DeviceProfile {
-    /// The name and the versions of the module.
+    /// The name and version information of the PKCS#11 module.
     module: String,
     pub(super) kek_location: KekLocation,
     /// The strongest OAEP hash that the device supports for unwrapping KEKs.
@@ -32,10 +32,10 @@ pub(super) struct DeviceProfile {
     accept: BTreeSet<TokenWeakness>,
     /// The detected weaknesses that the operator has accepted, with descriptions.
     weaknesses: Vec<(TokenWeakness, String)>,
-    /// Weaknesses that would disqualify a new token, but are tolerated because this one already
-    /// holds a KEK.
+    /// Security weaknesses for which this HSM token should be replaced. They are tolerated only
+    /// because it already holds a KEK, and rejecting it would make existing keys unusable.
     replacement_reasons: Vec<String>,
-    /// The other nodes whose keys are in the token.
+    /// The names of the other cluster nodes that keep their keys in this HSM token.
     pub(super) other_nodes: Vec<String>,
 }
 
@@ -43,8 +43,8 @@ pub(super) struct DeviceProfile {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum KekLocation {
     Device(IvSource),
-    /// The KEK is used in process memory. At rest it is stored in the token, encrypted to the
-    /// enrolment key.
+    /// The KEK is used in process memory. At rest it is stored in the HSM, encrypted to the node's
+    /// RSA key.
     Memory,
 }
 
@@ -75,16 +75,17 @@ pub(super) enum Enforcement {
     Untested,
     Enforced,
     Ignored,
-    /// The device refuses keys that have the attribute.
+    /// The HSM does not support this PKCS#11 attribute, and refuses to create keys that have it.
     Unknown,
 }
 
 /// Which optional attributes a device requires when it unwraps a KEK.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct UnwrapAttributes {
-    /// `CKA_MODIFIABLE = false`, which not every device accepts.
+    /// Whether to set `CKA_MODIFIABLE = false` on an unwrapped KEK. Not every HSM accepts that.
     pub(super) modifiable: bool,
-    /// `CKA_VALUE_LEN`, which SoftHSM refuses and older Lunas require.
+    /// Whether to set `CKA_VALUE_LEN` on an unwrapped KEK. SoftHSM rejects the attribute, and older
+    /// Luna HSMs require it.
     pub(super) value_len: bool,
 }
 
@@ -144,9 +145,9 @@ impl DeviceProfile {
         Ok(())
     }
 
-    /// Like [`DeviceProfile::add_weakness`], but only warns if the token already holds a KEK. Used
-    /// for checks that older releases lacked, so that an upgrade does not make existing keys
-    /// unusable.
+    /// Records a security weakness like [`DeviceProfile::add_weakness`], but warns instead of
+    /// failing if the HSM already holds a KEK. Used for checks that older releases lacked, so that
+    /// an upgrade does not make existing keys unusable.
     pub(super) fn add_weakness_or_warn(
         &mut self,
         weakness: TokenWeakness,
@@ -161,8 +162,8 @@ impl DeviceProfile {
         Ok(())
     }
 
-    /// Flags a token that already holds a KEK for replacement, because of a weakness that would
-    /// disqualify a new token.
+    /// Warns the operator to replace this HSM token. It has a security weakness that is tolerated
+    /// only because the token already holds a KEK.
     pub(super) fn flag_for_replacement(&mut self, reason: &str) {
         if !self.replacement_reasons.iter().any(|known| known == reason) {
             tracing::warn!("the token is in use and should be replaced: {reason}");

@@ -26,7 +26,8 @@ use crate::keys::{GeneratedKek, KekId, NodeKeys};
 
 pub(super) struct TokenSession {
     library: Arc<Library>,
-    /// The module's initialization counter when the session was opened.
+    /// The PKCS#11 module's initialization counter when this session was opened. If the counter has
+    /// changed, the session handle is invalid.
     initialization: u64,
     keys: SessionKeys,
 }
@@ -52,8 +53,8 @@ impl TokenSession {
         self.begin().map(|(call, keys)| (call, &keys.objects))
     }
 
-    /// Begins a call. Fails if the module was initialized again since the session was opened,
-    /// because the handle may belong to another session now.
+    /// Acquires the guard needed for a PKCS#11 call. Fails if the module was reinitialized after
+    /// this session was opened, because the session's handle may now refer to another session.
     fn begin(&mut self) -> Result<(CallGuard<'_>, &mut SessionKeys), Fault> {
         let call = self.library.call();
         if self.initialization != self.library.initialization() {
@@ -117,7 +118,8 @@ impl Session for TokenSession {
             KekLocation::Device(_) => keks.import(objects, name, kek, share, canary)?,
             KekLocation::Memory => memory_keks::import(objects, name, kek, share, canary)?,
         }
-        // A new KEK often means that a node has joined, so recheck which nodes share this token.
+        // A new KEK is often imported because a node has joined the cluster. That node may use the
+        // same HSM token, so refresh the list of nodes that have keys in it.
         node_keys::record_other_nodes(objects, name)
     }
 

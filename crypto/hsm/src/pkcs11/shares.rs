@@ -1,4 +1,5 @@
-//! Wraps a KEK to a node's enrolment key, and unwraps KEKs with this node's enrolment key.
+//! Moves KEKs between HSMs: wraps a KEK to a node's RSA public key (its enrolment key), and unwraps
+//! KEKs that were wrapped to this node.
 
 use crypto::share::{self, OaepHash};
 use cryptoki::error::Error;
@@ -32,8 +33,8 @@ pub(super) fn wrap_to(
     wrapped.map_err(|error| classify(&error))
 }
 
-/// Parses a wrapped KEK and passes the OAEP mechanism, the enrolment key and the ciphertext to
-/// `open`, which unwraps or decrypts it.
+/// Parses a wrapped KEK, and calls `open` to unwrap or decrypt it. `open` receives the OAEP
+/// mechanism, the handle of the node's RSA private key and the ciphertext.
 pub(super) fn open<T>(
     objects: &TokenObjects,
     name: &str,
@@ -45,8 +46,9 @@ pub(super) fn open<T>(
     let private = objects.private_key(NodeKeyRole::Enrolment, name)?;
     let attempt =
         || open(&oaep(hash), private, ciphertext).map_err(|error| classify_decrypt_error(&error));
-    // Devices use the same error codes for a bad ciphertext and an internal failure. The device has
-    // just answered a key lookup, so two failures in a row mean that the ciphertext is bad.
+    // Retry once, because HSMs use the same error codes for a bad ciphertext and a transient
+    // failure. If the retry fails too, blame the ciphertext: the key lookup above has just shown
+    // that the HSM works.
     let result = match attempt() {
         Err(Fault::DecryptFailed(_)) => attempt(),
         first => first,

@@ -1,9 +1,9 @@
-//! The attribute templates of all objects in the token.
+//! The PKCS#11 attribute templates of all objects that a node creates in its HSM.
 //!
-//! These templates protect the KEK. Weaker ones allow three extraction attacks: decrypting with the
-//! enrolment key, unwrapping to a readable key, and wrapping with the KEK.
+//! These templates block three ways of extracting keys: decrypting a wrapped KEK with the node's
+//! RSA key, unwrapping it into a readable key, and using the KEK to wrap key objects.
 //!
-//! Attributes that a device rejects are omitted where possible (`templates/optional.rs`).
+//! Attributes that an HSM rejects are omitted where possible (`templates/optional.rs`).
 
 pub(super) mod attack;
 pub(super) mod kek;

@@ -1,5 +1,5 @@
-//! The supervisor thread: each second it checks the token, replaces stuck workers and publishes the
-//! health. At the end it releases the token.
+//! The HSM pool's supervisor thread. Every second it checks the HSM, replaces stuck worker threads
+//! and publishes the HSM's health. At shutdown it closes the HSM token.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,8 +61,8 @@ impl Supervisor {
         });
     }
 
-    /// Releases the token unless a call is still inside its module: finalizing a module during a
-    /// call is worse than not finalizing it.
+    /// Waits for the worker threads to exit, then closes the HSM token. If a worker is stuck in a
+    /// PKCS#11 call, the token stays open, because finalizing the module during a call is unsafe.
     fn release(self) {
         if self.workers.join(self.deadline) {
             self.hsm.close();

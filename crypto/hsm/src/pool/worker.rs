@@ -1,8 +1,9 @@
-//! A worker runs calls in its session, and recovers the session or the device when a call fails.
+//! A worker runs HSM calls in its own session, and recovers when a call fails.
 //!
-//! For one call, each recovery step is taken at most once, cheap ones first, and the call is
-//! repeated after it. The kind of fault decides which step comes first. A refused PIN ends the
-//! recovery, because a token may lock; `pin.rs` never presents that PIN again.
+//! Recovery escalates from reopening the session, to logging in again, to reinitializing the
+//! PKCS#11 module. The error decides where to start. Each step is tried at most once per call, and
+//! the call is retried after it. A rejected PIN ends the recovery, because repeating it could lock
+//! the token.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -14,7 +15,8 @@ use crate::fault::Fault;
 /// A worker thread's handle to the token, and its session.
 pub(crate) struct Worker {
     hsm: Arc<dyn Hsm>,
-    /// The open session, and the token's recovery generation when it was opened.
+    /// The open HSM session, with the value of `Hsm::generation` when it was opened. A different
+    /// value now means that the session is stale.
     session: Option<(u64, Box<dyn Session>)>,
 }
 
@@ -63,8 +65,8 @@ impl Worker {
         }
     }
 
-    /// Returns the current session, reopening it if the token has been through a recovery since.
-    /// The stale session is dropped first.
+    /// Returns this worker's HSM session. If the HSM has recovered from a failure since the session
+    /// was opened, drops the stale session first and then opens a new one.
     fn session(&mut self, generation: u64) -> Result<&mut dyn Session, Fault> {
         let current = self.session.take().filter(|(opened_in, _)| *opened_in == generation);
         let (_, session) = self.session.insert(match current {
@@ -74,8 +76,9 @@ impl Worker {
         Ok(&mut **session)
     }
 
-    /// Performs a recovery step, escalating if it fails. Returns the next step to try if the call
-    /// fails again.
+    /// Tries to restore access to the HSM, moving on to a more disruptive step (such as
+    /// reinitializing the module) if one fails. Returns the step to try next if the HSM call fails
+    /// again.
     fn recover(
         &self,
         mut step: RecoveryStep,
@@ -119,8 +122,8 @@ mod tests {
         Instant::now() + Duration::from_mins(1)
     }
 
-    /// Runs a call whose attempts end in these faults and then succeed. Returns the result, the
-    /// steps that were taken, and how many sessions were opened.
+    /// Runs an HSM call that fails with each of `faults` in turn and then succeeds. Returns the
+    /// result, the recovery steps taken, and the number of sessions opened.
     fn run_with_faults(faults: &[Fault]) -> (Result<(), HsmError>, Vec<RecoveryStep>, usize) {
         let fake = Arc::new(FakeToken::default());
         fake.fail_with(faults);

@@ -1,7 +1,8 @@
-//! The worker threads: starting them, replacing the stuck ones, and waiting for them at the end.
+//! Starts the HSM worker threads, replaces stuck ones, and joins them at shutdown.
 //!
-//! A worker that is still in its call after the deadline is abandoned and replaced, up to a limit.
-//! At the limit the slot is unhealthy until calls return. An abandoned worker ends with its call.
+//! A worker whose HSM call outlasts its deadline is abandoned and replaced, and exits when the call
+//! returns. If too many workers are stuck, the HSM is reported as unhealthy until their calls
+//! return.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -95,8 +96,8 @@ impl Workers {
     }
 }
 
-/// Runs jobs until the queue is closed, the worker is abandoned, or the device has no session for
-/// it.
+/// A worker thread's main loop. It runs queued HSM calls until the queue closes, the supervisor
+/// replaces the worker as stuck, or the HSM refuses it a session.
 fn work(worker: &mut Worker, state: &WorkerState, queue: &Queue, size: &PoolSize) {
     while let Some(job) = queue.next() {
         // Skip an expired job, because its caller has already timed out.

@@ -1,7 +1,8 @@
-//! An in-memory token for tests that each start a node.
+//! A fast in-memory HSM for tests that start a node.
 //!
-//! Opening the embedded token hashes a PIN and generates an RSA-3072 key, which takes longer than
-//! most tests. This token skips both. It has no enrolment key and distributes KEKs in plaintext.
+//! Opening the regular software HSM hashes a PIN and generates an RSA-3072 key, which takes longer
+//! than most tests. This one skips both. Having no RSA key to wrap KEKs to, it passes them between
+//! nodes in plaintext.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex};

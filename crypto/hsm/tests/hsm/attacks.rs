@@ -167,13 +167,14 @@ async fn the_embedded_token_offers_no_way_to_extract_a_kek() -> Result {
     let disguised = GcmCiphertext { iv: iv.to_vec(), ciphertext: ciphertext.to_vec() };
     let opened = slot.unwrap(KEK, disguised, crypto::canary::aad(&KEK.0)).await;
     assert_eq!(opened.map(drop), Err(HsmError::Integrity));
-    // Try to use the KEK's ID as a recipient, and to import the canary ciphertext as a KEK.
+    // Try two more ways to misuse the API: pass the KEK's ID where a recipient's public key is
+    // expected, and import the KEK's test ciphertext as if it were a wrapped KEK.
     assert!(slot.generate_kek(hsm::KekId([9; 16]), vec![KEK.0.to_vec()]).await.is_err());
     let accepted =
         slot.import_kek(hsm::KekId([9; 16]), generated.canary.clone(), generated.canary).await;
     assert!(matches!(accepted, Err(HsmError::BadShare(_))), "{accepted:?}");
     slot.close().await;
-    // Without the PIN, the file reveals nothing.
+    // The software HSM's file must reveal nothing to an attacker who lacks the PIN.
     let file = std::fs::read(path)?;
     assert!(!file.windows(16).any(|window| window == KEK.0), "the file leaks the KEK's ID");
     Ok(())

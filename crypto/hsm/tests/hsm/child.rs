@@ -24,7 +24,8 @@ pub(crate) enum Module {
     Quirks(&'static str),
 }
 
-/// Runs an ignored test of this binary on every real module.
+/// Runs an `#[ignore]` test in a child process once for each real PKCS#11 module: SoftHSM and
+/// Kryoptic.
 macro_rules! on_every_module {
     ($test:literal, $softhsm:ident, $kryoptic:ident) => {
         #[test]
@@ -111,7 +112,8 @@ fn build_quirks() -> PathBuf {
     module
 }
 
-/// The module under test. This function and the following ones are called in the child process.
+/// Returns the path of the PKCS#11 module under test. This function and those below it are called
+/// in the child process.
 pub(crate) fn module() -> PathBuf {
     std::env::var_os("STRONGROOM_TEST_MODULE").expect("set by the parent").into()
 }
@@ -121,7 +123,8 @@ pub(crate) fn folder() -> PathBuf {
 }
 
 pub(crate) fn set_quirks(quirks: &str) {
-    // Replace the file atomically, because the shim reads it on every call.
+    // Replace the list of simulated HSM quirks atomically, because the `quirks.c` wrapper rereads
+    // this file on every PKCS#11 call.
     let fresh = folder().join("quirks.fresh");
     std::fs::write(&fresh, quirks).expect("written");
     std::fs::rename(fresh, folder().join("quirks")).expect("renamed");

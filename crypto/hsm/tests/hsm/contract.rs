@@ -5,7 +5,7 @@ use hsm::{HsmError, KekId, OpenError, RewrapRequest, Slot, SlotHealth};
 
 use super::support::{KEK, Result, TestToken, distribute_kek, verifies, wait_for_health};
 
-/// Runs the suite on two fresh tokens.
+/// Runs the HSM conformance tests on two newly initialized tokens.
 pub(crate) async fn run_suite(first: &TestToken, second: &TestToken) -> Result {
     let (ours, theirs) = (first.open(), second.open());
     node_keys_are_stable_and_sign(&ours).await?;

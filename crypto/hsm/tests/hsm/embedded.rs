@@ -76,8 +76,8 @@ async fn dropping_the_slot_unlocks_the_file() -> Result {
     Ok(())
 }
 
-/// A format 1 token file, wrapped KEK, canary and wrapped key must stay readable for as long as
-/// that format is supported.
+/// Stored data must stay readable: this opens a golden software HSM file in file format 1, and
+/// checks a saved wrapped KEK, test ciphertext and wrapped key against it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_formats_do_not_change() -> Result {
     let directory = tempfile::tempdir()?;
@@ -89,7 +89,8 @@ async fn the_formats_do_not_change() -> Result {
         let sealed = GcmCiphertext::from_bytes(10, &hex::decode(SEALED)?).expect("a blob");
         let opened = slot.unwrap(KEK, sealed, b"its place".to_vec()).await?;
         opened.expose(|key| assert_eq!(key, b"a data key"));
-        // For the second round, reimport the KEK from its golden wrapped copy.
+        // Destroy the KEK and import it again from a wrapped copy in a golden file, so that the
+        // next iteration tests the imported KEK.
         slot.destroy_kek(KEK).await?;
         let share = include_bytes!("../golden/share-v1").to_vec();
         slot.import_kek(KEK, share, hex::decode(CANARY)?).await?;

@@ -139,7 +139,8 @@ async fn closed_sessions() -> Result {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn few_sessions() -> Result {
-    // One session keeps the login, two workers get one each, and the other two workers get none.
+    // Limit the HSM to three sessions. One is used to stay logged in, so only two of the four
+    // worker threads get a session.
     set_quirks("sessions=3");
     let slot = open_with_kek(&token("one")).await?;
     let calls = (0..200).map(|_| {

@@ -37,8 +37,8 @@ async fn templates_are_not_enforced() -> Result {
     Ok(())
 }
 
-/// A token that already holds a KEK keeps working when a newer check finds that it ignores unwrap
-/// templates.
+/// An HSM that ignores `CKA_UNWRAP_TEMPLATE` must keep working if it already holds a KEK, because
+/// an older release without this check may have accepted it.
 #[test]
 fn weak_token_in_use_is_flagged_for_replacement() {
     child::run(Module::Quirks(""), "profiles::a_token_in_use_turns_out_to_be_weak");
@@ -158,8 +158,8 @@ async fn the_device_makes_ivs(length: usize) -> Result {
     assert_eq!(sealed.iv.len(), length);
     assert!(device.info().profile.contains(&format!("({length} bytes)")));
 
-    // If the device stops generating IVs while in use, wrapping must fail instead of using the
-    // placeholder IV.
+    // If the HSM stops generating its own IVs, wrapping must fail instead of using the all-zero IV
+    // buffer that was passed in.
     set_quirks("");
     let sealed = device.wrap(hsm::KekId([1; 16]), secret(b"key"), Vec::new()).await;
     assert!(sealed.is_err(), "{sealed:?}");
@@ -191,8 +191,9 @@ async fn the_kek_is_in_memory() -> Result {
     file.close().await;
     slot.close().await;
 
-    // Once the device supports AES-GCM, its existing enrolment key is rejected, because that key
-    // allows decryption.
+    // Without AES-GCM, the node's RSA key had to allow decryption, to load KEKs into memory. Once
+    // the HSM supports AES-GCM, that permission is an unnecessary risk and the key must be
+    // rejected.
     set_quirks("");
     let slot = Slot::open(accepted("one").config(PIN), options())?;
     let error = slot.node_keys("ours").await.unwrap_err().to_string();

@@ -32,7 +32,8 @@ pub fn from_der(bytes: &[u8]) -> Option<Result<DecodedKey, KeyFileError>> {
     if reader.take(OCTET_STRING).is_some() {
         return Some(from_sec1(bytes, None));
     }
-    // The remaining formats are sequences of integers, distinguished by how many they contain.
+    // RSA public keys, DSA keys and RSA private keys are all DER sequences of integers. Tell them
+    // apart by the number of integers.
     match 1 + std::iter::from_fn(|| reader.unsigned()).count() {
         2 => Some(Err(KeyFileError::Public("an RSA public key"))),
         6 => Some(Err(KeyFileError::Unsupported("a DSA key"))),

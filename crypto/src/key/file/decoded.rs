@@ -11,7 +11,7 @@ use crate::key::{Key, secret};
 /// Key material read from a file, with the algorithm and usage that the file specifies.
 #[derive(Debug)]
 pub struct DecodedKey {
-    /// PKCS#8 DER of a private key, otherwise the raw bytes.
+    /// The key material: PKCS#8 DER for a private key, or the raw bytes for any other key.
     pub material: SecretBytes,
     /// The key's algorithm, which is always known for a private key. EC keys are reported as ECDSA.
     pub algorithm: Option<Algorithm>,
@@ -22,7 +22,7 @@ pub struct DecodedKey {
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum KeyUsage {
     Unspecified,
-    /// Encryption or key agreement.
+    /// The key file restricts the key to encryption or key agreement.
     Encryption,
     PssSignatures,
 }

@@ -91,7 +91,8 @@ impl Jwk<'_> {
         let key = if algorithm.family() == Family::Ecdsa {
             let mut point = vec![4];
             for coordinate in [public, self.bytes("y")?] {
-                // Some libraries drop the leading zeros that RFC 7518 requires.
+                // Pad the JWK value to its full length, because some libraries drop the leading
+                // zeros that RFC 7518 requires.
                 let zeros =
                     usize::from(algorithm.material().bytes).saturating_sub(coordinate.len());
                 point.resize(point.len() + zeros, 0);

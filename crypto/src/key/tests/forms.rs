@@ -120,8 +120,8 @@ fn invalid_scalar_or_mismatched_point_is_rejected() {
 #[test]
 fn an_rsa_key_with_any_wrong_number_is_refused() {
     let pkcs1 = plain(key(Algorithm::Rsa2048).stored());
-    // A 100-byte step hits every RSA component except the short public exponent, whose offset is
-    // added explicitly.
+    // Corrupting every 100th byte of the PKCS#1 key reaches every RSA component except the short
+    // public exponent, so add the exponent's offset explicitly.
     let exponent = 4 + 3 + 4 + 257 + 4;
     for at in (20..pkcs1.len()).step_by(100).chain([exponent, pkcs1.len() - 1]) {
         let mut wrong = pkcs1.clone();
@@ -197,7 +197,8 @@ proptest! {
             let signature = key.sign(scheme, signed, context, Encoding::Der).unwrap();
             let damaged = damage.apply(&signature);
             prop_assert_eq!(whole.verify(scheme, signed, context, Encoding::Der, &damaged), damaged == signature);
-            // Ignore the first byte, which only selects the encoding of an EC point.
+            // Compare the public keys without their first byte, which for an EC point only selects
+            // the encoding.
             let is_same = public.raw().get(1..) == whole.raw().get(1..);
             prop_assert!(is_same || !public.verify(scheme, signed, context, Encoding::Der, &signature));
         }

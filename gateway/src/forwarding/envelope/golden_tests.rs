@@ -40,7 +40,8 @@ pub(crate) struct Requests {
 }
 
 impl Requests {
-    /// Adds a request and its response under the name that identifies the request between nodes.
+    /// Adds the encodings of request type `A` and its response to the golden test, under the
+    /// request's action name.
     pub(crate) fn add<A: TypedRequest<Services>>(&mut self) {
         self.suite.message::<A>(&format!("{}.request", A::ACTION));
         self.suite.message::<A::Response>(&format!("{}.response", A::ACTION));
@@ -48,7 +49,8 @@ impl Requests {
     }
 }
 
-/// Pins the variant names of `T`. `Word<T>` accepts any string, so it would not reveal a rename.
+/// Adds the variant names of the enum `T` to the golden test. Messages hold `T` in a `Word<T>`
+/// wrapper that accepts any string, so testing only the messages would miss a renamed variant.
 fn add_word<T: Serialize + DeserializeOwned>(suite: &mut Suite<MessagePack>, name: &str) {
     suite.untagged::<values::Word<T>>();
     suite.message::<T>(&format!("word.{name}"));
@@ -56,7 +58,8 @@ fn add_word<T: Serialize + DeserializeOwned>(suite: &mut Suite<MessagePack>, nam
     suite.bytes(&format!("word.{name}.known"), &MessagePack::encode(&word));
 }
 
-/// Pins the encoding of arbitrary JSON, which is how the JWKs of issuers are forwarded.
+/// Adds the `MessagePack` encoding of a JSON value to the golden test, because identity providers'
+/// JWKs are forwarded as arbitrary JSON.
 fn add_json(suite: &mut Suite<MessagePack>) {
     let value = serde_json::json!({"all": [null, true, 1, -1, 0.5, "text", [], {}]});
     let bytes = MessagePack::encode(&value);
@@ -65,7 +68,8 @@ fn add_json(suite: &mut Suite<MessagePack>) {
     suite.bytes("json", &bytes);
 }
 
-/// Pins the prefix and the layout of complete messages, using the production encoder and decoder.
+/// Adds complete forwarded messages and their prefix byte to the golden test, using the production
+/// encoder and decoder.
 fn add_framing(suite: &mut Suite<MessagePack>) {
     suite.bytes("prefix", &[REQUEST_PREFIX]);
 
@@ -74,7 +78,7 @@ fn add_framing(suite: &mut Suite<MessagePack>) {
     let head = request_head(&request, Action::Record, 2, now);
     let sent = encode_request::<Services, _>(&request, &body, 2, now);
     assert_eq!(sent, encoding::encode_pair(&head, &body)[..]);
-    // The golden entry includes `signed`, which nodes accept but never send.
+    // Also set the unused `signed` field. Nodes never send it, but must still be able to decode it.
     let bytes = encoding::encode_pair(&RequestHead { signed: Some(vec![200; 3]), ..head }, &body);
     let (mut decoder, _) = decode_request(NodeId(1), &bytes, now).unwrap();
     let decoded_body: Record = decoder.read().unwrap();
@@ -97,7 +101,8 @@ fn forwarded_messages_match_the_golden_file() {
     }
 
     suite.message::<RequestHead>("envelope.request");
-    // The envelope and the errors are the same for every type of response.
+    // All responses share the same wrapper and error encoding, so testing one payload type (`u64`)
+    // is enough.
     suite.message::<ResponseEnvelope<u64>>("envelope.response");
     suite.message::<pipeline::ErrorDetail>("envelope.error_detail");
     add_framing(&mut suite);

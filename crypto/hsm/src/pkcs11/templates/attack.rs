@@ -19,8 +19,8 @@ pub(crate) fn exportable() -> Vec<Attribute> {
     unwrapped(true)
 }
 
-/// The template of an unwrapped key that can be read or exported. The enrolment key's
-/// `CKA_UNWRAP_TEMPLATE` must reject it.
+/// The attributes that an attacker would request to unwrap a KEK into a readable key. A secure HSM
+/// rejects them, because they violate the unwrapping key's `CKA_UNWRAP_TEMPLATE`.
 pub(crate) fn readable() -> Vec<Attribute> {
     unwrapped(false)
 }

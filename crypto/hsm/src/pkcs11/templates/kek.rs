@@ -73,11 +73,12 @@ pub(crate) fn expected(profile: &DeviceProfile) -> Vec<Attribute> {
     expected
 }
 
-/// The template of the data object that stores a KEK, encrypted to `node`'s enrolment key, on a
-/// device without AES-GCM.
+/// The template of the data object that stores a KEK, encrypted to `node`'s RSA key, on an HSM
+/// without AES-GCM.
 ///
-/// `CKA_PRIVATE` is omitted: TPMs support only private data objects, and `YubiHSM` 2 only public
-/// ones, which still need a login. Either is safe, because the value is encrypted.
+/// `CKA_PRIVATE` is left to the HSM's default: TPMs support only private data objects, and
+/// `YubiHSM` 2 only public ones, which still need a login. Either is safe, because the value is
+/// encrypted.
 pub(crate) fn sealed(kek: KekId, node: &str, share: Vec<u8>) -> Vec<Attribute> {
     let mut template = sealed_search(label(kek));
     template.extend([Attribute::Application(node.as_bytes().to_vec()), Attribute::Value(share)]);

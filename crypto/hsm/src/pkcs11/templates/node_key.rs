@@ -1,5 +1,5 @@
-//! Attribute templates for a node's two key pairs, and for the public enrolment keys of other
-//! nodes.
+//! PKCS#11 attribute templates for a node's two key pairs, and for the RSA public keys of other
+//! nodes to which it wraps KEKs.
 
 use std::ffi::c_ulong;
 
@@ -12,7 +12,7 @@ use super::object::ObjectLifetime;
 use super::optional::UNWRAP_TEMPLATE;
 use crate::pkcs11::profile::{DeviceProfile, KekLocation};
 
-/// The size of the RSA enrolment key.
+/// The size in bits of the RSA key with which a node unwraps KEKs.
 pub(crate) const RSA_BITS: u64 = 3072;
 
 /// The DER-encoded OID of the secp256r1 curve.
@@ -31,7 +31,8 @@ static AES: c_ulong = 0x1f;
 static NO: u8 = 0;
 static YES: u8 = 1;
 
-/// Selects a node's enrolment key or its identity key.
+/// Selects one of a node's two keys: the enrolment key, which unwraps KEKs, or the identity key,
+/// which signs.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum NodeKeyRole {
     Enrolment,

@@ -17,8 +17,8 @@ impl ObjectLifetime {
     }
 }
 
-/// A search template that matches only token objects, so that session objects left over from KEK
-/// generation are ignored.
+/// A search template that matches only persistent objects (`CKA_TOKEN`), so that temporary session
+/// objects left over from KEK generation are ignored.
 pub(crate) fn search(class: ObjectClass, id: Vec<u8>) -> Vec<Attribute> {
     vec![Attribute::Class(class), Attribute::Token(true), Attribute::Id(id)]
 }

@@ -16,8 +16,9 @@ use crate::pkcs11::faults::{classify, is_attribute_error};
 /// `CKA_UNWRAP_TEMPLATE`, for which `cryptoki` has no constant.
 pub(crate) const UNWRAP_TEMPLATE: AttributeType = AttributeType::VendorDefined(0x4000_0212);
 
-/// The attributes that may be omitted. `CKA_PRIVATE` is optional only when false, because some
-/// devices have no public objects.
+/// The PKCS#11 attributes that may be left out of a template if the HSM rejects them. `CKA_PRIVATE
+/// = false` may be left out, because some HSMs support only private objects, but `CKA_PRIVATE =
+/// true` never is.
 const OPTIONAL: [AttributeType; 6] = [
     AttributeType::Private,
     AttributeType::SignRecover,
@@ -35,8 +36,8 @@ pub(crate) struct TemplateRejected {
     needed: Option<AttributeType>,
 }
 
-/// Calls `make` with the templates, and retries without optional attributes while the device
-/// rejects them.
+/// Creates an HSM object by calling `make` with the attribute templates. If the HSM rejects them,
+/// retries with different sets of optional attributes left out.
 pub(crate) fn create_with_fallback<T, const N: usize>(
     templates: [&[Attribute]; N],
     make: impl Fn([Vec<Attribute>; N]) -> Result<T, Error>,
@@ -65,7 +66,9 @@ pub(crate) fn create_with_fallback<T, const N: usize>(
             make_without(&[&optional[..], &[*kind]].concat()).map(&destroy).is_ok()
         };
         let needed = if is_attribute_error(&error) {
-            // Never omit `CKA_TOKEN`, or a test key might be stored permanently.
+            // Find the required attribute that the HSM rejects, by creating test keys with one
+            // attribute left out at a time. Never leave out `CKA_TOKEN`, or a test key might be
+            // stored permanently.
             let kinds = templates.iter().copied().flatten().map(Attribute::attribute_type);
             kinds
                 .filter(|kind| !OPTIONAL.contains(kind) && *kind != AttributeType::Token)
@@ -77,8 +80,9 @@ pub(crate) fn create_with_fallback<T, const N: usize>(
     })
 }
 
-/// Returns the attributes selected by the bit mask `mask`. Trying masks in increasing order
-/// ensures that the first success omits no attribute unnecessarily.
+/// Returns the attributes whose bits are set in `mask`, which the caller then leaves out of a
+/// template. Counting `mask` upwards tries each set after all its subsets, so no attribute is left
+/// out unnecessarily.
 fn subset(optional: &[AttributeType], mask: u32) -> Vec<AttributeType> {
     let is_chosen = |(bit, _): &(usize, &AttributeType)| mask >> bit & 1 == 1;
     optional.iter().enumerate().filter(is_chosen).map(|(_, kind)| *kind).collect()

@@ -30,8 +30,9 @@ fn ml_dsa_verifies_and_both_libraries_give_the_same_answers() {
                 let is_valid =
                     public.verify(Scheme::MlDsa, input, context, Encoding::Raw, &test.sig);
                 tally.check(vector!(file, test), is_valid.then_some(()), ());
-                // Also run every vector through the `ml-dsa` crate, which would otherwise see only
-                // the few that have a context.
+                // Production code uses the `ml-dsa` crate only for signatures with a context
+                // string, which few test vectors have. Call the crate directly, so that it is
+                // tested with every vector.
                 let second =
                     (parameters.verify_with_context)(&public, &test.msg, context, &test.sig);
                 assert_eq!(second.is_some(), is_valid, "{file:?} {}", test.tc_id);
@@ -103,8 +104,8 @@ fn ml_kem_decapsulates() {
     assert_eq!(tally, Tally(483, 120));
 }
 
-/// The encapsulation randomness cannot be injected, so this checks only which public keys are
-/// accepted.
+/// ML-KEM encapsulation cannot be given a test vector's randomness, so its output cannot be
+/// compared. This checks only which public keys are accepted.
 #[test]
 fn ml_kem_encapsulates_for_valid_keys_only() {
     use mlkem::TestName::{MlKem512Encaps, MlKem768Encaps, MlKem1024Encaps};
