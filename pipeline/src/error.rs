@@ -64,8 +64,8 @@ pub enum Error {
     /// The request needs operator signatures, whatever roles the caller has.
     #[error("{0}")]
     NeedsSignatures(String),
-    /// The request's audit record cannot be written. No result may be returned without one, so the
-    /// request fails.
+    /// The request's audit record cannot be written, so the request fails instead of returning an
+    /// unaudited result.
     #[error("{0}")]
     AuditDegraded(String),
     #[error("this version of the key has encrypted as many messages as is safe: rotate the key")]
@@ -87,8 +87,8 @@ pub enum Error {
     InvalidPolicy(Vec<(u32, String)>),
     #[error("{0}")]
     QuotaExceeded(ErrorMessage),
-    /// A record that was read to authorize the request changed before the request was committed.
-    /// [`crate::ConflictRetry`] retries the request.
+    /// A record that was read to authorize the request changed, or the authorization expired,
+    /// before the request was committed. [`crate::ConflictRetry`] retries the request.
     #[error("the request conflicted with a concurrent change")]
     Superseded,
     /// Kubernetes could not be asked to verify the caller's token, so it is unknown whether the

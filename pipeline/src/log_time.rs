@@ -14,7 +14,7 @@ pub enum ClockUpdate {
     Current,
     /// The state machine's clock could not be advanced, because too few members reported their
     /// time. Commands can still be committed with that clock's old value as their timestamp, so
-    /// that a revocation is never blocked.
+    /// that a revocation need not wait for the members' clocks.
     Behind,
 }
 

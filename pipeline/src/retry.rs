@@ -27,7 +27,7 @@ const ATTEMPTS_MAX: usize = 4;
 
 /// How long a request may hold the lock that blocks changes to access rules. This is enough to
 /// authorize and propose a change. The lock then expires, so that a slow holder, such as one that
-/// generates a key pair, cannot delay a revocation.
+/// generates a key pair, cannot delay a revocation any longer than this.
 const LEASE_DURATION: Duration = Duration::from_millis(250);
 
 /// Decides whether to retry a request that conflicted with a concurrent change. Request handlers

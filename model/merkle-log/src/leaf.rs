@@ -35,8 +35,8 @@ pub struct LeafOf<T> {
     pub roles: u8,
     pub namespace: T,
     pub keys: Vec<KeyUseOf<T>>,
-    /// Stored records that were read to authorize the audited request. The caller's token and the
-    /// keys used are not repeated here: they are in `who` and `keys`.
+    /// Lookups that found nothing while the audited operation was authorized, such as that of a
+    /// missing key. The caller's token and the keys that were found are in `who` and `keys`.
     pub rests_on: Vec<LeafDependency>,
     pub policies: Vec<T>,
     pub request_id: T,

@@ -8,8 +8,9 @@ use super::state::{AccessState, BindingOrigin, Session, Token, TokenDetails};
 use super::{record_keys as at, view};
 use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject};
 
-/// The maximum number of child tokens without roles that one login session may create. The limit is
-/// low because creating them needs no permission, so any user who can log in can do it.
+/// The maximum number of child tokens without roles that can derive from one login session of an
+/// external identity provider. The limit is low because creating them needs no permission, so any
+/// user who can log in can do it.
 const ROLELESS_CHILDREN_MAX: u32 = 16;
 
 impl<R: Records> ApplyContext<'_, R> {

@@ -59,9 +59,9 @@ pub struct AddAuditKey {
     pub vkey: Option<String>,
 }
 
-/// Signs audit checkpoints in two steps. Each command marks the current Merkle root as the next one
-/// to sign, and stores the signature for the root that the previous command marked. The leader thus
-/// signs only roots that the replicated state machine computed.
+/// Signs audit checkpoints in two steps. One command marks the current Merkle root as the next one
+/// to sign, and a later command stores the signature for that root. The leader thus signs only
+/// roots that the replicated state machine computed.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct SealHead {
     /// The tree size that was signed, and the checkpoint's signature line.

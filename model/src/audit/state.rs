@@ -22,8 +22,8 @@ pub struct AuditHead {
     /// The Raft term in which audit records of cryptographic operations were last committed.
     pub term: u64,
     /// An audit log index that tracks the delivery of responses. For every operation logged below
-    /// it, the leader has either returned the result to the caller or logged that the result was
-    /// lost.
+    /// it, the leader has either returned the result to the caller or logged that the result was,
+    /// or may have been, lost.
     pub answered: u64,
     /// The audit leaf for a cluster restore or recovery, if it has not been appended yet. A restore
     /// is not a Raft command and cannot append leaves, so the first command after it appends this
@@ -49,7 +49,7 @@ pub struct AuditLog {
     pub minimum: u64,
     /// Audit leaves below this index may be deleted from disk. Pruning first raises only `minimum`,
     /// which hides the leaves; this index follows once the members have cosigned a checkpoint that
-    /// includes the pruning.
+    /// includes the pruning, or immediately if the pruning is due to low disk space.
     pub kept_from: u64,
     pub pruned: Option<PruneRecord>,
     pub log_key: Option<LogKey>,

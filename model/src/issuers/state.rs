@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 /// The first version of the state format in which a JWT issuer can have [`JwtOptions`].
 pub const ISSUER_OPTIONS_FORMAT: u16 = 5;
 
-/// A small record that summarizes a credential issuer. Requests read only this record; the much
-/// larger configuration and public keys are stored separately and cached.
+/// A small record that summarizes a credential issuer. Authentication reads it on each request,
+/// whereas the much larger configuration and public keys are stored separately and cached.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Issuer {
     /// Changes whenever the issuer's configuration or keys change.

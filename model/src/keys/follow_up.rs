@@ -37,8 +37,8 @@ pub(crate) struct Acceptance {
 }
 
 /// Returns whether a key's owner still has to rotate it or mark it as compromised after a cluster
-/// restore or the loss of an HSM. The cluster's internal keys never need this, because users cannot
-/// change them.
+/// restore or the loss of an HSM. The cluster's internal keys are never reported, because users
+/// cannot change them.
 pub fn key_follow_up(records: &impl Records, key: &Key) -> Result<FollowUp, StateReadError> {
     let is_compromised = key.lifecycle.phase.compromise().is_some();
     if key.namespace == Namespace::system() || !key.is_left_to_owner() || is_compromised {

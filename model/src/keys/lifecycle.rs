@@ -184,8 +184,8 @@ impl Phase {
     }
 }
 
-/// The progress of the one-time scan that flags keys for rotation if they were in use before the
-/// cluster began to count encryptions.
+/// The progress of the one-time scan that flags keys with short random nonces for rotation if they
+/// were in use before the cluster began to count encryptions.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(crate) enum LegacyKeyScan {
     After(KeyId),

@@ -114,7 +114,8 @@ pub fn versions(
 }
 
 /// Returns a key's recent lifecycle state changes, oldest first. A key whose state never changed
-/// has no stored history, so one entry for its creation is generated.
+/// has no stored history, so one entry for its creation is generated, provided that the key has a
+/// recorded owner.
 pub fn transitions(records: &impl Records, key: &Key) -> Result<Vec<Transition>, StateReadError> {
     let created = |by| {
         let (state, at) = (key.state.kind(), key.created_at);

@@ -28,9 +28,9 @@ macro_rules! nouns {
             /// Whether this change is still accepted when the disk is nearly full, using space
             /// reserved for that case.
             ///
-            /// Only urgent changes are: revocations, scheduling or cancelling a key's destruction
-            /// (whose waiting period keeps running), and the changes needed to replace the full
-            /// node. Re-wrapping keys is not urgent.
+            /// Such changes include revocations, pruning the audit log, state format upgrades,
+            /// scheduling or cancelling a key's destruction (whose waiting period keeps running),
+            /// and the changes needed to replace the full node. Re-wrapping keys is not urgent.
             pub fn may_use_reserve(&self) -> bool {
                 match self {
                     $(Self::$noun(change) => change.may_use_reserve(),)+
@@ -65,7 +65,8 @@ impl Change {
         if current < needed { Err(Reject::NeedsFormat { needed, current }) } else { Ok(()) }
     }
 
-    /// Whether this change is frequent background work that is not recorded in the audit log. Never
+    /// Whether this change is frequent background work for which `apply` writes no generic audit
+    /// leaf. Its handler may still write leaves, for example one per cryptographic operation. Never
     /// alter the answer for an existing change type: replicas on different releases would then
     /// write different audit logs.
     pub fn is_routine(&self) -> bool {

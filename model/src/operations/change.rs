@@ -40,7 +40,8 @@ impl UseChange {
 pub struct Uses {
     pub leader: NodeId,
     /// For every operation below this audit log index, the leader has either returned the result to
-    /// the caller or logged that it was lost. See [`crate::AuditHead::answered`].
+    /// the caller or logged that it was, or may have been, lost. See
+    /// [`crate::AuditHead::answered`].
     pub answered: u64,
     /// The audit leaf indexes of successful operations whose callers disconnected before receiving
     /// the result.
@@ -68,7 +69,8 @@ pub struct AuditedOperation {
 }
 
 /// The provisional outcome of a request. It becomes final if the records that were read to
-/// authorize the request are unchanged at commit. The strings are reason codes for the audit log.
+/// authorize the request are unchanged at commit, the authorization has not expired, and no key
+/// usage limit is exceeded. The strings are reason codes for the audit log.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum IntendedOutcome {
     Release,
@@ -112,8 +114,8 @@ pub struct CommitVerdicts {
 pub enum CommitVerdict {
     /// The access decision is still valid, so the response may be sent to the caller.
     Stands,
-    /// A record that was read to authorize the request has changed since, so the request must be
-    /// authorized again.
+    /// A record that was read to authorize the request has changed since, or the authorization has
+    /// expired, so the request must be authorized again.
     Superseded,
     /// The operation would exceed the key's configured usage limits.
     LimitReached,

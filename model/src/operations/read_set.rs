@@ -28,7 +28,8 @@ pub struct ReadSet {
 
 impl ReadSet {
     /// Checks whether any record that was read to authorize a request has changed since. Returns
-    /// the kind of the first changed record, or `None` if there is none.
+    /// the kind of the first changed record, `"expired"` if the authorization has expired, or
+    /// `None` if it is still valid.
     ///
     /// The last argument caches the records already checked, because requests in a batch read
     /// mostly the same ones.

@@ -16,7 +16,8 @@ use crate::machine::{Records, StateReadError, tables};
 #[derive(Clone, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 pub enum ReadSetEntry {
     /// The bearer token that authenticated the request must still exist at commit. No revision is
-    /// compared, because tokens are immutable and their ids are never reused.
+    /// compared, because a token's record changes only to extend its expiry, and token ids are
+    /// never reused.
     Token(TokenId),
     Key {
         id: KeyId,
@@ -187,8 +188,8 @@ impl ReadSetEntry {
     }
 
     /// Converts this read-set entry for the audit log. Returns `None` unless the entry says that a
-    /// record was missing, because the audit log already shows which token, keys and access rules a
-    /// request used.
+    /// key or key version was missing, because the audit log already shows which token, keys and
+    /// access rules a request used.
     ///
     /// If a lookup by key id failed, the id is left blank, because it came from the caller's
     /// ciphertext, which must not be logged.

@@ -1,5 +1,5 @@
-//! Tests how the state tracks the progress of audit sinks and witnesses, and that audit records are
-//! not pruned while one of them still needs them.
+//! Tests how the state tracks the progress of audit sinks and witnesses, and how one that lags
+//! behind can block pruning of the audit log.
 
 use merkle_log::Leaf;
 use model_types::{Namespace, Revision};

@@ -65,8 +65,9 @@ pub struct OperatorsStatement {
     pub before: Operators,
     pub after: Operators,
     /// The digests ([`OperatorsStatement::endorsement_digest`]) of the member and recovery kit
-    /// approvals that stay valid after the operators are replaced. Nothing else signed by former
-    /// operators is trusted, so stealing their keys later is useless.
+    /// approvals that stay valid after the operators are replaced. A node that has accepted the
+    /// replacement trusts no other approval by the former operators, so it rejects new ones made
+    /// with their stolen keys.
     pub vouched: Vec<[u8; 32]>,
 }
 

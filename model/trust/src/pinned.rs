@@ -1,8 +1,9 @@
 //! Verifies operator signatures against the operator keys that a node has pinned.
 //!
 //! Every node stores the operators' public keys and the cluster's lineage id in its own data
-//! directory. It trusts another member only if enough of these keys signed that member's admission,
-//! so tampering with the replicated state cannot add a member.
+//! directory. It trusts another member only if enough of these keys approved that member's
+//! admission, directly or through a delegated key, so tampering with the replicated state cannot
+//! add a member.
 
 use std::collections::BTreeSet;
 
@@ -69,8 +70,8 @@ impl TrustRoot {
     }
 
     /// Builds a root of trust from the operator keys stored in a cluster's state, which the caller
-    /// must already trust. This is for restore and recovery, where the node has no pinned keys to
-    /// verify them against.
+    /// must already trust. Restore and recovery, for example, use this because they have no other
+    /// root of trust.
     pub fn latest(lineage: Lineage, operators: Operators, links: &[OperatorsLink]) -> Self {
         let latest = links.last().and_then(|link| verify_new_operators(lineage, link).ok());
         match latest.filter(|statement| statement.after == operators) {

@@ -160,8 +160,8 @@ words! {
 
 impl Action {
     /// The minimum state format version that the cluster must have upgraded to before it serves
-    /// this action. Every request, even a denied one, writes its action to the Raft log for
-    /// auditing, and nodes on older releases cannot decode an unknown action.
+    /// this action. Auditing a request, even a denied one, writes its action to the Raft log, and
+    /// nodes on older releases cannot decode an unknown action.
     pub const fn required_format(self) -> Option<u16> {
         if self as usize > Self::CatchUp as usize { Some(5) } else { None }
     }

@@ -29,9 +29,9 @@ const CROSS_CHECK_INTERVAL_MS: u64 = 10_000;
 /// The capacity of a cache key, which fits the longest namespace and key names.
 const KEY_BYTES: usize = 384;
 
-/// Caches the results of Cedar policy evaluation, in at most about 20 MiB. Results that depend on
-/// the client's address or the time have their own map, `outcomes`, so that their many variations
-/// do not evict the more reusable entries of the other two maps.
+/// Caches the results of Cedar policy evaluation, in at most about 20 MiB. The results, which can
+/// depend on the client's address or the time, have their own map, `outcomes`, so that their many
+/// variations do not evict the more reusable entries of the other two maps.
 #[derive(Debug, Default)]
 pub struct VerdictCache {
     /// Caches which inputs and Cedar statements a request needs evaluated. The cache key is the
@@ -180,7 +180,8 @@ impl CacheKey {
         }
         if let Some(key) = query.resource.key() {
             // Add the attributes of the targeted KMS key to the cache key. Its labels can be large,
-            // so add its revision in their place, which changes whenever they do.
+            // so add the revision of its access rules in their place, which changes whenever they
+            // do.
             self.push(&key.id.0)?;
             self.push(&key.revision.0.to_le_bytes())?;
             self.push(&key.created_at.0.to_le_bytes())?;

@@ -69,8 +69,8 @@ impl Policy {
     }
 
     /// Whether the action is denied because this stored policy cannot be parsed. The policy might
-    /// forbid anything, so it fails closed and blocks every action except revoking access and
-    /// managing policies.
+    /// forbid anything, so it fails closed and blocks every action except revoking keys or access
+    /// and managing policies.
     pub(crate) fn blocks(&self, right: Right) -> bool {
         use Right::{DeletePolicy, ListPolicies, PutPolicy, ShowPolicy};
         !(self.is_readable()

@@ -35,9 +35,9 @@ const UNAWAITED_CALLERS_MAX: usize = 16;
 const WAIT_PER_RECORD: Duration = Duration::from_micros(200);
 const WAIT_MAX: Duration = Duration::from_millis(20);
 const AWAITED_MAX: usize = (WAIT_MAX.as_micros() / WAIT_PER_RECORD.as_micros()) as usize;
-/// The leader stops delaying batches of audit records after this many delays in a row collected
-/// fewer records than expected. One is not enough evidence, because the machine may just have
-/// stalled briefly.
+/// The leader skips the delay for one batch of audit records after this many delays in a row
+/// collected fewer records than expected. One is not enough evidence, because the machine may just
+/// have stalled briefly.
 const WASTED_WAITS_MAX: usize = 2;
 
 #[derive(Clone, Debug)]
@@ -52,7 +52,7 @@ struct BatchWait {
     count: usize,
     until: Instant,
     /// The number of audit records that must be queued by the deadline for delaying the batch to
-    /// have been worthwhile. Repeated shortfalls make the leader stop delaying.
+    /// have been worthwhile. Repeated shortfalls make the leader skip the next delay.
     min_records: usize,
 }
 
@@ -175,13 +175,13 @@ impl<W> BatchQueue<W> {
     }
 
     /// After a batch of audit records is committed, decides whether to delay the next batch so that
-    /// the clients just answered can add their next requests. `callers` is the number of active
-    /// clients. Returns the end of the delay.
+    /// the clients just answered can add their next requests. `callers` is the number of requests
+    /// in that batch or still waiting for a commit. Returns the end of the delay.
     pub(crate) fn plan_wait(&mut self, callers: usize, now: Instant) -> Option<Instant> {
         self.is_busy = callers >= BUSY_CALLERS;
-        // Stop delaying batches if recent delays collected too few records. Otherwise delays could
-        // sustain themselves: requests pile up during one, which makes the leader look busy and
-        // triggers the next.
+        // Do not delay the next batch of audit records if recent delays collected too few records.
+        // Otherwise delays could sustain themselves: requests pile up during one, which makes the
+        // leader look busy and triggers the next.
         let should_wait = self.wasted_waits < WASTED_WAITS_MAX && self.is_busy;
         let count = (callers - (callers / 7).min(UNAWAITED_CALLERS_MAX)).min(WAIT_TARGET_MAX);
         let awaited = count.saturating_sub(self.pending.len()).min(AWAITED_MAX);

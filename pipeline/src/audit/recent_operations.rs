@@ -2,8 +2,9 @@
 //! retries.
 //!
 //! Each replica builds its own index. Once a leader has applied an entry of its own Raft term, it
-//! has applied everything that earlier leaders will ever commit. An earlier attempt that is missing
-//! from its index therefore had no effect.
+//! has applied everything that earlier leaders will ever commit. If its index is complete, an
+//! earlier attempt of a cryptographic operation that is missing from it therefore returned no
+//! result.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -30,9 +31,9 @@ pub(crate) struct RecentOperations(Mutex<RetryWindow>);
 
 #[derive(Debug)]
 struct RetryWindow {
-    /// One item per recent audit leaf, oldest first: 64 bits of its 128-bit operation id, its
-    /// outcome, and the time when it was added. Truncated ids can collide, so a match must be
-    /// confirmed by reading the audit leaf.
+    /// One item per recent audit leaf of a successful cryptographic operation or of a retry, in
+    /// insertion order: 64 bits of its 128-bit operation id, its outcome, and the time when it was
+    /// added. Truncated ids can collide, so a match must be confirmed by reading the audit leaf.
     order: VecDeque<(u64, AttemptHistory, u64)>,
     /// How many items of `order` have been copied into the `histories` map. The map is filled
     /// lazily on lookup, so followers, which do no lookups, never pay for it.
@@ -134,8 +135,9 @@ impl Subscriber for RecentOperations {
 }
 
 impl RetryWindow {
-    /// Adds the operation in an audit leaf to the index of recent operations. Leaves may be added
-    /// in any order and more than once.
+    /// Adds the operation in an audit leaf to the index of recent operations, if it is a successful
+    /// cryptographic operation or a retry that was not superseded by a concurrent change. Leaves
+    /// may be added in any order and more than once.
     fn insert(&mut self, index: u64, header: &LeafHeader) {
         let is_success = header.outcome == Outcome::Released;
         if is_success || (header.attempt > 1 && header.outcome != Outcome::Superseded) {

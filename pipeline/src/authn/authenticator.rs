@@ -182,8 +182,9 @@ impl Authenticator<'_> {
         Ok(Caller { expires_at: Some(identity.valid_until), verified: Some(verified), ..caller })
     }
 
-    /// Checks that the credential with which a session was created at login has not been revoked or
-    /// invalidated since. Returns when that credential was issued.
+    /// Checks that the machine identity or external credential behind a login session is still
+    /// trusted. Returns when the external credential was issued or, if there is none, when the
+    /// session was created.
     fn check_session(
         &self,
         session: &Session,

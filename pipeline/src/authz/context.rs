@@ -31,8 +31,8 @@ const EVALUATED_MAX: u32 = 20_000;
 const RECORDED_POLICIES_MAX: usize = 16;
 
 /// Gives a request handler access to the replicated state while its request is being authorized.
-/// For state changes and cryptographic operations, it tracks which records are read, so that the
-/// commit can fail if any of them has changed.
+/// For state changes and cryptographic operations, it tracks the records that authorization depends
+/// on, so that the commit can fail if any of them has changed.
 pub struct AuthorizationContext<'a> {
     view: &'a TrackingView<'a>,
     cache: &'a AuthorizationCache,

@@ -111,8 +111,8 @@ impl<V: PermitKind> Permit<V> {
         &self.scope
     }
 
-    /// Consumes this proof of authorization for an action that writes nothing to the Raft log, and
-    /// returns the authorized caller.
+    /// Consumes this proof of authorization without committing a state change, and returns the
+    /// authorized caller.
     pub fn spend(self) -> Arc<Caller> {
         self.caller
     }

@@ -1,5 +1,5 @@
-//! Lists all state changes that the cluster may commit on its own initiative, without an authorized
-//! client request.
+//! Lists all state changes that the cluster may commit in its own name, without a `Permit` (proof
+//! of a caller's authorization).
 
 use model::{
     Change, CreateKey, Key, KeyChange, ReceiptOf, RotateKey, SetPrimary, StageVersion, TypedChange,

@@ -14,9 +14,9 @@ pub(crate) enum TrackingMode {
     Change,
 }
 
-/// A view of the replicated state that remembers every record read while a request is authorized.
-/// The state machine checks at commit that those records are unchanged. Tracking is automatic, so a
-/// request handler cannot forget a dependency.
+/// A view of the replicated state that tracks the records read while a request is authorized;
+/// `TrackingMode` selects which ones. The state machine checks at commit that the tracked records
+/// are unchanged. Tracking is automatic, so a request handler cannot forget a dependency.
 pub(crate) struct TrackingView<'a> {
     records: &'a dyn Records,
     mode: TrackingMode,
@@ -39,8 +39,9 @@ impl<'a> TrackingView<'a> {
         }
     }
 
-    /// Returns a view whose reads are not checked for changes at commit. Use it for a record only
-    /// if every change to it also bumps the revision of another record that is checked.
+    /// Returns a view whose reads are not checked for changes at commit. Use it only if the read
+    /// grants no access, or if a change is detected in another way, usually because it also bumps
+    /// the revision of a record that is checked.
     pub(crate) fn untracked(&self) -> Self {
         Self::new(self.records, TrackingMode::Off, self.now)
     }

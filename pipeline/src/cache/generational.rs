@@ -1,7 +1,7 @@
 //! A bounded cache for values derived from the replicated state.
 //!
-//! Entries are never invalidated. Code that uses a cached value must check that the record it was
-//! derived from still has the same revision.
+//! Entries are never invalidated. If a cached value is derived from a record that can change, the
+//! code that uses it must check that the record still has the same revision.
 
 use std::collections::HashMap;
 use std::hash::Hash;

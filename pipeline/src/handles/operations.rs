@@ -18,7 +18,8 @@ use crate::{
     RequestContext,
 };
 
-/// An audit record contains an HMAC of each distinct AAD value in a batch request, up to this many.
+/// An audit record contains an HMAC of each distinct non-empty AAD value in a batch request, up to
+/// this many.
 const TAGS_MAX: usize = 64;
 
 /// The properties of a cryptographic operation's input that are needed to authorize it, audit it

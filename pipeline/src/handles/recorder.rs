@@ -16,8 +16,8 @@ use crate::{
     RequestCounters, Tagger,
 };
 
-/// The outcome of a request that a node serves locally instead of forwarding it to the leader. The
-/// node reports it to the leader, which writes the audit record.
+/// The outcome of a request that a node serves or rejects locally instead of forwarding it to the
+/// leader. The node reports it to the leader, which writes the audit record.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub enum RemoteOutcome {
     /// The node has served the request, or will serve it if the caller is authorized.

@@ -188,8 +188,8 @@ impl CallerRequests {
     }
 
     /// Authenticates the caller, runs the authorization callback `decide`, and returns a `Permit`
-    /// if it succeeds. The list of records that it read is saved for the audit log even if it
-    /// fails.
+    /// if it succeeds. The caller's roles and the deciding policies are saved for the audit log
+    /// even if it fails.
     pub(super) fn decide_with<V: PermitKind, T>(
         &self,
         view: &View<'_>,

@@ -1,5 +1,5 @@
 //! Commits the state changes that the cluster initiates itself, such as KEK rotation steps. They
-//! come from no client and need no authorization.
+//! are attributed to the cluster and need no `Permit` (proof of a caller's authorization).
 
 use std::sync::Arc;
 

@@ -17,8 +17,9 @@ pub struct RequestProgress {
     /// use it to look the record up.
     pub leaf: Option<u64>,
     pub(crate) caller: Option<Arc<Caller>>,
-    /// The records that were read the last time that this request was authorized to read or change
-    /// the state.
+    /// What this request's latest authorization for a read or a state change was based on: the
+    /// caller's roles, the deciding policies and, for a change, the records to check again at
+    /// commit.
     pub(crate) read_set: Option<Box<ReadSet>>,
     pub(crate) issuer_to_refresh: Option<Name>,
     /// The request was already charged to its namespace's rate limit, so a retry is free.

@@ -10,8 +10,9 @@ use crate::keys::step::LifecycleStep;
 use crate::keys::view;
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
-/// The maximum number of scheduled key actions of each type, such as destructions, that one
-/// periodic `Tick` command performs.
+/// The maximum number of entries that one periodic `Tick` command takes from each queue of
+/// scheduled key actions, such as destructions. Also limits how many old versions of one key it
+/// disables.
 pub(crate) const DUE_BATCH_SIZE: usize = 64;
 
 impl<R: Records> ApplyContext<'_, R> {

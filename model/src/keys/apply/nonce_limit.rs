@@ -42,9 +42,9 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// Flags keys for rotation if their primary version predates usage counting (state format 4).
-    /// Such a version has encrypted an unknown number of messages, and may be near the safe limit
-    /// for random nonces.
+    /// Flags keys that use short random nonces for rotation if their primary version predates usage
+    /// counting (state format 4). Such a version has encrypted an unknown number of messages, and
+    /// may be near the safe limit for random nonces.
     pub(crate) fn scan_legacy_keys(&mut self) -> Result<(), ApplyError> {
         let after = match read(&self.draft, &at::sweep())? {
             Some(LegacyKeyScan::After(id)) => Some(id),

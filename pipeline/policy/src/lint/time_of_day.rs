@@ -19,7 +19,7 @@ pub(super) fn check(statement: &Statement) -> Option<PolicyDiagnostic> {
     let times = bounds.flat_map(|bound| [bound, bound.saturating_add(Duration::from_secs(1))]);
     let times: Vec<_> = times.chain([Duration::ZERO]).filter(|time| *time < DAY).collect();
     // Warn only about `&&` expressions that are never true, not about single comparisons. Cedar
-    // rewrites `a >= b` as `!(a < b)`, so a harmless condition that is always true contains a
+    // rewrites `a >= b` as `!(a < b)`, so a harmless condition that is always true can contain a
     // comparison that is always false.
     let mut windows =
         terms.iter().filter(|term| matches!(term.expression.expr_kind(), ExprKind::And { .. }));

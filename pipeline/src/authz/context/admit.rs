@@ -71,9 +71,10 @@ impl AuthorizationContext<'_> {
         }
     }
 
-    /// Whether any role or policy could let the caller decrypt with some key in the namespace. This
-    /// is a first check for decrypt requests that name no key. A caller who fails it gets
-    /// `Forbidden`, whether or not the namespace exists.
+    /// A first check for decrypt requests that name no key. Fails with `Forbidden` if no role or
+    /// policy could let the caller decrypt in the namespace, whether or not the namespace exists.
+    /// Returns `false` if the caller is from outside the namespace and only a key's own policy
+    /// could allow it. Other errors must then stay hidden until an item is authorized.
     fn may_decrypt_with_any_key(&self) -> Result<bool, Error> {
         let (caller, namespace) = (&self.caller, &self.request.namespace);
         let may_permit = |it: &Statement| {

@@ -36,8 +36,8 @@ self_service!(IssueToken, RenewToken, RevokeToken);
 
 impl CallerRequests {
     /// Proposes a client's change to Raft. The change must target the resource that `permit` was
-    /// issued for. A rejection by the state machine is returned as `Ok(Err(..))`, so that the
-    /// request handler can decide whether to retry.
+    /// issued for, or one inside it, such as a key in a namespace. A rejection by the state machine
+    /// is returned as `Ok(Err(..))`, so that the request handler can decide whether to retry.
     pub async fn propose<V, C>(
         &self,
         request: &mut RequestContext,
