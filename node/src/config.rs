@@ -80,8 +80,8 @@ pub(crate) struct Config {
     /// Limits for the cache of unwrapped keys, which is used while this node is leader.
     pub(crate) cache: CacheOptions,
     pub(crate) raft: RaftTimes,
-    /// The disk space to keep free, in bytes. Write requests are rejected when less than this is
-    /// available.
+    /// The disk space to keep free, in bytes. With less than this available, changes are rejected,
+    /// except critical ones such as revocations.
     pub(crate) reserve: u64,
     pub(crate) audit: audit_log::AuditConfig,
     /// The duration of one full pass of the background scan for disk corruption.

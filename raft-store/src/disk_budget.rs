@@ -173,8 +173,8 @@ impl DiskBudget {
         DiskStatus { state: classify(state, free_bytes, self.reserve), free_bytes }
     }
 
-    /// Whether the leader and a quorum have disk space for a command of this size. If so, deducts
-    /// it from the estimated free space.
+    /// Whether the leader and a quorum have enough free disk space to accept another command. If
+    /// so, counts the command's `bytes` against the estimated free space.
     pub(crate) fn admit_change(&self, may_use_reserve: bool, bytes: u64) -> bool {
         let needed = if may_use_reserve { StorageState::Low } else { StorageState::Ok };
         let state = self.storage().state.min(self.voters().quorum_state());

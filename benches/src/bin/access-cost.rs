@@ -119,9 +119,9 @@ impl BenchCluster {
         Self { cluster, admin, ids, tokens }
     }
 
-    /// Gives each API token a Cedar `permit` policy, a `forbid` policy and a role that does not
-    /// allow encryption. Also binds roles to unrelated users and groups, up to `BENCH_BINDINGS`
-    /// bindings in total.
+    /// Gives each API token a Cedar `permit` policy and a `forbid` policy. Then creates
+    /// `BENCH_BINDINGS` role bindings: first for the tokens, with a role that does not allow
+    /// encryption, and the rest for unrelated users and groups.
     async fn grant_permissions(&self, aad: AadCondition) {
         for (number, id) in self.ids.iter().enumerate() {
             self.put_permit(number, LOOPBACK, aad).await;

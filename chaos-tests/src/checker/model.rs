@@ -118,8 +118,8 @@ impl KeyModel {
                 self.exists() && self.phase != DestructionScheduled
             }
             ("wrong_state", _) => self.exists() && !self.is_live(),
-            // A correct server never returns any other error, such as a failure to decrypt a valid
-            // ciphertext.
+            // No key state explains any other error, such as a failure to decrypt a valid
+            // ciphertext. Transient errors such as `no_leader` are filtered out before this check.
             _ => false,
         }
     }

@@ -1,8 +1,8 @@
 //! The `recovery-kit` commands. A recovery kit is a key pair that can recover the cluster's KEKs if
 //! every HSM is lost. Its private key is split into secret shares.
 //!
-//! The whole private key exists only on this machine, while a kit is created or tested. The cluster
-//! receives only the public key.
+//! These commands hold the whole private key only on this machine, while they create or test a kit.
+//! The cluster receives only the public key.
 
 mod drill;
 mod shares;

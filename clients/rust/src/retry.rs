@@ -116,8 +116,8 @@ impl Client {
         }
     }
 
-    /// Sends the request to each node in turn, until one gives a response that should not be
-    /// retried. Returns `None` if none did.
+    /// Sends the request to each node in turn, until it gets a response or error that should not be
+    /// retried. Returns `None` if the nodes or the time run out first.
     async fn try_all(
         &self,
         request: &Request,

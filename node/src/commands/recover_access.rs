@@ -1,4 +1,5 @@
-//! `strongroom recover-access`: creates a new admin token after all admins are locked out.
+//! `strongroom recover-access`: creates an API token with every role after all admins are locked
+//! out.
 //!
 //! It needs a member's admin socket and enough operator signatures. Operators need not copy their
 //! private keys to a node: the request can be written to a file, signed on other machines, and then

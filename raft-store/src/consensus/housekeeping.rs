@@ -38,8 +38,8 @@ const IDLE_GROWTH_BYTES: u64 = 64 << 10;
 /// empty.
 const SLED_BYTES_MIN: u64 = 16 << 20;
 
-/// A lower bound on the amount of Raft log growth that triggers a snapshot when disk space is low.
-/// It keeps a nearly full node from building snapshots constantly.
+/// Low disk space reduces the amount of Raft log growth that triggers a snapshot, but never to less
+/// than this. That keeps a nearly full node from building snapshots constantly.
 const LOG_BYTES_MIN: u64 = 8 << 20;
 
 pub(crate) struct Housekeeping {

@@ -25,7 +25,8 @@ impl FrameIndex {
 
     /// Drops frames (on-disk batches of audit leaves) that break the hash chain. The Merkle root at
     /// a frame's end must equal the `trusted` root or the root at the start of the next frame. A
-    /// frame followed by missing leaves cannot be checked, and is kept until they are restored.
+    /// frame followed by missing leaves cannot be checked, and is kept unless a newer frame was
+    /// dropped.
     pub(super) fn retain_chained(&mut self, trusted: Option<(u64, Hash)>) {
         let (mut roots, mut has_forked) = (BTreeMap::from_iter(trusted), false);
         self.0.reverse();

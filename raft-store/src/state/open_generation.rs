@@ -326,7 +326,8 @@ impl OpenGeneration {
 
     /// Completes the switch to a new snapshot by taking the memtable, metadata and deletion bitmaps
     /// from `before`, the database being replaced. The caller must already have called `copy_run`
-    /// for each sorted run numbered above `run`, and `hide` for all keys changed since.
+    /// for each sorted run numbered above `run`, and `hide` for the changed keys that are not in
+    /// those runs.
     pub(super) fn take_over(&mut self, before: &mut Self, run: u32) -> Result<(), StateReadError> {
         for (new_layer, old_layer) in self.layers.iter_mut().skip(1).zip(before.runs_after(run)) {
             new_layer.copy_hidden_from(old_layer);

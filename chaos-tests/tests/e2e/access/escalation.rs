@@ -168,8 +168,8 @@ async fn self_grants(table: &mut Table, root: &TestCaller, ann: &TestCaller) {
     let between = deputy.token("a", &["admin"]).await;
     let grandchild = between.token("a", &[]).await;
     // `grandchild` descends from Ann through a chain of API tokens that created one another. Delete
-    // the middle one: granting a role to `grandchild` must still count as Ann granting it to
-    // herself.
+    // the token that created it: granting a role to `grandchild` must still count as Ann granting
+    // it to herself.
     ann.call(&format!("DELETE /v1/namespaces/a/tokens/{}", between.id())).await.ok();
     let created = ann.machine("a", "made").await;
     let with_her_secret = root.machine("a", "entered").await;

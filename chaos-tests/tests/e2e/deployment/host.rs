@@ -24,7 +24,7 @@ async fn only_termination_signals_stop_a_node() {
     for signal in signals {
         cluster.signal(leader, signal);
     }
-    // Check that the node survived the signal that the test just sent.
+    // Check that the node survived the signals that the test just sent.
     cluster.await_serving(leader).await;
     assert!(cluster.is_running(leader));
     assert_eq!(cluster.leader().await, leader, "the leader must not change");

@@ -128,8 +128,8 @@ async fn a_partitioned_disk_is_rolled_back(cluster: &mut DevCluster, load: &Load
 }
 
 /// Waits until the node whose files were replaced with an older copy reacts: it resyncs if one peer
-/// reports the rollback, and exits if two do. Once it is repaired, makes it leader, so that clients
-/// would notice any data that it still lacks.
+/// reports the rollback, and exits if two do or if its own files reveal it. Once it is repaired,
+/// makes it leader, so that clients would notice any data that it still lacks.
 async fn await_exit_or_resync(
     cluster: &mut DevCluster,
     load: &Load,

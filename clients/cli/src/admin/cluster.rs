@@ -30,8 +30,8 @@ pub enum Command {
     Approve(Approve),
     /// Remove a node permanently
     Remove(Remove),
-    /// Remove a node permanently; with `--hsm-lost`, also rotate the encryption keys that its HSM
-    /// could unwrap
+    /// Remove a node permanently; with `--hsm-lost`, also rotate the symmetric encryption keys that
+    /// its HSM could unwrap, except imported and deterministic ones
     Evict(Evict),
     /// List the key versions that an attacker could unwrap with a node's lost HSM and a copy of the
     /// Raft log

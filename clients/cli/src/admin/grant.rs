@@ -49,8 +49,8 @@ pub struct Grant {
     /// The public key of an operator who signs on another machine, from `cluster operators public`
     #[arg(long = "operator", value_name = "HEX", value_parser = public)]
     others: Vec<[u8; 32]>,
-    /// How many operators must sign these bootstrap files, and later the admission of each new
-    /// member
+    /// How many operators must sign the grant, which admits nodes automatically, and any later
+    /// approval of a new member
     #[arg(long, default_value_t = 1)]
     threshold: u16,
     /// A pattern for the node names to admit, `*` matches any characters; default: every expected name

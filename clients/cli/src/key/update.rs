@@ -69,8 +69,8 @@ pub struct Update {
     /// `none`
     #[arg(long, value_name = "DURATION", value_parser = values::span_or_none)]
     destruction_unused_for: Option<Patch<Span>>,
-    /// Whether using or changing the key requires a policy attached to the key itself; roles then
-    /// permit only reading and revoking it
+    /// Whether using or changing the key requires a policy attached to the key itself; roles still
+    /// permit reading its metadata, revoking it and managing access to it
     #[arg(long, value_name = "true|false", num_args = 0..=1, default_missing_value = "true")]
     policy_only: Option<bool>,
     /// Change the key only if it still has this `ETag`

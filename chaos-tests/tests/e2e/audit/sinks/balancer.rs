@@ -134,8 +134,8 @@ async fn every_outage_is_reported_and_every_record_arrives_afterwards() {
     // create records that are still in transit when it stops the receiving servers.
     run_cli(&cluster, "cluster settings --audit-reads counted", 0);
 
-    // In each round the servers that receive audit records are first down, then up but rejecting
-    // the node's connections, and finally working.
+    // In each round the servers that receive audit records are first down. Then the syslog server
+    // is up but rejects the node's connections, and finally all of them work.
     for _ in 0..2 {
         let first = encrypt_times(&cluster, 1).await;
         let last = encrypt_times(&cluster, 100).await;

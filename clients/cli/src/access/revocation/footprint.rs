@@ -16,8 +16,8 @@ struct PrincipalFootprint {
     /// Suggested commands that revoke the tokens and machines created by the principal.
     commands: Vec<String>,
     is_known: bool,
-    /// Whether the search for the revoked principal's tokens and role bindings succeeded in every
-    /// namespace that the caller can list.
+    /// Whether the search for the revoked principal's tokens and role bindings ran to the end,
+    /// without errors or truncated lists, in every namespace that the caller can list.
     is_complete: bool,
     /// The ids of the machine identities that the revoked principal created, or created login
     /// secrets for. Only the audit log has this information, so it is `None` if that log cannot be

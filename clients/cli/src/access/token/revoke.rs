@@ -49,8 +49,8 @@ impl Revoke {
     }
 
     /// If the user supplied the token's secret, retries a failed revocation while authenticating
-    /// with that token. A token may always revoke itself, so revoking a leaked token needs neither
-    /// a role nor the right `--namespace`.
+    /// with that token. A token may revoke itself, so revoking a leaked token needs neither a role
+    /// nor the right `--namespace`.
     async fn revoke_as_holder(&self, client: &Client, id: &str, error: &client::Error) -> bool {
         let Some(Ok(holder)) = self.which.secret().map(|it| client.with_token(it)) else {
             return false;
