@@ -21,10 +21,9 @@ const RETRY_AFTER_SECONDS: u32 = 1;
 const DECRYPTION_FAILED: &str =
     "decryption failed: the key or the `aad` is wrong, or the ciphertext is damaged";
 
-/// The message for a missing credential. It mentions redirects, because most clients drop the
-/// header when they follow one to another host.
-const NO_CREDENTIAL: &str =
-    "the request has no `Authorization` header; most clients drop it when they follow a redirect";
+/// The error message for a missing credential. It mentions redirects, because most clients drop the
+/// `Authorization` header when they follow a redirect to another host.
+const NO_CREDENTIAL: &str = "the request has no `Authorization` header: send a token (if you did, a redirect may have dropped it)";
 
 /// Why a handler ended without its normal response.
 #[derive(Debug)]
@@ -56,7 +55,8 @@ pub(crate) struct Problem {
     pub(crate) body: wire::Problem,
     cause: Option<String>,
     header_hint: Option<HeaderHint>,
-    /// The missing resource will exist soon, so the 404 response gets a `Retry-After` header.
+    /// Whether the requested resource is expected to exist soon. If so, the 404 response gets a
+    /// `Retry-After` header.
     exists_soon: bool,
 }
 
@@ -150,7 +150,9 @@ impl ApiError {
         Problem::internal(cause.into()).into()
     }
 
-    /// Classifies this error for the gateway. `target` is called only if the rejection is audited.
+    /// Converts this error to the category by which the gateway decides whether to audit it or
+    /// count a failed login. `target` returns the resource to name in the audit record, and is
+    /// called only when needed.
     pub(crate) fn classify(self, target: impl FnOnce() -> AuditTarget) -> RequestError<Self> {
         match &self {
             Self::BadRequest(problem) if problem.body.code == Code::InvalidArgument => {
@@ -160,7 +162,8 @@ impl ApiError {
                 RequestError::NotFound(self, Box::new(target()))
             }
             Self::BadRequest(_) => RequestError::Malformed(self),
-            // A rejected credential never has a detail; a missing or malformed one always does.
+            // Only a wrong credential counts as a failed login. Its error has no `detail` text,
+            // unlike the error for a missing or malformed credential.
             Self::Problem(problem) if problem.body.code == Code::Unauthenticated => {
                 match problem.body.detail {
                     None => GatewayError::Service(Error::Unauthenticated).into(),
@@ -186,7 +189,8 @@ impl ApiError {
         }
     }
 
-    /// Extracts the problem, or returns the error unchanged if it is about routing or a dry run.
+    /// Returns the RFC 9457 problem that this error holds. Variants that hold none, such as
+    /// redirects and dry runs, are returned unchanged as `Err`.
     pub(crate) fn into_problem(self) -> Result<Problem, Self> {
         match self {
             Self::BadRequest(problem) | Self::Problem(problem) => Ok(*problem),
@@ -199,8 +203,9 @@ impl ApiError {
         }
     }
 
-    /// Adds details that depend on the action, such as the role that a denied caller needs. They do
-    /// not reveal whether the resource exists, and are not added to batch items.
+    /// Adds text specific to the requested API action to this error, such as the role that a denied
+    /// caller needs. The text never reveals whether the resource exists. Errors of individual batch
+    /// items do not get it.
     pub(crate) fn for_action(self, action: Action) -> Self {
         match &self {
             Self::Problem(problem)
@@ -261,7 +266,8 @@ fn permission_message(action: Action) -> String {
     )
 }
 
-/// The message for a cryptographic failure. It depends only on the action, so it hides the cause.
+/// Returns the error message for a failed cryptographic operation. Each API action has one fixed
+/// message, so an attacker cannot learn which check failed.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other actions use the default message")]
 fn cryptographic_failure_message(action: Action) -> &'static str {
     match action {
@@ -331,7 +337,8 @@ impl From<BodyError> for ApiError {
     }
 }
 
-/// The problem for a request that exceeds the listener's limits for unauthenticated clients.
+/// Builds the error body for a request that exceeds the listener's limits for unauthenticated
+/// clients.
 pub(crate) fn overloaded(overload: Overload) -> wire::Problem {
     match overload {
         Overload::HeadTooLarge { max_bytes } => {

@@ -103,7 +103,7 @@ pub enum IdentityError {
 }
 
 impl Identities {
-    /// Generates a new random identity.
+    /// Generates a random X25519 private key (an age identity) for decrypting backups.
     pub fn generate() -> Self {
         Self(vec![age::x25519::Identity::generate()])
     }
@@ -257,7 +257,9 @@ impl<R: Read> Read for DecryptingReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let damaged = |reason: &str| io::Error::new(io::ErrorKind::InvalidData, reason);
         self.0.read(buffer).map_err(|error| match error.kind() {
-            io::ErrorKind::InvalidData => damaged("it was changed since it was encrypted"),
+            io::ErrorKind::InvalidData => {
+                damaged("it was modified or truncated after it was encrypted")
+            }
             io::ErrorKind::UnexpectedEof => damaged("it was cut off"),
             _ => error,
         })

@@ -46,7 +46,7 @@ pub(crate) fn verify(backup: Backup, global: &GlobalOptions) -> ExitCode {
                 ("index", verified.index.to_string()),
                 ("term", verified.term.to_string()),
                 ("keys", verified.census.keys.to_string()),
-                ("records", format!("{} of {} bytes", verified.records, verified.bytes)),
+                ("records", format!("{} ({} bytes)", verified.records, verified.bytes)),
                 ("state digest", verified.state_digest.clone()),
                 ("namespaces with keys", verified.census.keys_by_namespace.len().to_string()),
             ])

@@ -20,7 +20,7 @@ pub(crate) async fn run(EndDoubt { config }: EndDoubt) -> ExitCode {
                 "this node votes again; until its next start it ignores reports from node {node} \
                  that it lost votes or entries"
             ),
-            None => "this node is not in doubt: nothing was changed".to_owned(),
+            None => "this node is not fenced: nothing was changed".to_owned(),
         };
         cli::print(&message).map_err(text)
     };
