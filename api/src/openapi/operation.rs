@@ -52,6 +52,9 @@ pub(super) fn for_route(route: &Route, schemas: &Schemas, namespace: Option<&str
             "required": route.request_required,
             "content": {media_type: {"schema": schema, "example": example}},
         });
+        if !route.request_required {
+            operation["requestBody"]["description"] = json!("A body of `null` counts as omitted.");
+        }
     }
     if !route.action.is_public() {
         // List each permitted role as a separate security requirement, because the caller needs

@@ -133,14 +133,16 @@ impl RestRequest {
         Ok(body::parse_items(&self.body)?)
     }
 
-    /// Parses the JSON body, or returns the default if the body is empty.
+    /// Parses the JSON body, or returns the default if the body is empty or `null`. Generated Go
+    /// clients send `null` when the caller omits an optional body.
     pub(crate) fn json_or_default<T: DeserializeOwned + Default>(&self) -> Result<T, ApiError> {
-        if self.body.is_empty() { Ok(T::default()) } else { self.json() }
+        let is_omitted = self.body.is_empty() || self.body.trim_ascii() == b"null";
+        if is_omitted { Ok(T::default()) } else { self.json() }
     }
 
     /// Fails unless the body is empty or `{}`.
     pub(crate) fn no_body(&self) -> Result<(), ApiError> {
-        self.json_or_default::<EmptyBody>().map(drop)
+        if self.body.is_empty() { Ok(()) } else { self.json::<EmptyBody>().map(drop) }
     }
 }
 

@@ -137,5 +137,8 @@ def what_the_schema_forbids_is_refused(context: Any, response: Any, case: Any) -
         return None
     if is_refused_by_item(response, case):
         return None
+    if case.body is None and case.operation.definition.raw.get("requestBody", {}).get("required") is False:
+        # The document says in words that `null` counts as an omitted body.
+        return None
     refused: bool | None = negative_data_rejection(context, response, case)
     return refused
