@@ -1,9 +1,9 @@
 //! The secret shared by nodes that form a cluster automatically (auto-bootstrap), and the keys
 //! derived from it.
 //!
-//! A node with the secret can join and receive the KEK, so protect it like an HSM PIN. Each
-//! derivation includes an ID chosen when the cluster was first created (its lineage ID), so
-//! unrelated clusters with the same secret get different keys.
+//! A node with the secret can join and receive the KEK, so protect it like an HSM PIN. The
+//! derivation of the signing keys and the join token includes an ID chosen when the cluster was
+//! first created (its lineage ID), so unrelated clusters with the same secret get different keys.
 
 use std::fmt;
 

@@ -16,8 +16,8 @@ use crate::listener::KnownCallers;
 use crate::metadata::{LegacyEncoder, RequestMetadata, Routing};
 use crate::node::Node;
 
-/// Request bodies up to this size are exempt from the limit on the total memory used by
-/// unauthenticated clients.
+/// Request bodies up to this size are exempt from the limit on the total size of the bodies
+/// buffered for unauthenticated clients.
 const SMALL_BODY_BYTES: usize = 4 << 10;
 /// The time that an unauthenticated client has to send its body while the listener is busy.
 const THROTTLED_BODY_TIMEOUT: Duration = Duration::from_secs(2);

@@ -71,7 +71,8 @@ impl Dispatcher<Services> {
     }
 
     /// Returns the values that operators must sign to get a new admin token after all admin
-    /// credentials are lost. Syncs with the leader first, so that the values are current.
+    /// credentials are lost. Tries to sync with the leader first; if none is reachable, the values
+    /// may be stale.
     pub async fn next_recovery(&self) -> Result<access_service::RecoveryParameters, GatewayError> {
         self.catch_up(Instant::now(), Instant::now() + ADMIN_TIMEOUT).await?;
         Ok(self.node().access.next_recovery()?)

@@ -46,8 +46,8 @@ impl<N: Node> Dispatcher<N> {
     }
 
     /// Waits until this node has applied the changes that the leader acknowledged before `since`.
-    /// Concurrent callers share one request to the leader, so that a flood of credential guesses
-    /// cannot overload it.
+    /// If the leader cannot be asked, succeeds without syncing. Concurrent callers share one
+    /// request to the leader, so that a flood of credential guesses cannot overload it.
     pub(crate) async fn catch_up(
         &self,
         since: Instant,

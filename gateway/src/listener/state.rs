@@ -10,9 +10,9 @@ use tokio::time::Instant;
 
 use super::unauthenticated::{Overload, RequestLoad, UnauthenticatedLimiter};
 
-/// While the listener is overloaded, it pauses reading from an unauthenticated connection after
-/// this many rejected requests. A few are tolerated, because a load balancer's connection carries
-/// the requests of both invalid and valid callers.
+/// While the listener is overloaded, it pauses reading from an unauthenticated connection that has
+/// had more than this many rejected requests. A few are tolerated, because a load balancer's
+/// connection carries the requests of both invalid and valid callers.
 const REJECTIONS_BEFORE_PAUSE: usize = 4;
 /// An unauthenticated connection is closed after this many of its requests were rejected during
 /// overload. Closing it also frees any responses that the client has not read.

@@ -12,8 +12,9 @@ use crate::metadata::Credential;
 use crate::node::RequestKind;
 use crate::services::Services;
 
-/// Verifies the caller's credential and does nothing else. The gateway sends this before it
-/// explains why a request is invalid, because only authenticated callers may learn that.
+/// Verifies the caller's credential and does nothing else. The gateway sends this, for example,
+/// before it reports an invalid request, so that a caller with a wrong credential gets an
+/// authentication error instead.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Authenticate {}

@@ -15,7 +15,8 @@ const SCAN_MAX: usize = 10_000;
 
 impl AccessService {
     /// Grants a role to a principal or group, in a namespace or cluster-wide. Callers cannot use
-    /// this to give themselves permissions that they lack.
+    /// this to give themselves a role that they lack, unless the cluster's `minting` setting allows
+    /// that for admins and operators.
     pub async fn create_binding(
         &self,
         request: &mut RequestContext,

@@ -120,9 +120,9 @@ pub struct SettingsPatch {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<bool>))]
     pub draft_algorithms: Patch<bool>,
-    /// The `minting` setting decides whether callers may give themselves permissions that they
-    /// lack. Changing it requires the operators' signed approval in the `statement` and
-    /// `signatures` fields.
+    /// The `minting` setting decides whether callers with the `admin` or `operator` role may give
+    /// themselves permissions that they lack. Changing it requires the operators' signed approval
+    /// in the `statement` and `signatures` fields.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Minting>))]
     pub minting: Patch<Minting>,

@@ -129,7 +129,8 @@ pub struct Key {
     /// Increases with every change. The `ETag` is derived from it.
     pub revision: u64,
     /// If true, only access policies attached to this key can permit using or changing it. Callers'
-    /// roles then permit only reading its metadata and revoking it, for example by disabling it.
+    /// roles then permit only reading its metadata, revoking it (for example by disabling it) and,
+    /// for admins, managing its policies.
     #[serde(default)]
     pub policy_only: bool,
 }

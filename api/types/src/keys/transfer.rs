@@ -137,7 +137,7 @@ pub struct Import {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub material_expires_at: Option<Time>,
     /// If true, the material becomes a new primary version of the key. Otherwise a repeated import
-    /// must supply the same material as before.
+    /// must supply material that one of the key's versions has held before.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub new_version: bool,
 }

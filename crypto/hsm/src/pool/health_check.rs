@@ -25,9 +25,9 @@ impl HealthCheck {
         Self { queue, known_keys, limit: deadline.min(CHECK_TIMEOUT) }
     }
 
-    /// Checks that the HSM works by decrypting a known test ciphertext with the current KEK. If
-    /// there is no KEK yet, it looks up the node's signing key instead. If the node has no keys
-    /// either, it requests random bytes.
+    /// Checks that the HSM works by decrypting a known test ciphertext with the current KEK. If no
+    /// test ciphertext is registered yet, it looks up the node's signing key instead. If the node
+    /// has no keys either, it requests random bytes.
     pub(super) fn run(&self) -> Result<(), HsmError> {
         let (canary, node) = (self.known_keys.last_canary(), self.known_keys.node().ok());
         let known_keys = Arc::clone(&self.known_keys);

@@ -251,7 +251,7 @@ fn build_child(
         .as_ref()
         .ok_or_else(|| invalid("only a token or session can create a child token: log in first"))?;
     token.roles.iter().try_for_each(|(scope, role)| escalation.check_child(*role, scope))?;
-    // Any token may create a child token that has no roles. Put such a child in its parent's
+    // Creating a child token requires no permission. Put a child without roles in its parent's
     // namespace, so that the parent cannot use up the token quota of another namespace.
     if token.roles.is_empty() {
         token.details.namespace = parent_details.namespace.clone();

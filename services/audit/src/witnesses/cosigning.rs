@@ -59,7 +59,8 @@ impl AuditService {
             || last.size < self.shared.wants_witnessed.load(Ordering::Relaxed)
             || last.at.plus(SUBMIT_INTERVAL) <= self.local.now().max(cosigned.head.at);
         // Try to save the hashes for this witness's next consistency proof. Ignore a failure,
-        // because they can be recomputed unless that part of the audit log is pruned.
+        // because they can be recomputed unless that part of the audit log is pruned or missing on
+        // this node.
         drop(self.save_proof_start(witness, &last).await);
         if is_due && last.size < cosigned.head.size {
             let signature = self.request_cosignature(witness, &last, &cosigned.head).await?;

@@ -16,9 +16,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How many due rotations are read from the state at a time.
 const ROTATION_BATCH_SIZE: usize = 16;
-/// How long before a scheduled rotation the next version of a signing key is published in the JWKS.
-/// It is twice the JWKS cache lifetime, so that verifiers know the new public key before it is
-/// used.
+/// How long before a scheduled rotation a key that is listed in the JWKS gets its next version
+/// published there. It is twice the JWKS cache lifetime, so that verifiers know the new public key
+/// before it is used.
 const STAGING_LEAD: Span = Span(10 * 60_000);
 const STAGING_INTERVAL: Span = Span(30_000);
 /// How many upcoming rotations are scanned for keys that are published in a JWKS.
