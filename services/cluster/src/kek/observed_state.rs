@@ -43,8 +43,8 @@ pub(crate) struct ObservedState {
     pub(crate) policy: KekPolicy,
     /// The number of wrap operations performed with the active KEK.
     pub(crate) wraps: WrapCounts,
-    /// The cluster's replicated clock, which advances when the leader commits clock readings from a
-    /// majority of the voters.
+    /// The cluster's replicated clock, which advances with the timestamps of committed Raft
+    /// entries.
     pub(crate) now: Time,
     /// The HSMs that were reported lost.
     pub(crate) exposures: Vec<Exposure>,

@@ -113,8 +113,8 @@ impl FollowUps {
                     list.push((key.namespace.clone(), key.name.to_string()));
                 }
             }
-            // Do not report a key that is scheduled for destruction, but check it again next time,
-            // because the destruction may be cancelled.
+            // Check a key that is scheduled for destruction again next time, even if it needs no
+            // action from its owner now, because the destruction may be cancelled.
             if key.state.destroy_at().is_none() {
                 *last = current;
             }
