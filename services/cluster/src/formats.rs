@@ -74,8 +74,8 @@ impl FormatPoller {
         lock(&self.supported).clone()
     }
 
-    /// Background task that polls the members while this node is the leader and supports a newer
-    /// state format than the current one.
+    /// Background task that asks the members which state formats they support, so that the leader
+    /// can finish an upgrade. Only a leader that supports a newer format than the current one asks.
     pub(crate) async fn watch(self) {
         loop {
             let format = self.handles.local.read(|view| view::cluster(view));
