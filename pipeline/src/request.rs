@@ -199,8 +199,9 @@ impl RequestContext {
     }
 }
 
-/// Salts a request's hash (`fingerprint`) with the cluster's lineage id. The result is stored with
-/// idempotency keys and compared on retries, so the computation must never change.
+/// Salts a request's hash (`fingerprint`) with `lineage`, an id that the cluster keeps across
+/// restores. The result is stored with idempotency keys and compared on retries, so the computation
+/// must never change.
 fn salted_fingerprint(lineage: Lineage, fingerprint: &[u8; 32]) -> [u8; 32] {
     let mut hash = Sha256::new();
     for part in [&lineage.0[..], fingerprint] {

@@ -144,8 +144,8 @@ async fn run(phase: &str, dir: &Path, sizes: BenchParams) {
     print_figure(&format!("{phase}_peak_mib"), to_f64(peak));
 }
 
-/// Scales down the segment size and snapshot threshold for small runs, so that they roll segments
-/// and build snapshots as often as large ones.
+/// Scales down the write-ahead log's segment size and the snapshot threshold for small benchmark
+/// runs, so that they start new segment files and build snapshots as often as large runs.
 fn scale_config(sizes: &BenchParams) -> impl FnOnce(&mut Config) + use<> {
     let keys = sizes.keys;
     move |config| {

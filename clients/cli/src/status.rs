@@ -20,7 +20,8 @@ use crate::{CliError, GlobalOptions, display::printable};
 
 #[derive(Args, Debug)]
 pub struct Status {
-    /// Exit with 2 if the cluster cannot serve, would not survive the loss of a node, or has exposed keys
+    /// Exit with 2 if the cluster cannot serve, would not survive the loss of a node, or reports
+    /// keys that a lost HSM could unwrap
     #[arg(long)]
     pub check: bool,
     /// Show each node's own view of the cluster, which needs no leader but may be out of date

@@ -22,7 +22,8 @@ impl fmt::Display for KekId {
 /// A node's two public keys, as DER-encoded `SubjectPublicKeyInfo`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeKeys {
-    /// The RSA-3072 enrolment key. Its private key is used only to unwrap KEKs.
+    /// The public half of the RSA-3072 key with which the node receives KEKs (its enrolment key).
+    /// The private half is used only to unwrap KEKs.
     pub enrolment_spki: Vec<u8>,
     /// The ECDSA P-256 identity key. Its private key is used only to sign.
     pub identity_spki: Vec<u8>,

@@ -49,8 +49,8 @@ pub fn access(records: &impl Records) -> Result<Option<AccessState>, StateReadEr
     read(records, &at::access())
 }
 
-/// Returns the `minting` setting, which limits the roles that admins may grant. Clusters that
-/// predate the setting use `Open`.
+/// Returns the `minting` setting, which decides whether admins may grant themselves permissions
+/// that they lack. Clusters that predate the setting use `Open`, which allows it.
 pub fn minting(records: &impl Records) -> Result<Minting, StateReadError> {
     Ok(access(records)?.map_or(Minting::Open, |access| access.minting))
 }

@@ -25,8 +25,8 @@ impl<R: Records> ApplyContext<'_, R> {
     }
 
     /// Removes a node whose HSM was lost or stolen, and records which KEK epochs that HSM holds.
-    /// For a node that was already removed this is no longer known, so every KEK epoch still in use
-    /// is treated as exposed.
+    /// For a node that was already removed this is no longer known, so its HSM is assumed to hold
+    /// every KEK epoch still in use.
     fn evict_lost(&mut self, node: NodeId, keys: u64) -> Result<Receipt, ApplyError> {
         let member = self.member(node)?;
         if self.draft.get(&at::exposure(node))?.is_some() {

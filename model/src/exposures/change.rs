@@ -46,7 +46,8 @@ impl ExposureChange {
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct EvictLost {
     pub node: NodeId,
-    /// The total number of keys that `RotateExposed` will have to examine.
+    /// The total number of keys to examine when `RotateExposed` commands later rotate those that
+    /// the lost HSM could unwrap.
     pub keys: u64,
 }
 

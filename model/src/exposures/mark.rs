@@ -1,4 +1,5 @@
-//! Tracks key versions that a lost HSM exposed and that have since been re-wrapped.
+//! Tracks key versions that were re-wrapped under a new KEK but remain at risk (exposed), because a
+//! lost HSM can unwrap their old copies.
 
 use model_types::{Epoch, KeyId, Version};
 
@@ -31,8 +32,8 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// When a key version's material is deleted, removes the records that mark the version as
-    /// exposed by a lost HSM.
+    /// When a key version's material is deleted, removes the records that say that a lost HSM could
+    /// unwrap it.
     pub(crate) fn unmark_exposed(&mut self, id: KeyId, version: Version) -> Result<(), ApplyError> {
         for exposure in view::exposures(&self.draft)? {
             let record = at::exposed(exposure.node, id, version);

@@ -18,7 +18,7 @@ pub(crate) fn exposed_count(node: NodeId) -> Vec<u8> {
     record_key(tables::EXPOSED_COUNT, &[&node.0.to_be_bytes()])
 }
 /// Extracts the key id and version number from the storage key of a record that marks a key version
-/// as exposed by a lost HSM.
+/// as exposed, meaning that a lost HSM could unwrap it.
 pub(crate) fn parse_exposed(record: &[u8]) -> Result<(KeyId, Version), StateReadError> {
     parse_version_at(record, 9)
 }

@@ -16,6 +16,6 @@ pub struct Exposure {
     pub at: Time,
     /// The epochs whose KEK the lost HSM holds or can unwrap.
     pub epochs: BTreeSet<Epoch>,
-    /// The progress of rotating every key whose primary version is exposed.
+    /// The progress of rotating every key whose primary version a lost HSM could unwrap.
     pub rotation: BulkRotationProgress,
 }

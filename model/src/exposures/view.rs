@@ -70,7 +70,8 @@ pub fn exposed(
     Ok(page)
 }
 
-/// Returns when a key version was first exposed by a lost HSM, or `None` if it is not exposed.
+/// Returns when a key version first became exposed, meaning that a lost HSM could unwrap it.
+/// Returns `None` if it is not exposed.
 pub fn exposed_at(
     records: &impl Records,
     exposures: &[Exposure],

@@ -1,4 +1,5 @@
-//! Registers and removes recovery kits, and deletes the escrowed copies of retired KEKs.
+//! Registers and removes recovery kits (offline keys that can recover the KEKs). When a KEK is
+//! retired, deletes the copies of it that were wrapped for those kits.
 
 use model_types::{Epoch, KitId};
 use trust::{KitStatement, decode};
@@ -17,9 +18,9 @@ impl<R: Records> ApplyContext<'_, R> {
         }
     }
 
-    /// Registers a recovery kit, an offline key pair to which KEKs are escrowed. The operators'
-    /// signatures that approve it are not checked here: each node verifies them before wrapping a
-    /// KEK for the kit.
+    /// Registers a recovery kit, an offline key pair that can recover the KEKs if every HSM is
+    /// lost. The operators' signatures that approve it are not checked here: each node verifies
+    /// them before wrapping a KEK for the kit.
     fn pin_kit(&mut self, new: &Kit) -> Result<Receipt, ApplyError> {
         let lineage = self.cluster()?.lineage;
         let statement: KitStatement = decode(&new.statement)
@@ -56,8 +57,8 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(Receipt::Kit(Box::new(pinned)))
     }
 
-    /// Removes a recovery kit (an offline escrow key), so that future KEKs are not wrapped for it.
-    /// KEKs that are already wrapped for it stay stored until they are retired.
+    /// Removes a recovery kit (an offline key for disaster recovery), so that future KEKs are not
+    /// wrapped for it. KEKs that are already wrapped for it stay stored until they are retired.
     fn drop_kit(&mut self, id: KitId) -> Result<Receipt, ApplyError> {
         let record = at::kit(id);
         let dropped = read::<Kit>(&self.draft, &record)?
@@ -66,7 +67,8 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(Receipt::Kit(Box::new(dropped)))
     }
 
-    /// Deletes all escrowed copies of an epoch's KEK, so that no recovery kit can recover it.
+    /// Deletes the copies of an epoch's KEK that were wrapped for recovery kits (offline keys for
+    /// disaster recovery), so that no kit can recover it.
     pub(crate) fn drop_escrow(&mut self, epoch: Epoch) -> Result<(), ApplyError> {
         for kit in view::escrow(&self.draft, epoch)?.into_keys() {
             self.draft.remove(at::escrow(epoch, kit));

@@ -1,4 +1,5 @@
-//! Recovery kits: offline key pairs to which every KEK is escrowed.
+//! Recovery kits: offline key pairs for disaster recovery. Every KEK is escrowed, meaning that a
+//! copy is stored wrapped to each kit's public key.
 //!
 //! As with members, a record in the replicated state is not enough to make a kit trusted. Operators
 //! sign a statement about it, which each node verifies before wrapping a KEK for the kit.

@@ -4,8 +4,8 @@ use model_types::Time;
 use serde::{Deserialize, Serialize};
 use trust::Signature;
 
-/// The maximum number of recovery kits (offline escrow keys). The state stores a wrapped copy of
-/// every KEK for each kit.
+/// The maximum number of recovery kits (offline keys for disaster recovery). The state stores a
+/// wrapped copy of every KEK for each kit.
 pub(crate) const KITS_MAX: usize = 8;
 
 /// A registered recovery kit, with the operators' signatures that approve it.

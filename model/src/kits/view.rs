@@ -18,8 +18,8 @@ pub fn kit(records: &impl Records, id: KitId) -> Result<Option<Kit>, StateReadEr
     read(records, &at::kit(id))
 }
 
-/// Returns the escrowed copies of an epoch's KEK, one for each recovery kit that it was wrapped
-/// for. This includes kits that have since been removed.
+/// Returns the copies of an epoch's KEK that are wrapped for recovery kits (offline keys for
+/// disaster recovery), one per kit. This includes kits that have since been removed.
 pub fn escrow(
     records: &impl Records,
     epoch: Epoch,

@@ -21,8 +21,8 @@ use crate::machine::{ApplyContext, ApplyError, Changes, Receipt, Records, Reject
 use crate::members::Member;
 
 /// Computes the writes that turn an old cluster's state into that of the new cluster created by a
-/// restore or recovery. The keys, operators and lineage id are kept; all members are replaced by
-/// one new member.
+/// restore or recovery. The keys, the operators and the lineage id (which marks the two clusters as
+/// related) are kept; all members are replaced by one new member.
 ///
 /// # Errors
 ///

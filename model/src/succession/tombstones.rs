@@ -1,5 +1,5 @@
-//! Applies tombstones, so that keys disabled or destroyed in the old cluster stay so after a
-//! restore.
+//! Applies tombstones (records of the keys that a cluster disabled or destroyed) when its backup is
+//! restored, so that those keys stay unusable.
 
 use std::collections::BTreeSet;
 

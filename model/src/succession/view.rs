@@ -15,8 +15,9 @@ pub fn successions(records: &impl Records) -> Result<Vec<Succession>, StateReadE
 /// A pagination cursor over the keys of all namespaces.
 pub type KeyScanCursor = (Namespace, KeyName);
 
-/// Scans a page of keys and returns tombstones for the keys and versions that are disabled,
-/// destroyed or scheduled for destruction. Also returns the cursor of the next page.
+/// Scans a page of keys and returns a tombstone for each key or key version that is disabled,
+/// destroyed or scheduled for destruction. A tombstone is a record that keeps a restore from
+/// undoing that change. Also returns the cursor of the next page.
 pub fn tombstones(
     records: &impl Records,
     after: Option<(&Namespace, &str)>,

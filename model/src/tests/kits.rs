@@ -1,4 +1,5 @@
-//! Tests of recovery kits and KEK escrow.
+//! Tests of recovery kits (offline keys for disaster recovery) and of the KEK copies wrapped for
+//! them.
 
 use model_types::{Epoch, KitId, Lineage, NodeId};
 

@@ -329,8 +329,8 @@ fn check_dates(records: &Map, due: impl Fn(ScheduledAction) -> Queue) {
     );
 }
 
-/// Asserts that every key version exposed by a lost HSM exists, and is counted and listed exactly
-/// once.
+/// Asserts that every key version marked as exposed (a lost HSM could unwrap it) exists, and is
+/// counted and listed exactly once.
 fn check_exposures(records: &Map) {
     let exposures = view::exposures(records).unwrap();
     for exposure in &exposures {

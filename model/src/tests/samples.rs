@@ -233,15 +233,17 @@ pub(super) fn enrolment_commands() -> Vec<Command> {
     commands
 }
 
-/// Returns the replica and results after applying [`enrolment_commands`].
+/// Returns a test replica and its command results after applying [`enrolment_commands`], the sample
+/// commands that admit nodes, rotate the CA and replace the operators.
 pub(super) fn enrolment_history() -> (Replica, Vec<Outcome>) {
     let (mut replica, mut outcomes) = format_2_history();
     outcomes.extend(enrolment_commands().iter().map(|command| replica.run(command)));
     (replica, outcomes)
 }
 
-/// Returns sample commands to apply after [`enrolment_commands`]. They cover what state format 4
-/// adds for automatic bootstrap and for settings that need operator approval.
+/// Returns sample commands to apply after those that admit nodes ([`enrolment_commands`]). They
+/// cover what state format 4 adds for automatic bootstrap and for settings that need operator
+/// approval.
 pub(super) fn bootstrap_commands() -> Vec<Command> {
     let (mut replica, _) = enrolment_history();
     replica.now = START_TIME.plus(DAY);

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use crate::encode;
 use crate::fingerprint::grouped_digest;
 
-/// Describes a recovery kit: an offline key pair to which every KEK is escrowed.
+/// Describes a recovery kit: an offline key pair for which a copy of every KEK is wrapped, in case
+/// all HSMs are lost.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct KitStatement {
     pub lineage: Lineage,

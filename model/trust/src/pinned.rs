@@ -1,9 +1,9 @@
 //! Verifies operator signatures against the operator keys that a node has pinned.
 //!
-//! Every node stores the operators' public keys and the cluster's lineage id in its own data
-//! directory. It trusts another member only if enough of these keys approved that member's
-//! admission, directly or through a delegated key, so tampering with the replicated state cannot
-//! add a member.
+//! Every node stores the operators' public keys and the cluster's lineage id (an id that survives
+//! restores) in its own data directory. It trusts another member only if enough operators approved
+//! that member's admission, directly or through a key that they authorized to admit nodes.
+//! Tampering with the replicated state therefore cannot add a member.
 
 use std::collections::BTreeSet;
 
@@ -125,9 +125,9 @@ impl TrustRoot {
         )) {
             return Ok(statement);
         }
-        // A member that was admitted with a delegated key has no operator signatures. Its signature
-        // list instead has a single item, whose bytes are an encoded `Voucher` that proves the
-        // delegation.
+        // Operators can authorize another key to admit members for them. A member admitted that way
+        // has no operator signatures. Its signature list instead has a single item, whose bytes are
+        // an encoded `Voucher` that proves the authorization.
         let voucher = match signatures {
             [Signature { bytes, .. }] if bytes.len() != signature::BYTES => {
                 Some(decode::<Voucher>(bytes).map_err(|_| StatementError::Malformed)?)
@@ -212,7 +212,8 @@ impl TrustRoot {
     }
 
     /// Decodes a document that operators signed. Fails if its encoding is not canonical, or if its
-    /// lineage id shows that it was signed for an unrelated cluster.
+    /// lineage id (an id that a cluster keeps across restores) shows that it was signed for an
+    /// unrelated cluster.
     fn decode_statement<T: DeserializeOwned + Serialize>(
         &self,
         bytes: &[u8],

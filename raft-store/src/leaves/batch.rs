@@ -24,12 +24,12 @@ impl LeafBatch {
         (self.first..u64::MAX).zip(bundle::leaves(&self.bundle))
     }
 
-    /// Returns the index after the last leaf.
+    /// Returns the audit log index that follows the last leaf (audit log entry) in this batch.
     pub fn end(&self) -> u64 {
         self.first + self.leaves().count() as u64
     }
 
-    /// Trims the batch to the leaves whose indexes are in `range`.
+    /// Trims the batch to the leaves (audit log entries) whose indexes are in `range`.
     #[must_use]
     pub fn within(self, range: &Range<u64>) -> Self {
         if range.start <= self.first && self.end() <= range.end {

@@ -41,7 +41,8 @@ impl FrameIndex {
         self.0.reverse();
     }
 
-    /// Returns the ranges of leaf indexes that no frame covers, in ascending order.
+    /// Returns the ranges of audit log indexes that are missing from this segment file, in
+    /// ascending order.
     pub(super) fn holes(&self, Range { start, mut end }: Range<u64>) -> Vec<Range<u64>> {
         let mut holes = Vec::new();
         for frame in self.0.iter().rev() {

@@ -20,7 +20,8 @@ const COMPLETE_EXT: &str = "leaves";
 const PARTIAL_EXT: &str = "piece";
 const SIDECAR_EXT: &str = "idx";
 
-/// The maximum number of complete segments whose frame headers are cached, at 24 KiB each.
+/// The maximum number of complete audit log segment files whose frame headers are cached, at 24 KiB
+/// per file. A frame is an on-disk batch of audit log entries.
 const LOADED_MAX: usize = 32;
 /// The disk block size. The first write after a sync starts in a new block, so that a torn write
 /// cannot corrupt synced data.
@@ -43,7 +44,8 @@ pub(super) struct SegmentFiles {
     pub(super) dir: PathBuf,
     /// The number of audit leaves per segment.
     pub(super) width: u64,
-    /// The complete segments, by first leaf index. Their frame headers are loaded on demand.
+    /// The complete segment files of the audit log, keyed by the index of their first entry. The
+    /// headers of a file's frames (batches of entries) are loaded on demand.
     complete: BTreeMap<u64, Option<FrameIndex>>,
     loaded: VecDeque<u64>,
     partial: BTreeMap<u64, FrameIndex>,
@@ -100,8 +102,8 @@ impl SegmentFiles {
         Ok(segments)
     }
 
-    /// Loads an incomplete segment file. Every frame is verified, because the file may not have
-    /// been synced.
+    /// Loads an incomplete segment file of the audit log. Every frame (batch of entries) is
+    /// verified, because the file may not have been synced.
     fn load_partial(
         &mut self,
         segment: u64,
@@ -195,8 +197,8 @@ impl SegmentFiles {
         if is_complete { Ok(()) } else { self.mark_corrupt(segment) }
     }
 
-    /// Reports a corrupt segment, and renames its file so that the next startup knows it is
-    /// incomplete.
+    /// Reports a corrupt segment of the audit log, and renames its file so that the next startup
+    /// knows it is incomplete.
     fn mark_corrupt(&mut self, segment: u64) -> io::Result<()> {
         SCRUB_DAMAGE[Damaged::Audit].inc();
         tracing::error!(
@@ -236,8 +238,8 @@ impl SegmentFiles {
             frames.retain_chained(None);
             self.mark_corrupt(segment)?;
         }
-        // Segment files stay open until they are synced. Sync once more than two are open, to bound
-        // the number of file descriptors.
+        // The audit log's segment files stay open until they are synced. Sync once more than two
+        // are open, to bound the number of file descriptors.
         if self.unsynced.len() > 2 { self.sync() } else { Ok(()) }
     }
 
@@ -285,7 +287,8 @@ impl SegmentFiles {
         Ok(())
     }
 
-    /// Returns the parts of `range` whose leaves are known to be missing, in ascending order.
+    /// Returns the parts of `range` whose leaves (audit log entries) are known to be missing, in
+    /// ascending order.
     pub(super) fn holes(&self, range: Range<u64>) -> Vec<Range<u64>> {
         let (mut holes, none) = (Vec::<Range<u64>>::new(), FrameIndex::default());
         let segments = (range.start / self.width..range.end.div_ceil(self.width))
@@ -306,7 +309,7 @@ impl SegmentFiles {
         self.complete.keys().take(1).chain(self.partial.keys().take(1)).min().copied()
     }
 
-    /// Deletes the segment files whose leaves all have an index below `leaf`.
+    /// Deletes the audit log's segment files whose entries all have an index below `leaf`.
     pub(super) fn remove_below(&mut self, leaf: u64) -> io::Result<()> {
         while let Some(segment) = self.oldest().filter(|oldest| oldest + self.width <= leaf) {
             for extension in [SIDECAR_EXT, PARTIAL_EXT, COMPLETE_EXT] {
@@ -319,8 +322,8 @@ impl SegmentFiles {
         Ok(())
     }
 
-    /// Drops the cached frame headers of complete segments, so that the next read loads and
-    /// verifies them again.
+    /// Drops the cached headers of the frames (batches of entries) in complete audit log segment
+    /// files, so that the next read loads and verifies them again.
     pub(super) fn unload(&mut self) {
         for segment in self.loaded.drain(..) {
             self.complete.entry(segment).and_modify(|frames| *frames = None);

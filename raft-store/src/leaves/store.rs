@@ -88,7 +88,8 @@ impl LeafStore {
         Ok(())
     }
 
-    /// Writes the finished batches of leaves from memory to their segment files, without syncing.
+    /// Writes the finished batches of leaves (audit log entries) from memory to their segment
+    /// files, without syncing.
     pub(crate) fn write(&self) -> io::Result<()> {
         let closed = self.tail().closed.len();
         for _ in 0..closed {
@@ -120,7 +121,8 @@ impl LeafStore {
         self.is_closing.store(true, Ordering::Relaxed);
     }
 
-    /// Returns the verified batch that contains `leaf`, from memory or from disk.
+    /// Returns the verified batch of audit log entries that contains the index `leaf`, from memory
+    /// or from disk.
     pub(crate) fn read_batch(
         &self,
         leaf: u64,
@@ -164,7 +166,7 @@ impl LeafStore {
         Ok(self.segments().write(batch, trusted)?)
     }
 
-    /// Syncs the segment files, without writing the leaves that are still in memory.
+    /// Syncs the audit log's segment files, without writing the entries that are still in memory.
     pub(crate) fn sync_files(&self) -> io::Result<()> {
         self.segments().sync()
     }
@@ -175,7 +177,7 @@ impl LeafStore {
         segments.holes(range.start..end)
     }
 
-    /// Returns the index of the first leaf in the oldest segment file.
+    /// Returns the index of the first entry in the audit log's oldest segment file.
     pub(crate) fn oldest(&self) -> Option<u64> {
         self.segments().oldest()
     }
@@ -203,9 +205,9 @@ impl LeafStore {
 
     fn segments(&self) -> MutexGuard<'_, SegmentFiles> {
         let mut segments = self.segments.lock().unwrap_or_else(PoisonError::into_inner);
-        // Refresh the number of leaves per segment file from the in-memory buffer, which learns it
-        // when the first leaf is applied. The state machine does not set it directly, because it
-        // must not wait for the `segments` lock.
+        // Refresh the number of leaves (audit log entries) per segment file from the in-memory
+        // buffer, which learns it when the first leaf is applied. The state machine does not set it
+        // directly, because it must not wait for the `segments` lock.
         segments.width = 1 << self.tail().level;
         segments
     }

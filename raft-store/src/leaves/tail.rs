@@ -12,7 +12,7 @@ use super::frame::BODY_MAX;
 
 #[derive(Debug)]
 pub(super) struct LeafBuffer {
-    /// The base-2 logarithm of the number of leaves per segment.
+    /// The base-2 logarithm of the number of leaves (audit log entries) per segment file.
     pub(super) level: u32,
     pub(super) size: u64,
     /// The Merkle frontier (the roots of the complete subtrees) of the audit log's newest segment.
@@ -20,7 +20,7 @@ pub(super) struct LeafBuffer {
     open: LeafBatch,
     /// Finished batches waiting to be written, each with the segment's Merkle root at its end.
     pub(super) closed: VecDeque<(Arc<LeafBatch>, Hash)>,
-    /// The total size of all leaves appended to this buffer.
+    /// The total size of all leaves (audit log entries) appended to this buffer.
     pub(super) bytes: u64,
 }
 

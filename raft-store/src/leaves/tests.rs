@@ -83,8 +83,8 @@ impl AuditFixture {
         store.fill(batch, &|subtree| stored_root(&self.records, subtree))
     }
 
-    /// Returns the indexes of unreadable leaves. Asserts that the store reports exactly those as
-    /// missing and returns all others correctly.
+    /// Returns the indexes of unreadable leaves (audit log entries). Asserts that `store` reports
+    /// exactly those as missing and returns all others correctly.
     fn missing(&self, store: &LeafStore) -> Vec<u64> {
         let mut missing = Vec::new();
         for (index, leaf) in (0..).zip(&self.leaves) {

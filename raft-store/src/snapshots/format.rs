@@ -7,8 +7,9 @@
 //! footer      how many records and bytes, the digest of their set, SHA-256 of the file up to here
 //! ```
 //!
-//! Numbers are little-endian. Each body is a version byte followed by postcard. A file is invalid
-//! if the footer is missing or is followed by more data.
+//! `lineage` is an ID that the cluster keeps across restores. Numbers are little-endian. Each body
+//! is a version byte followed by postcard. A file is invalid if the footer is missing or is
+//! followed by more data.
 
 use std::io::{self, BufReader, Read, Write};
 use std::path::Path;

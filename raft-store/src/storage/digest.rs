@@ -1,15 +1,16 @@
 //! An order-independent digest of all records, which can be updated incrementally.
 //!
-//! It is the sum modulo 2^256 of HMAC-SHA256(key length | key | value), keyed with the cluster's
-//! lineage ID. It detects diverged replicas and accidental corruption (after a bit flip, sled has
-//! been seen to return an older state without an error). It does not stop an attacker who knows the
-//! lineage ID.
+//! It is the sum modulo 2^256 of HMAC-SHA256(key length | key | value), keyed with the lineage ID,
+//! which identifies the cluster across restores. The digest detects diverged replicas and
+//! accidental corruption (after a bit flip, sled has been seen to return an older state without an
+//! error). It does not stop an attacker who knows the lineage ID.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
-/// The HMAC key for the digest of all replicated records. It comes from the lineage ID, which is
-/// different for unrelated clusters, so that their digests differ even if their records are equal.
+/// The HMAC key for the digest of all replicated records. It comes from the lineage ID, which
+/// identifies a cluster across restores, so that the digests of unrelated clusters differ even if
+/// their records are equal.
 #[derive(Clone)]
 pub(crate) struct DigestKey(Hmac<Sha256>);
 

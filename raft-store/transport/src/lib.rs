@@ -1,8 +1,9 @@
 //! The transport between cluster members: mutual TLS 1.3 with raw public keys (RFC 7250).
 //!
-//! Each side authenticates with the ECDSA P-256 key behind its [`Identity`], or with a delegate key
-//! while that one cannot sign. The [`Roster`] of members is checked at the handshake and on every
-//! request, so a removed member is rejected immediately, even on open connections.
+//! Each side authenticates with the ECDSA P-256 key behind its [`Identity`], or with an in-memory
+//! fallback (delegate) key while the first cannot sign. The [`Roster`] of members is checked at the
+//! handshake and on every request, so a removed member is rejected immediately, even on open
+//! connections.
 //!
 //! Traffic is split into four channels with separate connections, so that none delays another. The
 //! raft, forward and join channels multiplex calls. The snapshot channel carries one upload per

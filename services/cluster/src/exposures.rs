@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::handles::Handles;
 
-/// Serves queries about key versions exposed by a lost HSM.
+/// Serves queries about exposed key versions, those that a lost HSM could unwrap.
 #[derive(Clone, Debug)]
 pub struct ExposureService {
     handles: Handles,
@@ -34,7 +34,7 @@ impl ExposureService {
         Self { handles }
     }
 
-    /// Returns one page of the key versions exposed by the loss of `node`'s HSM. A version that is
+    /// Returns one page of the key versions that `node`'s lost HSM could unwrap. A version that is
     /// rewrapped during pagination may appear twice, but none is skipped.
     pub async fn versions(
         &self,

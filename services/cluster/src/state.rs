@@ -1,4 +1,5 @@
-//! Operator requests that concern the whole replicated state: snapshots and tombstone listings.
+//! Operator requests that concern the whole replicated state: building a snapshot, and listing the
+//! keys that must stay unusable after a restore (tombstones).
 
 use std::time::Duration;
 

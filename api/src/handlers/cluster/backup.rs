@@ -1,4 +1,5 @@
-//! Handlers for `/v1/cluster/backup` and `/v1/cluster/tombstones`.
+//! Handlers for `/v1/cluster/backup`, and for `/v1/cluster/tombstones`, which lists the keys that
+//! must stay unusable after a backup is restored.
 
 use axum::body::Body;
 use futures_util::stream;

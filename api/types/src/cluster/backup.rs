@@ -1,4 +1,5 @@
-//! Backups, and the tombstones that stop a restore from reviving disabled or destroyed keys.
+//! API types for backups, and for tombstones: records of disabled or destroyed keys, which stop a
+//! restore from making those keys usable again.
 
 use model_types::words;
 use serde::{Deserialize, Serialize};
@@ -58,7 +59,8 @@ pub struct Tombstones {
 }
 
 impl Tombstones {
-    /// The newest format version of the tombstone list.
+    /// The newest format version of the tombstone list, which names the keys that must stay
+    /// unusable after a restore.
     pub const VERSION: u32 = 2;
 }
 
@@ -67,7 +69,7 @@ impl Tombstones {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Tombstone {
     pub key_id: String,
-    /// The affected key version. Absent if the tombstone applies to the whole key.
+    /// The key version that must stay unusable after a restore. Absent if the whole key must.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
     pub state: TombstoneState,

@@ -44,7 +44,8 @@ pub struct ExposedVersion {
     pub namespace: String,
     pub key: String,
     pub version: u32,
-    /// Whether the exposed version is still primary, which means that the key needs to be rotated.
+    /// Whether this key version, which a lost HSM can decrypt, is still the one that encrypts or
+    /// signs by default. If so, the key needs to be rotated.
     pub primary: bool,
     pub state: VersionState,
 }

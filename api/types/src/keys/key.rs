@@ -348,8 +348,8 @@ pub struct Version {
     pub destroy_at: Option<Time>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destroyed_at: Option<Time>,
-    /// When this key version became exposed by the loss of an HSM, which can unwrap it from a copy
-    /// of the Raft log. Only included when versions are listed.
+    /// When this key version became exposed, meaning that an HSM was lost that can unwrap it from a
+    /// copy of the Raft log. Only included when a key's versions are listed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exposed_at: Option<Time>,
     /// When the version's imported key material is deleted.

@@ -38,7 +38,8 @@ async fn a_certificate_names_its_holder_under_its_own_authority_only() {
         assert!(fixture.can_encrypt(&own).await, "{principal}");
         assert!(fixture.can_encrypt(&root.intermediate("Below").certificate(&names)).await);
 
-        // Certificates are public, so an attacker can append a genuine chain to their own leaf.
+        // Certificates are public, so an attacker can append a genuine chain to their own leaf
+        // certificate.
         let mut forged_leaf = second.certificate(&names);
         forged_leaf.chain_pem += &(own.chain_pem.clone() + &root.root_pem);
         let mut with_its_root = second.certificate(&names);

@@ -55,8 +55,8 @@ fn main() {
         (exported, exported_root),
         (leaves.len() as u64, tree_hash(exported, &tiles).unwrap())
     );
-    // Check an inclusion proof for every leaf, because `TileHashReader` does not authenticate every
-    // tile by itself.
+    // Check an inclusion proof for every leaf of the audit log's Merkle tree, because
+    // `TileHashReader` does not authenticate every tile (block of tree hashes) by itself.
     for (index, leaf) in (0..).zip(&leaves) {
         check_record(&prove_record(size, index, &tiles).unwrap(), size, root, index, *leaf)
             .unwrap();

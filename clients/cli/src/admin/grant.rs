@@ -173,8 +173,8 @@ impl Grant {
     }
 
     /// Creates an unsigned grant (an advance approval for nodes to join a future cluster).
-    /// Generates the cluster's permanent lineage id, and writes the files with the nodes' shared
-    /// secret and the operators' public keys.
+    /// Generates the ID that the cluster will keep across restores (its lineage ID), and writes the
+    /// files with the nodes' shared secret and the operators' public keys.
     fn create_unsigned(
         &self,
         files: &GrantPaths,

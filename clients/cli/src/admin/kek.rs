@@ -1,5 +1,5 @@
 //! Reports on key-encryption key (KEK) rotation: its progress, the older KEK epochs still in use,
-//! and the key versions exposed by a lost HSM.
+//! and the key versions that a lost HSM could unwrap.
 
 use std::time::{Duration, Instant};
 

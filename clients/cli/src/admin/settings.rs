@@ -34,8 +34,9 @@ pub struct SetSettings {
     /// Undo `--allow-name`; existing certificates with the name stay valid until they expire
     #[arg(long, value_name = "HOST", value_parser = model_types::host::canonical)]
     forbid_name: Vec<String>,
-    /// Mark the cluster as for development only, so that settings other than `minting` can be
-    /// changed without operator signatures. Setting it to `true` itself requires them
+    /// Mark the cluster as for development only, so that settings can be changed without operator
+    /// signatures. Signatures are still required to set this to `true`, and to change `minting`
+    /// (whether admins may grant themselves roles)
     #[arg(long, value_name = "BOOL")]
     development: Option<bool>,
     /// How long the audit log keeps records: a duration, `disk` or `forever`. Shortening it

@@ -1,5 +1,5 @@
 //! `recovery-kit drill`: reconstructs a recovery kit's private key from its secret shares, and
-//! tests that it decrypts the cluster's escrowed copy of every KEK.
+//! tests that it decrypts the copy of every KEK that the cluster has wrapped for that kit.
 //!
 //! The same test against a backup is in the `node` crate, which can open backups.
 
@@ -49,8 +49,8 @@ impl Drill {
         })
     }
 
-    /// Decrypts the escrowed copy of each KEK in use with the recovery kit's private key, and
-    /// verifies the result against the KEK's stored check value.
+    /// Uses the recovery kit's private key to decrypt the disaster-recovery (escrowed) copy of each
+    /// KEK in use, and verifies the result against the KEK's stored check value.
     async fn test(&self, client: &Client) -> Result<DrillReport, CliError> {
         let kit = combine(&self.shares)?;
         let id = hex_id(&kit);

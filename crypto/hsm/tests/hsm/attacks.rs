@@ -1,7 +1,7 @@
 //! Checks that this crate's templates stop the attacks that extract a KEK from a weakly configured
 //! token. The attacker has the PIN, a wrapped KEK and a PKCS#11 tool.
 //!
-//! 1. Decrypt the wrapped KEK with the enrolment key.
+//! 1. Decrypt the wrapped KEK with the node's RSA (enrolment) key, which should only unwrap.
 //! 2. Unwrap the KEK to a readable key.
 //! 3. Wrap the KEK, or wrap another key with it, and decrypt the result.
 

@@ -9,9 +9,9 @@ use wire::{Patch, SettingsPatch};
 
 use super::plan::{ClusterPlan, PlannedNode};
 
-/// Turns on the cluster's `development` setting, which lets settings other than `minting` be
-/// changed without operator signatures. Does nothing if the cluster's data format is older than
-/// version 4, which introduced the setting.
+/// Turns on the cluster's `development` setting, which lets settings be changed without operator
+/// signatures, except for `minting` (whether admins may grant themselves roles). Does nothing if
+/// the cluster's data format is older than version 4, which introduced `development`.
 pub(super) async fn mark_as_development(plan: &ClusterPlan) -> Result<(), Box<dyn Error>> {
     let (ca, token) =
         (files::read_text(&plan.dir.join("ca.pem"))?, files::read_text(&plan.dir.join("token"))?);

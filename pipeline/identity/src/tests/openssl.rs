@@ -20,8 +20,8 @@ const ISSUE: &str = r#"
     cat leaf middle root
     openssl verify -CAfile root -untrusted middle leaf >&2"#;
 
-/// Takes one extension each for the root, the intermediate and the leaf. Returns the chain, leaf first, and whether
-/// OpenSSL accepts it.
+/// Issues a root, an intermediate and a leaf certificate, each with one of the X.509 `extensions`.
+/// Returns the chain, leaf first, and whether OpenSSL accepts it.
 fn issue(extensions: [&str; 3]) -> (Vec<Vec<u8>>, bool) {
     let folder = tempfile::tempdir().unwrap();
     let output = Command::new("bash")

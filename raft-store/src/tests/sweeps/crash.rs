@@ -367,7 +367,7 @@ const SKIPPED_SYNCS: [(SkippedSync, SkippedSyncEffect); 10] = [
     (SkippedSync::FileData("log/"), SkippedSyncEffect::Loss),
     // Skip syncing the tail marker, which holds the vote and the log's durable position.
     (SkippedSync::FileData("log/tail"), SkippedSyncEffect::Loss),
-    // Skip syncing the log directory after a segment file is renamed.
+    // Skip syncing the write-ahead log's directory after a segment file is renamed.
     (SkippedSync::Directory("log"), SkippedSyncEffect::Loss),
     // Skip syncing a snapshot's contents or directory entry before the log is purged.
     (SkippedSync::FileData("snapshots/"), SkippedSyncEffect::Loss),

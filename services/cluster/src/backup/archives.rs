@@ -34,7 +34,8 @@ impl AuditArchive {
         backups.join(format!("audit-{cluster}"))
     }
 
-    /// Returns the archive's file name, which ends in `.part.age` if the segment is incomplete.
+    /// Returns the file name of this archived audit log segment, which ends in `.part.age` if the
+    /// segment is incomplete.
     pub fn name(self) -> String {
         format!("audit-{:020}{}.age", self.first, if self.is_complete { "" } else { ".part" })
     }

@@ -113,7 +113,8 @@ impl Write for HashingWriter {
     }
 }
 
-/// Returns the file name `strongroom-<lineage>-<time>-<index>.age`, which sorts chronologically.
+/// Returns a backup's file name, `strongroom-<lineage>-<time>-<index>.age`, which sorts
+/// chronologically. `<lineage>` is the start of the ID that the cluster keeps across restores.
 fn name(lineage: Lineage, backup: &VerifiedBackup) -> String {
     let time = UNIX_EPOCH + Duration::from_millis(backup.at.0);
     let time = humantime::format_rfc3339_seconds(time).to_string().replace(['-', ':'], "");

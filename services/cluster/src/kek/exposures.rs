@@ -7,8 +7,8 @@ use tokio::time::Instant;
 
 use super::bulk_rotation::{BulkRotator, next_keys};
 
-/// Rotates the next batch of keys whose primary version is exposed by `node`'s lost HSM. System
-/// keys are skipped and stay listed as exposed.
+/// Rotates the next batch of keys whose primary version is exposed, meaning that `node`'s lost HSM
+/// could unwrap it. The cluster's internal (system) keys are skipped and stay listed as exposed.
 pub(crate) async fn rotate(
     rotator: &BulkRotator,
     node: NodeId,

@@ -100,7 +100,7 @@ impl ObservedState {
     }
 
     /// Returns whether a new KEK is needed: members or recovery kits have changed, or the latest
-    /// KEK is exposed or due for rotation.
+    /// KEK is in a lost HSM, predates a restore or recovery, or is due for rotation.
     pub(crate) fn needs_epoch(&self) -> bool {
         let Some(latest) = self.epoch(self.cluster.latest_epoch) else { return false };
         // After a restore or recovery, replace any KEK that the previous cluster's HSMs also held.

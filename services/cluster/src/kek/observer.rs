@@ -52,7 +52,7 @@ struct StoredState {
     wraps: WrapCounts,
     now: Time,
     exposures: Vec<Exposure>,
-    /// The number of key versions still exposed by lost HSMs.
+    /// The number of remaining key versions that a lost HSM could unwrap.
     exposed: u64,
 }
 

@@ -32,7 +32,7 @@ pub(crate) enum ReconcileStep {
     Retire(Epoch),
     /// Rotate the keys inherited from the previous cluster after a restore or recovery.
     RotateInherited,
-    /// Rotate the keys exposed by the loss of the given node's HSM.
+    /// Rotate the keys that the given node's lost HSM could unwrap.
     RotateExposed(NodeId),
 }
 

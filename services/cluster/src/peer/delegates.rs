@@ -72,7 +72,8 @@ impl DelegateKeys {
         lock(&self.own).clone().filter(|own| own.until > Instant::now())
     }
 
-    /// Returns the delegate key to use for TLS while the HSM is unavailable.
+    /// Returns the in-memory fallback (delegate) key that authenticates this node to its peers over
+    /// TLS while its HSM is unavailable.
     pub(crate) fn identity(&self) -> Option<Arc<dyn Identity>> {
         self.own().map(|own| Arc::new(own.key) as Arc<dyn Identity>)
     }

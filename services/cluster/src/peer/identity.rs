@@ -7,8 +7,8 @@ use transport::SignError;
 
 use crate::membership::roster::Roster;
 
-/// Signs with the node's identity key in the HSM slot, or with an in-memory delegate key while the
-/// HSM is unavailable.
+/// Signs with the node's identity key in the HSM slot, or with an in-memory fallback (delegate) key
+/// while the HSM is unavailable.
 #[derive(Debug)]
 pub struct SlotIdentity {
     slot: Slot,
@@ -24,7 +24,8 @@ impl SlotIdentity {
         Self { slot, spki, roster: None }
     }
 
-    /// Enables falling back to the member's in-memory delegate key while the HSM is unavailable.
+    /// Lets this node authenticate to its peers with an in-memory fallback (delegate) key while its
+    /// HSM is unavailable.
     #[must_use]
     pub fn with_delegates(self, roster: Arc<Roster>) -> Self {
         Self { roster: Some(roster), ..self }

@@ -1,7 +1,8 @@
 //! Lists the keys that need action from their owners after a restore, a recovery or a lost HSM.
 //!
 //! Finding them takes a scan of all keys, so each node caches the candidates. It scans again after
-//! another incident, and when the KEK changes, since keys created before that may be exposed too.
+//! another incident, and when the KEK changes, since keys created until then may also be wrapped
+//! under a KEK that a lost HSM holds.
 
 use std::sync::{Arc, Mutex};
 
@@ -24,8 +25,8 @@ pub(crate) struct FollowUps {
     candidates: Arc<Mutex<Candidates>>,
 }
 
-/// The keys that need manual rotation and the keys exposed by a lost HSM, up to [`LISTED_MAX`] of
-/// each.
+/// The keys that need manual rotation and the keys that a lost HSM could unwrap, up to
+/// [`LISTED_MAX`] of each.
 #[derive(Debug, Default)]
 pub(crate) struct KeyLists {
     pub(crate) to_rotate: Vec<(Namespace, String)>,

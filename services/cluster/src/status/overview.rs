@@ -84,8 +84,8 @@ pub struct ClusterStatus {
     /// When key material was last destroyed, and which logs and backups still contain it.
     #[serde(default)]
     pub destroyed: Option<(Time, ResidualCopies)>,
-    /// Keys exposed by a lost HSM whose owners have neither marked them compromised nor accepted
-    /// the risk.
+    /// Keys that a lost HSM could unwrap, and whose owners have neither marked them compromised nor
+    /// accepted the risk.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exposed_keys: Vec<(Namespace, String)>,
 }

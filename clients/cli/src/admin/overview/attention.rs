@@ -29,7 +29,8 @@ pub(super) fn without_zone(nodes: &[NodeStatus]) -> Option<String> {
     })
 }
 
-/// Returns the warning about keys exposed by a lost HSM, which also makes `status --check` fail.
+/// Returns the warning about exposed keys, those that a lost HSM could unwrap. This warning also
+/// makes `status --check` fail.
 pub(crate) fn exposed_keys(cluster: &ClusterStatus) -> Option<String> {
     let names = key_names(&cluster.exposed_keys)?;
     Some(format!(

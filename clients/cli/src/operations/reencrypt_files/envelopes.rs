@@ -1,8 +1,8 @@
 //! Re-encrypts files written by `strongroom encrypt`.
 //!
 //! Normally only the header changes, and the data key never leaves the cluster. If the data key may
-//! be exposed, the file gets a new one. The plaintext is then piped between two threads and never
-//! written to disk.
+//! be compromised, the file gets a new one. The plaintext is then piped between two threads and
+//! never written to disk.
 
 use std::fs::File;
 use std::io::{self, Write};

@@ -44,7 +44,8 @@ impl ReencryptJob<'_> {
 
     /// Returns the key version that a ciphertext is encrypted under, if it needs re-encryption.
     /// Otherwise counts it in the report as up to date or as belonging to another key. `is_exposed`
-    /// forces re-encryption even if the ciphertext already uses the key's primary version.
+    /// means that the ciphertext holds a data key that may be compromised, and forces re-encryption
+    /// even if it already uses the key's primary version.
     pub(super) fn outdated_version(
         &mut self,
         ciphertext: &[u8],

@@ -178,7 +178,8 @@ pub(crate) fn identity_private(name: &str) -> Vec<Attribute> {
     template
 }
 
-/// The template for temporarily importing another node's public enrolment key, to wrap a KEK to it.
+/// The template for temporarily importing another node's RSA public key (its enrolment key), to
+/// wrap a KEK to it.
 pub(crate) fn recipient(modulus: Vec<u8>, exponent: Vec<u8>) -> Vec<Attribute> {
     vec![
         Attribute::Class(ObjectClass::PUBLIC_KEY),

@@ -78,8 +78,8 @@ pub(super) fn files(dir: &Path) -> Vec<PathBuf> {
     actual
 }
 
-/// Creates at least `keys` keys, and continues until the log is purged past `purged`, so that
-/// segment files get recycled.
+/// Creates at least `keys` keys, and continues until the Raft log is purged past `purged`, so that
+/// its segment files get recycled.
 pub(super) async fn write(leader: &Replica, next: &mut u64, keys: u64, purged: u64) {
     let end = *next + keys;
     while *next < end || leader.status().purged_index <= purged {

@@ -29,8 +29,9 @@ impl JoinApprovals {
         Self { handles, roster, replacements }
     }
 
-    /// Lists the requests of nodes to join the cluster. Each comes with its additional details
-    /// (`Enrolment`), unless it was made with the older join protocol.
+    /// Lists the requests of nodes to join the cluster. Unless it was made with the older join
+    /// protocol, each comes with an `Enrolment`, which says which member verified the node's HSM
+    /// and which member, if any, the node replaces.
     pub async fn list(
         &self,
         context: &mut RequestContext,

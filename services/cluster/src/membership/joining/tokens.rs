@@ -46,7 +46,9 @@ impl JoinTokens {
         Self { handles, roster }
     }
 
-    /// Creates a join token of the form `sj.<id>.<secret>.<lineage>.<operators>`.
+    /// Creates a join token, the secret with which a new node asks to join. Its form is
+    /// `sj.<id>.<secret>.<lineage>.<operators>`, where `<lineage>` identifies the cluster across
+    /// restores and `<operators>` is a digest of the operators' public keys.
     pub async fn create(
         &self,
         context: &mut RequestContext,
