@@ -88,7 +88,7 @@ async fn keys_exposed_by_a_lost_hsm_are_rotated_and_listed() {
     cluster.stop().await;
 }
 
-/// An HSM can be reported lost after its node was removed normally.
+/// An operator can declare an HSM stolen or missing even after its node was removed normally.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hsm_can_be_reported_lost_after_node_removal() {
     let cluster = TestCluster::three_nodes().await;
