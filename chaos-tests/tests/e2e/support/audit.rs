@@ -5,9 +5,9 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use chaos_tests::checks::{Verdict, audit};
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::history::History;
-use chaos_tests::receipts::ReceiptChecker;
 use client::{Client, Request};
 use futures_util::{StreamExt, stream};
 use http::Method;
@@ -132,9 +132,7 @@ pub(crate) async fn await_copies(cluster: &DevCluster) {
 
 pub(crate) async fn check_receipts(cluster: &DevCluster, history: &History) {
     await_copies(cluster).await;
-    let mut receipts = ReceiptChecker::new(history);
-    each_entry(&cluster.client(), |entry| receipts.compare(&entry)).await;
-    let faults = receipts.faults();
-    figure("receipts that the audit log contradicts", faults.len());
-    assert_eq!(faults.first(), None);
+    let result = audit::check(&cluster.client(), history, |_, _| {}).await;
+    figure("receipts that the audit log contradicts", result.violation_count);
+    assert_eq!(result.verdict, Verdict::Passed, "{result:#?}");
 }

@@ -1,0 +1,109 @@
+//! Edits a history and a log that agree, and checks which violation each edit causes.
+
+use merkle_log::{AuditActor, KeyUse, Leaf, Outcome as RecordOutcome};
+
+use super::comparison::audit_action;
+use super::*;
+use crate::checks::Verdict;
+use crate::history::Action::{
+    Disable, DisableVersion, Enable, EnableVersion, Encrypt, RevokeBinding, RevokeToken, Rotate,
+    ScheduleDestruction,
+};
+use crate::history::ObservedResponse;
+
+type Edit = fn(&mut Vec<Operation>, &mut Vec<Leaf>);
+
+fn success((index, &action): (u8, &Action)) -> (Operation, Leaf) {
+    let (response, recorded) = if action == Encrypt {
+        (ObservedResponse::Used { version: 1 }, RecordOutcome::Released)
+    } else {
+        (ObservedResponse::Done, RecordOutcome::Done)
+    };
+    let operation = serde_json::json!({
+        "client": 0, "node": 0, "key": "k", "action": action, "outcome": Outcome::Ok(response),
+        "called": index, "returned": index, "receipt": index, "principal": "p",
+    });
+    let mut leaf = Leaf {
+        action: audit_action(action).into(),
+        who: AuditActor::Token([7; 16]),
+        keys: vec![KeyUse { id: Some([1; 16]), name: "k".into(), version: 1, ..KeyUse::default() }],
+        details: vec![("token".into(), hex::encode([7; 16]))],
+        ..Leaf::default()
+    };
+    (leaf.stamp.operation, leaf.stamp.outcome) = ([index; 16], recorded);
+    (serde_json::from_value(operation).unwrap(), leaf)
+}
+
+/// An empty `expected` means that the check must pass.
+#[track_caller]
+fn assert_finds(expected: &str, actions: &[Action], edit: Edit) {
+    let (mut operations, mut log) = (0..).zip(actions).map(success).unzip();
+    edit(&mut operations, &mut log);
+    let history = History(operations);
+    let mut comparison = LogComparison::new(&history);
+    for leaf in &log {
+        comparison.push(leaf);
+    }
+    let result = comparison.finish();
+    assert_eq!(result.verdict == Verdict::Passed, expected.is_empty(), "{result:?}");
+    assert!(format!("{:?}", result.violations).contains(expected), "{expected}: {result:?}");
+}
+
+#[test]
+fn every_kind_of_mismatch_is_detected() {
+    let cases: [(&str, Edit); 12] = [
+        ("", |_, _| {}),
+        ("no receipt", |history, _| history[1].receipt = None),
+        ("share", |history, _| history[1].receipt = Some(0)),
+        ("later operation", |history, _| history[0].called = 5),
+        ("ends before", |_, log| log.truncate(1)),
+        ("twice", |_, log| log.push(log[0].clone())),
+        ("marked as lost", |_, log| log[1].lost = vec![0]),
+        ("not match", |_, log| log[1].keys[0].version = 2),
+        ("not match", |_, log| log[1].keys.clear()),
+        ("not match", |_, log| log[1].action = "decrypt".into()),
+        ("not match", |_, log| log[1].stamp.outcome = RecordOutcome::Superseded),
+        ("not match", |history, _| history[1].outcome = Outcome::Refused("wrong_state".into())),
+    ];
+    for (expected, edit) in cases {
+        assert_finds(expected, &[Encrypt, Encrypt], edit);
+    }
+}
+
+#[test]
+fn a_retry_takes_effect_once() {
+    assert_finds("", &[Encrypt, Encrypt], |history, log| {
+        history.remove(0);
+        log[1] = Leaf { again: Some(0), ..log[0].clone() };
+    });
+    assert_finds("", &[Rotate, Rotate], |history, log| {
+        history.remove(0);
+        (history[0].attempts, log[1].stamp.outcome) = (2, RecordOutcome::Replayed);
+    });
+    assert_finds("on k is 0", &[Rotate], |history, log| {
+        (history[0].attempts, log[0].stamp.outcome) = (2, RecordOutcome::Replayed);
+    });
+    assert_finds("on k is 2", &[Rotate, Rotate], |history, _| history.truncate(1));
+    assert_finds("", &[Rotate, Rotate], |history, _| history[0].outcome = Outcome::Unknown);
+}
+
+#[test]
+fn no_use_is_released_while_revoked() {
+    for revocation in [Disable, DisableVersion(1), ScheduleDestruction, RevokeToken] {
+        assert_finds("revocation", &[revocation, Encrypt], |history, _| history.clear());
+        assert_finds("", &[Encrypt, revocation], |_, _| {});
+    }
+    assert_finds("revocation", &[RevokeBinding, Encrypt], |_, _| {});
+    assert_finds("", &[Disable, Enable, DisableVersion(1), EnableVersion(1), Encrypt], |_, _| {});
+    assert_finds("", &[DisableVersion(2), Encrypt], |_, log| log[0].keys[0].version = 2);
+}
+
+#[test]
+fn missing_evidence_is_inconclusive() {
+    assert_eq!(check_receipts(&History::default()).verdict, Verdict::Inconclusive);
+    let history = History(vec![success((0, &Encrypt)).0]);
+    assert_eq!(
+        LogComparison::new(&history).abandon("pruned".into()).verdict,
+        Verdict::Inconclusive
+    );
+}
