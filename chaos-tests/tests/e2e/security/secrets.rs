@@ -10,8 +10,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD};
+use chaos_tests::checks::secrecy::scanner::{Scanner, encodings, regular_files};
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm, PeerNetwork};
 use chaos_tests::proxy::{PeerProxy, Route};
 use client::Client;
@@ -293,57 +292,22 @@ fn bytes(targets: &[SearchTarget]) -> usize {
 
 /// Returns a description of each secret found and where it was found.
 fn search(targets: &[SearchTarget], secrets: &[(String, Vec<u8>)]) -> Vec<String> {
-    let mut matches = Vec::new();
     for (description, secret) in secrets {
         assert!(secret.len() >= 12, "{description} is too short to be looked for");
-        let encoded_forms = encodings(secret);
-        for location in targets {
-            if encoded_forms
-                .iter()
-                .any(|encoding| memmem::find(&location.bytes, encoding).is_some())
-            {
-                matches.push(format!("{description} in {}", location.description));
-            }
-        }
+    }
+    let (scanner, mut matches) = (Scanner::new(secrets), Vec::new());
+    for SearchTarget { description, bytes } in targets {
+        matches.extend(scanner.find(bytes).map(|secret| format!("{secret} in {description}")));
     }
     matches
-}
-
-/// Returns the encodings of a secret to search for: raw, hex, and base64 at each of the three byte
-/// alignments.
-fn encodings(secret: &[u8]) -> Vec<Vec<u8>> {
-    let mut encoded_forms = vec![
-        secret.to_vec(),
-        hex::encode(secret).into_bytes(),
-        hex::encode_upper(secret).into_bytes(),
-        STANDARD.encode(secret).into_bytes(),
-    ];
-    for shift in 0..3 {
-        for engine in [STANDARD_NO_PAD, URL_SAFE_NO_PAD] {
-            // Encode only whole 3-byte groups, whose base64 does not depend on the surrounding
-            // bytes.
-            let inner = &secret[shift..secret.len() - (secret.len() - shift) % 3];
-            encoded_forms.push(engine.encode(inner).into_bytes());
-        }
-    }
-    encoded_forms
 }
 
 fn files(folder: &Path) -> Vec<SearchTarget> {
-    let mut matches = Vec::new();
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-        let path = entry.path();
-        match entry.file_type() {
-            Ok(kind) if kind.is_dir() => matches.extend(files(&path)),
-            Ok(kind) if kind.is_file() => {
-                // A running node may have deleted the file since it was listed.
-                let bytes = fs::read(&path).unwrap_or_default();
-                matches.push(SearchTarget::new(path.display().to_string(), bytes));
-            }
-            Ok(_) | Err(_) => {}
-        }
-    }
-    matches
+    // A running node may have deleted a file since it was listed.
+    let read = |path: &PathBuf| {
+        SearchTarget::new(path.display().to_string(), fs::read(path).unwrap_or_default())
+    };
+    regular_files(folder).expect("the folder is readable").iter().map(read).collect()
 }
 
 fn copy(from: &Path, to: &Path) {
