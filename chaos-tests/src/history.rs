@@ -3,24 +3,30 @@
 //! All clients run in one process and share a monotonic clock, so the order of non-overlapping
 //! operations is exact.
 
+mod edn;
+mod json_lines;
+
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, BufRead, BufReader, BufWriter, Write};
-use std::path::Path;
-use std::sync::{Mutex, PoisonError};
+use std::fmt;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::json_lines::{HistoryError, LineError};
+
 /// A timestamp in nanoseconds since the test began recording operations.
 pub type Nanos = u64;
 
-/// One client request and its outcome.
+/// One client request and its outcome. A retried request is one operation, which lasts from the call
+/// of its first attempt to the return of its last.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(deny_unknown_fields, expecting = "an operation as a JSON object")]
 pub struct Operation {
     pub client: u32,
-    /// The node that received the request. It may have forwarded it to the leader.
+    /// The node that received the last attempt. It may have forwarded it to the leader.
     pub node: u32,
+    /// The key's name. Empty for a revocation of access.
     pub key: String,
     pub action: Action,
     pub called: Nanos,
@@ -29,9 +35,23 @@ pub struct Operation {
     /// The audit log index from the `X-Strongroom-Audit` response header.
     #[serde(default)]
     pub receipt: Option<u64>,
+    /// How many times the client sent the request.
+    #[serde(default = "one_attempt")]
+    pub attempts: u32,
+    /// The short-lived principal that sent this request, or whose access it revokes. `None` for the
+    /// administrator's operations on keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub principal: Option<String>,
+    /// Whether this is one of the reads that follow the end of all faults.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub final_read: bool,
 }
 
-/// The operation that a client requested on a key.
+fn one_attempt() -> u32 {
+    1
+}
+
+/// The operation that a client requested.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Hash, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
@@ -47,6 +67,10 @@ pub enum Action {
     /// Decrypts a ciphertext produced by the given key version.
     Decrypt(u32),
     Describe,
+    /// Permanently revokes a principal's only token.
+    RevokeToken,
+    /// Permanently deletes a principal's only role binding.
+    RevokeBinding,
 }
 
 /// The result of an operation, as seen by the client.
@@ -66,7 +90,8 @@ pub enum Outcome {
 pub enum ObservedResponse {
     /// The key's state, as returned by a describe or by a change to the key.
     Key { phase: Phase, primary: u32 },
-    /// A key version was enabled or disabled. The response does not include the key's state.
+    /// A key version was enabled or disabled, or access was revoked. The response does not include a
+    /// key's state.
     Done,
     /// An encrypt or decrypt succeeded with this key version. For a decrypt, the client has also
     /// checked that the plaintext is correct.
@@ -88,7 +113,7 @@ pub enum Phase {
 }
 
 impl Action {
-    /// Whether the action never changes the key.
+    /// Whether the action changes neither a key nor access.
     pub fn is_read(self) -> bool {
         match self {
             Self::Encrypt | Self::Decrypt(_) | Self::Describe => true,
@@ -99,7 +124,9 @@ impl Action {
             | Self::ScheduleDestruction
             | Self::CancelDestruction
             | Self::EnableVersion(_)
-            | Self::DisableVersion(_) => false,
+            | Self::DisableVersion(_)
+            | Self::RevokeToken
+            | Self::RevokeBinding => false,
         }
     }
 
@@ -107,18 +134,104 @@ impl Action {
     pub fn is_crypto_operation(self) -> bool {
         matches!(self, Self::Encrypt | Self::Decrypt(_))
     }
+
+    /// Whether the action applies to a principal instead of a key.
+    pub fn revokes_access(self) -> bool {
+        matches!(self, Self::RevokeToken | Self::RevokeBinding)
+    }
+}
+
+impl Outcome {
+    /// Whether the cluster failed to serve the request. A rejection because of the state of the key
+    /// or the caller's access is a valid response, so it is not a failure.
+    pub fn is_failure(&self) -> bool {
+        match self {
+            Self::Ok(_) => false,
+            Self::Refused(code) => !matches!(
+                code.as_str(),
+                "already_exists"
+                    | "not_found"
+                    | "wrong_state"
+                    | "cryptographic_failure"
+                    | "unauthenticated"
+                    | "forbidden"
+            ),
+            Self::Unknown => true,
+        }
+    }
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Create => f.write_str("create"),
+            Self::Rotate => f.write_str("rotate"),
+            Self::Enable => f.write_str("enable"),
+            Self::Disable => f.write_str("disable"),
+            Self::ScheduleDestruction => f.write_str("schedule destruction"),
+            Self::CancelDestruction => f.write_str("cancel destruction"),
+            Self::EnableVersion(version) => write!(f, "enable v{version}"),
+            Self::DisableVersion(version) => write!(f, "disable v{version}"),
+            Self::Encrypt => f.write_str("encrypt"),
+            Self::Decrypt(version) => write!(f, "decrypt v{version}"),
+            Self::Describe => f.write_str("describe"),
+            Self::RevokeToken => f.write_str("revoke token"),
+            Self::RevokeBinding => f.write_str("revoke binding"),
+        }
+    }
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Ok(ObservedResponse::Key { phase, primary }) => {
+                write!(f, "ok, {phase}, v{primary}")
+            }
+            Self::Ok(ObservedResponse::Done) => f.write_str("ok"),
+            Self::Ok(ObservedResponse::Used { version }) => write!(f, "ok, v{version}"),
+            Self::Ok(ObservedResponse::Wrong(detail)) => write!(f, "incorrect response: {detail}"),
+            Self::Refused(code) => f.write_str(code),
+            Self::Unknown => f.write_str("unknown"),
+        }
+    }
+}
+
+impl fmt::Display for Phase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Absent => "absent",
+            Self::Enabled => "enabled",
+            Self::Disabled => "disabled",
+            Self::DestructionScheduled => "destruction scheduled",
+            Self::Destroyed => "destroyed",
+        })
+    }
+}
+
+/// How many operations have returned so far.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+pub struct OperationCounts {
+    pub total: usize,
+    /// The operations for which [`Outcome::is_failure`] is true.
+    pub failed: usize,
 }
 
 /// Records the requests and outcomes of all test clients in one shared history.
 #[derive(Debug)]
 pub struct Recorder {
     start: Instant,
-    operations: Mutex<Vec<Operation>>,
+    state: Mutex<RecorderState>,
+}
+
+#[derive(Debug, Default)]
+struct RecorderState {
+    history: History,
+    counts: OperationCounts,
 }
 
 impl Default for Recorder {
     fn default() -> Self {
-        Self { start: Instant::now(), operations: Mutex::default() }
+        Self { start: Instant::now(), state: Mutex::default() }
     }
 }
 
@@ -128,11 +241,28 @@ impl Recorder {
     }
 
     pub fn record(&self, operation: Operation) {
-        self.operations.lock().unwrap_or_else(PoisonError::into_inner).push(operation);
+        let mut state = self.state();
+        state.counts.total += 1;
+        state.counts.failed += usize::from(operation.outcome.is_failure());
+        state.history.0.push(operation);
     }
 
+    pub fn counts(&self) -> OperationCounts {
+        self.state().counts
+    }
+
+    /// Returns a copy of the history so far.
     pub fn history(&self) -> History {
-        History(self.operations.lock().unwrap_or_else(PoisonError::into_inner).clone())
+        self.state().history.clone()
+    }
+
+    /// Removes and returns the history, which avoids copying millions of operations.
+    pub fn take(&self) -> History {
+        std::mem::take(&mut self.state().history)
+    }
+
+    fn state(&self) -> MutexGuard<'_, RecorderState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -142,65 +272,12 @@ pub struct History(pub Vec<Operation>);
 
 impl History {
     /// Groups the operations by key, because linearizability can be checked for each key
-    /// separately.
+    /// separately. Revocations of access belong to no key, and are left out.
     pub fn by_key(&self) -> BTreeMap<&str, Vec<&Operation>> {
         let mut keys: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();
-        for operation in &self.0 {
+        for operation in self.0.iter().filter(|it| !it.action.revokes_access()) {
             keys.entry(&operation.key).or_default().push(operation);
         }
         keys
-    }
-
-    /// Writes the history to `path`, one JSON object per line.
-    pub fn save(&self, path: &Path) -> io::Result<()> {
-        let mut file = BufWriter::new(File::create(path)?);
-        for operation in &self.0 {
-            serde_json::to_writer(&mut file, operation)?;
-            file.write_all(b"\n")?;
-        }
-        file.flush()
-    }
-
-    /// Reads a history written by [`History::save`].
-    pub fn load(path: &Path) -> io::Result<Self> {
-        BufReader::new(File::open(path)?)
-            .lines()
-            .map(|line| Ok(serde_json::from_str(&line?)?))
-            .collect::<io::Result<_>>()
-            .map(Self)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_history_round_trips_through_a_file() {
-        let outcomes = [
-            Outcome::Ok(ObservedResponse::Key { phase: Phase::Enabled, primary: 1 }),
-            Outcome::Ok(ObservedResponse::Used { version: 3 }),
-            Outcome::Ok(ObservedResponse::Wrong("other bytes".into())),
-            Outcome::Refused("wrong_state".into()),
-            Outcome::Unknown,
-        ];
-        let history = History(
-            (0..)
-                .zip(outcomes)
-                .map(|(n, outcome)| Operation {
-                    client: 1,
-                    node: 2,
-                    key: "k".into(),
-                    action: Action::Decrypt(3),
-                    called: n,
-                    returned: n + 5,
-                    outcome,
-                    receipt: Some(n),
-                })
-                .collect(),
-        );
-        let file = tempfile::NamedTempFile::new().expect("a temporary file");
-        history.save(file.path()).expect("saved");
-        assert_eq!(History::load(file.path()).expect("loaded"), history);
     }
 }

@@ -268,6 +268,7 @@ impl Caller {
         let shared = &self.shared;
         let called = shared.recorder.now();
         let mut result = request.send(&client, shared).await;
+        let attempts = 1 + u32::from(result.is_err());
         let mut unknown = false;
         if let Err(first) = &result {
             unknown = !first.is_definite();
@@ -300,6 +301,9 @@ impl Caller {
             returned: shared.recorder.now(),
             outcome,
             receipt: None,
+            attempts,
+            principal: None,
+            final_read: false,
         });
         shared.done.fetch_add(1, Ordering::Relaxed);
     }
