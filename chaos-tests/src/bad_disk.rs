@@ -4,23 +4,28 @@
 //! be switched on and off while the process runs. For power loss, see [`crate::ext4`].
 
 use std::fs::{self, File};
+use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use serde::Deserialize;
 
+use crate::program::ProgramError;
 use crate::tools;
 
 /// A disk fault to inject.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq)]
+#[serde(rename_all = "snake_case")]
 pub enum DiskFault {
     /// `fsync`, `fdatasync` and `sync_file_range` fail with EIO.
     SyncFails,
+    /// Syncing a directory fails with EIO, but syncing the files in it works.
+    DirectorySyncFails,
     /// Only `fdatasync` fails. In the sled database this hits the syncs that Strongroom adds but
     /// not sled's own, which use other system calls.
     FdatasyncFails,
     /// Every sync call takes 50 ms longer.
+    #[serde(skip)]
     SyncIsSlow,
     /// Writes and truncations fail with ENOSPC.
     NoSpace,
@@ -29,27 +34,26 @@ pub enum DiskFault {
     /// Renaming a file fails with EIO if the destination matches the fault's path pattern.
     RenameFails,
     /// A torn write: the process is killed after half of the bytes are written.
-    Torn,
+    TornWrite,
 }
 
 impl DiskFault {
     fn as_str(self) -> &'static str {
         match self {
-            Self::SyncFails => "eio-sync",
+            Self::SyncFails | Self::DirectorySyncFails => "eio-sync",
             Self::FdatasyncFails => "eio-fdatasync",
             Self::SyncIsSlow => "slow-sync",
             Self::NoSpace => "enospc",
             Self::WriteFails => "eio-write",
             Self::RenameFails => "eio-rename",
-            Self::Torn => "torn",
+            Self::TornWrite => "torn",
         }
     }
 }
 
 /// Controls disk faults for one process. No fault is active initially.
 #[derive(Debug)]
-pub struct BadDisk {
-    library: PathBuf,
+pub(crate) struct BadDisk {
     control: PathBuf,
 }
 
@@ -57,62 +61,48 @@ const CONTROL_BYTES: u64 = 4096;
 const PATTERN_OFFSET: u64 = 64;
 
 impl BadDisk {
-    /// Compiles the preload library and creates its control file in `folder`.
-    pub fn new(folder: &Path, name: &str) -> Self {
-        let flags = ["-shared", "-fPIC", "-ldl"];
-        let library = tools::build(include_str!("tools/bad_disk.c"), "bad_disk.so", &flags, folder);
-        let control = folder.join(format!("{name}.fault"));
-        let file = File::create(&control).expect("a control file");
-        file.set_len(CONTROL_BYTES).expect("a control file");
-        Self { library, control }
+    /// Compiles the library that a process must preload.
+    pub(crate) fn build_library(folder: &Path) -> Result<PathBuf, ProgramError> {
+        tools::build(include_str!("tools/bad_disk.c"), "bad_disk.so", folder)
     }
 
-    /// Returns the environment variables that enable fault injection in a process.
-    pub fn environment(&self) -> Vec<(String, PathBuf)> {
-        vec![("LD_PRELOAD".into(), self.library.clone()), ("BAD_DISK".into(), self.control.clone())]
+    /// Creates the control file in `folder`.
+    pub(crate) fn new(folder: &Path) -> io::Result<Self> {
+        let control = folder.join("disk-fault");
+        File::create(&control)?.set_len(CONTROL_BYTES)?;
+        Ok(Self { control })
     }
 
-    /// Starts injecting `fault` on paths that match the glob `pattern`, in which `*` also matches
-    /// `/`.
-    pub fn fail(&self, fault: DiskFault, pattern: &str) {
-        self.heal();
-        let _ = fs::remove_file(self.hits_file());
+    /// The environment variable that tells the preloaded library where the control file is.
+    pub(crate) fn variable(&self) -> (&str, &Path) {
+        ("BAD_DISK", &self.control)
+    }
+
+    /// Starts injecting `fault` in these subdirectories of the replica directory.
+    pub(crate) fn fail(&self, fault: DiskFault, folders: &[&str]) -> io::Result<()> {
+        fs::write(self.hits_file(), "")?;
+        let files = if fault == DiskFault::DirectorySyncFails { "" } else { "/*" };
         // The target process starts injecting a fault as soon as its name appears in the control
         // file, so write the path pattern first.
-        self.write(PATTERN_OFFSET, pattern);
-        self.write(0, fault.as_str());
+        self.write(PATTERN_OFFSET, &format!("*/replica/@({}){files}", folders.join("|")))?;
+        self.write(0, fault.as_str())
     }
 
-    /// Stops injecting the disk fault.
-    pub fn heal(&self) {
-        self.write(0, "");
+    pub(crate) fn heal(&self) -> io::Result<()> {
+        self.write(0, "")
     }
 
-    /// Returns the paths of the files on which the current disk fault was injected, oldest first.
-    pub fn hits(&self) -> Vec<String> {
-        let text = fs::read_to_string(self.hits_file()).unwrap_or_default();
-        text.lines().map(str::to_owned).collect()
-    }
-
-    /// Waits until the fault has affected a file operation. Panics after `limit`.
-    pub async fn await_hit(&self, limit: Duration) {
-        let deadline = Instant::now() + limit;
-        while self.hits().is_empty() {
-            assert!(Instant::now() < deadline, "the fault hit nothing within {limit:?}");
-            sleep(Duration::from_millis(5)).await;
-        }
+    /// Whether the latest fault has affected a file operation.
+    pub(crate) fn was_hit(&self) -> bool {
+        fs::metadata(self.hits_file()).is_ok_and(|file| file.len() > 0)
     }
 
     fn hits_file(&self) -> PathBuf {
-        let mut name = self.control.clone().into_os_string();
-        name.push(".hits");
-        name.into()
+        self.control.with_extension("hits")
     }
 
-    fn write(&self, at: u64, text: &str) {
-        let file = File::options().write(true).open(&self.control).expect("the control file");
-        let mut bytes = text.as_bytes().to_vec();
-        bytes.push(0);
-        file.write_all_at(&bytes, at).expect("the control file can be written");
+    fn write(&self, offset: u64, text: &str) -> io::Result<()> {
+        let file = File::options().write(true).open(&self.control)?;
+        file.write_all_at(format!("{text}\0").as_bytes(), offset)
     }
 }

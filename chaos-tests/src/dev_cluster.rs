@@ -29,7 +29,7 @@ pub(crate) use self::node::NodeDescription;
 use self::node::POLL_INTERVAL;
 pub use self::node::{Node, SoftHsm};
 pub use self::options::{ClusterOptions, Hsm, PeerNetwork};
-use self::ports::Ports;
+pub(crate) use self::ports::Ports;
 pub use self::ports::reserve_address;
 pub use self::process::binary;
 use self::process::print_log_tail;
@@ -40,11 +40,11 @@ pub use rustix::process::Signal;
 
 /// The `cluster.json` file that `strongroom dev` writes to its data directory.
 #[derive(Debug, Deserialize)]
-struct ClusterDescription {
-    ca: PathBuf,
-    token: String,
-    operator_key: PathBuf,
-    nodes: Vec<NodeDescription>,
+pub(crate) struct ClusterDescription {
+    pub(crate) ca: PathBuf,
+    pub(crate) token: String,
+    pub(crate) operator_key: PathBuf,
+    pub(crate) nodes: Vec<NodeDescription>,
 }
 
 /// A running test cluster. Dropping it kills the nodes, and keeps their files if the test failed.
@@ -100,7 +100,11 @@ impl DevCluster {
         if options.minting == Minting::Within {
             command.args(["--minting", "within"]);
         }
+        let mut environment = Vec::new();
         if proxy.is_some() {
+            let library = PeerProxy::build_library(folder.path()).expect("a C compiler");
+            environment.push(("LD_PRELOAD".to_owned(), library));
+            command.envs(environment.clone());
             command.args(["--peer-advertise-base-port", &ports.proxy_base().to_string()]);
         }
         if !options.zones.is_empty() {
@@ -121,6 +125,7 @@ impl DevCluster {
         };
         cluster.read_description(&data.join("cluster.json")).await;
         for node in 0..cluster.nodes.len() {
+            cluster.nodes[node].environment.clone_from(&environment);
             cluster.await_serving(node).await;
         }
         cluster
@@ -359,13 +364,6 @@ impl DevCluster {
         }
         self.nodes[node].alive = false;
         fs::read_to_string(self.log_since_restart(node)).unwrap_or_default()
-    }
-
-    /// Whether the node's process has a file open at or below `path`.
-    pub fn has_open(&self, node: usize, path: &Path) -> bool {
-        let files = format!("/proc/{}/fd", self.nodes[node].process_id);
-        let open = fs::read_dir(files).into_iter().flatten().flatten();
-        open.filter_map(|file| fs::read_link(file.path()).ok()).any(|file| file.starts_with(path))
     }
 
     /// Returns the file that receives a node's log output once the test has restarted the node.

@@ -5,13 +5,15 @@
 //! journal. It needs root and loop devices.
 
 use std::fs;
-use std::io::Write;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use rustix::fs::{FallocateFlags, fallocate};
+use rustix::io::Errno;
 use tempfile::TempDir;
 
-use crate::program::{ProgramError, run};
+use crate::program::{ProgramError, copy_directory, run};
 use crate::tools;
 
 /// Prefix of the temporary directories. The process id follows it, so that leftovers of dead
@@ -22,8 +24,7 @@ const PREFIX: &str = "strongroom-ext4-";
 #[derive(Debug)]
 pub struct Ext4 {
     mounted_at: PathBuf,
-    mounted: bool,
-    folder: Option<TempDir>,
+    folder: TempDir,
 }
 
 fn prefix() -> String {
@@ -52,119 +53,73 @@ fn remove_leftovers() {
 }
 
 impl Ext4 {
-    /// Mounts a new file system at `dir` and moves the directory's contents onto it.
-    pub fn mount_at(dir: &Path, mebibytes: u64) -> Self {
-        assert!(rustix::process::geteuid().is_root(), "this test needs root, for loop devices");
+    /// Mounts a new file system at `dir`, with a copy of the directory's contents.
+    pub fn mount_at(dir: &Path, mebibytes: u64) -> Result<Self, ProgramError> {
         remove_leftovers();
-        let folder = TempDir::with_prefix(prefix()).expect("a temporary folder");
-        let (mount_point, aside) = (dir.to_path_buf(), folder.path().join("aside"));
-        run(Command::new("cp").arg("-a").arg(dir).arg(&aside)).expect("it can be copied");
-        for entry in fs::read_dir(dir).expect("it is a directory").flatten() {
-            let (path, kind) = (entry.path(), entry.file_type().expect("the file exists"));
-            let removed =
-                if kind.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
-            removed.expect("it can be removed");
-        }
-        let created =
-            Self::make(folder, &mount_point, mebibytes).unwrap_or_else(|error| panic!("{error}"));
-        // Do not let `cp` create sparse files, because the write-ahead log relies on its disk space
-        // being preallocated.
-        let mut copy = Command::new("cp");
-        run(copy.args(["-aT", "--sparse=never"]).arg(&aside).arg(&mount_point))
-            .expect("it is copied back");
-        fs::remove_dir_all(&aside).expect("it can be removed");
-        run(Command::new("sync").arg("-f").arg(&mount_point)).expect("it can be synced");
-        created
-    }
-
-    /// Creates an ext4 disk image in `folder` and mounts it at `at`, which may be relative to
-    /// `folder`.
-    fn make(folder: TempDir, at: &Path, mebibytes: u64) -> Result<Self, ProgramError> {
-        let mounted_at = folder.path().join(at);
-        fs::create_dir_all(&mounted_at).map_err(ProgramError::io("the mount point"))?;
-        let image = folder.path().join("image");
-        let file = fs::File::create(&image).map_err(ProgramError::io("the image"))?;
-        file.set_len(mebibytes << 20).map_err(ProgramError::io("the image"))?;
-        let mut created = Self { mounted_at, mounted: false, folder: Some(folder) };
-        run(Command::new("mkfs.ext4").args(["-q", "-F", "-m", "0"]).arg(&image))?;
-        created.mount()?;
-        Ok(created)
+        let folder = TempDir::with_prefix(prefix()).map_err(ProgramError::io("the disk image"))?;
+        let (image, contents) = (folder.path().join("image"), folder.path().join("contents"));
+        copy_directory(dir, &contents)?;
+        let created = fs::File::create(&image).and_then(|file| file.set_len(mebibytes << 20));
+        created.map_err(ProgramError::io("the disk image"))?;
+        run(Command::new("mkfs.ext4").args(["-q", "-F", "-m", "0", "-N", "65536"]).arg(&image))?;
+        tools::build(include_str!("tools/power_off.c"), "power_off", folder.path())?;
+        let disk = Self { mounted_at: dir.to_owned(), folder };
+        disk.mount()?;
+        copy_directory(&contents, dir)?;
+        Ok(disk)
     }
 
     /// Simulates a power loss of all these disks at the same moment.
-    pub fn power_off(disks: &[Self]) {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let source = include_str!("tools/power_off.c");
-        let program = tools::build(source, "power_off", &[], folder.path());
-        let mut canaries = Vec::new();
+    pub fn power_off(disks: &[&Self]) -> Result<(), ProgramError> {
+        let Some(first) = disks.first() else { return Ok(()) };
         for disk in disks {
-            let path = disk.canary_path();
-            let mut file = fs::File::create(&path).expect("the canary file is created");
-            file.write_all(b"never synced").expect("the canary file is written");
-            canaries.push(path);
+            fs::write(disk.canary_path(), "never synced").map_err(ProgramError::io("the canary"))?;
         }
-        let off = run(Command::new(program).args(disks.iter().map(|disk| &disk.mounted_at)));
-        off.unwrap_or_else(|error| panic!("the power is still on: {error}"));
-        for canary in canaries {
-            let written = fs::File::create(canary.with_extension("late"));
-            assert!(written.is_err(), "{} still takes writes", canary.display());
-        }
+        let mut power_off = Command::new(first.folder.path().join("power_off"));
+        run(power_off.args(disks.iter().map(|disk| &disk.mounted_at))).map(drop)
     }
 
-    /// Remounts the file system after a power loss. No process may still be using it.
-    pub fn power_on(&mut self) {
-        self.unmount().and_then(|()| self.mount()).unwrap_or_else(|error| panic!("{error}"));
-        // Check that the simulated power loss really discarded unsynced data.
+    /// Remounts the file system after a power loss, and checks that unsynced data was really lost.
+    /// No process may still be using the file system.
+    pub fn power_on(&self) -> Result<(), ProgramError> {
+        run(Command::new("umount").arg(&self.mounted_at))?;
+        self.mount()?;
         let survived = fs::read(self.canary_path()).is_ok_and(|bytes| !bytes.is_empty());
-        assert!(!survived, "unsynced data survived the power loss");
         let _ = fs::remove_file(self.canary_path());
+        if survived {
+            return Err(ProgramError::io("power loss")(io::Error::other("unsynced data survived")));
+        }
+        Ok(())
     }
 
     /// Fills the file system until only `mebibytes` are free. `None` releases the space again.
-    pub fn limit_free_space(&self, mebibytes: Option<u64>) {
+    pub fn limit_free_space(&self, mebibytes: Option<u64>) -> io::Result<()> {
         let ballast = self.mounted_at.join("ballast.log");
         let _ = fs::remove_file(&ballast);
-        let Some(leave) = mebibytes else { return };
-        let free = rustix::fs::statvfs(&self.mounted_at).expect("it is mounted");
-        let free = free.f_bavail * free.f_frsize;
-        let take = free.saturating_sub(leave << 20).to_string();
-        let created = run(Command::new("fallocate").args(["-l", &take]).arg(&ballast));
-        // Allocating the filler file can fail with ENOSPC if another process writes at the same
-        // time. That is harmless: the file keeps the blocks that it got, so the disk is full
-        // anyway.
-        if let Err(error) = created {
-            assert!(leave == 0 && error.to_string().contains("No space"), "{error}");
+        let Some(leave) = mebibytes else { return Ok(()) };
+        let space = rustix::fs::statvfs(&self.mounted_at)?;
+        let take = (space.f_bavail * space.f_frsize).saturating_sub(leave << 20).max(1);
+        match fallocate(fs::File::create(ballast)?, FallocateFlags::empty(), 0, take) {
+            // Another process may have taken some of the space meanwhile. The ballast file keeps
+            // the blocks that it got, so the disk is full anyway.
+            Err(Errno::NOSPC) if leave == 0 => Ok(()),
+            result => Ok(result?),
         }
     }
 
     fn canary_path(&self) -> PathBuf {
-        self.mounted_at.join("witness.log")
+        self.mounted_at.join("canary.log")
     }
 
-    fn mount(&mut self) -> Result<(), ProgramError> {
-        let image = self.folder.as_ref().expect("set until drop").path().join("image");
-        run(Command::new("mount").args(["-o", "loop"]).arg(image).arg(&self.mounted_at))?;
-        self.mounted = true;
-        Ok(())
-    }
-
-    fn unmount(&mut self) -> Result<(), ProgramError> {
-        run(Command::new("umount").arg(&self.mounted_at))?;
-        self.mounted = false;
-        Ok(())
+    fn mount(&self) -> Result<(), ProgramError> {
+        let image = self.folder.path().join("image");
+        run(Command::new("mount").args(["-o", "loop"]).arg(image).arg(&self.mounted_at)).map(drop)
     }
 }
 
 impl Drop for Ext4 {
     fn drop(&mut self) {
-        if self.mounted {
-            // Unmount lazily, because a failed test may have left processes with open files.
-            let _ = run(Command::new("umount").arg("-l").arg(&self.mounted_at));
-        }
-        if std::thread::panicking()
-            && let Some(folder) = self.folder.take()
-        {
-            println!("kept: {}", folder.keep().join("image").display());
-        }
+        // Unmount lazily, because a failed test may have left processes with open files.
+        let _ = run(Command::new("umount").arg("-l").arg(&self.mounted_at));
     }
 }

@@ -24,12 +24,8 @@ pub fn enter(module: &str, test: &str, at: Time) -> bool {
         return true;
     }
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let clock = tools::build(
-        include_str!("tools/clock.c"),
-        "clock.so",
-        &["-shared", "-fPIC"],
-        folder.path(),
-    );
+    let clock = tools::build(include_str!("tools/clock.c"), "clock.so", folder.path())
+        .expect("a C compiler");
     let mut command = Command::new("unshare");
     command.arg("--net");
     if !rustix::process::geteuid().is_root() {

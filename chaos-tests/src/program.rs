@@ -1,6 +1,7 @@
 //! Runs programs to their end and reports failures with their output.
 
 use std::io;
+use std::path::Path;
 use std::process::{Command, ExitStatus, Output};
 
 use thiserror::Error;
@@ -24,6 +25,13 @@ impl ProgramError {
 
 pub(crate) fn run(command: &mut Command) -> Result<String, ProgramError> {
     succeeded(&format!("{command:?}"), command.output())
+}
+
+/// Copies the contents of a directory of a stopped node, and syncs the copy.
+pub(crate) fn copy_directory(from: &Path, to: &Path) -> Result<(), ProgramError> {
+    // The write-ahead log relies on preallocated disk space, so its copy must not be sparse.
+    run(Command::new("cp").args(["-aT", "--sparse=never"]).args([from, to]))?;
+    run(Command::new("find").arg(to).args(["-type", "f,d", "-exec", "sync", "{}", "+"])).map(drop)
 }
 
 /// Returns the program's stdout if it succeeded, and otherwise an error with all its output.

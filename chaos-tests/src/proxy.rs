@@ -1,19 +1,19 @@
 //! A fault-injecting TCP proxy between nodes. Each node advertises a proxy listener as its peer
 //! address, and the proxy forwards to the real one.
 //!
-//! Faults are set per directed link. All connections come from loopback, so the source node is
-//! identified by looking up which process owns the socket. The lookup is lazy, because nodes
-//! connect before the harness knows their process ids. While any fault is active, connections from
-//! unidentified sources are closed, since the fault might apply to them; nodes then reconnect.
+//! Faults are set per directed link. Nodes preload `tools/source_address.c`, which encodes their
+//! process id in the source address of their connections. While any fault is active, connections
+//! from unidentified sources are closed, since the fault might apply to them.
 //!
 //! Bytes are delayed but never dropped from a live stream: real TCP would retransmit them, and a
 //! gap would break TLS.
 
 use std::collections::HashMap;
-use std::fs;
-use std::io;
-use std::net::{SocketAddr, SocketAddrV4};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::{fmt, io};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -22,14 +22,40 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
-/// How the proxy treats the bytes in one direction of a connection.
-#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+use crate::program::ProgramError;
+use crate::random::Random;
+use crate::tools;
+
+/// `tools/source_address.c` adds the process id to this address.
+const SOURCE_ADDRESS_BASE: Ipv4Addr = Ipv4Addr::new(127, 128, 0, 0);
+/// Linux waits at least this long before it retransmits a lost TCP segment.
+const RETRANSMISSION_TIMEOUT: Duration = Duration::from_millis(200);
+const RETRANSMISSIONS_MAX: u32 = 4;
+
+/// How the proxy treats the bytes in one direction of a connection, from mildest to most severe.
+#[derive(Clone, Copy, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
 pub enum Delivery {
     #[default]
     Pass,
     Delay(Duration),
+    /// Imitates the loss of this percentage of packets, which a TCP stream shows as stalls.
+    Lossy(u8),
     /// Bytes are withheld until the fault is healed. The connection stays open at both ends.
     Hold,
+}
+
+impl Delivery {
+    /// Returns how long to delay one chunk of bytes.
+    fn delay(self, random: &mut Random) -> Duration {
+        match self {
+            Self::Delay(delay) => delay,
+            Self::Lossy(percent) => (0..RETRANSMISSIONS_MAX)
+                .take_while(|_| random.percent(percent.into()))
+                .map(|retry| RETRANSMISSION_TIMEOUT * (1 << retry))
+                .sum(),
+            Self::Pass | Self::Hold => Duration::ZERO,
+        }
+    }
 }
 
 /// The faults applied to the connections that one node opens to another.
@@ -51,9 +77,14 @@ impl Link {
     pub const NO_RESPONSES: Self =
         Self { requests: Delivery::Pass, responses: Delivery::Hold, cut: false };
 
-    /// Returns a link that delays requests but not responses.
-    pub fn slow(requests: Duration) -> Self {
-        Self { requests: Delivery::Delay(requests), ..Self::default() }
+    /// Combines two overlapping faults, keeping the more severe one in each direction.
+    #[must_use]
+    pub fn combine(self, other: Self) -> Self {
+        Self {
+            requests: self.requests.max(other.requests),
+            responses: self.responses.max(other.responses),
+            cut: self.cut || other.cut,
+        }
     }
 
     /// Returns a link that delays each direction by half of `round_trip`.
@@ -70,7 +101,8 @@ pub struct Route {
     pub listening: SocketAddr,
 }
 
-type Links = HashMap<(usize, usize), Link>;
+/// The faulty links, keyed by the node that connects and the node that it connects to.
+pub type Links = HashMap<(usize, usize), Link>;
 
 /// A fault-injecting TCP proxy between the nodes. Its methods identify a node by its index in the
 /// list of routes given at start. Dropping it closes all connections.
@@ -80,31 +112,61 @@ pub struct PeerProxy {
     shared: Arc<Shared>,
     listeners: Vec<AbortHandle>,
     nodes: usize,
+    recordings: Option<Arc<Mutex<Vec<Vec<u8>>>>>,
 }
 
-#[derive(Debug, Default)]
+/// Receives the bytes of one direction of one connection.
+pub type StreamObserver = Box<dyn FnMut(&[u8]) + Send>;
+
 struct Shared {
-    process_ids: Mutex<HashMap<u32, usize>>,
-    /// The recorded traffic, one buffer per connection and direction. `None` if recording is off.
-    recordings: Option<Mutex<Vec<Recording>>>,
+    /// The node that uses each source address.
+    sources: Mutex<HashMap<IpAddr, usize>>,
+    has_identified_source: AtomicBool,
+    new_observer: Box<dyn Fn() -> StreamObserver + Send + Sync>,
 }
 
-type Recording = Arc<Mutex<Vec<u8>>>;
+impl fmt::Debug for Shared {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Shared").field("sources", &self.sources).finish_non_exhaustive()
+    }
+}
 
 impl PeerProxy {
+    /// Compiles the library that nodes must preload for the proxy to identify them.
+    pub(crate) fn build_library(folder: &Path) -> Result<PathBuf, ProgramError> {
+        tools::build(include_str!("tools/source_address.c"), "source_address.so", folder)
+    }
+
     pub async fn start(routes: &[Route]) -> io::Result<Self> {
-        Self::begin(routes, Shared::default()).await
+        Self::start_observing(routes, || Box::new(|_| {})).await
     }
 
     /// Starts a proxy that records all traffic.
     pub async fn start_recording(routes: &[Route]) -> io::Result<Self> {
-        Self::begin(routes, Shared { recordings: Some(Mutex::default()), ..Shared::default() })
-            .await
+        let recordings = Arc::<Mutex<Vec<Vec<u8>>>>::default();
+        let shared = Arc::clone(&recordings);
+        let new_observer = move || -> StreamObserver {
+            let mut streams = lock(&shared);
+            let (index, shared) = (streams.len(), Arc::clone(&shared));
+            streams.push(Vec::new());
+            Box::new(move |bytes| lock(&shared)[index].extend_from_slice(bytes))
+        };
+        let mut proxy = Self::start_observing(routes, new_observer).await?;
+        proxy.recordings = Some(recordings);
+        Ok(proxy)
     }
 
-    async fn begin(routes: &[Route], shared: Shared) -> io::Result<Self> {
+    /// Starts a proxy that passes each direction of each connection to a new observer.
+    pub async fn start_observing(
+        routes: &[Route],
+        new_observer: impl Fn() -> StreamObserver + Send + Sync + 'static,
+    ) -> io::Result<Self> {
         let (links, watching) = watch::channel(Links::new());
-        let shared = Arc::new(shared);
+        let shared = Arc::new(Shared {
+            sources: Mutex::default(),
+            has_identified_source: AtomicBool::new(false),
+            new_observer: Box::new(new_observer),
+        });
         let mut listeners = Vec::new();
         for (to, route) in routes.iter().enumerate() {
             let listener = TcpListener::bind(route.advertised).await?;
@@ -112,15 +174,24 @@ impl PeerProxy {
             let task = serve(listener, listening, to, watching.clone(), Arc::clone(&shared));
             listeners.push(tokio::spawn(task).abort_handle());
         }
-        Ok(Self { links, shared, listeners, nodes: routes.len() })
+        Ok(Self { links, shared, listeners, nodes: routes.len(), recordings: None })
     }
 
     /// Registers a node's process id, so that its connections can be identified. Call it again
     /// after each restart.
     pub fn set_process(&self, node: usize, process_id: u32) {
-        let mut process_ids = lock(&self.shared.process_ids);
-        process_ids.retain(|_, known| *known != node);
-        process_ids.insert(process_id, node);
+        lock(&self.shared.sources).insert(source_address(process_id), node);
+    }
+
+    /// Whether any connection came from a registered process. It never does if the nodes' binary is
+    /// statically linked, because `LD_PRELOAD` has no effect then.
+    pub fn has_identified_source(&self) -> bool {
+        self.shared.has_identified_source.load(Ordering::Relaxed)
+    }
+
+    /// Atomically replaces the faults on all links.
+    pub fn replace(&self, links: Links) {
+        self.links.send_replace(links);
     }
 
     /// Sets the faults on connections that `from` opens to `to`. Connections opened by `to` are
@@ -152,9 +223,7 @@ impl PeerProxy {
 
     /// Returns the traffic recorded so far, one entry per connection and direction.
     pub fn recordings(&self) -> Vec<Vec<u8>> {
-        let recordings =
-            self.shared.recordings.as_ref().expect("the proxy must be started with recording on");
-        lock(recordings).iter().map(|recording| lock(recording).clone()).collect()
+        lock(self.recordings.as_ref().expect("the proxy must be started with recording on")).clone()
     }
 }
 
@@ -173,7 +242,6 @@ async fn serve(
     links: watch::Receiver<Links>,
     shared: Arc<Shared>,
 ) {
-    let destination = listener.local_addr().expect("the listener is bound");
     // Aborting the listener task drops this set, which closes all its connections.
     let mut connections = JoinSet::new();
     loop {
@@ -182,98 +250,36 @@ async fn serve(
             Some(_) = connections.join_next() => continue,
         };
         let Ok((caller, address)) = accepted else { continue };
-        let from = ConnectionSource {
-            address,
-            destination,
-            shared: Arc::clone(&shared),
-            node: OnceLock::new(),
-        };
-        let from = Arc::new(from);
-        let link = LinkWatcher { links: links.clone(), from, to };
+        let link = LinkWatcher { links: links.clone(), shared: Arc::clone(&shared), address, to };
+        shared.has_identified_source.fetch_or(link.source().is_some(), Ordering::Relaxed);
         connections.spawn(connect(caller, target, link));
     }
 }
 
-impl Shared {
-    /// Returns the node whose process opened the connection from `address` to `destination`.
-    fn find_source_node(&self, address: SocketAddr, destination: SocketAddr) -> Option<usize> {
-        let process_ids = lock(&self.process_ids).clone();
-        if process_ids.is_empty() {
-            return None;
-        }
-        let wanted = format!("socket:[{}]", socket_inode(address, destination)?);
-        process_ids.iter().find_map(|(process_id, node)| {
-            let owns_socket =
-                fs::read_dir(format!("/proc/{process_id}/fd")).ok()?.flatten().any(|file| {
-                    fs::read_link(file.path()).is_ok_and(|link| link.as_os_str() == wanted.as_str())
-                });
-            owns_socket.then_some(*node)
-        })
-    }
+fn source_address(process_id: u32) -> IpAddr {
+    Ipv4Addr::from_bits(SOURCE_ADDRESS_BASE.to_bits() + process_id).into()
 }
 
-/// How many times to scan `/proc/net/tcp` for a socket. Reading the file is not atomic and can miss
-/// a line.
-const LOOKUP_ATTEMPTS: usize = 20;
-
-/// Finds the socket inode of the connection from `address` to `destination` in `/proc/net/tcp`. Fields 2
-/// and 3 are the local and remote `address:port` in hex, and field 10 is the inode. Both ends must
-/// match, because several connections can share a local port.
-fn socket_inode(address: SocketAddr, destination: SocketAddr) -> Option<String> {
-    let (SocketAddr::V4(address), SocketAddr::V4(destination)) = (address, destination) else {
-        return None;
-    };
-    let end = |end: SocketAddrV4| {
-        format!("{:08X}:{:04X}", u32::from_ne_bytes(end.ip().octets()), end.port())
-    };
-    let (near, far) = (end(address), end(destination));
-    (0..LOOKUP_ATTEMPTS).find_map(|_| {
-        fs::read_to_string("/proc/net/tcp").ok()?.lines().find_map(|line| {
-            let mut fields = line.split_whitespace().skip(1);
-            let is_match = fields.next()? == near && fields.next()? == far;
-            let inode = fields.nth(6)?;
-            (is_match && inode != "0").then(|| inode.to_owned())
-        })
-    })
-}
-
-impl Shared {
-    fn new_recording(&self) -> Option<Recording> {
-        let recording = Recording::default();
-        lock(self.recordings.as_ref()?).push(Arc::clone(&recording));
-        Some(recording)
-    }
-}
-
-/// The source of a proxied connection.
-struct ConnectionSource {
-    address: SocketAddr,
-    destination: SocketAddr,
-    shared: Arc<Shared>,
-    /// The node that opened the connection, resolved on first use. `None` if it is not a known
-    /// node.
-    node: OnceLock<Option<usize>>,
-}
-
-impl ConnectionSource {
-    fn node(&self) -> Option<usize> {
-        *self.node.get_or_init(|| self.shared.find_source_node(self.address, self.destination))
-    }
-}
-
+/// Follows the faults on the link that one connection uses.
 #[derive(Clone)]
 struct LinkWatcher {
     links: watch::Receiver<Links>,
-    from: Arc<ConnectionSource>,
+    shared: Arc<Shared>,
+    /// The connection's source address.
+    address: SocketAddr,
     to: usize,
 }
 
 impl LinkWatcher {
+    fn source(&self) -> Option<usize> {
+        lock(&self.shared.sources).get(&self.address.ip()).copied()
+    }
+
     fn current(&self) -> Link {
         if self.links.borrow().is_empty() {
             return Link::default();
         }
-        let Some(from) = self.from.node() else { return Link::CUT };
+        let Some(from) = self.source() else { return Link::CUT };
         self.links.borrow().get(&(from, self.to)).copied().unwrap_or_default()
     }
 
@@ -287,22 +293,26 @@ impl LinkWatcher {
     }
 }
 
-async fn connect(caller: TcpStream, target: SocketAddr, mut link: LinkWatcher) {
+async fn connect(mut caller: TcpStream, target: SocketAddr, mut link: LinkWatcher) {
     if link.current().cut {
         return;
     }
-    let Ok(callee) = TcpStream::connect(target).await else { return };
+    let Ok(mut callee) = TcpStream::connect(target).await else { return };
     for stream in [&caller, &callee] {
         // Disable Nagle's algorithm, so that the proxy adds no unintended delay.
         let _ = stream.set_nodelay(true);
     }
-    let (caller_reads, caller_writes) = caller.into_split();
-    let (callee_reads, callee_writes) = callee.into_split();
+    let (caller_reads, caller_writes) = caller.split();
+    let (callee_reads, callee_writes) = callee.split();
     let requests = pump(caller_reads, callee_writes, link.clone(), |link| link.requests);
     let responses = pump(callee_reads, caller_writes, link.clone(), |link| link.responses);
     tokio::select! {
-        ((), ()) = async { tokio::join!(requests, responses) } => {}
+        ((), ()) = async { tokio::join!(requests, responses) } => return,
         () = link.until(|link| link.cut) => {}
+    }
+    for stream in [caller, callee] {
+        // With a linger time of zero, closing a socket sends a TCP reset.
+        let _ = stream.set_zero_linger();
     }
 }
 
@@ -315,18 +325,14 @@ async fn pump(
     delivery: fn(Link) -> Delivery,
 ) {
     let (queue, mut due) = mpsc::channel::<(Instant, Vec<u8>)>(1024);
-    let recording = link.from.shared.new_recording();
+    let mut observe = (link.shared.new_observer)();
+    let mut random = Random::new(link.address.port().into());
     let reading = link.clone();
     let read = async move {
         let mut buffer = vec![0; 64 * 1024];
         while let Ok(len @ 1..) = from.read(&mut buffer).await {
-            if let Some(recording) = &recording {
-                lock(recording).extend_from_slice(&buffer[..len]);
-            }
-            let delay = match delivery(reading.current()) {
-                Delivery::Delay(delay) => delay,
-                Delivery::Pass | Delivery::Hold => Duration::ZERO,
-            };
+            observe(&buffer[..len]);
+            let delay = delivery(reading.current()).delay(&mut random);
             if queue.send((Instant::now() + delay, buffer[..len].to_vec())).await.is_err() {
                 return;
             }
@@ -334,7 +340,10 @@ async fn pump(
     };
     let write = async move {
         while let Some((when, bytes)) = due.recv().await {
-            sleep_until(when).await;
+            // Tokio rounds timers up to a millisecond, which would delay bytes that are due now.
+            if when > Instant::now() {
+                sleep_until(when).await;
+            }
             link.until(|link| delivery(link) != Delivery::Hold).await;
             if to.write_all(&bytes).await.is_err() {
                 return;
@@ -378,6 +387,20 @@ mod tests {
         (proxy.expect("the ports are free"), advertised)
     }
 
+    async fn connect_as_node(address: SocketAddr) -> io::Result<TcpStream> {
+        let socket = tokio::net::TcpSocket::new_v4()?;
+        socket.bind((source_address(std::process::id()), 0).into())?;
+        socket.connect(address).await
+    }
+
+    #[test]
+    fn a_lossy_link_stalls_its_share_of_chunks() {
+        let mut random = Random::new(1);
+        let delays = (0..10_000).map(|_| Delivery::Lossy(20).delay(&mut random));
+        let stalled = delays.filter(|delay| *delay >= RETRANSMISSION_TIMEOUT).count();
+        assert!((1_800..2_200).contains(&stalled), "{stalled}");
+    }
+
     async fn ping(stream: &mut TcpStream, limit: Duration) -> Option<Duration> {
         let start = Instant::now();
         stream.write_all(b"ping").await.ok()?;
@@ -392,12 +415,12 @@ mod tests {
     #[tokio::test]
     async fn faults_apply_to_open_connections_and_can_be_healed() {
         let (proxy, address) = start_echo_proxy().await;
-        let mut stream = TcpStream::connect(address).await.expect("connected");
+        let mut stream = connect_as_node(address).await.expect("connected");
         assert!(ping(&mut stream, LONG).await.is_some());
         assert_eq!(proxy.recordings(), [b"ping", b"ping"], "there and back");
 
         proxy.set_process(0, std::process::id());
-        proxy.set(0, 1, Link::slow(SHORT));
+        proxy.set(0, 1, Link::with_round_trip(SHORT));
         assert!(ping(&mut stream, LONG).await.expect("a response") >= SHORT);
 
         for silence in [Link::NO_RESPONSES, Link::BLACK_HOLE] {
@@ -414,10 +437,10 @@ mod tests {
 
         proxy.partition(&[0], Link::CUT);
         assert!(ping(&mut stream, LONG).await.is_none());
-        let mut next = TcpStream::connect(address).await.expect("the listener is there");
+        let mut next = connect_as_node(address).await.expect("the listener is there");
         assert!(ping(&mut next, LONG).await.is_none(), "a cut link must close new connections");
         proxy.heal();
-        let mut next = TcpStream::connect(address).await.expect("connected");
+        let mut next = connect_as_node(address).await.expect("connected");
         assert!(ping(&mut next, LONG).await.is_some());
     }
 }

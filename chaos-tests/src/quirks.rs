@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::tools;
 
 const SOURCE: &str = include_str!("../../crypto/hsm/tests/quirks/quirks.c");
-/// The compiler flag that locates the headers of `quirks.c`.
-const INCLUDED: &str = concat!("-I", env!("CARGO_MANIFEST_DIR"), "/../crypto/hsm/tests/quirks");
+const VENDORS: &str = include_str!("../../crypto/hsm/tests/quirks/vendors.h");
 
 /// Controls the fault-injecting PKCS#11 shim of one node.
 #[derive(Clone, Debug)]
@@ -21,8 +20,8 @@ impl Quirks {
     /// effect on restart.
     pub fn install(config: &Path) -> Self {
         let folder = config.parent().expect("the path has a parent").to_owned();
-        let flags = ["-shared", "-fPIC", "-ldl", "-lpthread", INCLUDED];
-        let module = tools::build(SOURCE, "quirks.so", &flags, &folder);
+        let source = SOURCE.replace("#include \"vendors.h\"", VENDORS);
+        let module = tools::build(&source, "quirks.so", &folder).expect("a C compiler");
         let text = fs::read_to_string(config).expect("a configuration");
         let mut table: toml::Table = toml::from_str(&text).expect("valid TOML");
         let hsm = table["hsm"].as_table_mut().expect("a section");

@@ -3,19 +3,18 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Compiles C `source` with the extra compiler `flags` and returns the output path in `folder`.
-pub(crate) fn build(source: &str, name: &str, flags: &[&str], folder: &Path) -> PathBuf {
-    let file = folder.join(format!("{name}.c"));
-    std::fs::write(&file, source).expect("a source can be written");
-    let built = folder.join(name);
-    let output = Command::new("cc")
-        .args(["-O1", "-Wall", "-Werror"])
-        .args(flags)
-        .arg("-o")
-        .args([&built, &file])
-        .output()
-        .expect("there is a C compiler");
-    let printed = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{name} does not build: {printed}");
-    built
+use crate::program::{ProgramError, run};
+
+/// Compiles C `source` to the file `name` in `folder`, and returns its path. A name that ends in
+/// `.so` gives a shared library.
+pub(crate) fn build(source: &str, name: &str, folder: &Path) -> Result<PathBuf, ProgramError> {
+    let (file, built) = (folder.join(format!("{name}.c")), folder.join(name));
+    std::fs::write(&file, source).map_err(ProgramError::io(name))?;
+    let mut compile = Command::new("cc");
+    compile.args(["-O1", "-Wall", "-Werror", "-o"]).args([&built, &file]);
+    if built.extension().is_some_and(|extension| extension == "so") {
+        compile.args(["-shared", "-fPIC", "-ldl", "-lpthread"]);
+    }
+    run(&mut compile)?;
+    Ok(built)
 }

@@ -4,18 +4,29 @@
 
 mod acknowledged;
 mod caller;
+mod command;
+mod credentials;
+mod final_reads;
 mod key_pool;
+mod mixed;
+mod options;
+mod pacing;
+mod rest;
+mod retry;
+mod tracked_key;
 
 use std::ops::Range;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
 
 pub use self::acknowledged::{AcknowledgedData, Value};
 pub use self::caller::{Caller, WorkloadTarget};
-use self::key_pool::KeyPool;
+use self::mixed::MixedWorkload;
+pub use self::options::WorkloadOptions;
 use crate::history::{Action, Outcome, Recorder};
 use crate::random::Random;
 
@@ -23,9 +34,11 @@ use crate::random::Random;
 #[derive(Debug)]
 pub struct Load {
     pub recorder: Arc<Recorder>,
+    /// The results of [`Load::values`] or [`Load::changes`].
     pub acknowledged: Arc<AcknowledgedData>,
-    stop: Arc<AtomicBool>,
+    stop: CancellationToken,
     callers: Vec<JoinHandle<()>>,
+    mixed: Option<Arc<MixedWorkload>>,
 }
 
 /// How many keys and ciphertexts [`Load::values`] creates before it switches to decrypting only.
@@ -53,7 +66,7 @@ impl Load {
         Self::start(cluster, clients, seed, move |mut caller, acknowledged, stop| {
             let next_key = Arc::clone(&next_key);
             async move {
-                while !stop.load(Ordering::Relaxed) {
+                while !stop.is_cancelled() {
                     let node = caller.any_node();
                     let (keys, values) = acknowledged.size();
                     // Spread key creation evenly over the run, in proportion to the ciphertexts
@@ -87,7 +100,7 @@ impl Load {
     pub fn changes(cluster: &impl WorkloadTarget, clients: u32, seed: u64) -> Self {
         Self::start(cluster, clients, seed, |mut caller, acknowledged, stop| async move {
             let (mut created, mut own) = (0, Vec::new());
-            while !stop.load(Ordering::Relaxed) {
+            while !stop.is_cancelled() {
                 let node = caller.any_node();
                 let roll = caller.random.within(0..100);
                 let changed = if roll < 50 || own.is_empty() {
@@ -129,72 +142,30 @@ impl Load {
         })
     }
 
-    /// Starts clients that encrypt, decrypt, read and change a few shared keys. Each key is
-    /// replaced before its history gets too long for the linearizability checker.
-    pub fn mixed(cluster: &impl WorkloadTarget, clients: u32, keys: usize, seed: u64) -> Self {
-        let pool = Arc::new(KeyPool::new(keys));
-        Self::start(cluster, clients, seed, move |mut caller, acknowledged, stop| {
-            let pool = Arc::clone(&pool);
-            async move {
-                while !stop.load(Ordering::Relaxed) {
-                    let node = caller.any_node();
-                    let (key, fresh) = pool.take(&mut caller.random);
-                    if fresh {
-                        if let Outcome::Ok(_) = caller.create(node, &key).await {
-                            acknowledged.add_key(key.clone());
-                        }
-                        continue;
-                    }
-                    let changes = [
-                        Action::Disable,
-                        Action::Disable,
-                        Action::Enable,
-                        Action::Enable,
-                        Action::Enable,
-                        Action::Rotate,
-                        Action::ScheduleDestruction,
-                        Action::CancelDestruction,
-                        Action::CancelDestruction,
-                    ];
-                    match caller.random.within(0..100) {
-                        0..25 => {
-                            if let (_, Some(value)) = caller.encrypt(node, &key, 64).await {
-                                pool.keep(value);
-                            }
-                        }
-                        25..70 => {
-                            if let Some(value) = pool.value(&key, &mut caller.random) {
-                                caller.decrypt(node, &value).await;
-                            }
-                        }
-                        70..85 => {
-                            caller.act(node, &key, Action::Describe).await;
-                        }
-                        _ => {
-                            let change = changes[caller.random.index(changes.len())];
-                            caller.act(node, &key, change).await;
-                        }
-                    }
-                }
-            }
-        })
+    /// Starts the chaos tool's workload: clients that use, change and revoke a few shared keys, lose
+    /// their access, and retry on other nodes.
+    pub fn mixed(cluster: &impl WorkloadTarget, options: &WorkloadOptions, seed: u64) -> Self {
+        let (recorder, stop) = (Arc::default(), CancellationToken::new());
+        let (mixed, callers) =
+            MixedWorkload::start(cluster, options, seed, &recorder, stop.clone());
+        Self { recorder, acknowledged: Arc::default(), stop, callers, mixed: Some(mixed) }
     }
 
     fn start<W, F>(cluster: &impl WorkloadTarget, clients: u32, seed: u64, work: W) -> Self
     where
-        W: Fn(Caller, Arc<AcknowledgedData>, Arc<AtomicBool>) -> F,
+        W: Fn(Caller, Arc<AcknowledgedData>, CancellationToken) -> F,
         F: Future<Output = ()> + Send + 'static,
     {
         let recorder = Arc::new(Recorder::default());
         let acknowledged = Arc::new(AcknowledgedData::default());
-        let stop = Arc::new(AtomicBool::new(false));
+        let stop = CancellationToken::new();
         let callers = (0..clients)
             .map(|number| {
                 let caller = Caller::new(cluster, number, Arc::clone(&recorder), seed);
-                tokio::spawn(work(caller, Arc::clone(&acknowledged), Arc::clone(&stop)))
+                tokio::spawn(work(caller, Arc::clone(&acknowledged), stop.clone()))
             })
             .collect();
-        Self { recorder, acknowledged, stop, callers }
+        Self { recorder, acknowledged, stop, callers, mixed: None }
     }
 
     /// Returns an extra client that records its operations in this workload's history.
@@ -204,11 +175,27 @@ impl Load {
 
     /// Stops the callers after their current operation.
     pub async fn stop(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
+        self.stop.cancel();
         for caller in self.callers.drain(..) {
             caller.await.expect("a caller does not panic");
         }
+        if let Some(mixed) = &self.mixed {
+            mixed.follow_ups.close();
+            mixed.follow_ups.wait().await;
+        }
     }
+
+    /// Describes every key of a stopped [`Load::mixed`] through every node, enables it and decrypts
+    /// with each version, and then tries every revoked principal. Gives up if the cluster is down.
+    pub async fn final_reads(&self, cluster: &impl WorkloadTarget) {
+        if let Some(mixed) = &self.mixed {
+            final_reads::run(cluster, mixed, &self.recorder).await;
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns a random plaintext length, distributed log-uniformly.

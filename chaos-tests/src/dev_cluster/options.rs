@@ -1,5 +1,6 @@
 //! Options for starting a test cluster.
 
+use serde::Deserialize;
 use wire::Minting;
 
 /// The size and configuration of a test cluster.
@@ -17,7 +18,8 @@ pub struct ClusterOptions {
 }
 
 /// The HSM backend of the test nodes.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq)]
+#[serde(rename_all = "lowercase")]
 pub enum Hsm {
     Embedded,
     SoftHsm,
@@ -42,7 +44,7 @@ impl Hsm {
         }
     }
 
-    pub(super) fn as_str(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Embedded => "embedded",
             Self::SoftHsm => "softhsm",

@@ -18,8 +18,8 @@ const SINGLE_PORTS: Range<u16> = 27_000..32_000;
 
 /// The ports of one cluster, reserved until this value is dropped.
 #[derive(Debug)]
-pub(super) struct Ports {
-    pub(super) base: u16,
+pub(crate) struct Ports {
+    pub(crate) base: u16,
     _reservation: TcpListener,
 }
 
@@ -29,18 +29,18 @@ impl Ports {
     /// The harness caches one bootstrapped cluster per port block. Trying low blocks first makes
     /// cache hits likely. Successive calls get different blocks, so that two clusters in one test
     /// do not start from the same cached files.
-    pub(super) fn reserve() -> Self {
+    pub(crate) fn reserve() -> Self {
         static NEXT: AtomicU16 = AtomicU16::new(0);
         let (base, reservation) = reserve(CLUSTER_PORTS, CLUSTER_BLOCK, &NEXT);
         Self { base, _reservation: reservation }
     }
 
     /// The base port of the proxy between the nodes.
-    pub(super) fn proxy_base(&self) -> u16 {
+    pub(crate) fn proxy_base(&self) -> u16 {
         self.base + CLUSTER_BLOCK / 2
     }
 
-    pub(super) fn proxy_routes(&self, nodes: usize) -> Vec<Route> {
+    pub(crate) fn proxy_routes(&self, nodes: usize) -> Vec<Route> {
         (0..u16::try_from(nodes).expect("at most nine nodes"))
             .map(|node| Route {
                 advertised: local(self.proxy_base() + 10 * node + 1),

@@ -44,7 +44,7 @@ static int told(const char *word) { return control && !strcmp((const char *)cont
 
 static int hit(const char *path) {
     REAL(ssize_t, write, int, const void *, size_t);
-    if (fnmatch((const char *)control + PATTERN_AT, path, 0) != 0) return 0;
+    if (fnmatch((const char *)control + PATTERN_AT, path, FNM_EXTMATCH) != 0) return 0;
     int file = open(hits, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     if (file < 0) abort();
     char line[PATH_MAX + 1];

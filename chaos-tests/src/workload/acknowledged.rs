@@ -1,9 +1,8 @@
 //! Tracks acknowledged keys and ciphertexts, so that tests can check for data loss.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
-use wire::Bytes64;
-
+use super::lock;
 use crate::random::Random;
 
 /// A ciphertext returned by the cluster. Its plaintext can be regenerated from `seed` and `len`.
@@ -20,11 +19,6 @@ impl Value {
     pub(super) fn plaintext(seed: u64, len: usize) -> Vec<u8> {
         Random::new(seed).bytes(len)
     }
-
-    /// Returns the associated data, which for workload ciphertexts is the key's name.
-    pub(super) fn aad(&self) -> Bytes64 {
-        self.key.clone().into_bytes().into()
-    }
 }
 
 /// The keys and ciphertexts that the cluster acknowledged, all of which must stay usable.
@@ -36,29 +30,29 @@ pub struct AcknowledgedData {
 
 impl AcknowledgedData {
     pub fn keys(&self) -> Vec<String> {
-        self.keys.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.keys).clone()
     }
 
     pub fn values(&self) -> Vec<Value> {
-        self.values.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.values).clone()
     }
 
     /// Returns the number of acknowledged keys and of acknowledged ciphertexts.
     pub fn size(&self) -> (usize, usize) {
-        let keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner).len();
-        (keys, self.values.lock().unwrap_or_else(PoisonError::into_inner).len())
+        let keys = lock(&self.keys).len();
+        (keys, lock(&self.values).len())
     }
 
     pub(super) fn add_key(&self, key: String) {
-        self.keys.lock().unwrap_or_else(PoisonError::into_inner).push(key);
+        lock(&self.keys).push(key);
     }
 
     pub(super) fn add_value(&self, value: Value) {
-        self.values.lock().unwrap_or_else(PoisonError::into_inner).push(value);
+        lock(&self.values).push(value);
     }
 
     pub(super) fn any_value(&self, random: &mut Random) -> Option<Value> {
-        let values = self.values.lock().unwrap_or_else(PoisonError::into_inner);
+        let values = lock(&self.values);
         (!values.is_empty()).then(|| values[random.index(values.len())].clone())
     }
 }

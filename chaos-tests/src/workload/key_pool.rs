@@ -1,55 +1,195 @@
-//! The pool of shared keys for the mixed workload. Each key is replaced before its history gets too
-//! long for the linearizability checker.
+//! Chooses, without I/O, which key the mixed workload uses next.
+//!
+//! A key is retired before its history gets too hard for the linearizability checker. It stays in
+//! use until its successor exists, so that the load continues while the cluster cannot create keys.
 
-use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
-
-use super::acknowledged::Value;
+use super::WorkloadOptions;
+use super::command::{Command, Reply};
+use super::tracked_key::TrackedKey;
+use crate::history::{Action, Outcome};
 use crate::random::Random;
 
-/// The keys currently in use by the workload, and ciphertexts produced with them.
+/// A key needs a successor after this many served operations.
+const OPERATIONS_PER_KEY: u32 = 400;
+/// A key is no longer chosen after this many served operations, even if it has no successor.
+const OPERATIONS_PER_KEY_MAX: u32 = 2_000;
+/// The limit on a key's pending and unknown writes, each of which can double the checker's work.
+const UNSETTLED_WRITES_MAX: u32 = 4;
+/// A write prefers a revoked key among this many candidates, which keeps most keys usable.
+const WRITE_CANDIDATES: usize = 3;
+
 #[derive(Debug)]
 pub(super) struct KeyPool {
-    entries: Mutex<Vec<PoolEntry>>,
-    values: Mutex<BTreeMap<String, Vec<Value>>>,
+    /// Every key that may exist, including retired ones.
+    pub keys: Vec<TrackedKey>,
+    entries: Vec<PoolEntry>,
+    creates: u64,
+    write_percent: u64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct PoolEntry {
-    generation: u32,
-    uses: u32,
+    /// The index of the key in use.
+    key: Option<usize>,
+    is_creating: bool,
 }
 
-/// How many operations the workload runs on a key before it switches to a new one. Kept low,
-/// because a long history of 16 concurrent clients is expensive to check for linearizability.
-const OPERATIONS_PER_KEY: u32 = 300;
+/// A command whose reply must be passed to [`KeyPool::complete`].
+#[derive(Clone, Debug)]
+pub(super) struct Assignment {
+    pub command: Command,
+    subject: Subject,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Subject {
+    NewKey { entry: usize },
+    ExistingKey { entry: usize, key: usize },
+}
 
 impl KeyPool {
-    pub(super) fn new(keys: usize) -> Self {
-        let entries = (0..keys).map(|_| PoolEntry::default()).collect();
-        Self { entries: Mutex::new(entries), values: Mutex::default() }
+    pub(super) fn new(options: &WorkloadOptions) -> Self {
+        let entries = vec![PoolEntry::default(); options.keys.max(1)];
+        Self { keys: Vec::new(), entries, creates: 0, write_percent: options.write_percent.into() }
     }
 
-    /// Picks a random key name, and returns whether the caller must create the key first.
-    pub(super) fn take(&self, random: &mut Random) -> (String, bool) {
-        let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
-        let number = random.index(entries.len());
-        let entry = &mut entries[number];
-        if entry.uses >= OPERATIONS_PER_KEY {
-            *entry = PoolEntry { generation: entry.generation + 1, uses: 0 };
+    /// Chooses the next command. Returns `None` if the chosen key is still being created.
+    pub(super) fn assign(&mut self, random: &mut Random) -> Option<Assignment> {
+        let writes = random.percent(self.write_percent);
+        let revoked = writes.then(|| self.find_revoked(random)).flatten();
+        let entry = revoked.unwrap_or_else(|| random.index(self.entries.len()));
+        if self.needs_new_key(entry) {
+            self.entries[entry].is_creating = true;
+            // Names are never reused, because a create with an unknown outcome may have succeeded.
+            self.creates += 1;
+            let command = Command::manage(&format!("key-{}", self.creates), Action::Create);
+            return Some(Assignment { command, subject: Subject::NewKey { entry } });
         }
-        entry.uses += 1;
-        (format!("storm-{number}-{}", entry.generation), entry.uses == 1)
+        let current = self.entries[entry].key?;
+        // Retired keys have left the server's caches and have been through snapshots and rewraps.
+        let key =
+            if !writes && random.percent(3) { random.index(self.keys.len()) } else { current };
+        let tracked = &mut self.keys[key];
+        let command = if tracked.served >= OPERATIONS_PER_KEY_MAX {
+            return None;
+        } else if writes && tracked.pending_writes + tracked.unknown_writes < UNSETTLED_WRITES_MAX {
+            tracked.start_write(random)
+        } else {
+            tracked.choose_read(random)
+        };
+        Some(Assignment { command, subject: Subject::ExistingKey { entry, key } })
     }
 
-    pub(super) fn keep(&self, value: Value) {
-        let mut values = self.values.lock().unwrap_or_else(PoisonError::into_inner);
-        values.entry(value.key.clone()).or_default().push(value);
+    /// Chooses an encrypt or decrypt, if possible with a key that is not revoked.
+    pub(super) fn assign_use(&self, random: &mut Random) -> Option<Assignment> {
+        let in_use =
+            self.entries.iter().enumerate().filter_map(|(entry, it)| Some((entry, it.key?)));
+        let (entry, key) =
+            in_use.min_by_key(|(_, key)| self.keys[*key].restoring_action().is_some())?;
+        let command = self.keys[key].choose_use(random);
+        Some(Assignment { command, subject: Subject::ExistingKey { entry, key } })
     }
 
-    pub(super) fn value(&self, key: &str, random: &mut Random) -> Option<Value> {
-        let values = self.values.lock().unwrap_or_else(PoisonError::into_inner);
-        let values = values.get(key)?;
-        Some(values[random.index(values.len())].clone())
+    /// Takes note of a reply. After an acknowledged revocation, returns a use that must be denied.
+    pub(super) fn complete(
+        &mut self,
+        assignment: &Assignment,
+        reply: Reply,
+        random: &mut Random,
+    ) -> Option<Assignment> {
+        let Assignment { command, subject } = assignment;
+        let is_ok = matches!(reply.outcome, Outcome::Ok(_));
+        match *subject {
+            Subject::NewKey { entry } => {
+                self.entries[entry].is_creating = false;
+                if is_ok && let Some(retired) = self.entries[entry].key.replace(self.keys.len()) {
+                    self.keys[retired].large_value = None;
+                }
+                if is_ok || reply.outcome == Outcome::Unknown {
+                    self.keys.push(TrackedKey::new(command.key().to_owned()));
+                }
+                None
+            }
+            Subject::ExistingKey { entry, key } => {
+                let tracked = &mut self.keys[key];
+                tracked.observe(command.action(), reply);
+                if self.entries[entry].key != Some(key) {
+                    tracked.large_value = None;
+                }
+                let command = tracked.use_revoked_by(command.action(), random)?;
+                is_ok.then_some(Assignment { command, subject: *subject })
+            }
+        }
+    }
+
+    fn key_of(&self, entry: usize) -> Option<&TrackedKey> {
+        self.entries[entry].key.map(|key| &self.keys[key])
+    }
+
+    fn needs_new_key(&self, entry: usize) -> bool {
+        !self.entries[entry].is_creating
+            && self.key_of(entry).is_none_or(|key| {
+                key.served >= OPERATIONS_PER_KEY || key.unknown_writes >= UNSETTLED_WRITES_MAX / 2
+            })
+    }
+
+    fn find_revoked(&self, random: &mut Random) -> Option<usize> {
+        (0..WRITE_CANDIDATES).map(|_| random.index(self.entries.len())).find(|entry| {
+            self.key_of(*entry)
+                .is_some_and(|key| key.pending_writes == 0 && key.restoring_action().is_some())
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::history::ObservedResponse;
+
+    const CLIENTS: u32 = 40;
+
+    /// Returns each key's number of successes and of unknown outcomes. From round `outage` on, no
+    /// write gets a response.
+    fn simulate(seed: u64, outage: u32) -> Vec<(u32, u32)> {
+        let (mut pool, mut random) = (KeyPool::new(&WorkloadOptions::default()), Random::new(seed));
+        let mut counts = BTreeMap::<String, (u32, u32)>::new();
+        for round in 0..1_000 {
+            let pending: Vec<_> = (0..CLIENTS).filter_map(|_| pool.assign(&mut random)).collect();
+            for assignment in pending {
+                let (served, unknown) = counts.entry(assignment.command.key().into()).or_default();
+                let outcome = if round < outage || assignment.command.action().is_read() {
+                    *served += 1;
+                    Outcome::Ok(ObservedResponse::Done)
+                } else {
+                    *unknown += 1;
+                    Outcome::Unknown
+                };
+                let is_revocation = outcome != Outcome::Unknown
+                    && matches!(
+                        assignment.command.action(),
+                        Action::Disable | Action::DisableVersion(_) | Action::ScheduleDestruction
+                    );
+                let follow_up = pool.complete(&assignment, outcome.into(), &mut random);
+                assert_eq!(follow_up.is_some(), is_revocation, "seed {seed}");
+            }
+        }
+        assert_eq!(pool.keys.len(), counts.len(), "seed {seed}: the final reads need every key");
+        counts.into_values().collect()
+    }
+
+    #[test]
+    fn histories_stay_short_even_through_an_outage() {
+        for seed in 0..3 {
+            for (outage, served_max) in
+                [(u32::MAX, OPERATIONS_PER_KEY * 3 / 2), (100, OPERATIONS_PER_KEY_MAX + CLIENTS)]
+            {
+                for (served, unknown) in simulate(seed, outage) {
+                    assert!(served <= served_max, "seed {seed}: {served}");
+                    assert!(unknown <= UNSETTLED_WRITES_MAX, "seed {seed}: {unknown}");
+                }
+            }
+        }
     }
 }

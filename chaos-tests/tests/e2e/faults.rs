@@ -1,14 +1,8 @@
-//! Fault injection tests: crashes, partitions, failing disks and power loss.
+//! Tests of the chaos tool and its scenarios, and of how a cluster with failed nodes looks to an
+//! operator or when idle.
 
-pub(crate) mod bad_disk;
-pub(crate) mod failover;
-pub(crate) mod full_disk;
-pub(crate) mod high_latency;
-pub(crate) mod kills;
-pub(crate) mod lost_state;
-pub(crate) mod outage;
-pub(crate) mod partition;
-pub(crate) mod paused_leader;
-pub(crate) mod power;
-pub(crate) mod voter_down;
-pub(crate) mod zones;
+mod high_latency;
+mod outage;
+mod porcupine;
+mod scenarios;
+mod voter_down;

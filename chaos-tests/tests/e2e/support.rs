@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use chaos_tests::checks::{Verdict, linearizability, revocation};
 use chaos_tests::dev_cluster::DevCluster;
 use chaos_tests::history::{Action, History, Outcome};
 use chaos_tests::workload::{Load, WorkloadTarget};
-use chaos_tests::{checker, revocation};
 use model_types::LongWait;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -101,31 +101,22 @@ pub(crate) async fn until_status(
 }
 
 /// Saves the recorded client operations, and asserts that they are linearizable and that no key was
-/// used after its revocation. A check that times out fails the test.
-pub(crate) fn check_history(
-    test_name: &str,
-    seed: u64,
-    history: &History,
-) -> revocation::RevocationReport {
+/// used after its revocation. The history need not contain a revocation.
+pub(crate) fn check_history(test_name: &str, seed: u64, history: &History) {
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{test_name}-{seed}.jsonl"));
     history.save(&path).expect("the history can be kept");
-    let linearizability = checker::check(history, Duration::from_secs(30));
+    let linearizability = linearizability::check(history);
     let revocations = revocation::check(history);
-    println!("{linearizability}\n{revocations}");
+    println!("{}\n{}", linearizability.summary, revocations.summary);
     let unknown = history.0.iter().filter(|one| one.outcome == Outcome::Unknown).count();
     figure("operations judged", history.0.len());
     figure("operations with unknown outcome", unknown);
-    figure("linearizability violations", linearizability.violations.len());
-    figure("verdicts inconclusive", linearizability.inconclusive.len());
-    figure("stale uses after a revocation", revocations.stale.len());
-    let history = path.display();
-    assert!(
-        linearizability.violations.is_empty(),
-        "CHAOS_SEED={seed}, history {history}: {linearizability}"
-    );
-    assert!(revocations.stale.is_empty(), "CHAOS_SEED={seed}, history {history}: {revocations}");
-    assert!(linearizability.inconclusive.is_empty(), "inconclusive is not a pass: {history}");
-    revocations
+    figure("linearizability violations", linearizability.violation_count);
+    figure("verdicts inconclusive", u8::from(linearizability.verdict == Verdict::Inconclusive));
+    figure("stale uses after a revocation", revocations.violation_count);
+    let context = format!("CHAOS_SEED={seed}, history {}", path.display());
+    assert_eq!(linearizability.verdict, Verdict::Passed, "{context}: {linearizability:#?}");
+    assert_eq!(revocations.violation_count, 0, "{context}: {revocations:#?}");
 }
 
 /// Reads back the acknowledged keys and ciphertexts through every node, and returns the number of

@@ -66,10 +66,12 @@ pub fn encodings(secret: &[u8]) -> Vec<Vec<u8>> {
     texts.into_iter().map(String::into_bytes).chain([secret.to_vec()]).collect()
 }
 
-/// Lists the regular files in a folder tree, which a running node may be changing.
+/// Lists the regular files in a folder tree, which a running node may be changing. The tree may
+/// also be a single file.
 pub fn regular_files(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let entries = match fs::read_dir(folder) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(_) if folder.is_file() => return Ok(vec![folder.to_owned()]),
         entries => entries?,
     };
     let mut files = Vec::new();

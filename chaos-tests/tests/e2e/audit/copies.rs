@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use chaos_tests::dev_cluster::{ClusterOptions, Hsm};
-use chaos_tests::workload::Load;
+use chaos_tests::workload::{Load, WorkloadOptions};
 use serde_json::Value;
 use tokio::net::TcpListener;
 use transport::{
@@ -65,7 +65,8 @@ async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
         files.flat_map(|file| file.metadata()).map(|it| it.len()).sum::<u64>() / leaves,
     );
 
-    let mut load = Load::mixed(&cluster, 4, 8, 1);
+    let workload = WorkloadOptions { clients: 4, rate: u32::MAX, ..WorkloadOptions::default() };
+    let mut load = Load::mixed(&cluster, &workload, 1);
     let (new_node, started) = (cluster.start_joining_node("n2").await, Instant::now());
     let id = admit(&cluster, &new_node).await;
     new_node.add_to_cluster(&mut cluster, id);

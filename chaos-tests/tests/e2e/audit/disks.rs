@@ -24,7 +24,7 @@ async fn a_full_audit_disk_stops_crypto_but_not_revocations_or_nodes() {
     run_cli(&cluster, "key create other", 0);
     let (client, dir) = (cluster.client(), cluster.folder().join("audit"));
     fs::create_dir(&dir).unwrap();
-    let disk = Ext4::mount_at(&dir, 2_048);
+    let disk = Ext4::mount_at(&dir, 2_048).unwrap();
     for node in 0..3 {
         cluster
             .reconfigure(node, |it| {
@@ -44,21 +44,21 @@ async fn a_full_audit_disk_stops_crypto_but_not_revocations_or_nodes() {
             .is_err_and(|it| it.code() == Some(Code::AuditDegraded))
     };
     // Leave less free space than the 512 MiB that a node keeps in reserve.
-    disk.limit_free_space(Some(450));
+    disk.limit_free_space(Some(450)).unwrap();
     await_state("degraded").await;
     encrypt_times(&cluster, 1_000).await;
-    disk.limit_free_space(Some(300));
+    disk.limit_free_space(Some(300)).unwrap();
     await_state("failing").await;
     eventually("encrypts are rejected", is_rejected).await;
     run_cli(&cluster, "key disable other", 0);
 
     // Now fill the disk suddenly, with more audit records in flight than a node buffers in memory.
-    disk.limit_free_space(None);
+    disk.limit_free_space(None).unwrap();
     await_state("ok").await;
     let (direct, last) = (cluster.direct(0), AtomicUsize::new(0));
     let served = stream::iter(0..20_000).for_each_concurrent(200, async |number| {
         if number == 5_000 {
-            disk.limit_free_space(Some(0));
+            disk.limit_free_space(Some(0)).unwrap();
         }
         if let Ok(response) = direct.call::<Value>(encrypt()).await {
             last.fetch_max(response.head.leaf.unwrap().try_into().unwrap(), Ordering::Relaxed);
@@ -68,7 +68,7 @@ async fn a_full_audit_disk_stops_crypto_but_not_revocations_or_nodes() {
     eventually("encrypts are rejected", is_rejected).await;
     run_cli(&cluster, "key show k", 0);
 
-    disk.limit_free_space(None);
+    disk.limit_free_space(None).unwrap();
     encrypt_times(&cluster, 1).await;
     await_copies(&cluster).await;
     assert_eq!(client.audit_entry(last.into_inner() as u64).await.unwrap().effective, "released");
@@ -94,10 +94,10 @@ async fn nearly_full_volumes_keep_serving_after_an_upgrade() {
     for node in 0..3 {
         cluster.kill(node);
         cluster.await_exit(node).await;
-        disks.push(Ext4::mount_at(&cluster.nodes[node].data_dir, 2_048));
+        disks.push(Ext4::mount_at(&cluster.nodes[node].data_dir, 2_048).unwrap());
         cluster.restart(node).await;
         // Leave slightly more free space than the node's 512 MiB reserve.
-        disks[node].limit_free_space(Some(512 + size("CHAOS_ROOM_MIB", 1) as u64));
+        disks[node].limit_free_space(Some(512 + size("CHAOS_ROOM_MIB", 1) as u64)).unwrap();
     }
     let (direct, keys) = (cluster.direct(cluster.leader().await), AtomicUsize::new(0));
     let fill = async |_| loop {

@@ -1,0 +1,36 @@
+//! Builds small histories for the tests of the checks.
+
+use crate::history::{Action, History, Nanos, ObservedResponse, Operation, Outcome, Phase};
+
+pub(super) fn ok(phase: Phase, primary: u32) -> Outcome {
+    Outcome::Ok(ObservedResponse::Key { phase, primary })
+}
+
+pub(super) fn used(version: u32) -> Outcome {
+    Outcome::Ok(ObservedResponse::Used { version })
+}
+
+pub(super) fn rejected(code: &str) -> Outcome {
+    Outcome::Refused(code.into())
+}
+
+/// Builds a single-key history from `(called, returned, action, outcome)` tuples.
+pub(super) fn history_of(lines: &[(Nanos, Nanos, Action, Outcome)]) -> History {
+    let operation = |(called, returned, action, outcome): &(Nanos, Nanos, Action, Outcome)| {
+        let (called, returned, outcome) = (*called, *returned, outcome.clone());
+        Operation {
+            client: 0,
+            node: 0,
+            key: "k".into(),
+            action: *action,
+            called,
+            returned,
+            outcome,
+            receipt: None,
+            attempts: 1,
+            principal: None,
+            final_read: false,
+        }
+    };
+    History(lines.iter().map(operation).collect())
+}

@@ -1,0 +1,201 @@
+//! Runs a scenario: starts the cluster and the workload, injects the faults, lets the cluster
+//! recover, and checks the result.
+
+mod claims;
+mod cluster;
+mod error;
+mod faults;
+mod membership;
+mod monitor;
+mod nemesis;
+mod node;
+mod poller;
+mod recovery;
+mod state;
+
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressStyle};
+use tokio::task::{JoinSet, block_in_place};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use self::claims::Claims;
+use self::cluster::Cluster;
+pub use self::error::RunError;
+use self::state::{Observations, RunState};
+use crate::checks::secrecy::Canaries;
+use crate::checks::{self, Check, CheckResult, Verdict};
+use crate::history::{History, Nanos};
+use crate::report::{Report, RunDetails, Statistics};
+use crate::scenario::Scenario;
+use crate::scenario::schedule::schedule;
+use crate::workload::{Load, WorkloadTarget};
+use crate::{program, units};
+
+/// How long the cluster may take to become healthy once no fault is active.
+const RECOVERY_TIMEOUT: Duration = Duration::from_mins(1);
+/// The client number of the recovery check in the history, above those of the workload.
+const RECOVERY_CLIENT: u32 = 6000;
+
+/// What to run, and where to put the results.
+#[derive(Debug)]
+pub struct RunOptions {
+    pub name: String,
+    pub scenario: Scenario,
+    pub seed: u64,
+    pub binary: PathBuf,
+    /// The release on which the cluster starts if the scenario upgrades it.
+    pub previous_binary: Option<PathBuf>,
+    /// An existing folder for the history and the nodes' logs.
+    pub out: PathBuf,
+    /// The shell command that repeats the run.
+    pub command: String,
+}
+
+/// Runs a scenario and saves its history. Cancelling `stop` skips the remaining faults.
+pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report, RunError> {
+    let RunOptions { scenario, seed, out, .. } = options;
+    let version = program::run(Command::new(&options.binary).arg("--version"))?.trim().to_owned();
+    eprintln!("Starting {} of {version}", units::count_of(scenario.cluster.nodes, "node"));
+    let canaries = Canaries::generate();
+    let cluster = Cluster::start(options, canaries.clone()).await?;
+    canaries.import(&cluster.client).await.map_err(|error| RunError::Start(error.to_string()))?;
+
+    let started_at = wire::Time::now();
+    let mut load = Load::mixed(&cluster, &scenario.workload, *seed);
+    let mut zones = scenario.cluster.zones.clone();
+    zones.extend(cluster.nodes[zones.len()..].iter().map(|node| node.name.clone()));
+    let run = Arc::new(RunState {
+        binary: options.binary.clone(),
+        recorder: Arc::clone(&load.recorder),
+        progress: progress_bar(),
+        claims: Claims::default(),
+        claim_queue: tokio::sync::Mutex::default(),
+        active_faults: tokio::sync::RwLock::default(),
+        network_faults: Mutex::default(),
+        probes: TaskTracker::new(),
+        observations: Mutex::default(),
+        cluster,
+        zones,
+        canaries,
+        stop,
+    });
+    let mut monitors = monitor::start(&run);
+    inject_faults(&run, scenario, *seed).await;
+    let healed_at = run.recorder.now();
+
+    run.print("waiting for the cluster to recover");
+    let recovery = recovery::check(&run, &load.caller(&run.cluster, RECOVERY_CLIENT)).await;
+    load.stop().await;
+    run.probes.close();
+    run.probes.wait().await;
+    run.print("reading every key back");
+    load.final_reads(&run.cluster).await;
+    monitors.shutdown().await;
+    recovery::collect_final_digests(&run).await;
+
+    let history = run.recorder.take();
+    run.print(&format!("checking {}", units::count_of(history.0.len(), "operation")));
+    block_in_place(|| {
+        history.save(&out.join("history.jsonl"))?;
+        history.save_edn(&out.join("history.edn"))
+    })?;
+    let mut observations = std::mem::take(&mut *run.observations());
+    observations.faults.sort_by_key(|fault| fault.started);
+    let mut checks = block_in_place(|| check_records(scenario, &history, &observations, healed_at));
+    checks.push(recovery);
+    checks.extend(check_stored_data(&run, &history).await);
+    checks.sort_by_key(|result| result.id);
+    run.progress.finish_and_clear();
+
+    let (nodes, zones) = (scenario.cluster.nodes, scenario.cluster.zones.clone());
+    Ok(Report {
+        verdict: Verdict::overall(&checks),
+        scenario: options.name.clone(),
+        description: scenario.description.clone(),
+        command: options.command.clone(),
+        run: Some(RunDetails { seed: *seed, started_at, version, nodes, zones, healed_at }),
+        operations: history.0.len(),
+        statistics: Statistics::new(&history, &observations.faults),
+        faults: observations.faults,
+        leaders: observations.leaders,
+        checks,
+    })
+}
+
+async fn inject_faults(run: &Arc<RunState>, scenario: &Scenario, seed: u64) {
+    let schedule = schedule(scenario, seed);
+    let duration = scenario.duration().unwrap_or_default();
+    let ends = schedule.iter().flatten().map(|fault| fault.start + fault.duration);
+    run.progress.set_length(ends.fold(duration, Duration::max).as_secs());
+    let is_only = schedule.len() == 1;
+    let nemeses: JoinSet<_> =
+        schedule.into_iter().map(|faults| nemesis::run(Arc::clone(run), faults, is_only)).collect();
+    tokio::join!(nemeses.join_all(), run.stop.run_until_cancelled(sleep(duration)));
+    if run.stop.is_cancelled() {
+        run.observations().stopped_early.get_or_insert_with(|| "it was interrupted".into());
+    }
+}
+
+/// Runs the checks that need only what the tool has recorded.
+fn check_records(
+    scenario: &Scenario,
+    history: &History,
+    seen: &Observations,
+    healed_at: Nanos,
+) -> Vec<CheckResult> {
+    let expectations = match seen.expectations {
+        0 => CheckResult::not_applicable(Check::Expectations, "no fault has any".into()),
+        count => {
+            let summary = units::count_of(count, "expected reaction");
+            CheckResult::new(Check::Expectations, summary, seen.unmet_expectations.clone())
+        }
+    };
+    let coverage = match &seen.stopped_early {
+        Some(reason) => {
+            CheckResult::inconclusive(Check::Coverage, format!("the run stopped early: {reason}"))
+        }
+        None => checks::coverage::check(scenario.expect, history, healed_at, &seen.faults),
+    };
+    let mut results = vec![
+        checks::linearizability::check(history),
+        checks::durability::check(history),
+        checks::revocation::check(history),
+        checks::planned::check(history, &seen.planned_changes),
+        seen.digests.check(scenario.cluster.nodes),
+        expectations,
+        coverage,
+    ];
+    results.push(checks::corruption::check(&seen.corruptions, &results));
+    results
+}
+
+/// Runs the checks that read the cluster's audit log and files.
+async fn check_stored_data(run: &RunState, history: &History) -> [CheckResult; 2] {
+    let client = run.cluster.client_with(RECOVERY_TIMEOUT);
+    run.print("comparing the audit log with the history");
+    run.progress.set_message("");
+    let show_progress = |done, total| {
+        run.progress.set_length(total);
+        run.progress.set_position(done);
+    };
+    let audit = checks::audit::check(&client, history, show_progress).await;
+    run.print("searching the nodes' files for plaintext keys");
+    let mut paths = vec![run.cluster.folder.path()];
+    paths.extend(run.cluster.nodes.iter().map(|node| &*node.log));
+    [audit, run.canaries.check(&client, &paths).await]
+}
+
+fn progress_bar() -> ProgressBar {
+    let style = ProgressStyle::with_template("{bar:24} {percent:>3}%  {wide_msg}");
+    ProgressBar::new(1).with_style(style.expect("the template is valid"))
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

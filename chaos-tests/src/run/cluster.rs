@@ -1,0 +1,252 @@
+//! The cluster under test. Unlike the test harness's `DevCluster`, it can be shared by concurrent
+//! faults, and returns errors instead of panicking when nodes misbehave.
+
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use client::Client;
+use tempfile::TempDir;
+use tokio::process::Command;
+use wire::{Health, HsmState, Phase, Role, StorageState};
+
+use super::node::ManagedNode;
+use super::poller::Poller;
+use super::{RunError, RunOptions, lock};
+use crate::bad_disk::BadDisk;
+use crate::checks::secrecy::Canaries;
+use crate::dev_cluster::{ClusterDescription, Hsm, Ports, Signal, signal};
+use crate::ext4::Ext4;
+use crate::program::{ProgramError, succeeded};
+use crate::proxy::PeerProxy;
+use crate::scenario::ClusterShape;
+use crate::scenario::fault::FaultKind;
+use crate::tools;
+use crate::workload::WorkloadTarget;
+
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_mins(3);
+const HEALTH_TIMEOUT: Duration = Duration::from_millis(500);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// The size of each node's own file system, which is a sparse file.
+const DISK_MIB: u64 = 8 << 10;
+
+/// Running nodes that talk to each other through a proxy. Dropping it kills them and deletes their
+/// data.
+pub(super) struct Cluster {
+    pub(super) nodes: Vec<ManagedNode>,
+    pub(super) proxy: PeerProxy,
+    /// An admin client that fails over between all nodes.
+    pub(super) client: Client,
+    pub(super) folder: TempDir,
+    description: ClusterDescription,
+    preload: OsString,
+    /// Why the nodes have no file systems of their own, if the scenario needs them.
+    loop_device_error: Option<String>,
+    runs_previous_release: bool,
+    _ports: Ports,
+}
+
+impl Cluster {
+    /// Creates the cluster with `strongroom dev`, and restarts its nodes with fault injection.
+    pub(super) async fn start(options: &RunOptions, canaries: Canaries) -> Result<Self, RunError> {
+        let (folder, ports) = (TempDir::with_prefix("strongroom-chaos-")?, Ports::reserve());
+        let libraries = [
+            PeerProxy::build_library(folder.path())?,
+            BadDisk::build_library(folder.path())?,
+            tools::build(include_str!("../tools/clock.c"), "clock.so", folder.path())?,
+        ];
+        let preload = std::env::join_paths(libraries).map_err(std::io::Error::other)?;
+        let (shape, faults) = (&options.scenario.cluster, options.scenario.faults());
+        let routes = ports.proxy_routes(shape.nodes);
+        let proxy = PeerProxy::start_observing(&routes, move || Box::new(canaries.stream_scanner()));
+        let proxy = proxy.await?;
+
+        let upgrades = faults.iter().any(|fault| matches!(fault.kind, FaultKind::Upgrade {}));
+        let previous = options.previous_binary.as_ref().filter(|_| upgrades);
+        let binary = previous.unwrap_or(&options.binary);
+        let description = bootstrap(binary, shape, &ports, folder.path()).await?;
+        let mut nodes = Vec::new();
+        for node in &description.nodes {
+            nodes.push(ManagedNode::new(node.clone(), binary, &options.out)?);
+        }
+        let needs_loop_devices = faults.iter().any(|fault| fault.kind.needs_loop_device());
+        let mounted = if needs_loop_devices { mount_file_systems(&mut nodes) } else { Ok(()) };
+        let cluster = Self {
+            client: new_client(&description, REQUEST_TIMEOUT)?,
+            loop_device_error: mounted.err().map(|error| error.to_string()),
+            runs_previous_release: previous.is_some(),
+            _ports: ports,
+            nodes,
+            proxy,
+            folder,
+            description,
+            preload,
+        };
+        (0..shape.nodes).try_for_each(|node| cluster.start_node(node))?;
+        cluster.await_healthy(BOOTSTRAP_TIMEOUT).await?;
+        Ok(cluster)
+    }
+
+    /// Fails if the machine, the binary or the size of the cluster does not allow this fault.
+    pub(super) fn check_supported(&self, kind: FaultKind) -> Result<(), RunError> {
+        let reason = match &self.loop_device_error {
+            Some(error) if kind.needs_loop_device() => error,
+            _ if kind.needs_softhsm() && self.nodes[0].softhsm.is_none() => "needs SoftHSM 2",
+            _ if matches!(kind, FaultKind::Upgrade {}) && !self.runs_previous_release => {
+                "needs an earlier release in --previous-binary"
+            }
+            _ if self.nodes.len() < kind.nodes_min() => {
+                &format!("needs at least {} nodes", kind.nodes_min())
+            }
+            _ if kind.needs_preload()
+                && self.nodes.len() > 1
+                && !self.proxy.has_identified_source() =>
+            {
+                "needs a dynamically linked binary, because LD_PRELOAD had no effect"
+            }
+            _ => return Ok(()),
+        };
+        Err(RunError::Unsupported(reason.to_owned()))
+    }
+
+    /// Starts the node unless it is running.
+    pub(super) fn start_node(&self, node: usize) -> Result<(), RunError> {
+        if !self.nodes[node].is_running() {
+            self.proxy.set_process(node, self.nodes[node].spawn(&self.preload)?);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn health(&self, node: usize) -> Option<Health> {
+        self.client.pinned(node).with_deadline(HEALTH_TIMEOUT).health().await.ok()
+    }
+
+    /// Waits until the node serves requests or has exited.
+    pub(super) async fn await_serving(&self, node: usize, limit: Duration) -> Result<(), RunError> {
+        let poller = Poller::new(limit);
+        while let Some(problem) = health_problem(self.health(node).await.as_ref())
+            && self.nodes[node].is_running()
+        {
+            poller.retry(format!("{} {problem}", self.nodes[node].name)).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until every node is a voter that serves requests and could become leader.
+    pub(super) async fn await_healthy(&self, limit: Duration) -> Result<(), RunError> {
+        let poller = Poller::new(limit);
+        while let Some(problem) = self.first_problem().await {
+            poller.retry(problem).await?;
+        }
+        Ok(())
+    }
+
+    async fn first_problem(&self) -> Option<String> {
+        for (index, node) in self.nodes.iter().enumerate() {
+            if !node.is_running() {
+                return Some(format!("{} has exited: {}", node.name, node.last_log_line()));
+            }
+            if let Some(problem) = health_problem(self.health(index).await.as_ref()) {
+                return Some(format!("{} {problem}", node.name));
+            }
+        }
+        let status = match self.client.cluster().await {
+            Ok(status) => status,
+            Err(error) => return Some(format!("the cluster status is unavailable: {error}")),
+        };
+        let (count, tolerated) = (self.nodes.len(), status.survives.nodes as usize);
+        if tolerated < (count - 1) / 2 {
+            return Some(format!("the {count} nodes tolerate only {tolerated} failures"));
+        }
+        let copies = status.kek.copies as usize;
+        (copies < count).then(|| format!("only {copies} of {count} nodes have the KEK"))
+    }
+
+    /// Runs a `strongroom` command of the node's own release, as an operator with an admin token.
+    pub(super) async fn run_cli(&self, node: usize, arguments: &[&str]) -> Result<String, RunError> {
+        let addresses: Vec<_> = self.nodes.iter().map(|node| &*node.address).collect();
+        let mut command = Command::new(&*lock(&self.nodes[node].binary));
+        // The user's own variables may point to a real cluster.
+        command.args(arguments).env_clear().env("STRONGROOM_ADDR", addresses.join(","));
+        command.env("STRONGROOM_CONFIG", &self.nodes[node].config);
+        command.env("STRONGROOM_TOKEN", &self.description.token);
+        command.env("STRONGROOM_CACERT", &self.description.ca);
+        command.env("STRONGROOM_OPERATOR_KEY", &self.description.operator_key);
+        let output = command.stdin(Stdio::null()).kill_on_drop(true).output().await;
+        Ok(succeeded(&format!("strongroom {}", arguments[0]), output)?)
+    }
+}
+
+impl WorkloadTarget for Cluster {
+    fn client_with(&self, attempt: Duration) -> Client {
+        new_client(&self.description, attempt).expect("`start` built a client from the same files")
+    }
+}
+
+fn new_client(cluster: &ClusterDescription, attempt: Duration) -> Result<Client, client::Error> {
+    let builder = Client::builder(cluster.nodes.iter().map(|node| node.address.clone()));
+    builder.ca_file(&cluster.ca)?.token(cluster.token.clone()).attempt_timeout(attempt).build()
+}
+
+/// Says why a node with this health report is not fully in service.
+fn health_problem(health: Option<&Health>) -> Option<String> {
+    let Some(health) = health else { return Some("does not respond".into()) };
+    Some(if health.phase != Phase::Serving {
+        format!("is in the phase {}", health.phase)
+    } else if health.leader.is_none() {
+        "knows no leader".into()
+    } else if !matches!(health.role, Some(Role::Leader | Role::Follower)) {
+        "is neither leader nor follower".into()
+    } else if health.hsm.state != HsmState::Healthy {
+        "has an unhealthy HSM".into()
+    } else if health.storage != Some(StorageState::Ok) {
+        "is low on disk space".into()
+    } else {
+        return None;
+    })
+}
+
+/// Runs `strongroom dev` until it has created the cluster, and stops it again.
+async fn bootstrap(
+    binary: &PathBuf,
+    shape: &ClusterShape,
+    ports: &Ports,
+    folder: &Path,
+) -> Result<ClusterDescription, RunError> {
+    let has_softhsm = Command::new("softhsm2-util").arg("--version").output().await.is_ok();
+    let hsm = if has_softhsm { shape.hsm } else { Hsm::Embedded };
+    let (data, log) = (folder.join("data"), folder.join("dev.log"));
+    let mut command = Command::new(binary);
+    command.arg("dev").arg("--data-dir").arg(&data).args(["--hsm", hsm.as_str()]);
+    command.args(["--nodes", &shape.nodes.to_string(), "--base-port", &ports.base.to_string()]);
+    command.args(["--peer-advertise-base-port", &ports.proxy_base().to_string()]);
+    if !shape.zones.is_empty() {
+        command.arg(format!("--zones={}", shape.zones.join(",")));
+    }
+    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(&log)?);
+    let mut dev = command.spawn().map_err(ProgramError::io("strongroom dev"))?;
+    let (poller, description) = (Poller::new(BOOTSTRAP_TIMEOUT), data.join("cluster.json"));
+    while !description.exists() && dev.try_wait()?.is_none() && poller.retry("").await.is_ok() {}
+    let text = fs::read(description);
+    if let Some(process_id) = dev.id() {
+        signal(process_id, Signal::TERM);
+    }
+    let status = dev.wait().await?;
+    let Ok(text) = text else {
+        let output = fs::read_to_string(log)?;
+        return Err(RunError::Start(format!("`strongroom dev` ended with {status}\n{output}")));
+    };
+    serde_json::from_slice(&text).map_err(|error| RunError::Start(format!("cluster.json: {error}")))
+}
+
+fn mount_file_systems(nodes: &mut [ManagedNode]) -> Result<(), RunError> {
+    if !rustix::process::geteuid().is_root() {
+        return Err(RunError::Unsupported("needs root, to mount loop devices".into()));
+    }
+    for node in nodes {
+        node.file_system = Some(Ext4::mount_at(&node.data_dir, DISK_MIB)?);
+    }
+    Ok(())
+}

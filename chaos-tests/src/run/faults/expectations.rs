@@ -1,0 +1,179 @@
+//! Checks a fault's `expect` table while the fault is active.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::Injection;
+use crate::history::{Action, Outcome};
+use crate::run::RunError;
+use crate::run::poller::Poller;
+use crate::run::state::RunState;
+use crate::scenario::fault::Probe;
+use crate::scenario::schedule::ScheduledFault;
+use crate::workload::{Caller, Value};
+
+const REACTION_TIMEOUT: Duration = Duration::from_secs(20);
+/// The client number of probes in the history, above those of the workload.
+const PROBE_CLIENT: u32 = 5000;
+/// When a disabled key is tried, in milliseconds after the acknowledgement.
+const REVOCATION_DELAYS_MS: [u64; 4] = [0, 1, 10, 100];
+
+/// A client with a key of its own, which the leader has cached before the fault starts.
+pub(super) struct Prober {
+    caller: Arc<Caller>,
+    value: Value,
+}
+
+impl Prober {
+    /// Creates the key, unless the fault's expectations send no requests.
+    pub(super) async fn prepare(
+        run: &RunState,
+        scheduled: &ScheduledFault,
+    ) -> Result<Option<Self>, RunError> {
+        let expect = &scheduled.fault.expect;
+        if expect.succeeds.is_empty() && expect.create_fails_with.is_none() {
+            return Ok(None);
+        }
+        let recorder = Arc::clone(&run.recorder);
+        let mut caller = Caller::new(&run.cluster, PROBE_CLIENT, recorder, scheduled.seed);
+        let poller = Poller::new(REACTION_TIMEOUT);
+        loop {
+            let (node, key) = (run.leader().unwrap_or(0), new_key_name(run));
+            let created = caller.create(node, &key).await;
+            if let (_, Some(value)) = caller.encrypt(node, &key, 64).await {
+                return Ok(Some(Self { caller: Arc::new(caller), value }));
+            }
+            poller.retry(format!("no key can be created before the fault: {created}")).await?;
+        }
+    }
+
+    async fn send(&self, run: &RunState, probe: Probe, node: usize) -> Outcome {
+        match probe {
+            Probe::Create => self.caller.create(node, &new_key_name(run)).await,
+            Probe::Decrypt => self.caller.decrypt(node, &self.value).await,
+            Probe::Describe => self.caller.act(node, &self.value.key, Action::Describe).await,
+            Probe::Disable => self.caller.act(node, &self.value.key, Action::Disable).await,
+        }
+    }
+
+    /// Repeats a request until it has the expected error code, or succeeds if `code` is `None`.
+    async fn await_outcome(
+        &self,
+        run: &RunState,
+        (probe, node): (Probe, usize),
+        code: Option<&str>,
+        limit: Duration,
+    ) -> Result<(), RunError> {
+        let (poller, started) = (Poller::new(limit), Instant::now());
+        loop {
+            let outcome = self.send(run, probe, node).await;
+            let is_expected = match &outcome {
+                Outcome::Ok(_) => code.is_none(),
+                Outcome::Refused(actual) => code == Some(actual),
+                Outcome::Unknown => false,
+            };
+            let elapsed = started.elapsed();
+            if is_expected && elapsed <= limit {
+                return Ok(());
+            }
+            let name = &run.cluster.nodes[node].name;
+            poller.retry(format!("{probe:?} through {name} gave `{outcome}` at {elapsed:.1?}")).await?;
+        }
+    }
+
+    /// Sends requests for the disabled key to every node. A paused node answers them when it
+    /// resumes, so they run in the background. The history checks examine the results.
+    async fn use_disabled_key(&self, run: &RunState) {
+        for delay in REVOCATION_DELAYS_MS {
+            sleep(Duration::from_millis(delay)).await;
+            for node in 0..run.cluster.nodes.len() {
+                let (caller, value) = (Arc::clone(&self.caller), self.value.clone());
+                run.probes.spawn(async move {
+                    let describe = caller.act(node, &value.key, Action::Describe);
+                    tokio::join!(caller.decrypt(node, &value), describe);
+                });
+            }
+        }
+    }
+}
+
+/// Each attempt needs a new name, because a create with an unknown outcome may have succeeded.
+fn new_key_name(run: &RunState) -> String {
+    format!("probe-{}", run.recorder.now())
+}
+
+impl Injection<'_> {
+    /// Waits for each expected reaction, and records those that do not come in time.
+    pub(super) async fn check_expectations(&self) {
+        let (run, expect) = (self.run, &self.scheduled.fault.expect);
+        let limit = expect.within.map_or(REACTION_TIMEOUT, |span| Duration::from_millis(span.0));
+        if expect.exits == Some(true) {
+            let has_exited = || self.nodes().all(|node| !node.is_running());
+            self.expect_eventually("the node is still running", limit, has_exited).await;
+        }
+        if expect.new_leader {
+            let has_moved = || run.leader().is_some_and(|node| !self.targets.contains(&node));
+            self.expect_eventually("no other node became leader", limit, has_moved).await;
+        }
+        let Some(prober) = &self.prober else { return };
+        let mut nodes: Vec<_> = (0..run.cluster.nodes.len()).collect();
+        if self.affected.len() < nodes.len() {
+            nodes.retain(|node| !self.affected.contains(node));
+        }
+        if let Some(code) = &expect.create_fails_with {
+            let result = prober.await_outcome(run, (Probe::Create, nodes[0]), Some(code), limit);
+            self.record_expectation(result.await.err());
+        }
+        // `Disable` sorts last, because the other probes need an enabled key.
+        let mut probes = expect.succeeds.clone();
+        probes.sort_unstable();
+        for probe in probes {
+            for node in &nodes {
+                let result = prober.await_outcome(run, (probe, *node), None, limit).await;
+                if probe == Probe::Disable && result.is_ok() {
+                    prober.use_disabled_key(run).await;
+                }
+                self.record_expectation(result.err());
+            }
+        }
+    }
+
+    pub(super) fn expect_no_exit(&self) {
+        if self.scheduled.fault.expect.exits == Some(false) {
+            let exited = self.nodes().find(|node| !node.is_running());
+            self.record_expectation(
+                exited.map(|node| format!("{} exited: {}", node.name, node.last_log_line())),
+            );
+        }
+    }
+
+    /// Checks what each target has logged since its log had the length in `offsets`.
+    pub(super) fn expect_log(&self, offsets: &[u64]) -> Result<(), RunError> {
+        for text in &self.scheduled.fault.expect.log {
+            for (node, offset) in self.nodes().zip(offsets) {
+                let is_missing = !node.log_since(*offset)?.contains(text);
+                self.record_expectation(is_missing.then(|| format!("{} did not log {text:?}", node.name)));
+            }
+        }
+        Ok(())
+    }
+
+    async fn expect_eventually(&self, problem: &str, limit: Duration, condition: impl Fn() -> bool) {
+        let (poller, mut result) = (Poller::new(limit), Ok(()));
+        while result.is_ok() && !condition() {
+            result = poller.retry(problem).await;
+        }
+        self.record_expectation(result.err());
+    }
+
+    fn record_expectation(&self, problem: Option<impl std::fmt::Display>) {
+        let mut observations = self.run.observations();
+        observations.expectations += 1;
+        if let Some(problem) = problem {
+            self.run.print(&format!("  unexpected: {problem}"));
+            observations.unmet_expectations.push(format!("{}: {problem}", self.title()).into());
+        }
+    }
+}

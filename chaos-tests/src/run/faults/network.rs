@@ -1,0 +1,145 @@
+//! Partitions and degrades the network between the nodes. Clients can still reach every node.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::Injection;
+use crate::proxy::{Delivery, Link, Links};
+use crate::random::Random;
+use crate::run::state::RunState;
+use crate::run::{RunError, lock};
+use crate::scenario::fault::PartitionShape;
+
+/// How long a link stays cut so that the proxy resets its connections.
+const RESET_TIME: Duration = Duration::from_millis(10);
+const RESET_INTERVAL_MS: std::ops::Range<u64> = 50..400;
+
+impl Injection<'_> {
+    pub(super) async fn partition(&mut self, shape: PartitionShape) -> Result<(), RunError> {
+        let count = self.run.cluster.nodes.len();
+        let links = partition_links(shape, self.targets, count, &mut self.random);
+        if links.is_empty() {
+            return Err(RunError::Unsupported("no node is left on the other side".into()));
+        }
+        let _fault = NetworkFault::start(self.run, self.scheduled.seed, links);
+        self.hold().await;
+        Ok(())
+    }
+
+    pub(super) async fn degrade_links(&mut self, link: Link) {
+        let _fault = NetworkFault::start(self.run, self.scheduled.seed, self.target_links(link));
+        self.hold().await;
+    }
+
+    pub(super) async fn reset_connections(&mut self) {
+        let (run, seed, links) = (self.run, self.scheduled.seed, self.target_links(Link::CUT));
+        let reset_repeatedly = async {
+            let mut random = Random::new(seed);
+            loop {
+                let fault = NetworkFault::start(run, seed, links.clone());
+                sleep(RESET_TIME).await;
+                drop(fault);
+                sleep(Duration::from_millis(random.within(RESET_INTERVAL_MS))).await;
+            }
+        };
+        tokio::select! {
+            () = reset_repeatedly => {}
+            () = self.hold() => {}
+        }
+    }
+
+    /// Applies `link` to every connection from or to a target.
+    pub(super) fn target_links(&self, link: Link) -> Links {
+        let all: Vec<_> = (0..self.run.cluster.nodes.len()).collect();
+        links_between(self.targets, &all, link)
+    }
+}
+
+/// An active network fault. Dropping it heals only this fault, and leaves overlapping ones active.
+pub(super) struct NetworkFault<'a> {
+    run: &'a RunState,
+    id: u64,
+}
+
+impl<'a> NetworkFault<'a> {
+    pub(super) fn start(run: &'a RunState, id: u64, links: Links) -> Self {
+        let mut faults = lock(&run.network_faults);
+        faults.insert(id, links);
+        run.cluster.proxy.replace(combine(faults.values()));
+        Self { run, id }
+    }
+}
+
+impl Drop for NetworkFault<'_> {
+    fn drop(&mut self) {
+        let mut faults = lock(&self.run.network_faults);
+        faults.remove(&self.id);
+        self.run.cluster.proxy.replace(combine(faults.values()));
+    }
+}
+
+fn combine<'a>(faults: impl Iterator<Item = &'a Links>) -> Links {
+    let mut combined = Links::new();
+    for (pair, link) in faults.flatten() {
+        let entry = combined.entry(*pair).or_default();
+        *entry = entry.combine(*link);
+    }
+    combined
+}
+
+fn partition_links(
+    shape: PartitionShape,
+    targets: &[usize],
+    count: usize,
+    random: &mut Random,
+) -> Links {
+    let mut others: Vec<_> = (0..count).filter(|node| !targets.contains(node)).collect();
+    if shape == PartitionShape::Bridge {
+        random.shuffle(&mut others);
+        others.pop();
+    }
+    let link = match shape {
+        PartitionShape::Isolate | PartitionShape::Bridge => Link::BLACK_HOLE,
+        PartitionShape::Hub => return links_between(&others, &others, Link::BLACK_HOLE),
+        PartitionShape::Disconnect => Link::CUT,
+        PartitionShape::Inbound => Link::NO_RESPONSES,
+        PartitionShape::Outbound => Link { requests: Delivery::Hold, ..Link::default() },
+    };
+    links_between(targets, &others, link)
+}
+
+/// Applies `link` to the connections that `targets` open to `others`. On connections that `others`
+/// open, requests and responses travel the opposite way, so their faults are swapped.
+fn links_between(targets: &[usize], others: &[usize], link: Link) -> Links {
+    let swapped = Link { requests: link.responses, responses: link.requests, ..link };
+    let pairs = targets.iter().flat_map(|target| others.iter().map(|other| (*target, *other)));
+    pairs.flat_map(|(target, other)| [((target, other), link), ((other, target), swapped)]).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The pairs of nodes for which no bytes from the first reach the second, on any connection.
+    fn blocked(links: &Links) -> Vec<(usize, usize)> {
+        let is_blocked = |&(from, to): &(usize, usize)| {
+            links[&(from, to)].requests == Delivery::Hold
+                && links[&(to, from)].responses == Delivery::Hold
+        };
+        let mut pairs: Vec<_> = links.keys().copied().filter(is_blocked).collect();
+        pairs.sort_unstable();
+        pairs
+    }
+
+    #[test]
+    fn partitions_block_the_documented_directions_and_add_up() {
+        let links = |shape| partition_links(shape, &[0], 3, &mut Random::new(1));
+        let (inbound, outbound) = (links(PartitionShape::Inbound), links(PartitionShape::Outbound));
+        assert_eq!(blocked(&inbound), [(1, 0), (2, 0)]);
+        assert_eq!(blocked(&outbound), [(0, 1), (0, 2)]);
+        assert_eq!(combine([inbound, outbound].iter()), links(PartitionShape::Isolate));
+        let bridged = blocked(&links(PartitionShape::Bridge));
+        assert!(bridged == [(0, 1), (1, 0)] || bridged == [(0, 2), (2, 0)], "{bridged:?}");
+    }
+}

@@ -1,0 +1,259 @@
+//! The format of scenario files: a cluster, a workload, fault schedules and expectations.
+
+pub mod builtin;
+pub mod fault;
+pub mod schedule;
+pub mod target;
+mod time_range;
+
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::time::Duration;
+
+use serde::Deserialize;
+use thiserror::Error;
+use wire::Span;
+
+use self::fault::{Fault, FaultKind};
+use self::target::Target;
+pub use self::time_range::TimeRange;
+use crate::dev_cluster::Hsm;
+use crate::workload::WorkloadOptions;
+
+/// The whole history is kept in memory for the checks, so a run cannot be endless.
+pub const MINUTES_MAX: u64 = 24 * 60;
+
+/// Everything that defines a chaos run, except its seed.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Scenario {
+    #[serde(default)]
+    pub description: String,
+    /// For how long the nemeses repeat their faults. If absent, each fault runs once.
+    pub duration: Option<Span>,
+    #[serde(default)]
+    pub cluster: ClusterShape,
+    #[serde(default)]
+    pub workload: WorkloadOptions,
+    #[serde(default, rename = "nemesis")]
+    pub nemeses: Vec<Nemesis>,
+    #[serde(default)]
+    pub expect: RequiredCoverage,
+}
+
+/// The cluster that a scenario starts.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ClusterShape {
+    pub nodes: usize,
+    /// The zone of each node. If empty, each node is a zone of its own.
+    pub zones: Vec<String>,
+    pub hsm: Hsm,
+}
+
+impl Default for ClusterShape {
+    fn default() -> Self {
+        Self { nodes: 3, zones: Vec::new(), hsm: Hsm::Embedded }
+    }
+}
+
+/// A list of faults that run one after another. The faults of different nemeses overlap.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Nemesis {
+    /// The time before each fault.
+    #[serde(default)]
+    pub gap: TimeRange,
+    /// Whether each pass through the list has a new random order.
+    #[serde(default)]
+    pub shuffle: bool,
+    /// Whether to make only one pass, even if the scenario's duration leaves time for more.
+    #[serde(default)]
+    pub once: bool,
+    pub faults: Vec<Fault>,
+}
+
+/// The load and faults below which a run is inconclusive.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct RequiredCoverage {
+    /// Successful operations per second, averaged over the run.
+    pub min_rate: u32,
+    pub min_leader_faults: usize,
+}
+
+impl Default for RequiredCoverage {
+    fn default() -> Self {
+        Self { min_rate: 10, min_leader_faults: 1 }
+    }
+}
+
+/// Why a scenario cannot be used.
+#[derive(Debug, Error)]
+pub enum ScenarioError {
+    #[error("this is neither a file nor a built-in scenario; the command `list` shows the names")]
+    Unknown,
+    #[error("{}", .0.kind)]
+    Read(#[from] files::FileReadError),
+    #[error(transparent)]
+    Syntax(#[from] toml::de::Error),
+    #[error("{field} must be from {} to {}, but is {value}", .range.start(), .range.end())]
+    OutOfRange { field: &'static str, value: u64, range: RangeInclusive<u64> },
+    #[error("cluster.zones must name a zone for each of the {nodes} nodes, but has {zones}")]
+    ZoneCount { nodes: usize, zones: usize },
+    #[error("the fault `{kind}` {rule}")]
+    Fault { kind: &'static str, rule: &'static str },
+    #[error("a scenario must have a duration or a [[nemesis]], and each nemesis must have a fault")]
+    Empty,
+}
+
+impl Scenario {
+    /// Loads the built-in scenario with this name, or else the file with this path.
+    pub fn load(name: &str) -> Result<Self, ScenarioError> {
+        match builtin::find(name) {
+            Some(text) => Self::parse(text),
+            None if Path::new(name).exists() => Self::parse(&files::read_text(Path::new(name))?),
+            None => Err(ScenarioError::Unknown),
+        }
+    }
+
+    pub fn parse(text: &str) -> Result<Self, ScenarioError> {
+        let scenario: Self = toml::from_str(text)?;
+        scenario.validate()?;
+        Ok(scenario)
+    }
+
+    pub fn duration(&self) -> Option<Duration> {
+        self.duration.map(|span| Duration::from_millis(span.0))
+    }
+
+    /// All faults of the scenario, including nested ones.
+    pub fn faults(&self) -> Vec<&Fault> {
+        let mut faults: Vec<_> = self.nemeses.iter().flat_map(|it| &it.faults).collect();
+        let mut next = 0;
+        while let Some(&fault) = faults.get(next) {
+            faults.extend(&fault.during);
+            next += 1;
+        }
+        faults
+    }
+
+    /// Changes the number of nodes, and spreads them evenly over the scenario's zones.
+    pub fn resize(&mut self, nodes: usize) -> Result<(), ScenarioError> {
+        if nodes == self.cluster.nodes {
+            return Ok(());
+        }
+        check_range("--nodes", nodes as u64, 1..=9)?;
+        let mut zones = std::mem::take(&mut self.cluster.zones);
+        zones.sort();
+        zones.dedup();
+        self.cluster.zones = zones.into_iter().cycle().take(nodes).collect();
+        self.cluster.nodes = nodes;
+        // The scenario's expectations assume that a quorum survives the loss of a node or a zone.
+        let zones = &self.cluster.zones;
+        let largest_zone = zones.iter().filter(|zone| **zone == zones[0]).count().max(1);
+        if 2 * largest_zone >= nodes {
+            for fault in self.nemeses.iter_mut().flat_map(|nemesis| &mut nemesis.faults) {
+                fault.expect.succeeds.clear();
+                fault.expect.new_leader = false;
+            }
+        }
+        self.validate()
+    }
+
+    fn validate(&self) -> Result<(), ScenarioError> {
+        let ClusterShape { nodes, ref zones, .. } = self.cluster;
+        let WorkloadOptions { clients, rate, keys, write_percent } = self.workload;
+        check_range("cluster.nodes", nodes as u64, 1..=9)?;
+        check_range("workload.clients", clients.into(), 1..=256)?;
+        check_range("workload.rate", rate.into(), 1..=1_000_000)?;
+        check_range("workload.keys", keys as u64, 1..=10_000)?;
+        check_range("workload.write_percent", write_percent.into(), 0..=100)?;
+        if let Some(duration) = self.duration() {
+            check_range("duration in seconds", duration.as_secs(), 1..=MINUTES_MAX * 60)?;
+        }
+        if !zones.is_empty() && zones.len() != nodes {
+            return Err(ScenarioError::ZoneCount { nodes, zones: zones.len() });
+        }
+        if self.nemeses.iter().any(|nemesis| nemesis.faults.is_empty())
+            || self.nemeses.is_empty() && self.duration.is_none()
+        {
+            return Err(ScenarioError::Empty);
+        }
+        self.faults().into_iter().try_for_each(|fault| self.validate_fault(fault))
+    }
+
+    fn validate_fault(&self, fault: &Fault) -> Result<(), ScenarioError> {
+        if let FaultKind::PacketLoss { percent } = fault.kind {
+            check_range("percent", percent.into(), 1..=90)?;
+        }
+        let rule = if fault.kind.needs_softhsm() && self.cluster.hsm != Hsm::SoftHsm {
+            "needs hsm = \"softhsm\" in [cluster]"
+        } else if matches!(fault.target, Target::Node(node) if node >= self.cluster.nodes) {
+            "must target a node that the cluster has"
+        } else if fault.kind.destroys_data() && !fault.target.is_single_node() {
+            "must target a single node, because it destroys that node's data"
+        } else if fault.during.iter().any(|nested| nested.alone) {
+            "must not set `alone` on the faults in `during`"
+        } else {
+            return Ok(());
+        };
+        Err(ScenarioError::Fault { kind: fault.kind.name(), rule })
+    }
+}
+
+fn check_range(
+    field: &'static str,
+    value: u64,
+    range: RangeInclusive<u64>,
+) -> Result<(), ScenarioError> {
+    if range.contains(&value) { Ok(()) } else { Err(ScenarioError::OutOfRange { field, value, range }) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mistake_is_reported_with_its_cause() {
+        let fault = |fields| format!("[[nemesis]]\nfaults = [{{ {fields} }}]");
+        for (text, expected) in [
+            (String::new(), "must have a duration"),
+            ("durration = '1s'".into(), "unknown field `durration`"),
+            ("duration = '2d'".into(), "from 1 to 86400"),
+            ("cluster.nodes = 10".into(), "cluster.nodes must be from 1 to 9, but is 10"),
+            ("cluster.zones = ['a']".into(), "each of the 3 nodes"),
+            ("workload.rate = 0".into(), "workload.rate must be from 1"),
+            (fault("kind = 'explode'"), "expected one of `kill`"),
+            (fault("kind = 'pause', percent = 3"), "unknown field `percent`"),
+            (fault("kind = 'pause', duration = '3s..1s'"), "shorter one first"),
+            (fault("kind = 'pause', duration = '9y'"), "at most 24h"),
+            (fault("kind = 'pause', target = 'n4'"), "node that the cluster has"),
+            (fault("kind = 'pause', target = 'n0'"), "target must be"),
+            (fault("kind = 'packet_loss', percent = 100"), "from 1 to 90"),
+            (fault("kind = 'kill', during = [{ kind = 'hsm_outage' }]"), "softhsm"),
+            (fault("kind = 'disk_loss', target = 'all'"), "single node"),
+        ] {
+            let error = Scenario::parse(&text).unwrap_err().to_string();
+            assert!(error.contains(expected), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_file_saved_on_windows_loads() {
+        let text = "\u{feff}description = 'é'\r\nduration = '5s'\r\n";
+        let utf16 = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [text.as_bytes().to_vec(), utf16] {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, bytes).unwrap();
+            assert_eq!(Scenario::load(file.path().to_str().unwrap()).unwrap().description, "é");
+        }
+    }
+
+    #[test]
+    fn resizing_spreads_nodes_over_the_zones() {
+        let mut scenario = Scenario::load("zone-loss").unwrap();
+        scenario.resize(7).unwrap();
+        assert_eq!(scenario.cluster.zones.concat(), "abcabca");
+    }
+}

@@ -1,0 +1,264 @@
+//! The faults that a scenario can name. `chaos-tests/README.md` describes them for users.
+
+use serde::Deserialize;
+use wire::Span;
+
+use super::TimeRange;
+use super::target::Target;
+use crate::bad_disk::DiskFault;
+use crate::report::FaultCategory;
+
+/// One entry in a nemesis's list of faults.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Fault {
+    #[serde(default)]
+    pub target: Target,
+    #[serde(default)]
+    pub duration: TimeRange,
+    /// Whether the other nemeses pause for this fault.
+    #[serde(default)]
+    pub alone: bool,
+    /// Faults to run on other nodes, one after another, while this one is active.
+    #[serde(default)]
+    pub during: Vec<Self>,
+    #[serde(default)]
+    pub expect: Expectations,
+    #[serde(flatten)]
+    pub kind: FaultKind,
+}
+
+/// What a fault does. Variants without options have braces, because serde would otherwise ignore
+/// misspelled fields.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
+pub enum FaultKind {
+    Kill {
+        /// Whether to kill the node again while it starts.
+        #[serde(default)]
+        during_startup: bool,
+    },
+    Pause {},
+    Partition {
+        #[serde(default)]
+        shape: PartitionShape,
+    },
+    Delay { round_trip: Span },
+    PacketLoss { percent: u8 },
+    Resets {},
+    PowerLoss {},
+    FullDisk { free_mib: u32 },
+    SlowDisk {},
+    DiskError { error: DiskFault, files: DataFiles },
+    Corruption {
+        damage: Damage,
+        files: DataFiles,
+        /// Whether the node starts while partitioned, so that it cannot consult its peers at first.
+        #[serde(default)]
+        start_isolated: bool,
+    },
+    DiskLoss {},
+    ClockJump { seconds: i32 },
+    HsmOutage {},
+    SlowHsm { delay: Span },
+    HsmLoss {},
+    Restart {},
+    TransferLeader {},
+    RemoveNode {},
+    RotateKek {},
+    Snapshot {},
+    Upgrade {},
+}
+
+/// Which messages a partition blocks.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq)]
+#[serde(rename_all = "snake_case")]
+pub enum PartitionShape {
+    /// Nothing passes between the targets and the other nodes, and connections stay open.
+    #[default]
+    Isolate,
+    /// Connections between the targets and the other nodes are closed.
+    Disconnect,
+    /// Like `Isolate`, but one other node still reaches both sides.
+    Bridge,
+    /// The other nodes reach only the targets, and not each other.
+    Hub,
+    /// The targets can send, but receive nothing.
+    Inbound,
+    /// The targets receive, but cannot send.
+    Outbound,
+}
+
+/// A group of files in a node's replica directory.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq)]
+#[serde(rename_all = "snake_case")]
+pub enum DataFiles {
+    Log,
+    State,
+    Snapshots,
+    StateAndSnapshots,
+    Audit,
+    All,
+}
+
+impl DataFiles {
+    /// The names of the subdirectories that hold the files.
+    pub fn folders(self) -> &'static [&'static str] {
+        match self {
+            Self::Log => &["log"],
+            Self::State => &["state"],
+            Self::Snapshots => &["snapshots"],
+            Self::StateAndSnapshots => &["state", "snapshots"],
+            Self::Audit => &["audit"],
+            Self::All => &["log", "state", "snapshots", "audit"],
+        }
+    }
+}
+
+/// How files are corrupted.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq)]
+#[serde(rename_all = "snake_case")]
+pub enum Damage {
+    BitFlips,
+    /// The start of each file is overwritten with random bytes.
+    Overwrite,
+    Truncate,
+    Delete,
+    /// The files are replaced with an older copy.
+    Rollback,
+}
+
+/// How the cluster must react to one fault. The fault lasts until the reactions have been seen.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Expectations {
+    /// Whether the targets must exit by themselves, or must not.
+    pub exits: Option<bool>,
+    /// Whether the target must notice a corruption, because it certainly hits data in use.
+    pub detected: bool,
+    /// Whether a node other than the targets must become leader.
+    pub new_leader: bool,
+    /// The error code with which creating a key must fail.
+    pub create_fails_with: Option<String>,
+    /// Requests that must succeed through every node that the fault does not affect.
+    pub succeeds: Vec<Probe>,
+    /// The time limit for each reaction.
+    pub within: Option<Span>,
+    /// Texts that each target must have logged by the time that it has recovered.
+    pub log: Vec<String>,
+}
+
+/// A request that tests whether the cluster is available during a fault.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd)]
+#[serde(rename_all = "snake_case")]
+pub enum Probe {
+    Decrypt,
+    Describe,
+    Create,
+    /// Disables a key, and then tries to use it through every node, including the targets.
+    Disable,
+}
+
+impl FaultKind {
+    /// The value of `kind` in a scenario file.
+    pub fn name(self) -> &'static str {
+        self.name_and_category().0
+    }
+
+    pub fn category(self) -> FaultCategory {
+        self.name_and_category().1
+    }
+
+    fn name_and_category(self) -> (&'static str, FaultCategory) {
+        use FaultCategory::{Clock, Disk, Hsm, Maintenance, Network, Process};
+        match self {
+            Self::Kill { .. } => ("kill", Process),
+            Self::Pause {} => ("pause", Process),
+            Self::Partition { .. } => ("partition", Network),
+            Self::Delay { .. } => ("delay", Network),
+            Self::PacketLoss { .. } => ("packet_loss", Network),
+            Self::Resets {} => ("resets", Network),
+            Self::PowerLoss {} => ("power_loss", Disk),
+            Self::FullDisk { .. } => ("full_disk", Disk),
+            Self::SlowDisk {} => ("slow_disk", Disk),
+            Self::DiskError { .. } => ("disk_error", Disk),
+            Self::Corruption { .. } => ("corruption", Disk),
+            Self::DiskLoss {} => ("disk_loss", Disk),
+            Self::ClockJump { .. } => ("clock_jump", Clock),
+            Self::HsmOutage {} => ("hsm_outage", Hsm),
+            Self::SlowHsm { .. } => ("slow_hsm", Hsm),
+            Self::HsmLoss {} => ("hsm_loss", Hsm),
+            Self::Restart {} => ("restart", Maintenance),
+            Self::TransferLeader {} => ("transfer_leader", Maintenance),
+            Self::RemoveNode {} => ("remove_node", Maintenance),
+            Self::RotateKek {} => ("rotate_kek", Maintenance),
+            Self::Snapshot {} => ("snapshot", Maintenance),
+            Self::Upgrade {} => ("upgrade", Maintenance),
+        }
+    }
+
+    /// A short phrase with the fault's name and options, for the report and the terminal.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other faults have no options")]
+    pub fn description(self) -> String {
+        let name = self.name().replace('_', " ").replace("hsm", "HSM").replace("kek", "KEK");
+        let options = match self {
+            Self::Kill { during_startup: true } => "again during startup".into(),
+            Self::Partition { shape } => words(shape),
+            Self::Delay { round_trip: delay } | Self::SlowHsm { delay } => delay.to_string(),
+            Self::PacketLoss { percent } => format!("{percent}%"),
+            Self::FullDisk { free_mib } => format!("{free_mib} MiB free"),
+            Self::DiskError { error, files } => format!("{}: {}", words(files), words(error)),
+            Self::Corruption { damage, files, .. } => {
+                format!("{}: {}", words(files), words(damage))
+            }
+            Self::ClockJump { seconds } => format!("{seconds:+} s"),
+            _ => return name,
+        };
+        format!("{name} ({options})")
+    }
+
+    /// Whether the target may lose all its data, and must then join the cluster again.
+    pub fn destroys_data(self) -> bool {
+        matches!(
+            self,
+            Self::Corruption { .. } | Self::DiskLoss {} | Self::HsmLoss {} | Self::RemoveNode {}
+        )
+    }
+
+    /// The size of the smallest cluster in which the fault makes sense.
+    pub fn nodes_min(self) -> usize {
+        if self.destroys_data() || matches!(self, Self::Partition { shape: PartitionShape::Bridge | PartitionShape::Hub }) {
+            3
+        } else if self.category() == FaultCategory::Network || matches!(self, Self::TransferLeader {}) {
+            2
+        } else {
+            1
+        }
+    }
+
+    pub fn needs_softhsm(self) -> bool {
+        self.category() == FaultCategory::Hsm
+    }
+
+    /// Whether each node needs a file system of its own.
+    pub fn needs_loop_device(self) -> bool {
+        matches!(self, Self::PowerLoss {} | Self::FullDisk { .. })
+    }
+
+    /// Whether the fault relies on a library that `LD_PRELOAD` loads into the nodes.
+    pub fn needs_preload(self) -> bool {
+        self.category() == FaultCategory::Network
+            || matches!(self, Self::SlowDisk {} | Self::DiskError { .. } | Self::ClockJump { .. })
+    }
+}
+
+/// Turns the name of an enum variant, such as `BitFlips`, into lowercase words.
+fn words(variant: impl std::fmt::Debug) -> String {
+    let mut text = String::new();
+    for letter in format!("{variant:?}").chars() {
+        if letter.is_ascii_uppercase() && !text.is_empty() {
+            text.push(' ');
+        }
+        text.push(letter.to_ascii_lowercase());
+    }
+    text
+}

@@ -1,0 +1,157 @@
+//! Sends commands through the REST API and interprets the responses.
+
+use client::{Client, Error, Place, Repeat, Request, Response};
+use http::Method;
+use serde_json::json;
+use wire::{
+    Bytes64, Ciphertext, Code, CreateKey, CreateToken, CreatedToken, Decrypt, Encrypt, Key,
+    KeyState, Plaintext, TokenRole,
+};
+
+use super::acknowledged::Value;
+use super::command::{Command, Credential, Grant, Reply};
+use crate::history::{Action, ObservedResponse, Outcome, Phase};
+
+/// Long enough that the clock jumps of a run never destroy a key.
+const DESTRUCTION_DELAY: &str = "365d";
+
+/// Makes one attempt. `node` must be a client that is pinned to one node.
+pub(super) async fn send(
+    node: &Client,
+    command: &Command,
+    credential: &Credential,
+    idempotency_key: Option<&str>,
+) -> Reply {
+    let mut receipt = None;
+    let exchange = async {
+        let node = match credential {
+            Credential::Initial => node,
+            Credential::Administrator(token) => &node.with_token(token)?,
+            Credential::Principal(principal) => &node.with_token(&principal.token)?,
+        };
+        let repeat = idempotency_key.map_or(Repeat::Never, |key| Repeat::WithKey(key.to_owned()));
+        let response = node.send(request(command, &repeat)?).await?;
+        receipt = response.head().leaf;
+        interpret(command, &response)
+    };
+    let reply = exchange.await.unwrap_or_else(|error| classify_error(command.action(), &error));
+    Reply { receipt, ..reply }
+}
+
+/// Creates a token that never expires. The request has no idempotency key, because a replayed
+/// response would not include the secret.
+pub(super) async fn create_token(
+    client: &Client,
+    name: &str,
+    roles: &[TokenRole],
+) -> Option<CreatedToken> {
+    let body =
+        CreateToken { name: name.to_owned(), roles: roles.to_vec(), ..CreateToken::default() };
+    let request = Request::new(Method::POST, "/v1/tokens", Repeat::Freely).json(&body).ok()?;
+    client.send(request).await.ok()?.json().ok()
+}
+
+/// Finds the role binding of a token that was created with one role.
+pub(super) async fn find_binding(client: &Client, token_id: &str) -> Option<Grant> {
+    let subject = format!("token:{token_id}");
+    let binding = client.bindings(&Place::Namespace, Some(&subject), None).await.ok()?.pop()?;
+    Some(Grant::Binding { id: binding.id })
+}
+
+fn request(command: &Command, repeat: &Repeat) -> Result<Request, Error> {
+    let key = command.key();
+    let new = |method, path: &str| Request::new(method, path, repeat.clone());
+    let post = |operation: &str| new(Method::POST, &format!("/v1/keys/{key}/{operation}"));
+    let change = |operation: &str| post(operation).json(&json!({}));
+    let aad: Bytes64 = key.as_bytes().to_vec().into();
+    match command {
+        Command::Encrypt { seed, len, .. } => {
+            let plaintext = Value::plaintext(*seed, *len).into();
+            post("encrypt").json(&Encrypt { plaintext, aad, ..Encrypt::default() })
+        }
+        Command::Decrypt(value) => {
+            let ciphertext = value.ciphertext.clone().into();
+            post("decrypt").json(&Decrypt { ciphertext, aad, ..Decrypt::default() })
+        }
+        Command::Revoke(principal) => Ok(match &principal.grant {
+            Grant::Token { id } => new(Method::DELETE, &format!("/v1/tokens/{id}")),
+            Grant::Binding { id } => new(Method::DELETE, &format!("/v1/bindings/{id}")),
+        }),
+        Command::Manage { action, .. } => match action {
+            Action::Create => new(Method::POST, "/v1/keys")
+                .json(&CreateKey { name: key.to_owned(), ..CreateKey::default() }),
+            Action::Describe => Ok(Request::get(format!("/v1/keys/{key}"))),
+            Action::Rotate => change("rotate"),
+            Action::Enable => change("enable"),
+            Action::Disable => change("disable"),
+            Action::ScheduleDestruction => {
+                post("schedule-destruction").json(&json!({ "after": DESTRUCTION_DELAY }))
+            }
+            Action::CancelDestruction => change("cancel-destruction"),
+            Action::EnableVersion(version) => change(&format!("versions/{version}/enable")),
+            Action::DisableVersion(version) => change(&format!("versions/{version}/disable")),
+            Action::Encrypt | Action::Decrypt(_) | Action::RevokeToken | Action::RevokeBinding => {
+                unreachable!("{action} has a command of its own")
+            }
+        },
+    }
+}
+
+fn interpret(command: &Command, response: &Response) -> Result<Reply, Error> {
+    let mut value = None;
+    let observed = match command {
+        Command::Encrypt { key, seed, len } => {
+            let Ciphertext { ciphertext: Bytes64(ciphertext), version, .. } = response.json()?;
+            value = Some(Value { key: key.clone(), version, ciphertext, seed: *seed, len: *len });
+            ObservedResponse::Used { version }
+        }
+        Command::Decrypt(Value { seed, len, .. }) => {
+            let decrypted: Plaintext = response.json()?;
+            if decrypted.plaintext.expose(|bytes| bytes == Value::plaintext(*seed, *len)) {
+                ObservedResponse::Used { version: decrypted.version }
+            } else {
+                ObservedResponse::Wrong("the plaintext differs from the original".into())
+            }
+        }
+        Command::Revoke(_) => response.json().map(|()| ObservedResponse::Done)?,
+        Command::Manage {
+            action: Action::EnableVersion(_) | Action::DisableVersion(_), ..
+        } => response.json().map(|_: wire::Version| ObservedResponse::Done)?,
+        Command::Manage { .. } => observed_key(&response.json()?),
+    };
+    Ok(Reply { value, ..Outcome::Ok(observed).into() })
+}
+
+fn classify_error(action: Action, error: &Error) -> Reply {
+    let (outcome, is_retryable) = match error {
+        Error::Problem(problem) if problem.code == Code::OutcomeUnknown => (Outcome::Unknown, true),
+        // An internal error can occur after the change was committed.
+        Error::Problem(_) if !error.is_definite() && !action.is_read() => (Outcome::Unknown, false),
+        Error::Problem(problem) => {
+            (Outcome::Refused(problem.code.as_str().into()), problem.code.is_retryable())
+        }
+        Error::Unreachable { maybe_done: true, .. } => (Outcome::Unknown, true),
+        Error::Unreachable { .. } => (Outcome::Refused("unreachable".into()), true),
+        Error::Protocol { .. } => (Outcome::Ok(ObservedResponse::Wrong(error.to_string())), false),
+        Error::Local(_) => (Outcome::Refused("client_error".into()), false),
+    };
+    Reply { is_retryable, ..outcome.into() }
+}
+
+fn observed_key(key: &Key) -> ObservedResponse {
+    let phase = match key.state {
+        KeyState::Enabled => Phase::Enabled,
+        KeyState::Disabled => Phase::Disabled,
+        KeyState::DestructionScheduled => Phase::DestructionScheduled,
+        KeyState::Destroyed => Phase::Destroyed,
+        KeyState::PendingImport
+        | KeyState::PreActive
+        | KeyState::Suspended
+        | KeyState::Deactivated
+        | KeyState::Compromised
+        | KeyState::Unknown => {
+            return ObservedResponse::Wrong(format!("the state of key {}", key.name));
+        }
+    };
+    ObservedResponse::Key { phase, primary: key.primary_version }
+}

@@ -1,0 +1,72 @@
+//! Runs the built-in scenarios of the chaos tool.
+
+use std::process::Command;
+
+use chaos_tests::dev_cluster::binary;
+use chaos_tests::random::Random;
+use tempfile::TempDir;
+
+pub(super) fn chaos() -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_strongroom-chaos"));
+    command.env("STRONGROOM_BIN", binary());
+    command
+}
+
+/// Runs the tool with the words in `arguments`, asserts that the run passed, and returns its output
+/// folder. A failed run keeps that folder.
+pub(super) fn run(arguments: &str) -> TempDir {
+    let out = TempDir::with_prefix("strongroom-report-").unwrap();
+    let mut command = chaos();
+    command.args(arguments.split(' ')).args(["--seed", &Random::seed().to_string()]);
+    let status = command.arg("--out").arg(out.path()).status().unwrap();
+    assert!(status.success(), "{status}; see {}", out.keep().display());
+    out
+}
+
+macro_rules! scenarios {
+    ($($name:ident),*) => {$(
+        #[test]
+        fn $name() {
+            crate::e2e::faults::scenarios::run(&stringify!($name).replace('_', "-"));
+        }
+    )*};
+}
+
+scenarios!(
+    crash_loop,
+    distant_nodes,
+    failing_disk,
+    leader_kill,
+    leader_transfer,
+    lost_state,
+    partitions,
+    paused_leader,
+    zone_loss
+);
+
+/// These scenarios run only with `--full`, to keep the default tests short.
+mod long {
+    scenarios!(
+        clock_jumps,
+        corruption,
+        disk_errors,
+        flaky_network,
+        hsm_faults,
+        kek_rotation,
+        membership,
+        quick,
+        revocation,
+        rolling_restart,
+        rolling_upgrade,
+        snapshot_catch_up
+    );
+}
+
+mod as_root {
+    scenarios!(full_disk, power_loss);
+
+    #[test]
+    fn soak() {
+        super::run("--profile soak --minutes 2");
+    }
+}
