@@ -77,7 +77,10 @@ pub struct FaultStatistics {
 
 impl Statistics {
     pub fn new(history: &History, faults: &[FaultRecord]) -> Self {
-        let workload: Vec<_> = history.0.iter().filter(|it| !it.final_read).collect();
+        // A probe after the final reads would make the idle time before it look like an outage.
+        let final_reads = history.0.iter().filter(|it| it.final_read);
+        let workload_end = final_reads.map(|it| it.called).min().unwrap_or(Nanos::MAX);
+        let workload: Vec<_> = history.0.iter().filter(|it| it.called < workload_end).collect();
         let duration = workload.iter().map(|it| it.returned).max().unwrap_or(0);
         let overview_step = time_step(duration, OVERVIEW_SAMPLES_MAX).max(SAMPLE_LENGTH_MIN);
         let detail_step = time_step(duration, DETAIL_SAMPLES_MAX).max(SECOND);
@@ -241,9 +244,10 @@ mod tests {
             },
             failure(100..601),
             Operation { final_read: true, ..success(5000..9000) },
+            success(9500..9600),
         ]);
         let statistics = Statistics::new(&history, &[]);
-        assert_eq!(statistics.outcomes, OutcomeCounts { succeeded: 2, rejected: 1, failed: 2 });
+        assert_eq!(statistics.outcomes, OutcomeCounts { succeeded: 3, rejected: 1, failed: 2 });
         assert_eq!(statistics.retried, 1);
         assert_eq!(statistics.latency.map(|it| it.max), Some(30 * MS));
         let samples: Vec<_> =
