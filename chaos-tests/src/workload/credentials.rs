@@ -32,7 +32,7 @@ impl Credentials {
         Self {
             client,
             writer: Mutex::default(),
-            writes: AtomicU64::new(1),
+            writes: AtomicU64::default(),
             principals: Mutex::default(),
         }
     }

@@ -56,8 +56,8 @@ impl KeyPool {
     /// Chooses the next command. Returns `None` if the chosen key is still being created.
     pub(super) fn assign(&mut self, random: &mut Random) -> Option<Assignment> {
         let writes = random.percent(self.write_percent);
-        let revoked = writes.then(|| self.find_revoked(random)).flatten();
-        let entry = revoked.unwrap_or_else(|| random.index(self.entries.len()));
+        let preferred = if writes { self.find_revoked(random) } else { self.find_usable(random) };
+        let entry = preferred.unwrap_or_else(|| random.index(self.entries.len()));
         if self.needs_new_key(entry) {
             self.entries[entry].is_creating = true;
             // Names are never reused, because a create with an unknown outcome may have succeeded.
@@ -131,6 +131,12 @@ impl KeyPool {
             && self.key_of(entry).is_none_or(|key| {
                 key.served >= OPERATIONS_PER_KEY || key.unknown_writes >= UNSETTLED_WRITES_MAX / 2
             })
+    }
+
+    /// Tries only one candidate, so that revoked keys still get some reads.
+    fn find_usable(&self, random: &mut Random) -> Option<usize> {
+        let entry = random.index(self.entries.len());
+        self.key_of(entry)?.restoring_action().is_none().then_some(entry)
     }
 
     fn find_revoked(&self, random: &mut Random) -> Option<usize> {

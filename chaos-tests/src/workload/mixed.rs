@@ -97,7 +97,7 @@ impl MixedWorkload {
         let mut affinity = NodeAffinity::new(0, 1, caller.node_count());
         let lifetime = (self.interval * OPERATIONS_PER_PRINCIPAL).max(PRINCIPAL_LIFETIME_MIN);
         // During this pause, the paced clients keep using the principal that was just revoked.
-        while self.wait_until(Instant::now() + lifetime / 5).await {
+        while self.wait_until(Instant::now() + lifetime / 10).await {
             let Some(principal) = self.credentials.add_principal().await else { continue };
             self.wait_until(Instant::now() + lifetime).await;
             let command = Command::Revoke(Arc::clone(&principal));
