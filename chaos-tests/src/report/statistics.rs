@@ -77,7 +77,7 @@ pub struct FaultStatistics {
 
 impl Statistics {
     pub fn new(history: &History, faults: &[FaultRecord]) -> Self {
-        // A probe after the final reads would make the idle time before it look like an outage.
+        // A few writes enable keys for the final reads. Plotted alone, they look like an outage.
         let final_reads = history.0.iter().filter(|it| it.final_read);
         let workload_end = final_reads.map(|it| it.called).min().unwrap_or(Nanos::MAX);
         let workload: Vec<_> = history.0.iter().filter(|it| it.called < workload_end).collect();
