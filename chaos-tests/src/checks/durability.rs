@@ -82,10 +82,7 @@ fn contradicted<'a>(read: &Operation, operations: &[&'a Operation]) -> Option<&'
     let mut phases = since(last_change).filter_map(phase_after);
     match (read.action, &read.outcome) {
         (_, Outcome::Ok(ObservedResponse::Key { phase, .. })) => {
-            // The server carries out a scheduled destruction without a client's request.
-            let phase =
-                if *phase == Phase::Destroyed { Phase::DestructionScheduled } else { *phase };
-            last_change.filter(|_| !phases.any(|it| it == phase))
+            last_change.filter(|_| !phases.any(|it| it == *phase))
         }
         (Action::Decrypt(version), Outcome::Refused(code)) if code == "wrong_state" => {
             let enable = earlier
@@ -166,6 +163,7 @@ mod tests {
             (Rotate, ok(Enabled, 2), Describe, rejected("not_found"), Violation),
             (Rotate, ok(Enabled, 2), Describe, rejected("no_leader"), Inconclusive),
             (Disable, ok(Disabled, 1), Describe, ok(Enabled, 1), Violation),
+            (ScheduleDestruction, Outcome::Unknown, Describe, ok(Destroyed, 1), Violation),
             (Disable, Outcome::Unknown, Describe, ok(Enabled, 1), Passed),
             (Disable, ok(Disabled, 1), Decrypt(1), rejected("wrong_state"), Passed),
             (Encrypt, used(1), Decrypt(1), rejected("wrong_state"), Violation),

@@ -17,98 +17,74 @@ impl KeyModel {
     pub(super) const ABSENT: Self =
         Self { phase: Phase::Absent, latest: 0, disabled_versions: Vec::new() };
 
-    /// Returns every state that the key can have after `action` with this outcome, or none if the
-    /// outcome is impossible. `None` means that the action took effect but its response is unknown.
+    /// Returns the key's state after the operation, or `None` if its outcome is impossible in this
+    /// state. An operation with an unknown outcome is taken to have succeeded.
+    pub(super) fn step(&self, Operation { action, outcome, .. }: &Operation) -> Option<Self> {
+        match outcome {
+            Outcome::Ok(response) => {
+                self.apply(*action).filter(|after| after.response_to(*action) == *response)
+            }
+            Outcome::Refused(code) => self.may_reject(*action, code).then(|| self.clone()),
+            Outcome::Unknown => self.apply(*action),
+        }
+    }
+
+    /// Whether the operation can have its recorded outcome in this state.
+    pub(super) fn explains(&self, operation: &Operation) -> bool {
+        operation.outcome == Outcome::Unknown || self.step(operation).is_some()
+    }
+
+    /// Returns the key's state after `action`, or `None` if the action cannot succeed.
     ///
-    /// Where the API reference is silent, the model follows the server: enable and disable are
-    /// idempotent, only an enabled key rotates, and cancelling a destruction leaves the key
-    /// disabled.
-    pub(super) fn step(&self, action: Action, outcome: Option<&Outcome>) -> Vec<Self> {
-        use Phase::{Absent, Destroyed, DestructionScheduled, Disabled, Enabled};
-        let response = match outcome {
-            None => None,
-            Some(Outcome::Ok(response)) => Some(response),
-            Some(Outcome::Refused(code)) => {
-                return if self.may_reject(action, code) { vec![self.clone()] } else { Vec::new() };
+    /// No action destroys the key. The server must wait 24 hours before it does so, even if one
+    /// node's clock jumps, and a run is shorter than that.
+    fn apply(&self, action: Action) -> Option<Self> {
+        use Phase::{DestructionScheduled, Disabled, Enabled};
+        let (allowed, phase) = match action {
+            Action::Create => (!self.exists(), Enabled),
+            Action::Rotate => (self.phase == Enabled, Enabled),
+            Action::Enable => (self.is_live(), Enabled),
+            Action::Disable => (self.is_live(), Disabled),
+            Action::ScheduleDestruction => (self.is_live(), DestructionScheduled),
+            Action::CancelDestruction => (self.phase == DestructionScheduled, Disabled),
+            Action::EnableVersion(version) | Action::DisableVersion(version) => {
+                (self.is_live() && self.has_version(version), self.phase)
             }
-            Some(Outcome::Unknown) => unreachable!("unknown outcomes are passed as None"),
+            Action::Encrypt => (self.permits(self.latest), self.phase),
+            Action::Decrypt(version) => (self.permits(version), self.phase),
+            Action::Describe => (self.exists(), self.phase),
+            Action::RevokeToken | Action::RevokeBinding => return None,
         };
-        let mut after = Vec::new();
+        let mut key = allowed.then(|| Self { phase, ..self.clone() })?;
+        if let Action::Create | Action::Rotate = action {
+            key.latest += 1;
+        } else if let Action::EnableVersion(version) = action {
+            key.disabled_versions.retain(|disabled| *disabled != version);
+        } else if let Action::DisableVersion(version) = action
+            && let Err(index) = key.disabled_versions.binary_search(&version)
+        {
+            key.disabled_versions.insert(index, version);
+        }
+        Some(key)
+    }
+
+    /// The response to a successful `action` that left the key in this state.
+    fn response_to(&self, action: Action) -> ObservedResponse {
         match action {
-            Action::Create if self.phase == Absent => {
-                after.push(Self { phase: Enabled, latest: 1, ..self.clone() });
-            }
-            Action::Rotate if self.phase == Enabled => {
-                after.push(Self { latest: self.latest + 1, ..self.clone() });
-            }
-            Action::Enable if matches!(self.phase, Enabled | Disabled) => {
-                after.push(Self { phase: Enabled, ..self.clone() });
-            }
-            Action::Disable if matches!(self.phase, Enabled | Disabled) => {
-                after.push(Self { phase: Disabled, ..self.clone() });
-            }
-            Action::ScheduleDestruction if matches!(self.phase, Enabled | Disabled) => {
-                after.push(Self { phase: DestructionScheduled, ..self.clone() });
-            }
-            Action::CancelDestruction if self.phase == DestructionScheduled => {
-                after.push(Self { phase: Disabled, ..self.clone() });
-            }
-            Action::EnableVersion(version) if self.has_version(version) && self.is_live() => {
-                let mut key = self.clone();
-                key.disabled_versions.retain(|disabled| *disabled != version);
-                after.push(key);
-            }
-            Action::DisableVersion(version) if self.has_version(version) && self.is_live() => {
-                let mut key = self.clone();
-                if let Err(index) = key.disabled_versions.binary_search(&version) {
-                    key.disabled_versions.insert(index, version);
-                }
-                after.push(key);
-            }
-            Action::Encrypt => {
-                let used = ObservedResponse::Used { version: self.latest };
-                if self.permits(self.latest) && response == Some(&used) {
-                    return vec![self.clone()];
-                }
-            }
-            Action::Decrypt(version) => {
-                if self.permits(version) && response == Some(&ObservedResponse::Used { version }) {
-                    return vec![self.clone()];
-                }
-            }
-            Action::Describe if self.phase == DestructionScheduled => {
-                // The server destroys a key by itself once its scheduled time arrives, so a read
-                // may find the key either still scheduled or already destroyed.
-                after.push(self.clone());
-                after.push(Self { phase: Destroyed, ..self.clone() });
-            }
-            Action::Describe if self.phase != Absent => after.push(self.clone()),
+            Action::Encrypt => ObservedResponse::Used { version: self.latest },
+            Action::Decrypt(version) => ObservedResponse::Used { version },
+            Action::EnableVersion(_)
+            | Action::DisableVersion(_)
+            | Action::RevokeToken
+            | Action::RevokeBinding => ObservedResponse::Done,
             Action::Create
             | Action::Rotate
             | Action::Enable
             | Action::Disable
             | Action::ScheduleDestruction
             | Action::CancelDestruction
-            | Action::EnableVersion(_)
-            | Action::DisableVersion(_)
-            | Action::RevokeToken
-            | Action::RevokeBinding
-            | Action::Describe => {}
+            | Action::Describe => ObservedResponse::Key { phase: self.phase, primary: self.latest },
         }
-        after.retain(|key| match response {
-            None | Some(ObservedResponse::Done) => true,
-            Some(ObservedResponse::Key { phase, primary }) => {
-                key.phase == *phase && key.latest == *primary
-            }
-            Some(ObservedResponse::Used { .. } | ObservedResponse::Wrong(_)) => false,
-        });
-        after
-    }
-
-    /// Whether the operation can have its recorded outcome in this state.
-    pub(super) fn explains(&self, operation: &Operation) -> bool {
-        operation.outcome == Outcome::Unknown
-            || !self.step(operation.action, Some(&operation.outcome)).is_empty()
     }
 
     /// Whether `action` may fail with error `code` in this state.
@@ -117,14 +93,17 @@ impl KeyModel {
         match (code, action) {
             ("already_exists", Action::Create) => self.phase != Absent,
             ("not_found", Action::EnableVersion(version) | Action::DisableVersion(version)) => {
-                !self.has_version(version)
+                self.phase != DestructionScheduled && !self.has_version(version)
             }
             ("not_found" | "wrong_state", Action::Create) | ("wrong_state", Action::Describe) => {
                 false
             }
             ("not_found", _) => self.phase == Absent,
             ("wrong_state", Action::Encrypt) => self.exists() && !self.permits(self.latest),
-            ("wrong_state", Action::Decrypt(version)) => self.exists() && !self.permits(version),
+            ("wrong_state", Action::Decrypt(version)) => {
+                self.exists()
+                    && (self.phase != Enabled || self.disabled_versions.contains(&version))
+            }
             ("wrong_state", Action::Rotate) => self.exists() && self.phase != Enabled,
             ("wrong_state", Action::CancelDestruction) => {
                 self.exists() && self.phase != DestructionScheduled

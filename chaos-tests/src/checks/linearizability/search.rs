@@ -6,7 +6,7 @@ use super::KeyVerdict;
 use super::events::Events;
 use super::explanation::DeadEnd;
 use super::model::KeyModel;
-use crate::history::{Nanos, ObservedResponse, Operation, Outcome, Phase};
+use crate::history::{Nanos, Operation, Outcome};
 
 /// A client operation that the linearizability search must place in a sequential order.
 #[derive(Debug)]
@@ -33,12 +33,12 @@ pub(super) struct Search<'a> {
     furthest: Option<DeadEnd<'a>>,
 }
 
-/// A linearized operation on the search stack. A write also records where to resume after
+/// A linearized operation on the search stack. A write also records the state to restore when
 /// backtracking.
 #[derive(Debug)]
 enum Frame {
     Read(usize),
-    Write { entry: usize, before: KeyModel, successor: usize },
+    Write { entry: usize, before: KeyModel },
 }
 
 impl<'a> Search<'a> {
@@ -62,16 +62,15 @@ impl<'a> Search<'a> {
     pub(super) fn run(mut self, budget_bytes: usize) -> KeyVerdict {
         let state_bytes = size_of::<(Vec<u64>, KeyModel)>() + size_of_val(self.placed.as_slice());
         self.place_reads();
-        // Where the search continues: the next event to consider as a write to linearize, and which
-        // of the key states that this write can produce to try first.
-        let mut cursor = (self.events.first(), 0);
+        // The next event to consider as a write to linearize.
+        let mut cursor = self.events.first();
         while self.known_left > 0 {
             if self.seen.len() * state_bytes > budget_bytes {
                 return KeyVerdict::Inconclusive;
             }
             if self.place_write(cursor) {
                 self.place_reads();
-                cursor = (self.events.first(), 0);
+                cursor = self.events.first();
                 continue;
             }
             let Some(next) = self.backtrack() else {
@@ -87,29 +86,26 @@ impl<'a> Search<'a> {
 
     /// Appends one write to the linearization order: the first, starting at event `from`, that
     /// leads to a search state not explored before. Returns `false` if there is none.
-    fn place_write(&mut self, (from, first_successor): (usize, usize)) -> bool {
+    fn place_write(&mut self, from: usize) -> bool {
         let mut event = from;
-        let mut skip = first_successor;
         while let Some(entry) = self.events.call(event) {
-            if !self.entries[entry].pure && !self.has_earlier_equivalent(entry) {
-                let successors = self.successors(entry);
-                for (successor, after) in successors.into_iter().enumerate().skip(skip) {
-                    // An unknown write need never happen, so placing it without effect gains nothing.
-                    if !self.entries[entry].known && after == self.state {
-                        continue;
-                    }
-                    self.mark(entry, true);
-                    if self.seen.insert((self.placed.clone(), after.clone())) {
-                        let before = std::mem::replace(&mut self.state, after);
-                        self.events.lift(entry);
-                        self.known_left -= usize::from(self.entries[entry].known);
-                        self.frames.push(Frame::Write { entry, before, successor });
-                        return true;
-                    }
-                    self.mark(entry, false);
+            let Entry { operation, known, pure, .. } = self.entries[entry];
+            // An unknown write need never happen, so placing it without effect gains nothing.
+            if !pure
+                && !self.has_earlier_equivalent(entry)
+                && let Some(after) = self.state.step(operation)
+                && (known || after != self.state)
+            {
+                self.mark(entry, true);
+                if self.seen.insert((self.placed.clone(), after.clone())) {
+                    let before = std::mem::replace(&mut self.state, after);
+                    self.events.lift(entry);
+                    self.known_left -= usize::from(known);
+                    self.frames.push(Frame::Write { entry, before });
+                    return true;
                 }
+                self.mark(entry, false);
             }
-            skip = 0;
             event = self.events.next(event);
         }
         // Reaching the return event of an operation that is not linearized yet is a dead end.
@@ -136,7 +132,7 @@ impl<'a> Search<'a> {
     fn dead_end(&self, stuck: &'a Operation) -> DeadEnd<'a> {
         let mut writes = self.frames.iter().rev().filter_map(|frame| match frame {
             Frame::Read(_) => None,
-            Frame::Write { entry, before, .. } => Some((self.entries[*entry].operation, before)),
+            Frame::Write { entry, before } => Some((self.entries[*entry].operation, before)),
         });
         let cause = writes.clone().find(|(_, before)| before.explains(stuck));
         let cause = cause.or_else(|| writes.next()).map(|(write, before)| (write, before.clone()));
@@ -148,7 +144,7 @@ impl<'a> Search<'a> {
         let mut event = self.events.first();
         while let Some(entry) = self.events.call(event) {
             let next = self.events.next(event);
-            if self.entries[entry].pure && !self.successors(entry).is_empty() {
+            if self.entries[entry].pure && self.state.explains(self.entries[entry].operation) {
                 self.mark(entry, true);
                 self.events.lift(entry);
                 self.known_left -= 1;
@@ -167,27 +163,22 @@ impl<'a> Search<'a> {
     }
 
     /// Backtracks to just before the last write, and returns where to resume the search.
-    fn backtrack(&mut self) -> Option<(usize, usize)> {
+    fn backtrack(&mut self) -> Option<usize> {
         loop {
-            let (entry, resume) = match self.frames.pop()? {
-                Frame::Read(entry) => (entry, None),
-                Frame::Write { entry, before, successor } => {
+            let (entry, is_write) = match self.frames.pop()? {
+                Frame::Read(entry) => (entry, false),
+                Frame::Write { entry, before } => {
                     self.state = before;
-                    (entry, Some((self.events.call_of(entry), successor + 1)))
+                    (entry, true)
                 }
             };
             self.mark(entry, false);
             self.events.unlift(entry);
             self.known_left += usize::from(self.entries[entry].known);
-            if resume.is_some() {
-                return resume;
+            if is_write {
+                return Some(self.events.next(self.events.call_of(entry)));
             }
         }
-    }
-
-    fn successors(&self, entry: usize) -> Vec<KeyModel> {
-        let Entry { operation, known, .. } = &self.entries[entry];
-        self.state.step(operation.action, known.then_some(&operation.outcome))
     }
 
     fn mark(&mut self, entry: usize, placed: bool) {
@@ -216,11 +207,6 @@ impl<'a> Entry<'a> {
                 known: true,
                 pure: true,
             }),
-            // The server destroys keys on a timer, so no client write in the history does it. Treat
-            // a read that finds the key destroyed as the write that destroyed it.
-            Outcome::Ok(ObservedResponse::Key { phase: Phase::Destroyed, .. }) => {
-                Some(Self { operation, returned: operation.returned, known: true, pure: false })
-            }
             Outcome::Ok(_) => {
                 Some(Self { operation, returned: operation.returned, known: true, pure: read })
             }

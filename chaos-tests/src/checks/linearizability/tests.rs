@@ -36,8 +36,8 @@ fn a_legal_key_lifecycle_passes() {
         (26, 27, Enable, ok(Enabled, 2)),
         (28, 29, Decrypt(2), rejected("no_leader")),
         (30, 31, ScheduleDestruction, ok(DestructionScheduled, 2)),
-        (32, 33, Describe, ok(Destroyed, 2)),
-        (34, 35, CancelDestruction, rejected("wrong_state")),
+        (32, 33, Describe, ok(DestructionScheduled, 2)),
+        (34, 35, Enable, rejected("wrong_state")),
     ])));
 }
 
@@ -91,6 +91,14 @@ fn planted_violations_are_caught() {
             ],
         ),
         ("a version from nowhere", vec![create.clone(), (2, 3, Encrypt, used(2))]),
+        (
+            "a missing version reported as disabled",
+            vec![create.clone(), (2, 3, Decrypt(2), rejected("wrong_state"))],
+        ),
+        (
+            "a response of the wrong type",
+            vec![create.clone(), (2, 3, Rotate, Outcome::Ok(ObservedResponse::Done))],
+        ),
         ("a second creation", vec![create.clone(), (2, 3, Create, ok(Enabled, 1))]),
         (
             "a good ciphertext that does not open",
@@ -104,12 +112,11 @@ fn planted_violations_are_caught() {
             ],
         ),
         (
-            "a destroyed key that lives again",
+            "a key destroyed before its waiting period ends",
             vec![
                 create.clone(),
                 (2, 3, ScheduleDestruction, ok(DestructionScheduled, 1)),
                 (4, 5, Describe, ok(Destroyed, 1)),
-                (6, 7, CancelDestruction, ok(Disabled, 1)),
             ],
         ),
         (
@@ -336,11 +343,11 @@ impl Simulation {
                 return used(version);
             }
             Action::EnableVersion(version) | Action::DisableVersion(version) => {
-                if version > self.latest {
-                    return rejected("not_found");
-                }
                 if !alive {
                     return wrong();
+                }
+                if version > self.latest {
+                    return rejected("not_found");
                 }
                 if action == Action::EnableVersion(version) {
                     self.disabled.remove(&version);
