@@ -3,12 +3,12 @@
 
 use std::time::Instant;
 
-use crate::shell::{Failure, Outcome, cargo, program, root, run};
-use crate::{architecture, tools};
+use crate::shell::{Failure, Outcome, cargo, on_path, program, root, run};
+use crate::{architecture, porcupine, tools};
 
 type Step = (&'static str, fn() -> Outcome);
 
-const CHECKS: [Step; 8] = [
+const CHECKS: [Step; 9] = [
     ("fmt", || run(&mut cargo(&["fmt", "--all", "--check"]))),
     ("architecture", architecture::check),
     ("clippy", || {
@@ -44,6 +44,7 @@ const CHECKS: [Step; 8] = [
         }
         Ok(())
     }),
+    ("go", || porcupine::build().map(drop)),
 ];
 
 const FIXES: [Step; 2] = [
@@ -55,7 +56,13 @@ const FIXES: [Step; 2] = [
 ];
 
 pub(crate) fn check(names: &[String]) -> Outcome {
-    run_steps("check", &CHECKS, names)
+    let mut steps = CHECKS.to_vec();
+    // Only `cargo xtask test --full` and `cargo xtask bugs` need Go, so contributors may lack it.
+    if names.is_empty() && !on_path("go") {
+        println!("check go: skipped, because Go is not on the path");
+        steps.retain(|(name, _)| *name != "go");
+    }
+    run_steps("check", &steps, names)
 }
 
 pub(crate) fn fix(names: &[String]) -> Outcome {

@@ -9,7 +9,7 @@ use std::ffi::OsString;
 use crate::engine::Engine;
 use crate::released::{self, V0_1, V0_2};
 use crate::shell::{Failure, Outcome, is_root, program};
-use crate::{kubernetes, openapi, tools};
+use crate::{kubernetes, openapi, porcupine, tools};
 
 /// Environment variables that tell the tests where a program is.
 pub(super) type Variables = Vec<(String, OsString)>;
@@ -32,7 +32,7 @@ pub(super) struct Requirement {
 /// All test requirements, in the order in which they are processed. Those that apply only with
 /// `--full` come first, so that a default run drops their tests before installing anything else for
 /// them.
-pub(super) const REQUIREMENTS: [Requirement; 14] = [
+pub(super) const REQUIREMENTS: [Requirement; 16] = [
     // These tests need root to create loop devices, device files, or the Linux namespaces that
     // simulate hosts and Kubernetes pods.
     Requirement {
@@ -40,9 +40,8 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
         tests: &[
             "e2e::audit::disks::",
             "e2e::deployment::helm::",
-            "e2e::faults::full_disk::",
             "e2e::deployment::kubernetes::",
-            "e2e::faults::power::",
+            "e2e::faults::scenarios::as_root::",
             "e2e::deployment::three_hosts::",
             "accepted_sockets_leave_the_low_descriptors_free",
             "device_is_written_but_not_replaced",
@@ -50,6 +49,16 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
         provide: |_| {
             if is_root() { Ok(Vec::new()) } else { Err(Failure("it needs root".into())) }
         },
+    },
+    Requirement {
+        tier: Tier::Full,
+        tests: &["e2e::faults::scenarios::long::"],
+        provide: |_| Ok(Vec::new()),
+    },
+    Requirement {
+        tier: Tier::Full,
+        tests: &["e2e::faults::porcupine::"],
+        provide: |_| Ok(variables([("STRONGROOM_PORCUPINE", porcupine::build()?)])),
     },
     Requirement {
         tier: Tier::Full,
@@ -94,6 +103,8 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
             "a_cluster_of_the_newest_release_is_upgraded_and_back",
             "a_mixed_cluster_agrees_on_an_eviction",
             "the_lists_hold_all_that_was_released",
+            "e2e::faults::scenarios::long::rolling_upgrade",
+            "e2e::faults::scenarios::as_root::soak",
         ],
         provide: |_| Ok(variables([released::build(V0_2)?])),
     },
