@@ -105,7 +105,8 @@ fn mutate(
     // Writes with unknown outcomes are the hardest cases for a checker, but are rare because
     // clients retry. Add some just before the bug, where they may make its effect legal.
     let writes = operations[..index].iter_mut().rev().filter(|it| !it.action.is_read());
-    for write in writes.take(random.index(4)) {
+    let unknown = if random.percent(33) { 1 + random.index(3) } else { 0 };
+    for write in writes.take(unknown) {
         write.outcome = Outcome::Unknown;
     }
     Some(operations)
