@@ -1,4 +1,5 @@
-//! The project's own commands: `cargo xtask check`, `fix`, `test`, `measure`, `fuzz`, `bugs`.
+//! The project's own commands: `cargo xtask check`, `fix`, `test`, `chaos`, `bugs`, `fuzz` and
+//! `measure`.
 //!
 //! Each command installs the programs that it needs and no others, into a cache folder or as
 //! system packages, and prints what it installs.
@@ -8,17 +9,20 @@
 mod architecture;
 mod bugs;
 mod build;
+mod chaos;
 mod check;
 mod engine;
 mod fuzz;
 mod kubernetes;
 mod measure;
 mod openapi;
+mod porcupine;
 mod released;
 mod shell;
 mod test;
 mod tools;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
@@ -34,7 +38,7 @@ struct Arguments {
 enum Command {
     /// Runs all static checks without changing any file
     Check {
-        /// Only these steps: fmt, architecture, clippy, deny, doc, packaging, monitoring, python
+        /// Only these steps: fmt, architecture, clippy, deny, doc, packaging, monitoring, python, go
         steps: Vec<String>,
     },
     /// Applies clippy's suggestions and formats the code
@@ -44,8 +48,15 @@ enum Command {
     },
     /// Installs what the tests need, builds the server, and runs the tests
     Test(test::Options),
-    /// Injects the bugs listed in xtask/bugs.toml into a copy of the source, and checks that a test
-    /// detects each
+    /// Runs a local cluster under load and faults, and checks its guarantees
+    #[command(disable_help_flag = true)]
+    Chaos {
+        /// The arguments for the chaos tool, which `cargo xtask chaos --help` lists
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
+    /// Injects the bugs listed in xtask/bugs.toml into a copy of the source, and checks that a chaos
+    /// scenario or a test catches each
     Bugs {
         /// The bugs from xtask/bugs.toml to inject (default: all)
         names: Vec<String>,
@@ -76,6 +87,7 @@ fn main() -> ExitCode {
         Command::Check { steps } => check::check(&steps),
         Command::Fix { steps } => check::fix(&steps),
         Command::Test(options) => test::test(&options),
+        Command::Chaos { arguments } => return chaos::chaos(&arguments),
         Command::Bugs { names } => bugs::find(&names),
         Command::Fuzz { targets, seconds } => fuzz::fuzz(&targets, seconds),
         Command::Measure { list: false, name: Some(name), sizes } => {

@@ -1,0 +1,135 @@
+//! Checks that a chaos scenario reports a violation when an injected bug is enabled.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+
+use super::SWITCH;
+use super::source::{SERVER_ARGUMENTS, SourceCopy};
+use crate::chaos::TOOL;
+use crate::porcupine;
+use crate::shell::{Failure, Outcome, program, run};
+
+/// A fixed seed gives the runs with and without a bug the same fault schedule.
+const SEED: &str = "1";
+
+/// The scenario that must catch a bug. The header of `xtask/bugs.toml` describes the fields.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ScenarioDetector {
+    pub(super) scenario: String,
+    pub(super) checks: Vec<String>,
+}
+
+/// Runs chaos scenarios against the server that contains the bugs.
+pub(super) struct ScenarioRunner {
+    tool: PathBuf,
+    server: PathBuf,
+    porcupine: PathBuf,
+    reports: PathBuf,
+    passed_without_bug: BTreeSet<String>,
+}
+
+impl ScenarioRunner {
+    /// Builds the chaos tool and the server, in the same profile as `cargo xtask chaos`.
+    pub(super) fn build(source: &SourceCopy) -> Outcome<Self> {
+        let porcupine = porcupine::build()?;
+        let mut build = source.build_command("dev");
+        run(build.args(SERVER_ARGUMENTS).args(["--package=chaos-tests", "--bin", TOOL]))?;
+        let (tool, server) = (source.take_binary(TOOL)?, source.take_binary("strongroom")?);
+        let reports = source.target.join("bugs");
+        Ok(Self { tool, server, porcupine, reports, passed_without_bug: BTreeSet::new() })
+    }
+
+    /// Returns which checks caught the bug, or an error if none of the expected checks did.
+    pub(super) fn catch(&mut self, bug: &str, detector: &ScenarioDetector) -> Outcome<String> {
+        let ScenarioDetector { scenario, checks } = detector;
+        if !self.passed_without_bug.contains(scenario) {
+            let out = self.reports.join(format!("no-bug-{scenario}"));
+            let verdict = self.run(scenario, "", &out)?.verdict;
+            if verdict != "passed" {
+                let out = out.display();
+                return Err(Failure(format!("without a bug, the verdict is {verdict}: see {out}")));
+            }
+            self.passed_without_bug.insert(scenario.clone());
+        }
+        let out = self.reports.join(bug);
+        let violations = self.run(scenario, bug, &out)?.violations(checks);
+        if violations.is_empty() {
+            let (checks, out) = (checks.join(" or "), out.display());
+            return Err(Failure(format!("{scenario} reports no violation of {checks}: see {out}")));
+        }
+        Ok(format!("caught by {scenario}, violations: {}", violations.join(", ")))
+    }
+
+    /// Runs the scenario with `bug` enabled, and keeps its output in the folder `out`. Fails unless
+    /// Porcupine agrees with the linearizability check.
+    fn run(&self, scenario: &str, bug: &str, out: &Path) -> Outcome<ChaosReport> {
+        println!("Running {scenario} into {}", out.display());
+        // If the tool crashes, the report of an earlier run must not be taken for its result.
+        if out.exists() {
+            fs::remove_dir_all(out)?;
+        }
+        fs::create_dir_all(out)?;
+        let log_path = out.with_extension("log");
+        let log = File::create(&log_path)?;
+        let file = format!("chaos-tests/scenarios/{scenario}.toml");
+        let mut tool = program(&self.tool, &[&file, "--seed", SEED, "--binary"]);
+        tool.arg(&self.server).arg("--out").arg(out).env(SWITCH, bug);
+        let status = tool.stdout(log.try_clone()?).stderr(log).status()?;
+        let report = fs::read(out.join("report.json")).ok();
+        let report =
+            report.and_then(|json| serde_json::from_slice(&json).ok()).ok_or_else(|| {
+                Failure(format!(
+                    "{TOOL} wrote no valid report ({status}): see {}",
+                    log_path.display()
+                ))
+            })?;
+        porcupine::compare(&self.porcupine, out)?;
+        Ok(report)
+    }
+}
+
+/// The verdicts in the chaos tool's `report.json`.
+#[derive(Deserialize)]
+struct ChaosReport {
+    verdict: String,
+    checks: Vec<CheckVerdict>,
+}
+
+#[derive(Deserialize)]
+struct CheckVerdict {
+    id: String,
+    verdict: String,
+    violation_count: usize,
+}
+
+impl ChaosReport {
+    /// Describes each of the `expected` checks that reports a violation.
+    fn violations(&self, expected: &[String]) -> Vec<String> {
+        self.checks
+            .iter()
+            .filter(|check| check.verdict == "violation" && expected.contains(&check.id))
+            .map(|check| format!("{} of {}", check.violation_count, check.id))
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_violation_of_an_expected_check_catches_a_bug() {
+        let json = r#"{"verdict": "violation", "checks": [
+            {"id": "P1", "verdict": "inconclusive", "violation_count": 0},
+            {"id": "P2", "verdict": "passed", "violation_count": 0},
+            {"id": "P3", "verdict": "violation", "violation_count": 4}
+        ]}"#;
+        let report: ChaosReport = serde_json::from_str(json).unwrap();
+        assert!(report.violations(&["P1".into(), "P2".into(), "P4".into()]).is_empty());
+        assert_eq!(report.violations(&["P1".into(), "P3".into()]), ["4 of P3"]);
+    }
+}
