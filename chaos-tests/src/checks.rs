@@ -1,12 +1,12 @@
 //! The checks that decide a run's verdict.
 
-#[cfg(test)]
-mod examples;
 pub mod audit;
 pub mod corruption;
 pub mod coverage;
 pub mod digests;
 pub mod durability;
+#[cfg(test)]
+mod examples;
 pub mod linearizability;
 pub mod planned;
 pub mod revocation;

@@ -73,7 +73,8 @@ impl Ext4 {
     pub fn power_off(disks: &[&Self]) -> Result<(), ProgramError> {
         let Some(first) = disks.first() else { return Ok(()) };
         for disk in disks {
-            fs::write(disk.canary_path(), "never synced").map_err(ProgramError::io("the canary"))?;
+            fs::write(disk.canary_path(), "never synced")
+                .map_err(ProgramError::io("the canary"))?;
         }
         let mut power_off = Command::new(first.folder.path().join("power_off"));
         run(power_off.args(disks.iter().map(|disk| &disk.mounted_at))).map(drop)

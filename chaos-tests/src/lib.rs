@@ -1,10 +1,9 @@
-//! The harness for end-to-end tests with real processes and faults, and checkers for what clients
-//! observed.
+//! The chaos tool, and the harness for end-to-end tests with real processes.
 //!
-//! A test (`tests/cluster.rs`) starts a cluster ([`dev_cluster`]), runs clients against it
-//! ([`workload`]), adds nodes, injects faults ([`proxy`], [`bad_disk`], [`ext4`], [`quirks`]) and
-//! passes the recorded [`history`] to the checkers ([`checker`], [`revocation`], [`checks`]). The
-//! harness treats the server as a black box: it sees only processes, sockets and responses.
+//! The tool [`run`]s a [`scenario`]: a [`workload`] records a [`history`] while faults are injected
+//! ([`proxy`], [`bad_disk`], [`ext4`], [`quirks`]), and the [`checks`] turn that history into a
+//! [`report`]. The end-to-end tests in `tests/cluster.rs` control a [`dev_cluster`] directly. Both
+//! treat the server as a black box: they see only processes, files, sockets and responses.
 
 #![forbid(unsafe_code)]
 

@@ -148,7 +148,8 @@ async fn run_scenario(options: &RunOptions) -> Outcome<Verdict> {
     eprintln!("{}\nTo repeat this run: {}", options.scenario.description, options.command);
     let stop = CancellationToken::new();
     let mut interrupt = signal(SignalKind::interrupt())?;
-    let (mut terminate, mut hangup) = (signal(SignalKind::terminate())?, signal(SignalKind::hangup())?);
+    let (mut terminate, mut hangup) =
+        (signal(SignalKind::terminate())?, signal(SignalKind::hangup())?);
     let interrupted_twice = async {
         interrupt.recv().await;
         eprintln!("\nEnding the faults and checking the run so far. Press Ctrl-C again to quit.");
@@ -176,7 +177,8 @@ fn publish(report: &Report, out: Option<&Path>) -> Outcome<Verdict> {
 }
 
 fn create_folder(path: &Path) -> Outcome<()> {
-    Ok(fs::create_dir_all(path).map_err(|error| format!("cannot create {}: {error}", path.display()))?)
+    Ok(fs::create_dir_all(path)
+        .map_err(|error| format!("cannot create {}: {error}", path.display()))?)
 }
 
 impl RunArguments {
@@ -184,7 +186,8 @@ impl RunArguments {
         let source = self.scenario.unwrap_or(self.profile);
         let mut scenario = Scenario::load(&source).map_err(|error| format!("{source}: {error}"))?;
         let seed = self.seed.unwrap_or(getrandom::u64().expect("randomness") % 1_000_000);
-        let name = Path::new(&source).file_stem().unwrap_or_default().to_string_lossy().into_owned();
+        let name =
+            Path::new(&source).file_stem().unwrap_or_default().to_string_lossy().into_owned();
         let mut words = vec![source, "--seed".into(), seed.to_string()];
         if let Some(nodes) = self.nodes {
             scenario.resize(nodes)?;
@@ -194,7 +197,9 @@ impl RunArguments {
             scenario.duration = Some(wire::Span(minutes * 60_000));
             words.extend(["--minutes".into(), minutes.to_string()]);
         }
-        for (flag, path) in [("--binary", &self.binary), ("--previous-binary", &self.previous_binary)] {
+        for (flag, path) in
+            [("--binary", &self.binary), ("--previous-binary", &self.previous_binary)]
+        {
             words.extend(path.iter().flat_map(|path| [flag.into(), path.display().to_string()]));
         }
         let variable = |name| std::env::var_os(name).map(PathBuf::from);
@@ -225,7 +230,8 @@ fn resolve(binary: &Path) -> Outcome<PathBuf> {
 
 /// Adds a number to `name` if needed, so that repeating a run keeps the evidence of the first one.
 fn unused_folder(name: &str) -> PathBuf {
-    let names = [name.to_owned()].into_iter().chain((2..u32::MAX).map(|run| format!("{name}.{run}")));
+    let names =
+        [name.to_owned()].into_iter().chain((2..u32::MAX).map(|run| format!("{name}.{run}")));
     names.map(PathBuf::from).find(|folder| !folder.exists()).expect("a name is free")
 }
 

@@ -107,7 +107,8 @@ pub struct ExitTrap {
 impl ExitTrap {
     /// Attaches to the process, so that it is suspended when it exits.
     pub fn watch(process_id: u32, folder: &Path) -> Self {
-        let tool = tools::build(include_str!("tools/at_its_end.c"), "at_its_end", folder).expect("a C compiler");
+        let tool = tools::build(include_str!("tools/at_its_end.c"), "at_its_end", folder)
+            .expect("a C compiler");
         let mut command = Command::new(tool);
         command.arg(process_id.to_string()).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut tool = command.spawn().expect("the tool runs");

@@ -207,7 +207,11 @@ fn check_range(
     value: u64,
     range: RangeInclusive<u64>,
 ) -> Result<(), ScenarioError> {
-    if range.contains(&value) { Ok(()) } else { Err(ScenarioError::OutOfRange { field, value, range }) }
+    if range.contains(&value) {
+        Ok(())
+    } else {
+        Err(ScenarioError::OutOfRange { field, value, range })
+    }
 }
 
 #[cfg(test)]

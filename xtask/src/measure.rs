@@ -197,6 +197,10 @@ fn measurements() -> Outcome<Vec<(String, Measurement)>> {
 
 /// Parses `FIGURE name = value` anywhere in the line, because libtest may print before it.
 fn figure(line: &str) -> Option<(String, String)> {
+    // The chaos tool puts its figures in a report of its own.
+    if let Some(path) = line.strip_prefix("Report: ") {
+        return Some(("report".to_owned(), path.to_owned()));
+    }
     let (_, figure) = line.split_once("FIGURE ")?;
     let (name, value) = figure.split_once(" = ")?;
     Some((name.trim().to_owned(), value.trim().to_owned()))

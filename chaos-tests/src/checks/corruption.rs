@@ -67,7 +67,12 @@ mod tests {
             (&[true], false, 1, Verdict::Inconclusive),
             (&[true, false], false, 1, Verdict::Violation),
         ] {
-            let record = |&detected| CorruptionRecord { fault: String::new(), at: 0, detected, must_be_detected };
+            let record = |&detected| CorruptionRecord {
+                fault: String::new(),
+                at: 0,
+                detected,
+                must_be_detected,
+            };
             let records: Vec<_> = detected.iter().map(record).collect();
             let violations = vec![String::new().into(); divergences];
             let digests = CheckResult::new(Check::Digests, String::new(), violations);

@@ -37,7 +37,9 @@ impl DigestLog {
         let violations: Vec<_> = compared
             .clone()
             .filter(|(_, digests)| digests.values().min() != digests.values().max())
-            .map(|(index, digests)| format!("the states differ at log index {index}: {digests:?}").into())
+            .map(|(index, digests)| {
+                format!("the states differ at log index {index}: {digests:?}").into()
+            })
             .collect();
         if violations.is_empty() && !self.has_converged(nodes) {
             let reason = "the nodes did not reach the same log index at the end";

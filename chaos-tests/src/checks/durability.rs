@@ -16,7 +16,7 @@ pub fn check(history: &History) -> CheckResult {
     for (key, operations) in history.by_key() {
         let acknowledged = operations.iter().filter(|it| is_ok(it) && !it.action.is_read()).count();
         let mut reads = operations.iter().filter(|it| is_completed_final_read(it)).peekable();
-        if reads.peek().is_some() {
+        if reads.peek().is_some() && !has_unverified_version(&operations) {
             keys += 1;
             changes += acknowledged;
         } else if acknowledged > 0 && !key.starts_with("probe-") {
@@ -41,6 +41,16 @@ pub fn check(history: &History) -> CheckResult {
     }
     let summary = format!("{} keys read back after {} changes", count(keys), count(changes));
     CheckResult::new(Check::Durability, summary, violations)
+}
+
+/// Whether every final decryption with some version failed, for example with `hsm_unavailable`. A
+/// key can still be described after its material is lost, so a describe does not prove it intact.
+fn has_unverified_version(operations: &[&Operation]) -> bool {
+    let decrypts = operations.iter().filter(|it| {
+        it.final_read && it.principal.is_none() && matches!(it.action, Action::Decrypt(_))
+    });
+    let mut failed = decrypts.clone().filter(|it| it.outcome.is_failure());
+    failed.any(|failure| !decrypts.clone().any(|it| it.action == failure.action && is_ok(it)))
 }
 
 fn lost_revocations(uses: Vec<RevokedUse<'_>>) -> impl Iterator<Item = Violation> {
@@ -151,6 +161,20 @@ mod tests {
     use super::*;
     use crate::checks::Verdict::{Inconclusive, Passed, Violation};
     use crate::checks::examples::{history_of, ok, rejected, used};
+
+    #[test]
+    fn a_key_that_is_described_but_never_decrypts_is_not_read_back() {
+        for (last, verdict) in [(rejected("hsm_unavailable"), Inconclusive), (used(1), Passed)] {
+            let mut history = history_of(&[
+                (0, 1, Action::Create, ok(Phase::Enabled, 1)),
+                (2, 3, Action::Describe, ok(Phase::Enabled, 1)),
+                (4, 5, Action::Decrypt(1), rejected("hsm_unavailable")),
+                (6, 7, Action::Decrypt(1), last),
+            ]);
+            history.0[1..].iter_mut().for_each(|read| read.final_read = true);
+            assert_eq!(check(&history).verdict, verdict);
+        }
+    }
 
     #[test]
     fn final_reads_must_show_acknowledged_changes() {

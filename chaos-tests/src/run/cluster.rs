@@ -60,7 +60,8 @@ impl Cluster {
         let preload = std::env::join_paths(libraries).map_err(std::io::Error::other)?;
         let (shape, faults) = (&options.scenario.cluster, options.scenario.faults());
         let routes = ports.proxy_routes(shape.nodes);
-        let proxy = PeerProxy::start_observing(&routes, move || Box::new(canaries.stream_scanner()));
+        let proxy =
+            PeerProxy::start_observing(&routes, move || Box::new(canaries.stream_scanner()));
         let proxy = proxy.await?;
 
         let upgrades = faults.iter().any(|fault| matches!(fault.kind, FaultKind::Upgrade {}));
@@ -165,7 +166,11 @@ impl Cluster {
     }
 
     /// Runs a `strongroom` command of the node's own release, as an operator with an admin token.
-    pub(super) async fn run_cli(&self, node: usize, arguments: &[&str]) -> Result<String, RunError> {
+    pub(super) async fn run_cli(
+        &self,
+        node: usize,
+        arguments: &[&str],
+    ) -> Result<String, RunError> {
         let addresses: Vec<_> = self.nodes.iter().map(|node| &*node.address).collect();
         let mut command = Command::new(&*lock(&self.nodes[node].binary));
         // The user's own variables may point to a real cluster.

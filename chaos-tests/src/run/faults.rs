@@ -74,7 +74,8 @@ impl<'a> Injection<'a> {
             FaultKind::Pause {} => self.pause().await,
             FaultKind::Partition { shape } => self.partition(shape).await?,
             FaultKind::Delay { round_trip } => {
-                self.degrade_links(Link::with_round_trip(Duration::from_millis(round_trip.0))).await;
+                self.degrade_links(Link::with_round_trip(Duration::from_millis(round_trip.0)))
+                    .await;
             }
             FaultKind::PacketLoss { percent } => {
                 let lossy = Delivery::Lossy(percent);
@@ -83,7 +84,9 @@ impl<'a> Injection<'a> {
             FaultKind::Resets {} => self.reset_connections().await,
             FaultKind::PowerLoss {} => self.cut_power().await?,
             FaultKind::FullDisk { free_mib } => self.fill_disks(free_mib).await?,
-            FaultKind::SlowDisk {} => self.fail_disks(DiskFault::SyncIsSlow, DataFiles::All).await?,
+            FaultKind::SlowDisk {} => {
+                self.fail_disks(DiskFault::SyncIsSlow, DataFiles::All).await?
+            }
             FaultKind::DiskError { error, files } => self.fail_disks(error, files).await?,
             FaultKind::Corruption { damage, files, start_isolated } => {
                 self.corrupt(damage, files, start_isolated).await?;

@@ -64,9 +64,11 @@ impl RunState {
         let cluster = &self.cluster;
         let name = &cluster.nodes[node].name;
         // The token must outlive a clock jump.
-        let create = ["cluster", "join-token", "--auto-approve", "--ttl=12h", "-ojson", "--name", name];
-        let created: serde_json::Value = serde_json::from_str(&cluster.run_cli(node, &create).await?)
-            .map_err(std::io::Error::from)?;
+        let create =
+            ["cluster", "join-token", "--auto-approve", "--ttl=12h", "-ojson", "--name", name];
+        let created: serde_json::Value =
+            serde_json::from_str(&cluster.run_cli(node, &create).await?)
+                .map_err(std::io::Error::from)?;
         let mut join = vec!["join", "--token", created["token"].as_str().unwrap_or_default()];
         for peer in cluster.nodes.iter().filter(|peer| peer.name != *name) {
             join.extend(["--peer", &peer.peer_address]);

@@ -51,7 +51,8 @@ async fn track_leader(run: Arc<RunState>, node: usize, reports: Arc<Mutex<Vec<Op
 /// because a partitioned leader does not know that it was replaced.
 fn agreed_leader(reports: &[Option<Health>]) -> Option<usize> {
     reports.iter().position(|report| {
-        let Some(Health { role: Some(Role::Leader | Role::Caretaker), node_id, .. }) = report else {
+        let Some(Health { role: Some(Role::Leader | Role::Caretaker), node_id, .. }) = report
+        else {
             return false;
         };
         let followers = reports.iter().flatten().filter(|other| other.leader == *node_id);

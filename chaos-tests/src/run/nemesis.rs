@@ -114,8 +114,8 @@ async fn claim_targets<'a>(
     let (fault, poller) = (&scheduled.fault, Poller::new(START_TIMEOUT));
     // A nested fault skips the queue, because the faults in the queue may be waiting for the
     // resources of its outer fault.
-    let queues = outer_targets.is_empty()
-        && resources(fault.kind, &[0]).contains(&Resource::Process(0));
+    let queues =
+        outer_targets.is_empty() && resources(fault.kind, &[0]).contains(&Resource::Process(0));
     let _turn = if queues { Some(run.claim_queue.lock().await) } else { None };
     loop {
         // Choose the targets again on each attempt, because the leader may have changed.
@@ -143,7 +143,9 @@ fn resources(kind: FaultKind, nodes: &[usize]) -> Vec<Resource> {
     }
     match kind.category() {
         FaultCategory::Clock => each(Resource::Clock).collect(),
-        FaultCategory::Process | FaultCategory::Disk | FaultCategory::Hsm => each(Resource::Process).collect(),
+        FaultCategory::Process | FaultCategory::Disk | FaultCategory::Hsm => {
+            each(Resource::Process).collect()
+        }
         _ if matches!(kind, FaultKind::Restart {} | FaultKind::Upgrade {}) => {
             each(Resource::Process).collect()
         }

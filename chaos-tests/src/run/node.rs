@@ -122,7 +122,9 @@ impl ManagedNode {
     /// Returns the last line of the log, which holds the reason if the node has exited by itself.
     pub(super) fn last_log_line(&self) -> String {
         let tail = self.log_since(self.log_len().saturating_sub(4096)).unwrap_or_default();
-        tail.lines().next_back().unwrap_or_default().to_owned()
+        let line = tail.lines().next_back().unwrap_or_default();
+        let event: serde_json::Value = serde_json::from_str(line).unwrap_or_default();
+        event["why"].as_str().unwrap_or(line).to_owned()
     }
 }
 

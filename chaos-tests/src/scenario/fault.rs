@@ -42,13 +42,22 @@ pub enum FaultKind {
         #[serde(default)]
         shape: PartitionShape,
     },
-    Delay { round_trip: Span },
-    PacketLoss { percent: u8 },
+    Delay {
+        round_trip: Span,
+    },
+    PacketLoss {
+        percent: u8,
+    },
     Resets {},
     PowerLoss {},
-    FullDisk { free_mib: u32 },
+    FullDisk {
+        free_mib: u32,
+    },
     SlowDisk {},
-    DiskError { error: DiskFault, files: DataFiles },
+    DiskError {
+        error: DiskFault,
+        files: DataFiles,
+    },
     Corruption {
         damage: Damage,
         files: DataFiles,
@@ -57,9 +66,13 @@ pub enum FaultKind {
         start_isolated: bool,
     },
     DiskLoss {},
-    ClockJump { seconds: i32 },
+    ClockJump {
+        seconds: i32,
+    },
     HsmOutage {},
-    SlowHsm { delay: Span },
+    SlowHsm {
+        delay: Span,
+    },
     HsmLoss {},
     Restart {},
     TransferLeader {},
@@ -226,9 +239,16 @@ impl FaultKind {
 
     /// The size of the smallest cluster in which the fault makes sense.
     pub fn nodes_min(self) -> usize {
-        if self.destroys_data() || matches!(self, Self::Partition { shape: PartitionShape::Bridge | PartitionShape::Hub }) {
+        if self.destroys_data()
+            || matches!(
+                self,
+                Self::Partition { shape: PartitionShape::Bridge | PartitionShape::Hub }
+            )
+        {
             3
-        } else if self.category() == FaultCategory::Network || matches!(self, Self::TransferLeader {}) {
+        } else if self.category() == FaultCategory::Network
+            || matches!(self, Self::TransferLeader {})
+        {
             2
         } else {
             1

@@ -1,6 +1,7 @@
 //! Tests of the chaos tool and its scenarios, and of how a cluster with failed nodes looks to an
 //! operator or when idle.
 
+mod command_line;
 mod high_latency;
 mod outage;
 mod porcupine;

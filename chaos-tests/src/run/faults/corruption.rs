@@ -22,6 +22,8 @@ const OVERWRITTEN_BYTES: usize = 4096;
 const BIT_FLIPS: usize = 16;
 /// How long a node works after its files were copied, so that the copy is out of date.
 const ROLLBACK_AGE: Duration = Duration::from_secs(1);
+/// How long a corrupted node serves as leader before its reaction is recorded.
+const LEADER_TIME: Duration = Duration::from_secs(1);
 /// A node logs this after it has finished, or given up, comparing its data with its peers.
 const REPLICA_STARTED: &str = "the Raft replica has started";
 /// Log messages that show that a node noticed damage, and what to report for each.
@@ -61,12 +63,13 @@ impl Injection<'_> {
         }
         self.start_targets().await?;
         // Only the leader answers from its own data, so clients see undetected damage only then.
-        run.make_leader(index).await?;
-        sleep(ROLLBACK_AGE).await;
+        let promotion = run.make_leader(index).await;
+        sleep(LEADER_TIME).await;
 
         let log = node.log_since(offset)?;
         let has_stopped = !node.is_running();
-        let reaction = if has_stopped {
+        // A crash is not a detection, so a node that stops must have given a reason.
+        let reaction = if has_stopped && log.contains("the server stops") {
             Some(format!("refused to run: {}", node.last_log_line()))
         } else {
             REPAIRS.iter().find(|(text, _)| log.contains(text)).map(|(_, it)| (*it).to_owned())
@@ -83,7 +86,7 @@ impl Injection<'_> {
             run.erase_disk(index).await?;
             run.rejoin(index, &[]).await?;
         }
-        Ok(())
+        promotion
     }
 
     /// Damages the files of the stopped node, and returns how many files or folders it changed.

@@ -68,7 +68,9 @@ impl Injection<'_> {
         for (index, node) in self.targets.iter().zip(self.nodes()) {
             while !node.disk_faults.was_hit() {
                 poller.retry(format!("{} made no call that fails", node.name)).await?;
-                if !files.folders().contains(&"log") && self.run.try_make_leader(*index).await.is_ok() {
+                if !files.folders().contains(&"log")
+                    && self.run.try_make_leader(*index).await.is_ok()
+                {
                     // The request fails if the fault works.
                     let client = self.run.cluster.client.pinned(*index);
                     let _ = timeout(SNAPSHOT_TIMEOUT, client.snapshot()).await;

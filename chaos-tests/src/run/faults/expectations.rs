@@ -79,7 +79,9 @@ impl Prober {
                 return Ok(());
             }
             let name = &run.cluster.nodes[node].name;
-            poller.retry(format!("{probe:?} through {name} gave `{outcome}` at {elapsed:.1?}")).await?;
+            poller
+                .retry(format!("{probe:?} through {name} gave `{outcome}` at {elapsed:.1?}"))
+                .await?;
         }
     }
 
@@ -154,13 +156,20 @@ impl Injection<'_> {
         for text in &self.scheduled.fault.expect.log {
             for (node, offset) in self.nodes().zip(offsets) {
                 let is_missing = !node.log_since(*offset)?.contains(text);
-                self.record_expectation(is_missing.then(|| format!("{} did not log {text:?}", node.name)));
+                self.record_expectation(
+                    is_missing.then(|| format!("{} did not log {text:?}", node.name)),
+                );
             }
         }
         Ok(())
     }
 
-    async fn expect_eventually(&self, problem: &str, limit: Duration, condition: impl Fn() -> bool) {
+    async fn expect_eventually(
+        &self,
+        problem: &str,
+        limit: Duration,
+        condition: impl Fn() -> bool,
+    ) {
         let (poller, mut result) = (Poller::new(limit), Ok(()));
         while result.is_ok() && !condition() {
             result = poller.retry(problem).await;

@@ -21,7 +21,8 @@ impl Injection<'_> {
         let cluster = &self.run.cluster;
         for (index, node) in self.targets.iter().zip(self.nodes()) {
             // `drain` waits for the other nodes, which an overlapping fault may keep down.
-            let drained = timeout(super::RESTART_TIMEOUT, cluster.run_cli(*index, &["drain"])).await;
+            let drained =
+                timeout(super::RESTART_TIMEOUT, cluster.run_cli(*index, &["drain"])).await;
             if !matches!(drained, Ok(Ok(_))) {
                 self.observe(format!("{} could not be drained", node.name));
             }

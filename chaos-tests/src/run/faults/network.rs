@@ -114,7 +114,9 @@ fn partition_links(
 fn links_between(targets: &[usize], others: &[usize], link: Link) -> Links {
     let swapped = Link { requests: link.responses, responses: link.requests, ..link };
     let pairs = targets.iter().flat_map(|target| others.iter().map(|other| (*target, *other)));
-    pairs.flat_map(|(target, other)| [((target, other), link), ((other, target), swapped)]).collect()
+    pairs
+        .flat_map(|(target, other)| [((target, other), link), ((other, target), swapped)])
+        .collect()
 }
 
 #[cfg(test)]

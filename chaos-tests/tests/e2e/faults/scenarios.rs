@@ -32,6 +32,7 @@ macro_rules! scenarios {
     )*};
 }
 
+// `command_line.rs` runs the scenario `paused-leader`.
 scenarios!(
     crash_loop,
     distant_nodes,
@@ -40,7 +41,6 @@ scenarios!(
     leader_transfer,
     lost_state,
     partitions,
-    paused_leader,
     zone_loss
 );
 
@@ -53,6 +53,7 @@ mod long {
         flaky_network,
         hsm_faults,
         kek_rotation,
+        log_corruption,
         membership,
         quick,
         revocation,
