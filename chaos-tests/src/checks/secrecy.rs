@@ -48,7 +48,7 @@ struct Evidence {
 impl Canaries {
     pub fn generate() -> Self {
         let [material, plaintext, description] = [[0; 32]; 3].map(|mut bytes| {
-            getrandom::fill(&mut bytes).expect("the operating system provides random bytes");
+            aws_lc_rs::rand::fill(&mut bytes).expect("the operating system provides random bytes");
             bytes
         });
         let description = hex::encode(&description[..12]);

@@ -85,7 +85,7 @@ impl<'a> Injection<'a> {
             FaultKind::PowerLoss {} => self.cut_power().await?,
             FaultKind::FullDisk { free_mib } => self.fill_disks(free_mib).await?,
             FaultKind::SlowDisk {} => {
-                self.fail_disks(DiskFault::SyncIsSlow, DataFiles::All).await?
+                self.fail_disks(DiskFault::SyncIsSlow, DataFiles::All).await?;
             }
             FaultKind::DiskError { error, files } => self.fail_disks(error, files).await?,
             FaultKind::Corruption { damage, files, start_isolated } => {

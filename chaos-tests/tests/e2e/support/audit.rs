@@ -5,16 +5,12 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use chaos_tests::checks::{Verdict, audit};
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
-use chaos_tests::history::History;
 use client::{Client, Request};
 use futures_util::{StreamExt, stream};
 use http::Method;
 use serde_json::{Value, json};
 use wire::AuditEntry;
-
-use crate::e2e::support::figure;
 
 /// Sends a write request, and returns the response and the index of its audit record.
 pub(crate) async fn change(
@@ -128,11 +124,4 @@ pub(crate) async fn eventually_within(
 pub(crate) async fn await_copies(cluster: &DevCluster) {
     let (client, running) = (cluster.client(), cluster.alive().len() as u64);
     eventually("all copies", async || client.audit().await.unwrap().copies == running).await;
-}
-
-pub(crate) async fn check_receipts(cluster: &DevCluster, history: &History) {
-    await_copies(cluster).await;
-    let result = audit::check(&cluster.client(), history, |_, _| {}).await;
-    figure("receipts that the audit log contradicts", result.violation_count);
-    assert_eq!(result.verdict, Verdict::Passed, "{result:#?}");
 }
