@@ -157,8 +157,8 @@ impl From<Reject> for Error {
             Reject::Revoked => Self::Unauthenticated,
             Reject::NeedsFormat { .. } => Self::WrongState(reject.to_string().into()),
             Reject::Initialised => Self::WrongState("the cluster already exists".into()),
-            // The request raced with a key rotation or KEK rotation. The server retries such
-            // requests, so a caller sees this error only if every attempt fails.
+            // The change raced with a key rotation or KEK rotation. Request handlers retry such a
+            // change with `RequestContext::stale_input`, instead of returning this error.
             Reject::StaleVersion { .. } | Reject::StaleEpoch { .. } => {
                 Self::WrongState("the key changed at the same time, try again".into())
             }

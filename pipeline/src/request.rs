@@ -141,12 +141,11 @@ impl RequestContext {
     }
 
     /// Marks the request for a retry, because its change was built from outdated data such as an
-    /// old KEK epoch. The request handler must fail with the returned error, which the client sees
-    /// only if no attempts are left.
+    /// old KEK epoch. The request handler must fail with the returned error.
     #[must_use]
-    pub fn retry_or(&mut self, error: Error) -> Error {
+    pub fn stale_input(&mut self) -> Error {
         self.progress.conflict = Some(Conflict::StaleInput);
-        error
+        Error::Superseded
     }
 
     /// Returns the revision that the state machine must find on the target resource in this
@@ -164,7 +163,7 @@ impl RequestContext {
             return Error::RevisionMismatch;
         }
         self.progress.revision = Some(current);
-        self.retry_or(Error::RevisionMismatch)
+        self.stale_input()
     }
 
     /// Calls `f` with shared access to the request and mutable access to its `progress` field,

@@ -51,8 +51,8 @@ impl ConflictRetry {
     }
 
     /// Whether to run the request again after it failed with `error`. If concurrent changes
-    /// invalidate its authorization too often, the request fails with [`Error::NotLeader`], chosen
-    /// because forwarding nodes and clients retry that error.
+    /// conflict with it too often, the request fails with [`Error::NotLeader`], chosen because
+    /// forwarding nodes and clients retry that error.
     pub async fn should_retry(
         &mut self,
         requests: &CallerRequests,
@@ -103,8 +103,6 @@ impl ConflictRetry {
             progress.leaf = None;
             progress.is_counted = false;
             Ok(true)
-        } else if conflict == Conflict::StaleInput {
-            Ok(false)
         } else {
             Err(NOT_LEADER)
         }
@@ -173,7 +171,7 @@ mod tests {
             (None, Error::Superseded, true, 8, Err(NOT_LEADER), unlocked),
             (Some(OperationReadSet), Error::Superseded, false, 4, Err(NOT_LEADER), shared),
             (Some(DenialOverturned), Error::Superseded, false, 4, Err(NOT_LEADER), unlocked),
-            (Some(StaleInput), Error::RevisionMismatch, false, 4, Ok(false), unlocked),
+            (Some(StaleInput), Error::Superseded, false, 4, Err(NOT_LEADER), unlocked),
         ] {
             let (lock, mut retry) = (RulesLock::default(), ConflictRetry::default());
             let deadline = Instant::now() + LEASE_DURATION;

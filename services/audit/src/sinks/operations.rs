@@ -83,9 +83,7 @@ impl AuditService {
                     Some(self.encrypt_sink_secret(&put.id, secret).await?).unzip();
             }
             match self.requests.propose(request, permit, put).await? {
-                Err(Reject::StaleEpoch { .. }) => Err(request.retry_or(Error::WrongState(
-                    "the KEK changed at the same time, try again".into(),
-                ))),
+                Err(Reject::StaleEpoch { .. }) => Err(request.stale_input()),
                 // Report no delivery failure, because the new configuration has not been tried yet.
                 result => {
                     Ok(result?

@@ -77,9 +77,7 @@ impl CaRotation {
         match self.handles.requests.propose(context, permit, change).await? {
             Ok(done) => Ok(done),
             // The KEK was rotated after the CA key was wrapped, so retry.
-            Err(Reject::StaleEpoch { .. }) => {
-                Err(context.retry_or(Error::NotLeader { leader: None }))
-            }
+            Err(Reject::StaleEpoch { .. }) => Err(context.stale_input()),
             Err(reject) => Err(reject.into()),
         }
     }

@@ -250,7 +250,7 @@ pub(crate) fn handle_rejection(request: &mut RequestContext, reject: Reject) -> 
     if let Reject::RevisionMismatch { current } = reject {
         request.revision_mismatch(current)
     } else if matches!(reject, Reject::StaleEpoch { .. } | Reject::StaleVersion { .. }) {
-        request.retry_or(reject.into())
+        request.stale_input()
     } else {
         reject.into()
     }
