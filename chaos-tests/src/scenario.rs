@@ -163,7 +163,7 @@ impl Scenario {
 
     fn validate(&self) -> Result<(), ScenarioError> {
         let ClusterShape { nodes, ref zones, .. } = self.cluster;
-        let WorkloadOptions { clients, rate, keys, write_percent } = self.workload;
+        let WorkloadOptions { clients, rate, keys, write_percent, .. } = self.workload;
         check_range("cluster.nodes", nodes as u64, 1..=9)?;
         check_range("workload.clients", clients.into(), 1..=256)?;
         check_range("workload.rate", rate.into(), 1..=1_000_000)?;

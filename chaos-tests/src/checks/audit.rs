@@ -5,6 +5,7 @@
 
 mod comparison;
 mod download;
+mod receipt_order;
 mod revocations;
 #[cfg(test)]
 mod tests;
@@ -29,9 +30,10 @@ pub async fn check(client: &Client, history: &History, progress: impl Fn(u64, u6
 }
 
 /// The part of [`check`] that needs no cluster: every success has its own receipt, and the order
-/// of the receipts agrees with real time.
+/// of the receipts agrees with real time and with the revocations of keys.
 pub fn check_receipts(history: &History) -> CheckResult {
-    let (receipts, violations) = sorted_receipts(history);
+    let (receipts, mut violations) = sorted_receipts(history);
+    violations.extend(receipt_order::uses_while_revoked(history));
     let summary = format!("{} receipts, checked without the audit log", count(receipts.len()));
     conclude(&receipts, summary, violations)
 }

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::{Check, CheckResult, Violation};
 use crate::history::{History, Nanos, Operation};
-use crate::units::count;
+use crate::units::{count, count_of};
 
 /// A leadership transfer or graceful stop that no other fault overlapped.
 #[derive(Clone, Debug)]
@@ -46,8 +46,11 @@ pub fn check(history: &History, changes: &[PlannedChange]) -> CheckResult {
     if requests == 0 {
         return CheckResult::inconclusive(id, "no request overlapped a planned change".into());
     }
-    let summary =
-        format!("{} requests during {} planned changes", count(requests), count(changes.len()));
+    let summary = format!(
+        "{} requests during {}",
+        count(requests),
+        count_of(changes.len(), "planned change")
+    );
     CheckResult::new(id, summary, violations)
 }
 

@@ -106,7 +106,7 @@ pub(super) fn may_apply_after(write: &Operation, time: Nanos) -> bool {
     }
 }
 
-fn covers(revocation: Action, usage: &Operation) -> bool {
+pub(super) fn covers(revocation: Action, usage: &Operation) -> bool {
     let Action::DisableVersion(version) = revocation else { return true };
     usage.action == Action::Decrypt(version)
         || usage.outcome == Outcome::Ok(ObservedResponse::Used { version })

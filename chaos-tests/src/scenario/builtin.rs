@@ -32,6 +32,7 @@ pub const SCENARIOS: &[(&str, &str)] = embed![
     "rolling-restart",
     "rolling-upgrade",
     "snapshot-catch-up",
+    "write-contention",
     "zone-loss",
 ];
 

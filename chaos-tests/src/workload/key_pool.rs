@@ -25,6 +25,7 @@ pub(super) struct KeyPool {
     entries: Vec<PoolEntry>,
     creates: u64,
     write_percent: u64,
+    mostly_rotations: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -50,7 +51,13 @@ enum Subject {
 impl KeyPool {
     pub(super) fn new(options: &WorkloadOptions) -> Self {
         let entries = vec![PoolEntry::default(); options.keys.max(1)];
-        Self { keys: Vec::new(), entries, creates: 0, write_percent: options.write_percent.into() }
+        Self {
+            keys: Vec::new(),
+            entries,
+            creates: 0,
+            write_percent: options.write_percent.into(),
+            mostly_rotations: options.mostly_rotations,
+        }
     }
 
     /// Chooses the next command. Returns `None` if the chosen key is still being created.
@@ -73,7 +80,7 @@ impl KeyPool {
         let command = if tracked.served >= OPERATIONS_PER_KEY_MAX {
             return None;
         } else if writes && tracked.pending_writes + tracked.unknown_writes < UNSETTLED_WRITES_MAX {
-            tracked.start_write(random)
+            tracked.start_write(random, self.mostly_rotations)
         } else {
             tracked.choose_read(random)
         };

@@ -14,10 +14,12 @@ pub struct WorkloadOptions {
     pub keys: usize,
     /// The share of operations that change a key.
     pub write_percent: u32,
+    /// Whether almost all changes are rotations, which conflict with each other.
+    pub mostly_rotations: bool,
 }
 
 impl Default for WorkloadOptions {
     fn default() -> Self {
-        Self { clients: 12, rate: 300, keys: 8, write_percent: 15 }
+        Self { clients: 12, rate: 300, keys: 8, write_percent: 15, mostly_rotations: false }
     }
 }

@@ -54,10 +54,11 @@ impl TrackedKey {
     }
 
     /// Chooses a change. Some choices do not suit the key's state, so that rejections are checked.
-    pub(super) fn start_write(&mut self, random: &mut Random) -> Command {
+    pub(super) fn start_write(&mut self, random: &mut Random, mostly_rotations: bool) -> Command {
         self.pending_writes += 1;
         let version = self.any_value(random).map_or(self.primary, |value| value.version);
         let any_action = match random.within(0..100) {
+            _ if mostly_rotations && random.percent(90) => Action::Rotate,
             0..40 => Action::Rotate,
             40..62 => Action::Disable,
             62..80 => Action::DisableVersion(version),

@@ -41,6 +41,7 @@ scenarios!(
     leader_transfer,
     lost_state,
     partitions,
+    write_contention,
     zone_loss
 );
 
