@@ -95,6 +95,8 @@ pub enum ScenarioError {
     Unknown,
     #[error("{}", .0.kind)]
     Read(#[from] files::FileReadError),
+    #[error("a scenario file must be text in UTF-8 or UTF-16")]
+    NotText,
     #[error(transparent)]
     Syntax(#[from] toml::de::Error),
     #[error("{field} must be from {} to {}, but is {value}", .range.start(), .range.end())]
@@ -112,7 +114,10 @@ impl Scenario {
     pub fn load(name: &str) -> Result<Self, ScenarioError> {
         match builtin::find(name) {
             Some(text) => Self::parse(text),
-            None if Path::new(name).exists() => Self::parse(&files::read_text(Path::new(name))?),
+            None if Path::new(name).exists() => {
+                let bytes = files::read(Path::new(name))?;
+                Self::parse(&files::decode_text(&bytes).ok_or(ScenarioError::NotText)?)
+            }
             None => Err(ScenarioError::Unknown),
         }
     }

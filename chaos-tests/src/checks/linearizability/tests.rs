@@ -186,7 +186,8 @@ fn legal_concurrent_histories_pass_every_check() {
     for seed in 0..200 {
         let mut history = Simulation::new(seed).run(16, 200);
         for operation in &mut history.0 {
-            operation.final_read = operation.action.is_read();
+            // A final read without a response would make the durability check inconclusive.
+            operation.final_read = operation.action.is_read() && !operation.outcome.is_failure();
         }
         let durability = crate::checks::durability::check(&history);
         assert_eq!(durability.verdict, Verdict::Passed, "seed {seed}: {durability:?}");
