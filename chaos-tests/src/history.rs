@@ -142,6 +142,10 @@ impl Action {
 }
 
 impl Outcome {
+    pub fn is_ok(&self) -> bool {
+        matches!(self, Self::Ok(_))
+    }
+
     /// Whether the cluster failed to serve the request. A rejection because of the state of the key
     /// or the caller's access is a valid response, so it is not a failure.
     pub fn is_failure(&self) -> bool {

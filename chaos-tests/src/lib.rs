@@ -29,6 +29,7 @@ pub mod requirements;
 pub mod run;
 pub mod scenario;
 pub mod surface;
+mod sync;
 pub mod terminal;
 mod tools;
 pub mod tours;

@@ -12,7 +12,7 @@ use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -24,6 +24,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::program::ProgramError;
 use crate::random::Random;
+use crate::sync::lock;
 use crate::tools;
 
 /// `tools/source_address.c` adds the process id to this address.
@@ -352,10 +353,6 @@ async fn pump(
         let _ = to.shutdown().await;
     };
     tokio::join!(read, write);
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ mod state;
 
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
@@ -34,6 +34,7 @@ use crate::history::{History, Nanos};
 use crate::report::{Report, RunDetails, Statistics};
 use crate::scenario::Scenario;
 use crate::scenario::schedule::schedule;
+use crate::sync::lock;
 use crate::workload::{Load, WorkloadTarget};
 use crate::{program, units};
 
@@ -194,8 +195,4 @@ async fn check_stored_data(run: &RunState, history: &History) -> [CheckResult; 2
 fn progress_bar() -> ProgressBar {
     let style = ProgressStyle::with_template("{bar:24} {percent:>3}%  {wide_msg}");
     ProgressBar::new(1).with_style(style.expect("the template is valid"))
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -16,8 +16,8 @@ mod retry;
 mod tracked_key;
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::task::JoinHandle;
@@ -29,6 +29,7 @@ use self::mixed::MixedWorkload;
 pub use self::options::WorkloadOptions;
 use crate::history::{Action, Outcome, Recorder};
 use crate::random::Random;
+use crate::sync::lock;
 
 /// A set of clients that send requests in the background.
 #[derive(Debug)]
@@ -192,10 +193,6 @@ impl Load {
             final_reads::run(cluster, mixed, &self.recorder).await;
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns a random plaintext length, distributed log-uniformly.

@@ -14,7 +14,8 @@ pub fn check(history: &History) -> CheckResult {
     let mut violations: Vec<_> = lost_revocations(uses_of_revoked_access(history)).collect();
     let (mut keys, mut changes, mut unread) = (0, 0, 0);
     for (key, operations) in history.by_key() {
-        let acknowledged = operations.iter().filter(|it| is_ok(it) && !it.action.is_read()).count();
+        let acknowledged =
+            operations.iter().filter(|it| it.outcome.is_ok() && !it.action.is_read()).count();
         let mut reads = operations.iter().filter(|it| is_completed_final_read(it)).peekable();
         if reads.peek().is_some() && !has_unverified_version(&operations) {
             keys += 1;
@@ -50,7 +51,9 @@ fn has_unverified_version(operations: &[&Operation]) -> bool {
         it.final_read && it.principal.is_none() && matches!(it.action, Action::Decrypt(_))
     });
     let mut failed = decrypts.clone().filter(|it| it.outcome.is_failure());
-    failed.any(|failure| !decrypts.clone().any(|it| it.action == failure.action && is_ok(it)))
+    failed.any(|failure| {
+        !decrypts.clone().any(|it| it.action == failure.action && it.outcome.is_ok())
+    })
 }
 
 fn lost_revocations(uses: Vec<RevokedUse<'_>>) -> impl Iterator<Item = Violation> {
@@ -78,7 +81,7 @@ fn lost_rotation(operations: &[&Operation]) -> Option<Violation> {
 /// Returns the acknowledged operation whose effect `read` should show but does not.
 fn contradicted<'a>(read: &Operation, operations: &[&'a Operation]) -> Option<&'a Operation> {
     let mut earlier =
-        operations.iter().copied().filter(|it| is_ok(it) && it.returned < read.called);
+        operations.iter().copied().filter(|it| it.outcome.is_ok() && it.returned < read.called);
     let last_change =
         earlier.clone().filter(|it| phase_after(it.action).is_some()).max_by_key(|it| it.called);
     // The actions that may have been the last to take effect before the read.
@@ -138,10 +141,6 @@ fn primary(operation: &Operation) -> Option<u32> {
         | (Action::Encrypt, Outcome::Ok(ObservedResponse::Used { version })) => Some(*version),
         _ => None,
     }
-}
-
-fn is_ok(operation: &Operation) -> bool {
-    matches!(operation.outcome, Outcome::Ok(_))
 }
 
 fn is_completed_final_read(Operation { final_read, action, outcome, .. }: &Operation) -> bool {

@@ -15,7 +15,9 @@ pub(super) fn uses_while_revoked(history: &History) -> Vec<Violation> {
         let may_change =
             |it: &&Operation| !it.action.is_read() && !matches!(it.outcome, Outcome::Refused(_));
         let writes: Vec<_> = operations.iter().copied().filter(may_change).collect();
-        for usage in operations.iter().filter(|it| it.action.is_crypto_operation() && is_ok(it)) {
+        for usage in
+            operations.iter().filter(|it| it.action.is_crypto_operation() && it.outcome.is_ok())
+        {
             if let Some(revocation) = writes.iter().rfind(|it| forbids(it, usage, &writes)) {
                 let message = format!(
                     "On {}, {} succeeded although its audit record follows that of {}.",
@@ -48,13 +50,9 @@ fn precedes(first: &Operation, second: &Operation) -> bool {
     // A retried write can have the receipt of a replay, which is later than the write's effect.
     let exact = second
         .receipt
-        .filter(|_| is_ok(second) && (second.attempts == 1 || second.action.is_read()));
+        .filter(|_| second.outcome.is_ok() && (second.attempts == 1 || second.action.is_read()));
     let by_receipt = first.receipt.zip(exact).is_some_and(|(first, second)| first < second);
-    is_ok(first) && (first.returned < second.called || by_receipt)
-}
-
-fn is_ok(operation: &Operation) -> bool {
-    matches!(operation.outcome, Outcome::Ok(_))
+    first.outcome.is_ok() && (first.returned < second.called || by_receipt)
 }
 
 #[cfg(test)]

@@ -1,0 +1,8 @@
+//! Locks mutexes without regard to poisoning.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Locks the mutex even if its last holder panicked, so that cleanup can still stop the nodes.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
