@@ -8,6 +8,7 @@ mod json_lines;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -38,6 +39,9 @@ pub struct Operation {
     /// How many times the client sent the request.
     #[serde(default = "one_attempt")]
     pub attempts: u32,
+    /// The error code of the last attempt, if an earlier attempt left the outcome unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_error: Option<String>,
     /// The short-lived principal that sent this request, or whose access it revokes. `None` for the
     /// administrator's operations on keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -45,6 +49,44 @@ pub struct Operation {
     /// Whether this is one of the reads that follow the end of all faults.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub final_read: bool,
+}
+
+impl Operation {
+    /// An operation of the administrator that took one attempt. Its client and node have index 0.
+    pub fn new(key: &str, action: Action, period: Range<Nanos>, outcome: Outcome) -> Self {
+        Self {
+            client: 0,
+            node: 0,
+            key: key.to_owned(),
+            action,
+            called: period.start,
+            returned: period.end,
+            outcome,
+            receipt: None,
+            attempts: 1,
+            last_error: None,
+            principal: None,
+            final_read: false,
+        }
+    }
+
+    /// Whether the cluster served the last attempt, even if the outcome of an earlier one is unknown.
+    pub fn was_served(&self) -> bool {
+        !self.outcome.is_failure() || self.last_error.as_deref().is_some_and(is_valid_rejection)
+    }
+}
+
+/// Whether an error code is a correct response, given the key's state or the caller's access.
+fn is_valid_rejection(code: &str) -> bool {
+    matches!(
+        code,
+        "already_exists"
+            | "not_found"
+            | "wrong_state"
+            | "cryptographic_failure"
+            | "unauthenticated"
+            | "forbidden"
+    )
 }
 
 fn one_attempt() -> u32 {
@@ -151,15 +193,7 @@ impl Outcome {
     pub fn is_failure(&self) -> bool {
         match self {
             Self::Ok(_) => false,
-            Self::Refused(code) => !matches!(
-                code.as_str(),
-                "already_exists"
-                    | "not_found"
-                    | "wrong_state"
-                    | "cryptographic_failure"
-                    | "unauthenticated"
-                    | "forbidden"
-            ),
+            Self::Refused(code) => !is_valid_rejection(code),
             Self::Unknown => true,
         }
     }

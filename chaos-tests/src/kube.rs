@@ -42,9 +42,10 @@ use self::pod::{Pod, Termination};
 pub use self::set::KubernetesVersion;
 use self::set::SimulatedStatefulSet;
 pub use self::world::NAMESPACE;
-use self::world::{World, lock};
+use self::world::World;
 use crate::machine::Machine;
 use crate::program::ProgramError;
+use crate::sync::lock;
 
 const TICK: Duration = Duration::from_millis(50);
 

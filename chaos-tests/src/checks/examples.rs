@@ -17,20 +17,7 @@ pub(super) fn rejected(code: &str) -> Outcome {
 /// Builds a single-key history from `(called, returned, action, outcome)` tuples.
 pub(super) fn history_of(lines: &[(Nanos, Nanos, Action, Outcome)]) -> History {
     let operation = |(called, returned, action, outcome): &(Nanos, Nanos, Action, Outcome)| {
-        let (called, returned, outcome) = (*called, *returned, outcome.clone());
-        Operation {
-            client: 0,
-            node: 0,
-            key: "k".into(),
-            action: *action,
-            called,
-            returned,
-            outcome,
-            receipt: None,
-            attempts: 1,
-            principal: None,
-            final_read: false,
-        }
+        Operation::new("k", *action, *called..*returned, outcome.clone())
     };
     History(lines.iter().map(operation).collect())
 }

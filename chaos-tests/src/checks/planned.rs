@@ -34,7 +34,7 @@ pub fn check(history: &History, changes: &[PlannedChange]) -> CheckResult {
             continue;
         }
         requests += 1;
-        let message = if outcome.is_failure() {
+        let message = if !operation.was_served() {
             format!("During a planned change, {action} failed with \"{outcome}\".")
         } else if *attempts > 1 && overlapping.all(|it| it.stopped_node.is_none()) {
             format!("During a leadership transfer, {action} needed {attempts} attempts.")
@@ -59,7 +59,22 @@ mod tests {
     use super::*;
     use crate::checks::Verdict;
     use crate::checks::examples::{history_of, rejected, used};
-    use crate::history::Action;
+    use crate::history::{Action, Outcome};
+
+    #[test]
+    fn a_retry_that_is_rightly_rejected_is_not_a_failure() {
+        for (last_error, verdict) in [
+            (Some("wrong_state"), Verdict::Passed),
+            (Some("no_leader"), Verdict::Violation),
+            (None, Verdict::Violation),
+        ] {
+            let mut history = history_of(&[(4, 6, Action::Rotate, Outcome::Unknown)]);
+            history.0[0].attempts = 2;
+            history.0[0].last_error = last_error.map(Into::into);
+            let changes = [PlannedChange { during: 0..9, stopped_node: Some(0) }];
+            assert_eq!(check(&history, &changes).verdict, verdict, "{last_error:?}");
+        }
+    }
 
     #[test]
     fn only_a_stopped_node_excuses_a_retry() {

@@ -128,16 +128,7 @@ mod tests {
         ]
         .map(|(client, called, returned, action, outcome)| Operation {
             client,
-            node: 0,
-            key: "k".into(),
-            action,
-            called,
-            returned,
-            outcome,
-            receipt: None,
-            attempts: 1,
-            principal: None,
-            final_read: false,
+            ..Operation::new("k", action, called..returned, outcome)
         });
         let mut text = Vec::new();
         write_events(&mut text, &operations).unwrap();

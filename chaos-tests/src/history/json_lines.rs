@@ -167,6 +167,7 @@ mod tests {
             action: Action::RevokeToken,
             receipt: Some(9),
             attempts: 3,
+            last_error: Some("not_found".into()),
             principal: Some("p".into()),
             final_read: true,
             ..parse(LINE).unwrap()

@@ -4,7 +4,7 @@
 //! same `Idempotency-Key`. A request and its retry count as one operation.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use client::{Client, Error};
@@ -14,6 +14,7 @@ use wire::{Bytes64, CreateKey, Decrypt, Encrypt};
 
 use crate::history::{Action, ObservedResponse, Operation, Outcome, Phase, Recorder};
 use crate::random::Random;
+use crate::sync::lock;
 
 /// The delay before a retry. It exceeds the time that the load balancer needs to notice a dead pod,
 /// so that the retry does not reach that pod again.
@@ -294,21 +295,14 @@ impl Caller {
         };
         shared.recorder.record(Operation {
             client: self.number,
-            node: 0,
-            key: request.key().to_owned(),
-            action: request.action(),
-            called,
-            returned: shared.recorder.now(),
-            outcome,
-            receipt: None,
             attempts,
-            principal: None,
-            final_read: false,
+            ..Operation::new(
+                request.key(),
+                request.action(),
+                called..shared.recorder.now(),
+                outcome,
+            )
         });
         shared.done.fetch_add(1, Ordering::Relaxed);
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -13,8 +13,9 @@ use std::time::{Duration, Instant};
 use super::objects::Objects;
 use super::pod::Pod;
 use super::service::{self, Targets};
-use super::world::{NAMESPACE, World, lock};
+use super::world::{NAMESPACE, World};
 use crate::machine::SERVICES;
+use crate::sync::lock;
 
 const DOMAIN: &str = "cluster.local";
 /// How long a change of a pod's readiness or address takes to reach kube-proxy and DNS. A real

@@ -16,8 +16,9 @@ use serde_json::json;
 
 use super::service;
 use super::set::SimulatedStatefulSet;
-use super::world::{NAMESPACE, World, lock};
+use super::world::{NAMESPACE, World};
 use crate::machine::quoted_path;
+use crate::sync::lock;
 
 const SCRIPT: &str = include_str!("kubectl.sh");
 

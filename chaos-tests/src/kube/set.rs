@@ -16,7 +16,8 @@ use super::objects::StatefulSet;
 use super::pod::{Pod, PodRuntime, Termination};
 use super::template::Template;
 use super::volumes::{self, PodFields};
-use super::world::{NAMESPACE, World, lock};
+use super::world::{NAMESPACE, World};
+use crate::sync::lock;
 
 /// The simulator settings that differ between Kubernetes versions: rolling update rules and zone
 /// labels.

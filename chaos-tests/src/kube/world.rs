@@ -6,12 +6,13 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Instant;
 
 use super::objects::Objects;
 use super::template::{KeyRef, StringMap};
 use crate::machine::Machine;
+use crate::sync::lock;
 
 /// The Kubernetes namespace in which the chart is installed.
 pub const NAMESPACE: &str = "kms";
@@ -82,8 +83,4 @@ fn populate_etc(folder: &Path) {
             Command::new("cp").arg("-a").arg(Path::new("/etc").join(name)).arg(&etc).output();
         copied.expect("cp is there");
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

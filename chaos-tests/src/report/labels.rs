@@ -75,6 +75,7 @@ pub(super) fn context(operation: &Operation) -> String {
     parts.extend((!operation.key.is_empty()).then(|| format!("key {}", operation.key)));
     parts.extend(operation.principal.as_ref().map(|name| format!("principal {name}")));
     parts.extend((operation.attempts > 1).then(|| format!("{} attempts", operation.attempts)));
+    parts.extend(operation.last_error.as_ref().map(|code| format!("last error {code}")));
     parts.extend(operation.final_read.then(|| "final read".to_owned()));
     parts.join(", ")
 }

@@ -8,18 +8,12 @@ use crate::history::{Action, History, ObservedResponse, Operation, Outcome};
 pub(super) const MILLISECOND: Nanos = 1_000_000;
 
 pub(super) fn success(millis: Range<u64>) -> Operation {
+    let period = millis.start * MILLISECOND..millis.end * MILLISECOND;
+    let outcome = Outcome::Ok(ObservedResponse::Used { version: 2 });
     Operation {
         client: 3,
         node: 1,
-        key: "orders".into(),
-        action: Action::Decrypt(2),
-        called: millis.start * MILLISECOND,
-        returned: millis.end * MILLISECOND,
-        outcome: Outcome::Ok(ObservedResponse::Used { version: 2 }),
-        receipt: None,
-        attempts: 1,
-        principal: None,
-        final_read: false,
+        ..Operation::new("orders", Action::Decrypt(2), period, outcome)
     }
 }
 

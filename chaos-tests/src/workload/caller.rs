@@ -104,7 +104,7 @@ impl Caller {
     async fn send_once(&self, node: usize, command: &Command) -> Reply {
         let called = self.recorder.now();
         let reply = rest::send(&self.nodes[node], command, &Credential::Initial, None).await;
-        let completion = Completion { reply, node, attempts: 1 };
+        let completion = Completion { reply, node, attempts: 1, last_error: None };
         self.record(command, &Credential::Initial, called, &completion);
         completion.reply
     }
@@ -150,6 +150,7 @@ impl Caller {
             outcome: completion.reply.outcome.clone(),
             receipt: completion.reply.receipt,
             attempts: completion.attempts,
+            last_error: completion.last_error.clone(),
             principal,
             final_read: self.marks_final_reads && command.action().is_read(),
         });

@@ -21,6 +21,8 @@ pub(super) struct Completion {
     /// The node of the last attempt.
     pub node: usize,
     pub attempts: u32,
+    /// The error code of the last attempt, if an earlier attempt left the outcome unknown.
+    pub last_error: Option<String>,
 }
 
 /// Calls `attempt` with node after node until a reply is final or the deadline passes. All attempts
@@ -43,10 +45,14 @@ pub(super) async fn retry<F: Future<Output = Reply>>(
         if !reply.is_retryable || Instant::now() + pause >= deadline {
             // A success settles all attempts, because the server stores its result and replays it.
             // The server does not store a rejection, so a delayed attempt can still succeed.
-            if may_apply && !matches!(reply.outcome, Outcome::Ok(_)) {
+            let mut last_error = None;
+            if may_apply && !reply.outcome.is_ok() {
+                if let Outcome::Refused(code) = reply.outcome {
+                    last_error = Some(code);
+                }
                 reply = Outcome::Unknown.into();
             }
-            return Completion { reply, node, attempts };
+            return Completion { reply, node, attempts, last_error };
         }
         if !pause.is_zero() {
             sleep(pause).await;
@@ -66,17 +72,22 @@ mod tests {
         let (ok, unknown) = (Outcome::Ok(ObservedResponse::Done), Outcome::Unknown);
         let [no_leader, rejected] =
             ["no_leader", "wrong_state"].map(|code| Outcome::Refused(code.into()));
-        for (action, by_node, expected) in [
-            (Action::Rotate, [&ok, &unknown, &no_leader], &ok),
-            (Action::Rotate, [&rejected, &unknown, &no_leader], &unknown),
-            (Action::Rotate, [&rejected, &no_leader, &no_leader], &rejected),
-            (Action::Encrypt, [&rejected, &unknown, &unknown], &rejected),
+        for (action, by_node, expected, error) in [
+            (Action::Rotate, [&ok, &unknown, &no_leader], &ok, None),
+            (Action::Rotate, [&rejected, &unknown, &no_leader], &unknown, Some("wrong_state")),
+            (Action::Rotate, [&rejected, &no_leader, &no_leader], &rejected, None),
+            (Action::Encrypt, [&rejected, &unknown, &unknown], &rejected, None),
         ] {
-            let Completion { reply, node, attempts } = retry(action, 1, 3, |node| async move {
-                Reply { is_retryable: by_node[node].is_failure(), ..by_node[node].clone().into() }
-            })
-            .await;
+            let Completion { reply, node, attempts, last_error } =
+                retry(action, 1, 3, |node| async move {
+                    Reply {
+                        is_retryable: by_node[node].is_failure(),
+                        ..by_node[node].clone().into()
+                    }
+                })
+                .await;
             assert_eq!((&reply.outcome, node, attempts), (expected, 0, 3), "{action} {by_node:?}");
+            assert_eq!(last_error.as_deref(), error, "{action} {by_node:?}");
         }
     }
 }

@@ -282,16 +282,7 @@ impl Simulation {
             let key = "k".to_owned();
             history.0.push(Operation {
                 client,
-                node: 0,
-                key,
-                action,
-                called,
-                returned,
-                outcome,
-                receipt: None,
-                attempts: 1,
-                principal: None,
-                final_read: false,
+                ..Operation::new(&key, action, called..returned, outcome)
             });
         }
         history

@@ -10,8 +10,9 @@ use tokio::time::sleep;
 
 use super::super::template::{PodSpec, Source};
 use super::super::volumes::{self, Files, MountError, PodFields};
-use super::super::world::{World, lock};
+use super::super::world::World;
 use crate::machine::quoted_path;
+use crate::sync::lock;
 
 /// How often the simulated kubelet copies `ConfigMap` and Secret changes into mounted volumes. A
 /// real kubelet takes up to a minute.
