@@ -12,6 +12,7 @@ use crate::units::count;
 /// Finds acknowledged changes that the cluster lost.
 pub fn check(history: &History) -> CheckResult {
     let mut violations: Vec<_> = lost_revocations(uses_of_revoked_access(history)).collect();
+    violations.extend(lost_access(history));
     let (mut keys, mut changes, mut unread) = (0, 0, 0);
     for (key, operations) in history.by_key() {
         let acknowledged =
@@ -58,6 +59,31 @@ fn has_unverified_version(operations: &[&Operation]) -> bool {
 
 fn lost_revocations(uses: Vec<RevokedUse<'_>>) -> impl Iterator<Item = Violation> {
     uses.into_iter().filter(|it| it.usage.final_read).filter_map(|it| it.violation())
+}
+
+/// Finds requests that were denied although their caller's access cannot have been revoked. The
+/// cluster must then have lost a token or a role binding, or judged the request by an older state.
+fn lost_access(history: &History) -> impl Iterator<Item = Violation> {
+    let mut revoked_from = HashMap::new();
+    for revocation in history.0.iter().filter(|it| it.action.revokes_access()) {
+        if !matches!(revocation.outcome, Outcome::Refused(_)) {
+            let time = revoked_from.entry(&revocation.principal).or_insert(revocation.called);
+            *time = revocation.called.min(*time);
+        }
+    }
+    let denials = history.0.iter().filter(|it| is_access_denial(&it.outcome));
+    denials.filter_map(move |denial| {
+        // A revocation names the principal that loses access, but an administrator sends it.
+        let may_be_revoked = !denial.action.revokes_access()
+            && revoked_from.get(&denial.principal).is_some_and(|time| *time <= denial.returned);
+        (!may_be_revoked).then(|| Violation {
+            message: format!(
+                "A request to {} returned \"{}\", although its caller's access was not revoked.",
+                denial.action, denial.outcome
+            ),
+            operations: vec![denial.clone()],
+        })
+    })
 }
 
 /// Finds a version number that was issued twice, or a primary version that went back. Later
@@ -172,6 +198,27 @@ mod tests {
             ]);
             history.0[1..].iter_mut().for_each(|read| read.final_read = true);
             assert_eq!(check(&history).verdict, verdict);
+        }
+    }
+
+    #[test]
+    fn only_a_revocation_explains_a_denial() {
+        let done = Outcome::Ok(ObservedResponse::Done);
+        for (caller, revoked_at, revocation, violations) in [
+            (Some("a"), 3, done.clone(), 0),
+            (Some("a"), 3, Outcome::Unknown, 0),
+            (Some("a"), 3, rejected("no_leader"), 1),
+            (Some("a"), 5, done.clone(), 1),
+            (Some("b"), 3, done.clone(), 1),
+            (None, 3, done, 1),
+        ] {
+            let mut history = history_of(&[
+                (revoked_at, 9, Action::RevokeToken, revocation),
+                (2, 4, Action::Encrypt, rejected("unauthenticated")),
+            ]);
+            history.0[0].principal = Some("a".into());
+            history.0[1].principal = caller.map(Into::into);
+            assert_eq!(check(&history).violation_count, violations, "{history:?}");
         }
     }
 
