@@ -20,6 +20,7 @@ pub mod joining_node;
 pub mod kube;
 mod machine;
 pub mod memory;
+pub mod metrics;
 pub mod program;
 pub mod proxy;
 pub mod quirks;

@@ -57,6 +57,14 @@ impl Default for ClusterShape {
     }
 }
 
+impl ClusterShape {
+    /// Whether a quorum remains after the loss of any one zone.
+    pub fn survives_zone_loss(&self) -> bool {
+        let size = |zone| self.zones.iter().filter(|other| *other == zone).count();
+        2 * self.zones.iter().map(size).max().unwrap_or(1) < self.nodes
+    }
+}
+
 /// A list of faults that run one after another. The faults of different nemeses overlap.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -155,9 +163,7 @@ impl Scenario {
         self.cluster.zones = zones.into_iter().cycle().take(nodes).collect();
         self.cluster.nodes = nodes;
         // The scenario's expectations assume that a quorum survives the loss of a node or a zone.
-        let zones = &self.cluster.zones;
-        let largest_zone = zones.iter().filter(|zone| **zone == zones[0]).count().max(1);
-        if 2 * largest_zone >= nodes {
+        if !self.cluster.survives_zone_loss() {
             for fault in self.nemeses.iter_mut().flat_map(|nemesis| &mut nemesis.faults) {
                 fault.expect.succeeds.clear();
                 fault.expect.new_leader = false;

@@ -45,6 +45,7 @@ pub(super) struct Cluster {
     /// Why the nodes have no file systems of their own, if the scenario needs them.
     loop_device_error: Option<String>,
     runs_previous_release: bool,
+    survives_zone_loss: bool,
     _ports: Ports,
 }
 
@@ -78,6 +79,7 @@ impl Cluster {
             client: new_client(&description, REQUEST_TIMEOUT)?,
             loop_device_error: mounted.err().map(|error| error.to_string()),
             runs_previous_release: previous.is_some(),
+            survives_zone_loss: !shape.zones.is_empty() && shape.survives_zone_loss(),
             _ports: ports,
             nodes,
             proxy,
@@ -160,6 +162,9 @@ impl Cluster {
         let (count, tolerated) = (self.nodes.len(), status.survives.nodes as usize);
         if tolerated < (count - 1) / 2 {
             return Some(format!("the {count} nodes tolerate only {tolerated} failures"));
+        }
+        if self.survives_zone_loss && status.survives.zones == 0 {
+            return Some("the cluster does not tolerate the loss of a zone".into());
         }
         let copies = status.kek.copies as usize;
         (copies < count).then(|| format!("only {copies} of {count} nodes have the KEK"))

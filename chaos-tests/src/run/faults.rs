@@ -58,6 +58,7 @@ impl<'a> Injection<'a> {
 
     pub(super) async fn run(mut self) -> Result<(), RunError> {
         let log_offsets: Vec<_> = self.nodes().map(ManagedNode::log_len).collect();
+        let peer_counters = self.read_peer_counters().await;
         self.record.nodes = self.targets.to_vec();
         self.record.hit_leader = self.run.leader().is_some_and(|it| self.targets.contains(&it));
         self.record.started = self.run.recorder.now();
@@ -65,6 +66,7 @@ impl<'a> Injection<'a> {
         let role = if self.record.hit_leader { " (leader)" } else { "" };
         self.run.print(&format!("{}{role}", self.title()));
         self.inject().await?;
+        self.expect_peer_counters_above(&peer_counters).await;
         self.expect_log(&log_offsets)
     }
 

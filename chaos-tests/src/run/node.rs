@@ -10,14 +10,18 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
 use std::time::Duration;
 
+use tokio::time::timeout;
+
 use super::poller::Poller;
 use super::{RunError, lock};
 use crate::bad_disk::BadDisk;
 use crate::dev_cluster::{NodeDescription, Signal, SoftHsm, signal};
 use crate::ext4::Ext4;
+use crate::metrics;
 use crate::quirks::Quirks;
 
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
+const SCRAPE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A node that keeps its name and addresses for the whole run, even if it is replaced.
 pub(super) struct ManagedNode {
@@ -32,6 +36,7 @@ pub(super) struct ManagedNode {
     pub(super) file_system: Option<Ext4>,
     /// The binary that the next start uses.
     pub(super) binary: Mutex<PathBuf>,
+    admin_address: String,
     clock_file: PathBuf,
     pub(super) log: PathBuf,
     process: Mutex<Option<Child>>,
@@ -55,6 +60,7 @@ impl ManagedNode {
             name: node.name,
             address: node.address,
             peer_address: node.peer_address,
+            admin_address: node.admin_address,
             config: node.config,
             data_dir: node.data_dir,
             softhsm: node.hsm,
@@ -105,6 +111,12 @@ impl ManagedNode {
     pub(super) fn set_clock_offset(&self, seconds: i32) -> io::Result<()> {
         // The node has mapped this file, so truncating it would crash the node.
         File::options().write(true).open(&self.clock_file)?.write_all_at(&seconds.to_ne_bytes(), 0)
+    }
+
+    /// Returns the value of a metric, or `None` if the node does not report it in time.
+    pub(super) async fn counter(&self, name: &str) -> Option<u64> {
+        let page = timeout(SCRAPE_TIMEOUT, metrics::scrape(&self.admin_address)).await.ok()??;
+        metrics::value(&page, name)
     }
 
     pub(super) fn log_len(&self) -> u64 {

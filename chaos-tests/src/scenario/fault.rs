@@ -156,8 +156,12 @@ pub struct Expectations {
     pub succeeds: Vec<Probe>,
     /// The time limit for each reaction.
     pub within: Option<Span>,
+    /// The time limit for the single request that gets the expected response.
+    pub latency: Option<Span>,
     /// Texts that each target must have logged by the time that it has recovered.
     pub log: Vec<String>,
+    /// Counters that must have increased on another node by the time that the target has recovered.
+    pub peer_counters: Vec<String>,
 }
 
 /// A request that tests whether the cluster is available during a fault.

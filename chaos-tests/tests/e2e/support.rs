@@ -16,8 +16,6 @@ use chaos_tests::dev_cluster::DevCluster;
 use chaos_tests::history::{Action, History, Outcome};
 use chaos_tests::workload::{Load, WorkloadTarget};
 use model_types::LongWait;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use wire::ClusterStatus;
@@ -59,18 +57,12 @@ pub(crate) fn figure(name: &str, value: impl std::fmt::Display) {
 /// Returns the value of the node's first metric that starts with `name`, or `None` if there is
 /// none.
 pub(crate) async fn metric(cluster: &DevCluster, node: usize, name: &str) -> Option<u64> {
-    let text = metrics(cluster, node).await?;
-    let line = text.lines().find(|line| line.starts_with(name))?;
-    line.rsplit(' ').next()?.parse().ok()
+    chaos_tests::metrics::value(&metrics(cluster, node).await?, name)
 }
 
 /// Fetches a node's `/metrics` page. Returns `None` if the node does not respond.
 pub(crate) async fn metrics(cluster: &DevCluster, node: usize) -> Option<String> {
-    let mut stream = TcpStream::connect(&cluster.nodes[node].admin_address).await.ok()?;
-    stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await.ok()?;
-    let mut text = String::new();
-    stream.read_to_string(&mut text).await.ok()?;
-    Some(text)
+    chaos_tests::metrics::scrape(&cluster.nodes[node].admin_address).await
 }
 
 /// Polls until the condition holds. Panics after `limit`.

@@ -71,9 +71,15 @@ impl Injection<'_> {
                 if !files.folders().contains(&"log")
                     && self.run.try_make_leader(*index).await.is_ok()
                 {
-                    // The request fails if the fault works.
                     let client = self.run.cluster.client.pinned(*index);
-                    let _ = timeout(SNAPSHOT_TIMEOUT, client.snapshot()).await;
+                    // A scenario that expects no particular reaction may overlap other faults,
+                    // which cause other errors.
+                    if let Ok(Err(error)) = timeout(SNAPSHOT_TIMEOUT, client.snapshot()).await
+                        && node.disk_faults.was_hit()
+                        && self.scheduled.fault.expect.exits.is_some()
+                    {
+                        self.expect_indefinite(&error);
+                    }
                 }
             }
         }

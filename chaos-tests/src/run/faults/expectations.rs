@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
+use wire::Code;
 
 use super::Injection;
 use crate::history::{Action, Outcome};
@@ -24,6 +25,7 @@ const REVOCATION_DELAYS_MS: [u64; 4] = [0, 1, 10, 100];
 pub(super) struct Prober {
     caller: Arc<Caller>,
     value: Value,
+    latency_max: Duration,
 }
 
 impl Prober {
@@ -38,12 +40,13 @@ impl Prober {
         }
         let recorder = Arc::clone(&run.recorder);
         let mut caller = Caller::new(&run.cluster, PROBE_CLIENT, recorder, scheduled.seed);
+        let latency_max = expect.latency.map_or(Duration::MAX, |it| Duration::from_millis(it.0));
         let poller = Poller::new(REACTION_TIMEOUT);
         loop {
             let (node, key) = (run.leader().unwrap_or(0), new_key_name(run));
             let created = caller.create(node, &key).await;
             if let (_, Some(value)) = caller.encrypt(node, &key, 64).await {
-                return Ok(Some(Self { caller: Arc::new(caller), value }));
+                return Ok(Some(Self { caller: Arc::new(caller), value, latency_max }));
             }
             poller.retry(format!("no key can be created before the fault: {created}")).await?;
         }
@@ -68,17 +71,22 @@ impl Prober {
     ) -> Result<(), RunError> {
         let (poller, started) = (Poller::new(limit), Instant::now());
         loop {
+            let sent = Instant::now();
             let outcome = self.send(run, probe, node).await;
             let is_expected = match &outcome {
                 Outcome::Ok(_) => code.is_none(),
                 Outcome::Refused(actual) => code == Some(actual),
                 Outcome::Unknown => false,
             };
-            let elapsed = started.elapsed();
+            let (elapsed, latency) = (started.elapsed(), sent.elapsed());
+            let name = &run.cluster.nodes[node].name;
+            if is_expected && latency > self.latency_max {
+                let reason = format!("{probe:?} through {name} took {latency:.1?}");
+                return Err(RunError::Timeout { limit: self.latency_max, reason });
+            }
             if is_expected && elapsed <= limit {
                 return Ok(());
             }
-            let name = &run.cluster.nodes[node].name;
             poller
                 .retry(format!("{probe:?} through {name} gave `{outcome}` at {elapsed:.1?}"))
                 .await?;
@@ -162,6 +170,40 @@ impl Injection<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns each counter of `expect.peer_counters`, summed over the nodes without a fault.
+    pub(super) async fn read_peer_counters(&self) -> Vec<u64> {
+        let mut sums = Vec::new();
+        for name in &self.scheduled.fault.expect.peer_counters {
+            let mut sum = 0;
+            for (index, node) in self.run.cluster.nodes.iter().enumerate() {
+                if !self.affected.contains(&index) {
+                    sum += node.counter(name).await.unwrap_or(0);
+                }
+            }
+            sums.push(sum);
+        }
+        sums
+    }
+
+    pub(super) async fn expect_peer_counters_above(&self, before: &[u64]) {
+        let names = &self.scheduled.fault.expect.peer_counters;
+        for ((name, before), after) in names.iter().zip(before).zip(self.read_peer_counters().await)
+        {
+            self.record_expectation(
+                (after <= *before).then(|| format!("{name} did not increase on any other node")),
+            );
+        }
+    }
+
+    /// Checks the response to a snapshot request during which the disk failed. The snapshot may
+    /// exist all the same, so the node must not report a definite failure.
+    pub(super) fn expect_indefinite(&self, error: &client::Error) {
+        let is_wrong = error
+            .code()
+            .is_some_and(|code| !matches!(code, Code::OutcomeUnknown | Code::ShuttingDown));
+        self.record_expectation(is_wrong.then(|| format!("a snapshot request got: {error}")));
     }
 
     async fn expect_eventually(
