@@ -3,11 +3,14 @@
 //! The tool parses and validates the arguments. This module reads them only to decide what to
 //! build.
 
+mod report;
+
 use std::ffi::OsString;
 use std::fs;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
+pub(crate) use self::report::ChaosReport;
 use crate::build::target_directory;
 use crate::released::{self, V0_2};
 use crate::shell::{Outcome, cargo, root, run};
@@ -20,11 +23,27 @@ const INCONCLUSIVE: u8 = 2;
 
 /// Replaces this process with the chaos tool. Returns only if the tool cannot be built or started.
 pub(crate) fn chaos(arguments: &[OsString]) -> ExitCode {
-    match prepare(&BuildPlan::new(arguments)) {
+    let plan = BuildPlan::new(arguments);
+    let profile =
+        if plan.scenario.as_deref() == Some("soak") { Profile::Release } else { Profile::Dev };
+    match prepare(&plan, profile) {
         Ok(mut tool) => eprintln!("xtask: {TOOL}: {}", tool.args(arguments).exec()),
         Err(failure) => eprintln!("xtask: {failure}"),
     }
     ExitCode::from(INCONCLUSIVE)
+}
+
+/// Returns the command that runs a built-in scenario against an optimized server.
+pub(crate) fn optimized_run(scenario: &str) -> Outcome<Command> {
+    let mut tool = prepare(&BuildPlan::new(&[scenario.into()]), Profile::Release)?;
+    tool.arg(scenario);
+    Ok(tool)
+}
+
+#[derive(Clone, Copy)]
+enum Profile {
+    Dev,
+    Release,
 }
 
 /// The arguments of the chaos tool that affect the build.
@@ -66,11 +85,14 @@ impl BuildPlan {
 }
 
 /// Builds and installs what the run needs, and returns the command that starts the tool.
-fn prepare(plan: &BuildPlan) -> Outcome<Command> {
+fn prepare(plan: &BuildPlan, profile: Profile) -> Outcome<Command> {
     let scenario = plan.scenario.as_deref().and_then(read_scenario);
     let mentions = |word: &str| scenario.as_deref().is_some_and(|text| has_string(text, word));
-    let is_soak = plan.scenario.as_deref() == Some("soak");
-    let binaries = target_directory()?.join(if is_soak { "release" } else { "debug" });
+    let (folder, build_option) = match profile {
+        Profile::Dev => ("debug", "--features=strongroom/test-features"),
+        Profile::Release => ("release", "--release"),
+    };
+    let binaries = target_directory()?.join(folder);
     let mut tool = Command::new(binaries.join(TOOL));
 
     if mentions("softhsm")
@@ -89,8 +111,7 @@ fn prepare(plan: &BuildPlan) -> Outcome<Command> {
     // Selecting the server's package and the features of `cargo dev` lets both commands share their
     // compiled crates, even if this command builds only the tool.
     let mut build = cargo(&["build", "--locked", "--package=strongroom", "--package=chaos-tests"]);
-    build.arg(if is_soak { "--release" } else { "--features=strongroom/test-features" });
-    build.args(["--bin", TOOL]);
+    build.args([build_option, "--bin", TOOL]);
     tool.env("STRONGROOM_BIN", binaries.join("strongroom"));
     if scenario.is_some() && !plan.has_binary {
         build.args(["--bin", "strongroom"]);

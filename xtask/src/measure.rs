@@ -1,20 +1,23 @@
 //! `cargo xtask measure`: runs a test or benchmark at full size on a release build.
 //!
-//! Each entry of `xtask/measurements.toml` has a cargo command and its sizes, or lists other entries.
-//! The command reports a figure by printing `FIGURE name = value`; a run without figures fails. The
-//! report goes to `target/measurements`, from where you can update `docs/reference/results.md`.
+//! Each entry of `xtask/measurements.toml` has a cargo command or a chaos scenario with its sizes, or
+//! lists other entries. A command reports a figure by printing `FIGURE name = value`; a run without
+//! figures fails. The report goes to `target/measurements`, from where you can update
+//! `docs/reference/results.md`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use serde::Deserialize;
 use toml::Spanned;
 
 use crate::build::{build_bench, build_server, build_unaudited, target_directory};
+use crate::chaos::{self, ChaosReport};
 use crate::engine::Engine;
-use crate::shell::{Failure, Outcome, cargo, program, read, root, run_and_inspect};
+use crate::shell::{Failure, Outcome, cargo, program, read, root, run, run_and_inspect};
 use crate::test::Counts;
 use crate::{openapi, released, tools};
 
@@ -26,6 +29,8 @@ struct Measurement {
     /// The cargo command, without `cargo`.
     #[serde(default)]
     cargo: Vec<String>,
+    /// A built-in chaos scenario to run instead of a command. The size `MINUTES` repeats its faults.
+    scenario: Option<String>,
     /// The names of other measurements to run, if this one is a group with no command of its own.
     /// Each writes its own report.
     #[serde(default)]
@@ -90,7 +95,10 @@ pub(crate) fn measure(name: &str, overrides: &[String]) -> Outcome {
     // Record the Git commit for the report now, because the checkout may change during a long
     // measurement.
     let commit = commit()?;
-    let (figures, took) = if measurement.parts.is_empty() {
+    let folder = target_directory()?.join("measurements");
+    let (figures, took) = if let Some(scenario) = &measurement.scenario {
+        run_scenario(scenario, measurement.sizes.get("MINUTES"), &folder.join(name))?
+    } else if measurement.parts.is_empty() {
         run_command(name, measurement)?
     } else {
         run_parts(&measurement.parts)?
@@ -107,7 +115,6 @@ pub(crate) fn measure(name: &str, overrides: &[String]) -> Outcome {
     for (figure, value) in figures {
         let _ = writeln!(report, "| {figure} | {value} |");
     }
-    let folder = target_directory()?.join("measurements");
     fs::create_dir_all(&folder)?;
     let path = folder.join(format!("{name}.md"));
     fs::write(&path, &report)?;
@@ -132,6 +139,15 @@ fn run_parts(parts: &[String]) -> Outcome<RunResult> {
     } else {
         Err(Failure(failures.join("\n")))
     }
+}
+
+/// Runs a chaos scenario, which must pass, and keeps its output in the folder `out`.
+fn run_scenario(scenario: &str, minutes: Option<&String>, out: &Path) -> Outcome<RunResult> {
+    let mut tool = chaos::optimized_run(scenario)?;
+    tool.arg("--out").arg(out).args(minutes.map(|minutes| format!("--minutes={minutes}")));
+    let start = Instant::now();
+    run(&mut tool)?;
+    Ok((ChaosReport::load(out)?.figures(), start.elapsed()))
 }
 
 fn run_command(name: &str, measurement: &Measurement) -> Outcome<RunResult> {
@@ -197,10 +213,6 @@ fn measurements() -> Outcome<Vec<(String, Measurement)>> {
 
 /// Parses `FIGURE name = value` anywhere in the line, because libtest may print before it.
 fn figure(line: &str) -> Option<(String, String)> {
-    // The chaos tool puts its figures in a report of its own.
-    if let Some(path) = line.strip_prefix("Report: ") {
-        return Some(("report".to_owned(), path.to_owned()));
-    }
     let (_, figure) = line.split_once("FIGURE ")?;
     let (name, value) = figure.split_once(" = ")?;
     Some((name.trim().to_owned(), value.trim().to_owned()))
@@ -261,7 +273,9 @@ mod tests {
                 .cargo
                 .iter()
                 .any(|word| ["--release", "test", "xtask"].contains(&&**word));
-            assert_eq!(has_command, measurement.parts.is_empty(), "{name}");
+            let has_scenario = measurement.scenario.as_deref().and_then(chaos::read_scenario);
+            let kinds = [has_command, has_scenario.is_some(), !measurement.parts.is_empty()];
+            assert_eq!(kinds.iter().filter(|is_kind| **is_kind).count(), 1, "{name}");
             for path in measurement.cargo.iter().filter_map(|word| word.strip_prefix("e2e::")) {
                 let (module, test) = path.rsplit_once("::").expect("e2e::module::test");
                 let module = module.replace("::", "/");

@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use super::SWITCH;
 use super::source::{SERVER_ARGUMENTS, SourceCopy};
-use crate::chaos::TOOL;
+use crate::chaos::{ChaosReport, TOOL};
 use crate::porcupine;
 use crate::shell::{Failure, Outcome, program, run};
 
@@ -79,57 +79,10 @@ impl ScenarioRunner {
         let mut tool = program(&self.tool, &[&file, "--seed", SEED, "--binary"]);
         tool.arg(&self.server).arg("--out").arg(out).env(SWITCH, bug);
         let status = tool.stdout(log.try_clone()?).stderr(log).status()?;
-        let report = fs::read(out.join("report.json")).ok();
-        let report =
-            report.and_then(|json| serde_json::from_slice(&json).ok()).ok_or_else(|| {
-                Failure(format!(
-                    "{TOOL} wrote no valid report ({status}): see {}",
-                    log_path.display()
-                ))
-            })?;
+        let report = ChaosReport::load(out).map_err(|failure| {
+            Failure(format!("{failure}\n{TOOL} ended with {status}: see {}", log_path.display()))
+        })?;
         porcupine::compare(&self.porcupine, out)?;
         Ok(report)
-    }
-}
-
-/// The verdicts in the chaos tool's `report.json`.
-#[derive(Deserialize)]
-struct ChaosReport {
-    verdict: String,
-    checks: Vec<CheckVerdict>,
-}
-
-#[derive(Deserialize)]
-struct CheckVerdict {
-    id: String,
-    verdict: String,
-    violation_count: usize,
-}
-
-impl ChaosReport {
-    /// Describes each of the `expected` checks that reports a violation.
-    fn violations(&self, expected: &[String]) -> Vec<String> {
-        self.checks
-            .iter()
-            .filter(|check| check.verdict == "violation" && expected.contains(&check.id))
-            .map(|check| format!("{} of {}", check.violation_count, check.id))
-            .collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_violation_of_an_expected_check_catches_a_bug() {
-        let json = r#"{"verdict": "violation", "checks": [
-            {"id": "P1", "verdict": "inconclusive", "violation_count": 0},
-            {"id": "P2", "verdict": "passed", "violation_count": 0},
-            {"id": "P3", "verdict": "violation", "violation_count": 4}
-        ]}"#;
-        let report: ChaosReport = serde_json::from_str(json).unwrap();
-        assert!(report.violations(&["P1".into(), "P2".into(), "P4".into()]).is_empty());
-        assert_eq!(report.violations(&["P1".into(), "P3".into()]), ["4 of P3"]);
     }
 }
