@@ -36,6 +36,10 @@ pub struct Operation {
     /// The audit log index from the `X-Strongroom-Audit` response header.
     #[serde(default)]
     pub receipt: Option<u64>,
+    /// Whether the response repeats the result of an earlier attempt. The receipt is then later than
+    /// the operation's effect.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replayed: bool,
     /// How many times the client sent the request.
     #[serde(default = "one_attempt")]
     pub attempts: u32,
@@ -63,6 +67,7 @@ impl Operation {
             returned: period.end,
             outcome,
             receipt: None,
+            replayed: false,
             attempts: 1,
             last_error: None,
             principal: None,

@@ -30,7 +30,7 @@ pub async fn check(client: &Client, history: &History, progress: impl Fn(u64, u6
 }
 
 /// The part of [`check`] that needs no cluster: every success has its own receipt, and the order
-/// of the receipts agrees with real time and with the revocations of keys.
+/// of the receipts agrees with real time and with the revocations of keys and of access.
 pub fn check_receipts(history: &History) -> CheckResult {
     let (receipts, mut violations) = sorted_receipts(history);
     violations.extend(receipt_order::uses_while_revoked(history));
@@ -72,6 +72,7 @@ fn sorted_receipts(history: &History) -> (Vec<Receipt<'_>>, Vec<Violation>) {
             violations.push(violation(message, &[latest, operation]));
         }
     }
+    violations.extend(receipt_order::uses_without_access(&receipts));
     (receipts, violations)
 }
 

@@ -166,6 +166,7 @@ mod tests {
         history.0.push(Operation {
             action: Action::RevokeToken,
             receipt: Some(9),
+            replayed: true,
             attempts: 3,
             last_error: Some("not_found".into()),
             principal: Some("p".into()),

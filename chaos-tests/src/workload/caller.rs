@@ -149,6 +149,7 @@ impl Caller {
             returned: self.recorder.now(),
             outcome: completion.reply.outcome.clone(),
             receipt: completion.reply.receipt,
+            replayed: completion.reply.replayed,
             attempts: completion.attempts,
             last_error: completion.last_error.clone(),
             principal,

@@ -54,6 +54,8 @@ pub(super) enum Credential {
 pub(super) struct Reply {
     pub outcome: Outcome,
     pub receipt: Option<u64>,
+    /// Whether the response repeats the result of an earlier attempt.
+    pub replayed: bool,
     /// The ciphertext of a successful encrypt.
     pub value: Option<Value>,
     /// Whether a real client would send the command again.
@@ -89,6 +91,6 @@ impl Command {
 
 impl From<Outcome> for Reply {
     fn from(outcome: Outcome) -> Self {
-        Self { outcome, receipt: None, value: None, is_retryable: false }
+        Self { outcome, receipt: None, replayed: false, value: None, is_retryable: false }
     }
 }

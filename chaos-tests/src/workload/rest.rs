@@ -22,7 +22,7 @@ pub(super) async fn send(
     credential: &Credential,
     idempotency_key: Option<&str>,
 ) -> Reply {
-    let mut receipt = None;
+    let (mut receipt, mut replayed) = (None, false);
     let exchange = async {
         let node = match credential {
             Credential::Initial => node,
@@ -31,11 +31,11 @@ pub(super) async fn send(
         };
         let repeat = idempotency_key.map_or(Repeat::Never, |key| Repeat::WithKey(key.to_owned()));
         let response = node.send(request(command, &repeat)?).await?;
-        receipt = response.head().leaf;
+        (receipt, replayed) = (response.head().leaf, response.head().replayed);
         interpret(command, &response)
     };
     let reply = exchange.await.unwrap_or_else(|error| classify_error(command.action(), &error));
-    Reply { receipt, ..reply }
+    Reply { receipt, replayed, ..reply }
 }
 
 /// Creates a token that never expires. The request has no idempotency key, because a replayed

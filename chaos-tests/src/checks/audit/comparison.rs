@@ -26,8 +26,6 @@ pub(super) struct LogComparison<'a> {
     /// The history's changes, by key name and audit action.
     changes: BTreeMap<&'a str, BTreeMap<&'static str, ChangeCounts>>,
     revocations: Revocations,
-    /// The workload's principals that have lost access, each with the record of its revocation.
-    revoked_principals: BTreeMap<&'a str, u64>,
     violations: Vec<Violation>,
 }
 
@@ -59,10 +57,10 @@ impl<'a> LogComparison<'a> {
         let index = self.records_read as u64;
         self.records_read += 1;
         self.undelivered.extend(leaf.undelivered_leaves());
-        let principal_revoked_at = self.compare_receipts(index, leaf);
+        self.compare_receipts(index, leaf);
         if leaf.stamp.outcome == RecordOutcome::Released {
             self.effects.push((leaf.stamp.operation, index));
-            if let Some(revoked_at) = self.revocations.forbidding(leaf).or(principal_revoked_at) {
+            if let Some(revoked_at) = self.revocations.forbidding(leaf) {
                 let message = format!(
                     "Audit record {index} ({}) follows the revocation in record {revoked_at}.",
                     describe(leaf)
@@ -106,10 +104,8 @@ impl<'a> LogComparison<'a> {
         CheckResult::new(Check::Audit, reason, self.violations)
     }
 
-    /// Compares a record with the operations that have its receipt. If their principal has lost
-    /// access, returns the index of the revocation's record.
-    fn compare_receipts(&mut self, index: u64, leaf: &Leaf) -> Option<u64> {
-        let mut revoked_at = None;
+    /// Compares a record with the operations that have its receipt.
+    fn compare_receipts(&mut self, index: u64, leaf: &Leaf) {
         while let Some(&(receipt, operation)) = self.receipts.get(self.receipts_compared)
             && receipt == index
         {
@@ -121,15 +117,7 @@ impl<'a> LogComparison<'a> {
                 );
                 self.violations.push(violation(message, &[operation]));
             }
-            let Some(principal) = operation.principal.as_deref() else { continue };
-            revoked_at = self.revoked_principals.get(principal).copied();
-            if let (Action::RevokeToken | Action::RevokeBinding, Outcome::Ok(_)) =
-                (operation.action, &operation.outcome)
-            {
-                self.revoked_principals.insert(principal, index);
-            }
         }
-        revoked_at
     }
 
     fn check_effective_records(&mut self) {

@@ -1,9 +1,11 @@
-//! Finds uses of a revoked key by the order of their receipts.
+//! Finds uses of a revoked key, or by a revoked principal, from the order of their receipts.
 //!
 //! Call and return times cannot order a use and a revocation that overlap. Their receipts can,
 //! because the audit log records operations in the order in which they took effect.
 
-use super::violation;
+use std::collections::HashMap;
+
+use super::{Receipt, violation};
 use crate::checks::Violation;
 use crate::checks::revocation::covers;
 use crate::history::{Action, History, Operation, Outcome};
@@ -30,6 +32,26 @@ pub(super) fn uses_while_revoked(history: &History) -> Vec<Violation> {
     violations
 }
 
+/// Returns the successful uses whose receipt follows the revocation of their principal's access.
+/// The receipts must be in log order.
+pub(super) fn uses_without_access(receipts: &[Receipt<'_>]) -> Vec<Violation> {
+    let (mut revocations, mut violations) = (HashMap::new(), Vec::new());
+    for &(index, operation) in receipts.iter().filter(|(_, it)| it.outcome.is_ok()) {
+        let Some(principal) = &operation.principal else { continue };
+        if operation.action.revokes_access() {
+            revocations.entry(principal).or_insert(operation);
+        } else if let Some(&revocation) = revocations.get(principal) {
+            let message = format!(
+                "On {}, {} succeeded although its audit record {index} follows the revocation of \
+                 {principal}.",
+                operation.key, operation.action
+            );
+            violations.push(violation(message, &[revocation, operation]));
+        }
+    }
+    violations
+}
+
 /// Whether `write` is a revocation that was certainly in force when `usage` took effect.
 fn forbids(write: &Operation, usage: &Operation, writes: &[&Operation]) -> bool {
     let undo = if let Action::DisableVersion(version) = write.action {
@@ -47,10 +69,7 @@ fn forbids(write: &Operation, usage: &Operation, writes: &[&Operation]) -> bool 
 
 /// Whether `first` certainly took effect before `second`.
 fn precedes(first: &Operation, second: &Operation) -> bool {
-    // A retried write can have the receipt of a replay, which is later than the write's effect.
-    let exact = second
-        .receipt
-        .filter(|_| second.outcome.is_ok() && (second.attempts == 1 || second.action.is_read()));
+    let exact = second.receipt.filter(|_| second.outcome.is_ok() && !second.replayed);
     let by_receipt = first.receipt.zip(exact).is_some_and(|(first, second)| first < second);
     first.outcome.is_ok() && (first.returned < second.called || by_receipt)
 }
@@ -63,8 +82,8 @@ mod tests {
 
     #[test]
     fn receipts_order_overlapping_operations() {
-        for (decrypt_receipt, enable_attempts, violations) in
-            [(1, 1, 0), (3, 1, 1), (5, 1, 0), (3, 2, 0)]
+        for (decrypt_receipt, is_enable_replayed, violations) in
+            [(1, false, 0), (3, false, 1), (5, false, 0), (3, true, 0)]
         {
             let mut history = history_of(&[
                 (0, 9, Action::Disable, ok(Phase::Disabled, 1)),
@@ -74,7 +93,7 @@ mod tests {
             for (operation, receipt) in history.0.iter_mut().zip([2, 4, decrypt_receipt]) {
                 operation.receipt = Some(receipt);
             }
-            history.0[1].attempts = enable_attempts;
+            (history.0[1].attempts, history.0[1].replayed) = (2, is_enable_replayed);
             assert_eq!(uses_while_revoked(&history).len(), violations, "{history:?}");
         }
     }

@@ -99,6 +99,18 @@ fn no_use_is_released_while_revoked() {
 }
 
 #[test]
+fn receipts_alone_show_a_use_that_overlaps_and_follows_a_loss_of_access() {
+    for (actions, verdict) in [
+        ([Encrypt, RevokeBinding], Verdict::Passed),
+        ([RevokeBinding, Encrypt], Verdict::Violation),
+    ] {
+        let overlapping = |it| Operation { called: 0, returned: 9, ..success(it).0 };
+        let history = History((0..).zip(&actions).map(overlapping).collect());
+        assert_eq!(check_receipts(&history).verdict, verdict, "{actions:?}");
+    }
+}
+
+#[test]
 fn missing_evidence_is_inconclusive() {
     assert_eq!(check_receipts(&History::default()).verdict, Verdict::Inconclusive);
     let history = History(vec![success((0, &Encrypt)).0]);
