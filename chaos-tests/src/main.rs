@@ -2,12 +2,14 @@
 
 #![forbid(unsafe_code)]
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use chaos_tests::checks::{self, Check, CheckResult, Verdict};
+use chaos_tests::checks::{self, Verdict};
 use chaos_tests::history::History;
 use chaos_tests::report::{Report, Statistics};
 use chaos_tests::run::{self, RunOptions};
@@ -42,7 +44,7 @@ enum Command {
     Check {
         /// A history.jsonl file, or the folder that contains it
         history: PathBuf,
-        /// Also write a report to this folder
+        /// Also write a report to this folder, replacing any report in it
         #[arg(long, value_name = "DIR")]
         out: Option<PathBuf>,
     },
@@ -61,7 +63,7 @@ struct RunArguments {
     /// The number of nodes, from 1 to 9 (default: as in the scenario)
     #[arg(long, value_name = "N")]
     nodes: Option<usize>,
-    /// Repeat the scenario's faults for this long
+    /// Repeat the scenario's faults for this many whole minutes
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..=MINUTES_MAX))]
     minutes: Option<u64>,
     /// The `strongroom` binary to test (default: the one beside this program, or in PATH)
@@ -70,7 +72,8 @@ struct RunArguments {
     /// An earlier release, for scenarios that upgrade the cluster
     #[arg(long, value_name = "PATH")]
     previous_binary: Option<PathBuf>,
-    /// The folder for the report, history and logs (default: a new one in target/chaos)
+    /// The folder for the report, history and logs, which replace those of an earlier run (default:
+    /// a new folder in target/chaos)
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
 }
@@ -98,8 +101,10 @@ fn list() -> Outcome<Verdict> {
     let mut lines = Vec::new();
     for (name, text) in builtin::SCENARIOS {
         let scenario = Scenario::parse(text)?;
-        let needs_root = scenario.faults().iter().any(|fault| fault.kind.needs_loop_device());
-        let note = if needs_root { " Needs root." } else { "" };
+        let needs: BTreeSet<_> =
+            scenario.faults().iter().filter_map(|fault| fault.kind.requirement()).collect();
+        let needs = Vec::from_iter(needs).join(", ");
+        let note = if needs.is_empty() { needs } else { format!(" Needs {needs}.") };
         lines.push(format!("{name:18} {}{note}", scenario.description));
     }
     println!("{}", lines.join("\n"));
@@ -112,14 +117,9 @@ fn check(mut path: PathBuf, out: Option<&Path>) -> Outcome<Verdict> {
     }
     eprintln!("Checking {}", path.display());
     let history = History::load(&path)?;
-    let durability = if history.0.iter().any(|operation| operation.final_read) {
-        checks::durability::check(&history)
-    } else {
-        CheckResult::not_applicable(Check::Durability, "the history has no final reads".into())
-    };
     let checks = vec![
         checks::linearizability::check(&history),
-        durability,
+        checks::durability::check(&history),
         checks::revocation::check(&history),
         checks::audit::check_receipts(&history),
     ];
@@ -170,7 +170,7 @@ fn publish(report: &Report, out: Option<&Path>) -> Outcome<Verdict> {
     println!("\n{report}");
     if let Some(out) = out {
         create_folder(out)?;
-        report.save(out)?;
+        report.save(out).map_err(|error| format!("cannot write to {}: {error}", out.display()))?;
         println!("Report: {}", std::path::absolute(out.join("report.html"))?.display());
     }
     Ok(report.verdict)
@@ -225,7 +225,11 @@ fn find_server() -> Option<PathBuf> {
 }
 
 fn resolve(binary: &Path) -> Outcome<PathBuf> {
-    Ok(binary.canonicalize().map_err(|error| format!("{}: {error}", binary.display()))?)
+    let path = binary.canonicalize().map_err(|error| format!("{}: {error}", binary.display()))?;
+    if !fs::metadata(&path).is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0) {
+        return Err(format!("{} must be an executable file", binary.display()).into());
+    }
+    Ok(path)
 }
 
 /// Adds a number to `name` if needed, so that repeating a run keeps the evidence of the first one.

@@ -13,6 +13,7 @@ mod poller;
 mod recovery;
 mod state;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
@@ -66,6 +67,14 @@ pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report
     let canaries = Canaries::generate();
     let cluster = Cluster::start(options, canaries.clone()).await?;
     canaries.import(&cluster.client).await.map_err(|error| RunError::Start(error.to_string()))?;
+
+    let unsupported: BTreeSet<_> = (scenario.faults().iter())
+        .filter_map(|fault| Some((fault.kind.name(), cluster.check_supported(fault.kind).err()?)))
+        .map(|(kind, reason)| format!("warning: the run will be inconclusive: `{kind}` {reason}"))
+        .collect();
+    for warning in unsupported {
+        eprintln!("{warning}");
+    }
 
     let started_at = wire::Time::now();
     let mut load = Load::mixed(&cluster, &scenario.workload, *seed);
@@ -153,7 +162,9 @@ fn check_records(
     let expectations = match seen.expectations {
         0 => CheckResult::not_applicable(Check::Expectations, "no fault has any".into()),
         count => {
-            let summary = units::count_of(count, "expected reaction");
+            let met = count - seen.unmet_expectations.len();
+            let summary =
+                format!("{met} of {} occurred", units::count_of(count, "expected reaction"));
             CheckResult::new(Check::Expectations, summary, seen.unmet_expectations.clone())
         }
     };

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use thiserror::Error;
-use wire::Span;
+use wire::{Code, Span};
 
 use self::fault::{Fault, FaultKind};
 use self::target::Target;
@@ -113,6 +113,10 @@ pub enum ScenarioError {
     ZoneCount { nodes: usize, zones: usize },
     #[error("the fault `{kind}` {rule}")]
     Fault { kind: &'static str, rule: &'static str },
+    #[error("the fault `{kind}` targets n{}, but the cluster has {nodes} nodes", .index + 1)]
+    UnknownNode { kind: &'static str, index: usize, nodes: usize },
+    #[error("create_fails_with must be an error code in docs/reference/problems.md, but is {0:?}")]
+    UnknownCode(String),
     #[error("a scenario must have a duration or a [[nemesis]], and each nemesis must have a fault")]
     Empty,
 }
@@ -162,6 +166,7 @@ impl Scenario {
         zones.dedup();
         self.cluster.zones = zones.into_iter().cycle().take(nodes).collect();
         self.cluster.nodes = nodes;
+        self.validate()?;
         // The scenario's expectations assume that a quorum survives the loss of a node or a zone.
         if !self.cluster.survives_zone_loss() {
             for fault in self.nemeses.iter_mut().flat_map(|nemesis| &mut nemesis.faults) {
@@ -169,7 +174,7 @@ impl Scenario {
                 fault.expect.new_leader = false;
             }
         }
-        self.validate()
+        Ok(())
     }
 
     fn validate(&self) -> Result<(), ScenarioError> {
@@ -198,18 +203,45 @@ impl Scenario {
         if let FaultKind::PacketLoss { percent } = fault.kind {
             check_range("percent", percent.into(), 1..=90)?;
         }
+        let (kind, expect, nodes) = (fault.kind.name(), &fault.expect, self.cluster.nodes);
+        if let Target::Node(index) = fault.target
+            && index >= nodes
+        {
+            return Err(ScenarioError::UnknownNode { kind, index, nodes });
+        }
+        if let Some(code) = &expect.create_fails_with
+            && !Code::ALL.iter().any(|known| known.as_str() == code)
+        {
+            return Err(ScenarioError::UnknownCode(code.clone()));
+        }
+        let stops_cluster = fault.target == Target::All
+            && matches!(
+                fault.kind,
+                FaultKind::Kill { .. } | FaultKind::Pause {} | FaultKind::PowerLoss {}
+            );
+        let waits = expect.sends_requests() || expect.new_leader || expect.exits == Some(true);
         let rule = if fault.kind.needs_softhsm() && self.cluster.hsm != Hsm::SoftHsm {
             "needs hsm = \"softhsm\" in [cluster]"
-        } else if matches!(fault.target, Target::Node(node) if node >= self.cluster.nodes) {
-            "must target a node that the cluster has"
         } else if fault.kind.destroys_data() && !fault.target.is_single_node() {
             "must target a single node, because it destroys that node's data"
         } else if fault.during.iter().any(|nested| nested.alone) {
             "must not set `alone` on the faults in `during`"
+        } else if expect.latency.is_some() && !expect.sends_requests() {
+            "must have `expect.succeeds` or `expect.create_fails_with` to use `expect.latency`"
+        } else if expect.within.is_some() && !waits {
+            "must expect a request's result, a new leader or an exit to use `expect.within`"
+        } else if expect.detected && !matches!(fault.kind, FaultKind::Corruption { .. }) {
+            "must not set `expect.detected`, which applies only to `corruption`"
+        } else if stops_cluster && expect.sends_requests() {
+            "must not expect responses, because it stops all nodes"
+        } else if fault.target == Target::All
+            && (expect.new_leader || !expect.peer_counters.is_empty())
+        {
+            "must not expect a reaction of other nodes, because it targets all nodes"
         } else {
             return Ok(());
         };
-        Err(ScenarioError::Fault { kind: fault.kind.name(), rule })
+        Err(ScenarioError::Fault { kind, rule })
     }
 }
 
@@ -243,7 +275,16 @@ mod tests {
             (fault("kind = 'pause', percent = 3"), "unknown field `percent`"),
             (fault("kind = 'pause', duration = '3s..1s'"), "shorter one first"),
             (fault("kind = 'pause', duration = '9y'"), "at most 24h"),
-            (fault("kind = 'pause', target = 'n4'"), "node that the cluster has"),
+            (fault("kind = 'pause', target = 'n4'"), "targets n4, but the cluster has 3"),
+            (fault("kind = 'pause', durration = '1s'"), "`durration`, expected `target`"),
+            (fault("kind = 'kill', durration = '1s'"), "`during_startup`, or one of `target`"),
+            (fault("kind = 'pause', duration = 2"), "in quotes, such as"),
+            (fault("kind = 'kill', expect.create_fails_with = 'no_leeder'"), "an error code"),
+            (fault("kind = 'kill', expect.latency = '1s'"), "to use `expect.latency`"),
+            (fault("kind = 'kill', expect.within = '1s'"), "to use `expect.within`"),
+            (fault("kind = 'kill', expect.detected = true"), "only to `corruption`"),
+            (fault("kind = 'kill', target = 'all', expect.succeeds = ['create']"), "stops all"),
+            (fault("kind = 'resets', target = 'all', expect.new_leader = true"), "targets all"),
             (fault("kind = 'pause', target = 'n0'"), "target must be"),
             (fault("kind = 'packet_loss', percent = 100"), "from 1 to 90"),
             (fault("kind = 'kill', during = [{ kind = 'hsm_outage' }]"), "softhsm"),

@@ -20,6 +20,8 @@ pub enum RunError {
     Start(String),
     #[error("gave up after {limit:?}: {reason}")]
     Timeout { limit: Duration, reason: String },
+    #[error("no other node reports the metric {0}")]
+    UnknownMetric(String),
     /// The machine or the cluster's shape does not allow a fault.
     #[error("{0}")]
     Unsupported(String),

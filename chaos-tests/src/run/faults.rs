@@ -60,13 +60,18 @@ impl<'a> Injection<'a> {
         let log_offsets: Vec<_> = self.nodes().map(ManagedNode::log_len).collect();
         let peer_counters = self.read_peer_counters().await;
         self.record.nodes = self.targets.to_vec();
-        self.record.hit_leader = self.run.leader().is_some_and(|it| self.targets.contains(&it));
+        let leader = self.run.leader().filter(|it| self.targets.contains(it));
+        self.record.hit_leader = leader.is_some();
         self.record.started = self.run.recorder.now();
         self.record.ended = self.record.started;
-        let role = if self.record.hit_leader { " (leader)" } else { "" };
+        let role = match leader {
+            Some(_) if self.targets.len() > 1 => " (including the leader)",
+            Some(_) => " (leader)",
+            None => "",
+        };
         self.run.print(&format!("{}{role}", self.title()));
         self.inject().await?;
-        self.expect_peer_counters_above(&peer_counters).await;
+        self.expect_peer_counters_above(&peer_counters).await?;
         self.expect_log(&log_offsets)
     }
 

@@ -1,6 +1,7 @@
 //! The faults that a scenario can name. `chaos-tests/README.md` describes them for users.
 
-use serde::Deserialize;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer};
 use wire::Span;
 
 use super::TimeRange;
@@ -23,8 +24,24 @@ pub struct Fault {
     pub during: Vec<Self>,
     #[serde(default)]
     pub expect: Expectations,
-    #[serde(flatten)]
+    #[serde(flatten, deserialize_with = "deserialize_kind")]
     pub kind: FaultKind,
+}
+
+/// serde's error for a misspelled field lists only the options of the fault's kind. This adds the
+/// fields that all faults have.
+fn deserialize_kind<'de, D: Deserializer<'de>>(deserializer: D) -> Result<FaultKind, D::Error> {
+    const COMMON: &str = "`target`, `duration`, `alone`, `during` or `expect`";
+    FaultKind::deserialize(deserializer).map_err(|error| {
+        let message = error.to_string();
+        if !message.starts_with("unknown field") {
+            return error;
+        }
+        D::Error::custom(match message.trim_end().strip_suffix("there are no fields") {
+            Some(start) => format!("{start}expected {COMMON}"),
+            None => format!("{}, or one of {COMMON}", message.trim_end()),
+        })
+    })
 }
 
 /// What a fault does. Variants without options have braces, because serde would otherwise ignore
@@ -164,6 +181,13 @@ pub struct Expectations {
     pub peer_counters: Vec<String>,
 }
 
+impl Expectations {
+    /// Whether the tool must send requests of its own during the fault.
+    pub fn sends_requests(&self) -> bool {
+        !self.succeeds.is_empty() || self.create_fails_with.is_some()
+    }
+}
+
 /// A request that tests whether the cluster is available during a fault.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd)]
 #[serde(rename_all = "snake_case")]
@@ -256,6 +280,17 @@ impl FaultKind {
             2
         } else {
             1
+        }
+    }
+
+    /// What the user must provide before the fault can run.
+    pub fn requirement(self) -> Option<&'static str> {
+        if self.needs_loop_device() {
+            Some("root")
+        } else if self.needs_softhsm() {
+            Some("SoftHSM 2")
+        } else {
+            matches!(self, Self::Upgrade {}).then_some("an earlier release")
         }
     }
 

@@ -30,7 +30,8 @@ impl TimeRange {
 
 impl<'de> Deserialize<'de> for TimeRange {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(deserializer)?;
+        let text = String::deserialize(deserializer)
+            .map_err(|_| D::Error::custom("a duration must be in quotes, such as \"2s\""))?;
         let (min, max) = text.split_once("..").unwrap_or((&text, &text));
         match (min.trim().parse(), max.trim().parse()) {
             (Ok(Span(min_ms)), Ok(Span(max_ms)))

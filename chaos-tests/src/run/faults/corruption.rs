@@ -70,7 +70,7 @@ impl Injection<'_> {
         let has_stopped = !node.is_running();
         // A crash is not a detection, so a node that stops must have given a reason.
         let reaction = if has_stopped && log.contains("the server stops") {
-            Some(format!("refused to run: {}", node.last_log_line()))
+            Some(format!("detected the damage and refused to run: {}", node.last_log_line()))
         } else {
             REPAIRS.iter().find(|(text, _)| log.contains(text)).map(|(_, it)| (*it).to_owned())
         };

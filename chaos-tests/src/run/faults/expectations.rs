@@ -35,7 +35,7 @@ impl Prober {
         scheduled: &ScheduledFault,
     ) -> Result<Option<Self>, RunError> {
         let expect = &scheduled.fault.expect;
-        if expect.succeeds.is_empty() && expect.create_fails_with.is_none() {
+        if !expect.sends_requests() {
             return Ok(None);
         }
         let recorder = Arc::clone(&run.recorder);
@@ -81,15 +81,19 @@ impl Prober {
             let (elapsed, latency) = (started.elapsed(), sent.elapsed());
             let name = &run.cluster.nodes[node].name;
             if is_expected && latency > self.latency_max {
-                let reason = format!("{probe:?} through {name} took {latency:.1?}");
+                let reason =
+                    format!("{probe:?} through {name} exceeded `expect.latency` at {latency:.1?}");
                 return Err(RunError::Timeout { limit: self.latency_max, reason });
             }
             if is_expected && elapsed <= limit {
                 return Ok(());
             }
-            poller
-                .retry(format!("{probe:?} through {name} gave `{outcome}` at {elapsed:.1?}"))
-                .await?;
+            let expected = code.unwrap_or("ok");
+            let reason = format!(
+                "{probe:?} through {name} must give `{expected}`, and gave `{outcome}` at \
+                 {elapsed:.1?}"
+            );
+            poller.retry(reason).await?;
         }
     }
 
@@ -172,14 +176,17 @@ impl Injection<'_> {
         Ok(())
     }
 
-    /// Returns each counter of `expect.peer_counters`, summed over the nodes without a fault.
-    pub(super) async fn read_peer_counters(&self) -> Vec<u64> {
+    /// Returns each counter of `expect.peer_counters`, summed over the nodes without a fault. A sum
+    /// is `None` if none of them reports that counter.
+    pub(super) async fn read_peer_counters(&self) -> Vec<Option<u64>> {
         let mut sums = Vec::new();
         for name in &self.scheduled.fault.expect.peer_counters {
-            let mut sum = 0;
+            let mut sum = None;
             for (index, node) in self.run.cluster.nodes.iter().enumerate() {
-                if !self.affected.contains(&index) {
-                    sum += node.counter(name).await.unwrap_or(0);
+                if !self.affected.contains(&index)
+                    && let Some(value) = node.counter(name).await
+                {
+                    *sum.get_or_insert(0) += value;
                 }
             }
             sums.push(sum);
@@ -187,14 +194,20 @@ impl Injection<'_> {
         sums
     }
 
-    pub(super) async fn expect_peer_counters_above(&self, before: &[u64]) {
+    pub(super) async fn expect_peer_counters_above(
+        &self,
+        before: &[Option<u64>],
+    ) -> Result<(), RunError> {
         let names = &self.scheduled.fault.expect.peer_counters;
         for ((name, before), after) in names.iter().zip(before).zip(self.read_peer_counters().await)
         {
+            let after = after.ok_or_else(|| RunError::UnknownMetric(name.clone()))?;
+            let is_unchanged = after <= before.unwrap_or(0);
             self.record_expectation(
-                (after <= *before).then(|| format!("{name} did not increase on any other node")),
+                is_unchanged.then(|| format!("{name} did not increase on any other node")),
             );
         }
+        Ok(())
     }
 
     /// Checks the response to a snapshot request during which the disk failed. The snapshot may
