@@ -9,8 +9,11 @@ use crate::dev_cluster::Signal;
 use crate::run::poller::Poller;
 use crate::run::state::RunState;
 use crate::run::{RunError, lock};
+use crate::workload::WorkloadTarget;
 
 const ACTION_TIMEOUT: Duration = Duration::from_mins(2);
+/// The state grows throughout a run, until a snapshot takes longer than other requests may.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_mins(1);
 /// A node purges its Raft log up to its second newest snapshot, at its next housekeeping tick.
 const SNAPSHOTS_TO_PURGE: usize = 2;
 const PURGE_DELAY: Duration = Duration::from_millis(700);
@@ -73,9 +76,10 @@ impl Injection<'_> {
 
     /// Makes the leader purge its Raft log, so that a node that is behind needs a snapshot.
     pub(super) async fn compact_log(&mut self) -> Result<(), RunError> {
-        let poller = Poller::new(ACTION_TIMEOUT);
+        let client = self.run.cluster.client_with(SNAPSHOT_TIMEOUT);
         for _ in 0..SNAPSHOTS_TO_PURGE {
-            while let Err(error) = self.run.cluster.client.snapshot().await {
+            let poller = Poller::new(ACTION_TIMEOUT);
+            while let Err(error) = client.snapshot().await {
                 poller.retry(error).await?;
             }
             sleep(PURGE_DELAY).await;
