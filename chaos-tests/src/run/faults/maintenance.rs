@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
+use wire::Code;
 
 use super::Injection;
 use crate::dev_cluster::Signal;
@@ -80,6 +81,11 @@ impl Injection<'_> {
         for _ in 0..SNAPSHOTS_TO_PURGE {
             let poller = Poller::new(ACTION_TIMEOUT);
             while let Err(error) = client.snapshot().await {
+                // The server stops waiting for a large snapshot, but goes on building it.
+                if error.code() == Some(Code::OutcomeUnknown) {
+                    self.observe("a snapshot was requested, but its outcome is unknown".into());
+                    break;
+                }
                 poller.retry(error).await?;
             }
             sleep(PURGE_DELAY).await;
