@@ -14,6 +14,11 @@ pub fn seconds(processes: &[u32]) -> f64 {
     f64::from(ticks) / f64::from(ticks_per_second)
 }
 
+/// Returns the CPU time of each process, in seconds.
+pub fn seconds_of_each(processes: &[u32]) -> Vec<f64> {
+    processes.iter().map(|process| seconds(&[*process])).collect()
+}
+
 fn ticks(process: u32) -> u32 {
     let stat = fs::read_to_string(format!("/proc/{process}/stat"))
         .unwrap_or_else(|error| panic!("process {process} has ended: {error}"));

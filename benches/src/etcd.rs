@@ -4,16 +4,18 @@
 //! Only two gRPC requests are needed, so they are encoded directly with the field numbers from
 //! `etcdserverpb`.
 
-use std::fs::{self, File};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::fs;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
+use chaos_tests::dev_cluster::reserve_address;
 use tempfile::TempDir;
 use tokio::time::sleep;
 
 use crate::load::{LoadTarget, Request, Workload};
+use crate::process::{ServerProcess, command_without_variables, write_self_signed_certificate};
 use crate::scrape;
 
 const NODES: usize = 3;
@@ -32,7 +34,7 @@ pub struct EtcdCluster {
 
 #[derive(Debug)]
 struct EtcdNode {
-    child: Child,
+    process: ServerProcess,
     client: SocketAddr,
     metrics: SocketAddr,
 }
@@ -42,20 +44,15 @@ impl EtcdCluster {
     pub async fn start() -> Self {
         let program = program();
         let folder = TempDir::with_prefix("strongroom-etcd-").expect("a temporary folder");
-        let certified = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]);
-        let certified = certified.expect("a certificate");
-        let ca = certified.cert.pem();
-        fs::write(folder.path().join("tls.crt"), &ca).expect("a file");
-        fs::write(folder.path().join("tls.key"), certified.signing_key.serialize_pem())
-            .expect("a file");
+        let ca = write_self_signed_certificate(folder.path());
 
-        let ports: Vec<_> = (0..NODES).map(|_| free_ports()).collect();
+        let ports: Vec<_> = (0..NODES).map(|_| [(); 3].map(|()| reserve_address())).collect();
         let peer = |n: usize| format!("e{}=https://{}", n + 1, ports[n][1]);
         let peers = (0..NODES).map(peer).collect::<Vec<_>>().join(",");
         let nodes = ports.iter().enumerate().map(|(n, [client, peer, metrics])| {
             let name = format!("e{}", n + 1);
             let (client_url, peer_url) = (format!("https://{client}"), format!("https://{peer}"));
-            let mut command = Command::new(&program);
+            let mut command = command_without_variables(&program, "ETCD_");
             command
                 .current_dir(folder.path())
                 .args(["--name", &name, "--data-dir", &name])
@@ -68,8 +65,9 @@ impl EtcdCluster {
                 .args(["--peer-cert-file", "tls.crt", "--peer-key-file", "tls.key"])
                 .args(["--peer-trusted-ca-file", "tls.crt", "--peer-client-cert-auth"])
                 .args(["--logger", "zap", "--log-level", "warn"]);
-            let child = spawn(&mut command, &folder.path().join(format!("{name}.log")));
-            EtcdNode { child, client: *client, metrics: *metrics }
+            let process =
+                ServerProcess::spawn(&mut command, &folder.path().join(format!("{name}.log")));
+            EtcdNode { process, client: *client, metrics: *metrics }
         });
         let nodes = nodes.collect();
         let etcd = Self { nodes, ca, version: version(&program), folder };
@@ -80,7 +78,7 @@ impl EtcdCluster {
     /// Returns a load target for all three etcd nodes, using HTTP/2 for gRPC.
     pub fn target(&self) -> LoadTarget {
         let addresses = self.nodes.iter().map(|node| node.client).collect();
-        let processes = self.nodes.iter().map(|node| node.child.id()).collect();
+        let processes = self.nodes.iter().map(|node| node.process.id()).collect();
         LoadTarget::new(addresses, processes, "", &self.ca).http2()
     }
 
@@ -128,15 +126,6 @@ impl EtcdCluster {
         let response = self.target().send(&grpc("/etcdserverpb.KV/Range", &all)).await;
         let message = response.get(5..).expect("a gRPC message has a prefix of five bytes");
         decode_varint_field(message, COUNT).expect("a RangeResponse")
-    }
-}
-
-impl Drop for EtcdCluster {
-    fn drop(&mut self) {
-        for node in &mut self.nodes {
-            let _ = node.child.kill();
-            let _ = node.child.wait();
-        }
     }
 }
 
@@ -213,27 +202,6 @@ fn version(program: &Path) -> String {
     let output = String::from_utf8_lossy(&output.stdout);
     let version = output.lines().find_map(|line| line.strip_prefix("etcd Version: "));
     version.expect("etcd prints its version").to_owned()
-}
-
-fn spawn(command: &mut Command, log: &Path) -> Child {
-    // Remove `ETCD_*` variables, so that only the command line configures etcd.
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("ETCD_") {
-            command.env_remove(name);
-        }
-    }
-    let output = File::create(log).expect("a log file");
-    let errors = output.try_clone().expect("a file can be opened twice");
-    command.stdin(Stdio::null()).stdout(output).stderr(errors);
-    command.spawn().expect("etcd can be started: install Debian's etcd-server, or set ETCD_BIN")
-}
-
-/// Returns three local ports that are currently free.
-fn free_ports() -> [SocketAddr; 3] {
-    let listeners = [(); 3].map(|()| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)));
-    listeners.map(|listener| {
-        listener.and_then(|listener| listener.local_addr()).expect("there are free ports")
-    })
 }
 
 #[cfg(test)]

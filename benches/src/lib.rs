@@ -1,20 +1,21 @@
-//! Benchmarks that compare Strongroom with a baseline server that does only the cryptography.
+//! Benchmarks that compare Strongroom with other servers, and with itself under other settings.
 //!
-//! Absolute throughput mostly reflects the machine. The ratio to the [`bare`] server, under the
-//! same [`load`] in the same run, shows the cost of authentication, consensus and storage. The load
-//! generator shares the machine with the server, so [`cpu`] time is also measured for each, which
-//! gives a less noisy ratio.
+//! Absolute figures mostly reflect the machine, so each benchmark alternates between the things
+//! that it compares and reports their ratio. The [`load`] generator shares the machine with the
+//! servers, so their [`cpu`] time is measured too.
 
 #![forbid(unsafe_code)]
 
 pub mod access;
-pub mod bare;
+pub mod chart;
 pub mod cluster;
 pub mod cpu;
 pub mod etcd;
 pub mod load;
 pub mod memory;
+mod process;
 pub mod replica;
 pub mod report;
 pub mod scrape;
 pub mod token;
+pub mod vault;

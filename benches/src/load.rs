@@ -79,8 +79,8 @@ pub struct RoundResult {
     pub completed: u64,
     pub seconds: f64,
     pub latency_us: Histogram<u64>,
-    /// The CPU seconds used by the server processes.
-    pub server_cpu: f64,
+    /// The CPU seconds used by each of the target's processes.
+    pub server_cpu: Vec<f64>,
     /// The CPU seconds used by the load generator.
     pub load_cpu: f64,
 }
@@ -182,9 +182,10 @@ impl LoadTarget {
 
         sleep_until(measured.start).await;
         let own = [std::process::id()];
-        let (server_cpu, load_cpu) = (cpu::seconds(&self.processes), cpu::seconds(&own));
+        let (server_cpu, load_cpu) = (cpu::seconds_of_each(&self.processes), cpu::seconds(&own));
         sleep_until(measured.end).await;
-        let server_cpu = cpu::seconds(&self.processes) - server_cpu;
+        let server_cpu = cpu::seconds_of_each(&self.processes).into_iter().zip(server_cpu);
+        let server_cpu = server_cpu.map(|(now, before)| now - before).collect();
         let load_cpu = cpu::seconds(&own) - load_cpu;
 
         let (mut latency_us, mut completed) = (histogram(), 0);

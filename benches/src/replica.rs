@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    AUDIT_FORMAT, Attribution, AuditedOperation, Authority, BeginAudit, Change, Command, CreateKey,
-    Initialise, IntendedOutcome, KeyChangeTarget, KeyTraits, Member, MembershipState, NewEpoch,
-    Principal, ReadSet, RotateKey, SwitchFormat, Tick, Token, Uses, VersionUse, WrappedMaterial,
+    AUDIT_FORMAT, Authority, BeginAudit, Change, Command, CreateKey, Initialise, KeyChangeTarget,
+    KeyTraits, Member, MembershipState, NewEpoch, Principal, RotateKey, SwitchFormat, Tick, Token,
+    WrappedMaterial,
 };
 use model_types::{
-    Action, Algorithm, ClusterId, Epoch, KekId, KeyId, KeyName, Label, Lineage, MemberRole,
-    Namespace, NodeId, OperationId, Purpose, Time, TokenId, Version,
+    Algorithm, ClusterId, Epoch, KekId, KeyId, KeyName, Label, Lineage, MemberRole, Namespace,
+    NodeId, OperationId, Purpose, Time, TokenId, Version,
 };
 use raft_store::{AddressBook, Config, Replica};
 use tokio::net::TcpListener;
@@ -217,49 +217,6 @@ pub fn begin_audit() -> [Command; 2] {
     let begin = BeginAudit { name: "strongroom".into(), segment_level: 16 };
     [SwitchFormat { to: AUDIT_FORMAT }.into(), begin.into()]
         .map(|change| Command { by: Principal::Cluster, ..client_command(u64::MAX, change) })
-}
-
-/// Builds a Raft command that adds `count` encryptions to the audit log. If `is_counted` is false,
-/// they are marked as failed, so that applying the command does not update the key's usage
-/// counters.
-pub fn encryptions(number: u64, key: u64, count: u64, is_counted: bool) -> Command {
-    let (roles, namespace, policies, anchors, valid_until) = Default::default();
-    let by = Principal::Token(TokenId(id(4, 1)));
-    let read_set =
-        ReadSet { key: Some(name(key)), by, roles, namespace, policies, anchors, valid_until };
-    let used = VersionUse {
-        key: key_id(key),
-        version: Version(1),
-        items: 1,
-        failed: (!is_counted).into(),
-        protected: 1,
-        bytes: 64,
-        protected_bytes: 64,
-    };
-    let audited_operation = |at| AuditedOperation {
-        operation: OperationId(id(5, number * count + at)),
-        attribution: Attribution {
-            action: Action::Encrypt,
-            attempt: 1,
-            request_id: format!("{number:032x}"),
-            edge: NodeId(1),
-            source: None,
-            details: Vec::new(),
-            basis: None,
-        },
-        basis: 0,
-        decided_at: None,
-        intent: IntendedOutcome::Release,
-        versions: vec![used],
-        aad: None,
-        again: None,
-    };
-    let batch = Uses {
-        bases: vec![read_set],
-        uses: (0..count).map(audited_operation).collect(),
-        ..Uses::default()
-    };
-    Command { by: Principal::Cluster, ..client_command(number, batch.into()) }
 }
 
 /// Builds a command that advances the cluster's replicated clock to the current time.

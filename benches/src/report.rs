@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use serde::Serialize;
 
@@ -102,7 +103,21 @@ pub fn rate(round: &RoundResult) -> f64 {
 
 /// Returns the server's CPU microseconds per request.
 pub fn server_cpu_us(round: &RoundResult) -> f64 {
-    micros_per_request(round, round.server_cpu)
+    micros_per_request(round, round.server_cpu.iter().sum())
+}
+
+/// Returns the median latency of a round, in milliseconds.
+pub fn median_ms(round: &RoundResult) -> f64 {
+    quantile_ms(round, 0.5)
+}
+
+/// Returns the 99th percentile of a round's latencies, in milliseconds.
+pub fn p99_ms(round: &RoundResult) -> f64 {
+    quantile_ms(round, 0.99)
+}
+
+fn quantile_ms(round: &RoundResult, quantile: f64) -> f64 {
+    Duration::from_micros(round.latency_us.value_at_quantile(quantile)).as_secs_f64() * 1e3
 }
 
 /// Returns the load generator's CPU microseconds per request.
@@ -110,7 +125,8 @@ pub fn load_cpu_us(round: &RoundResult) -> f64 {
     micros_per_request(round, round.load_cpu)
 }
 
-fn micros_per_request(round: &RoundResult, seconds: f64) -> f64 {
+/// Divides a time by the number of requests in a round, and returns microseconds.
+pub fn micros_per_request(round: &RoundResult, seconds: f64) -> f64 {
     seconds * 1e6 / count(round)
 }
 

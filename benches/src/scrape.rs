@@ -17,33 +17,6 @@ pub fn sum(addresses: &[SocketAddr], name: &str) -> f64 {
     each.sum()
 }
 
-/// Returns a histogram's buckets as (upper bound, cumulative count), summed across the addresses.
-pub fn buckets(addresses: &[SocketAddr], name: &str) -> Vec<(f64, f64)> {
-    let pages: String =
-        addresses.iter().map(|address| page(*address).expect("the node responds")).collect();
-    let (prefix, mut all) = (format!("{name}_bucket{{le=\""), Vec::<(f64, f64)>::new());
-    for (bound, count) in
-        pages.lines().filter_map(|line| line.strip_prefix(&prefix)?.split_once("\"} "))
-    {
-        let (bound, count): (f64, f64) =
-            (bound.parse().expect("a number"), count.parse().expect("a number"));
-        match all.iter_mut().find(|(known, _)| known.total_cmp(&bound).is_eq()) {
-            Some((_, sum)) => *sum += count,
-            None => all.push((bound, count)),
-        }
-    }
-    all
-}
-
-/// Estimates a histogram's median by linear interpolation within its bucket, as Prometheus does.
-pub fn median(buckets: &[(f64, f64)]) -> f64 {
-    let half = buckets.last().map_or(0.0, |(_, all)| all / 2.0);
-    let at = buckets.partition_point(|(_, count)| *count < half);
-    let ((from, below), (to, within)) =
-        (at.checked_sub(1).map_or((0.0, 0.0), |at| buckets[at]), buckets[at]);
-    from + (to - from) * (half - below) / (within - below)
-}
-
 /// Fetches `/metrics` from `address`.
 pub fn page(address: SocketAddr) -> io::Result<String> {
     let mut stream = TcpStream::connect(address)?;

@@ -292,9 +292,6 @@ impl Config {
         let proxy = outbound_proxy::read(&mut reader, &mut root);
         let access = access_control::read(&mut reader, &mut root, proxy.clone());
         let audit = audit_log::read(&mut reader, &mut root, proxy);
-        if audit_log::UNAUDITED && api.as_ref().is_some_and(|it| !it.listen.ip().is_loopback()) {
-            reader.add_error(0, "this build has no audit log, and serves on loopback only");
-        }
         let backup = root.has("backup").then(|| backup::read(&mut reader, &mut root));
         let advertise = peers.as_ref().map(|peers| &*peers.advertise);
         let own = name.as_deref().zip(advertise);

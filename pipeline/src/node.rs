@@ -14,9 +14,7 @@ pub struct NodeInfo {
     pub version: String,
     /// The newest state format that this node supports.
     pub format_max: u16,
-    /// The settings for a new audit log. `None` only in the benchmark build that runs without
-    /// auditing.
-    pub audit: Option<AuditLogOptions>,
+    pub audit: AuditLogOptions,
 }
 
 /// The settings with which this node creates the audit log, if the cluster has none yet.

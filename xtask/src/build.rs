@@ -22,22 +22,6 @@ pub(crate) fn build_bench(name: &str) -> Outcome<PathBuf> {
     Ok(target_directory()?.join("release").join(name))
 }
 
-/// Builds the server without its audit log, for benchmarks. The binary is renamed so that it cannot
-/// be mistaken for a release.
-pub(crate) fn build_unaudited() -> Outcome<PathBuf> {
-    let mut build = cargo(&["build", "--workspace", "--bin", "strongroom", "--release"]);
-    run(build
-        .args(["--features", "strongroom/bench-unaudited"])
-        .env("STRONGROOM_NOT_FOR_RELEASE", "1"))?;
-    let built = target_directory()?.join("release/strongroom");
-    let aside = built.with_file_name("strongroom-unaudited");
-    if aside.exists() {
-        std::fs::remove_file(&aside)?;
-    }
-    std::fs::rename(built, &aside)?;
-    Ok(aside)
-}
-
 /// The output of `cargo metadata` for the workspace's own crates.
 pub(crate) fn metadata() -> Outcome<serde_json::Value> {
     let metadata = read(&mut cargo(&["metadata", "--no-deps", "--format-version", "1"]))?;

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use serde::Deserialize;
 use toml::Spanned;
 
-use crate::build::{build_bench, build_server, build_unaudited, target_directory};
+use crate::build::{build_bench, build_server, target_directory};
 use crate::chaos::{self, ChaosReport};
 use crate::engine::Engine;
 use crate::shell::{Failure, Outcome, cargo, program, read, root, run, run_and_inspect};
@@ -60,9 +60,8 @@ enum Need {
     AuditReaders,
     /// Third-party identity providers, which need Node.js.
     IdentityProviders,
-    /// The measurement needs a server binary built without audit logging. Its path is passed in
-    /// `STRONGROOM_UNAUDITED`.
-    Unaudited,
+    /// The Vault server, passed as `VAULT_BIN`.
+    Vault,
 }
 
 pub(crate) fn list() -> Outcome {
@@ -96,10 +95,11 @@ pub(crate) fn measure(name: &str, overrides: &[String]) -> Outcome {
     // measurement.
     let commit = commit()?;
     let folder = target_directory()?.join("measurements");
+    fs::create_dir_all(&folder)?;
     let (figures, took) = if let Some(scenario) = &measurement.scenario {
         run_scenario(scenario, measurement.sizes.get("MINUTES"), &folder.join(name))?
     } else if measurement.parts.is_empty() {
-        run_command(name, measurement)?
+        run_command(name, measurement, &folder)?
     } else {
         run_parts(&measurement.parts)?
     };
@@ -115,7 +115,6 @@ pub(crate) fn measure(name: &str, overrides: &[String]) -> Outcome {
     for (figure, value) in figures {
         let _ = writeln!(report, "| {figure} | {value} |");
     }
-    fs::create_dir_all(&folder)?;
     let path = folder.join(format!("{name}.md"));
     fs::write(&path, &report)?;
     println!("{report}\nSaved as {}", path.display());
@@ -150,7 +149,8 @@ fn run_scenario(scenario: &str, minutes: Option<&String>, out: &Path) -> Outcome
     Ok((ChaosReport::load(out)?.figures(), start.elapsed()))
 }
 
-fn run_command(name: &str, measurement: &Measurement) -> Outcome<RunResult> {
+/// Runs a cargo command, which may write pictures into the folder `out`.
+fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<RunResult> {
     tools::system_packages(&tools::TEST_PACKAGES)?;
 
     let mut figures = Vec::new();
@@ -159,7 +159,7 @@ fn run_command(name: &str, measurement: &Measurement) -> Outcome<RunResult> {
         ["run", "--release", "-p", "benches", "--bin", bench] => program(build_bench(bench)?, &[]),
         ref words => cargo(words),
     };
-    command.envs(&measurement.sizes);
+    command.envs(&measurement.sizes).env("BENCH_OUTPUT", out);
     if measurement.cargo.iter().any(|word| word.starts_with("e2e::")) {
         // Run one test at a time, because concurrent test clusters would distort each other's
         // measurements.
@@ -179,11 +179,10 @@ fn run_command(name: &str, measurement: &Measurement) -> Outcome<RunResult> {
             Need::Openapi => command.envs(openapi::tools()?),
             Need::AuditReaders => command.envs(tools::audit_readers()?),
             Need::IdentityProviders => command.envs([tools::identity_providers()?]),
-            Need::Unaudited => command.env("STRONGROOM_UNAUDITED", build_unaudited()?),
+            Need::Vault => command.env("VAULT_BIN", tools::vault()?),
         };
     }
-    // Build the server last, because building one of its variants above overwrites the same binary.
-    // Skip this if the measurement runs another xtask command, which builds the server itself.
+    // Another xtask command builds the server itself.
     if measurement.cargo[0] != "xtask" {
         command.env("STRONGROOM_BIN", build_server("release")?);
     }

@@ -9,6 +9,7 @@ use crate::shell::{Failure, Outcome, cargo, is_root, on_path, program, read, roo
 
 const CARGO_DENY_VERSION: &str = "0.19.0";
 const CARGO_NEXTEST_VERSION: &str = "0.9.132";
+const VAULT_VERSION: &str = "1.21";
 /// Must match the version in `xtask/kryoptic/Cargo.toml`.
 const KRYOPTIC_VERSION: &str = "1.5.4";
 /// The pip package that provides libclang. Building the Kryoptic software HSM needs it to generate
@@ -209,6 +210,23 @@ pub(crate) fn node_modules(name: &str, scripts: &str) -> Outcome<PathBuf> {
 /// Returns the path of etcd, which a benchmark uses as its baseline.
 pub(crate) fn etcd() -> Outcome<PathBuf> {
     unpacked("etcd-server", "etcd")
+}
+
+/// Returns the path of the `vault` program. It is installed from conda-forge if `micromamba` is on
+/// the path.
+pub(crate) fn vault() -> Outcome<PathBuf> {
+    let home = cache()?.join("tools").join(format!("vault-{VAULT_VERSION}"));
+    let vault = home.join("bin/vault");
+    if vault.is_file() {
+        Ok(vault)
+    } else if on_path("micromamba") {
+        println!("Installing Vault {VAULT_VERSION} into {}", home.display());
+        conda_environment(&home, &[&format!("vault={VAULT_VERSION}")]).map(|()| vault)
+    } else if on_path("vault") {
+        Ok("vault".into())
+    } else {
+        Err(Failure("this needs `vault` on the path, or `micromamba` to install it".into()))
+    }
 }
 
 /// Returns the path of Prometheus' `promtool`, which is used to check the alert rules and the

@@ -9,17 +9,9 @@ use pipeline::AuditLogOptions;
 use super::reader::{ConfigReader, Section};
 use super::values::{allowed_host, bytes, host_and_port, path};
 
-/// Whether this is a benchmark-only build, in which cryptographic operations only confirm Raft
-/// leadership instead of committing an audit record.
-pub(super) const UNAUDITED: bool = cfg!(feature = "bench-unaudited");
-const _: () = assert!(
-    !UNAUDITED || option_env!("STRONGROOM_NOT_FOR_RELEASE").is_some(),
-    "the feature `bench-unaudited` is for `cargo xtask prove audit-cost` alone"
-);
-
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct AuditConfig {
-    pub(crate) log_options: Option<AuditLogOptions>,
+    pub(crate) log_options: AuditLogOptions,
     /// The audit log's directory, if it is on a separate disk.
     pub(crate) dir: Option<PathBuf>,
     size_max: Option<u64>,
@@ -106,12 +98,12 @@ pub(super) fn read<'a>(
     let key = reader.optional(&mut section, "client_key", path);
     let client_certificate = chain.zip(key).map(|(chain, key)| ClientCertificate { chain, key });
     reader.finish(section);
-    let shape = AuditLogOptions {
+    let log_options = AuditLogOptions {
         name: name.unwrap_or(defaults.name),
         segment_level: level.unwrap_or(defaults.segment_level),
     };
     AuditConfig {
-        log_options: (!UNAUDITED).then_some(shape),
+        log_options,
         dir,
         size_max,
         files,

@@ -115,7 +115,6 @@ impl LocalState {
     /// Whether this node's state has an audit log.
     pub fn is_audited(&self) -> bool {
         if !self.0.is_audited.load(Ordering::Relaxed)
-            && self.0.node.audit.is_some()
             && self.0.replica.read(|view| matches!(view::audit_head(view), Ok(Some(_))))
         {
             self.0.is_audited.store(true, Ordering::Relaxed);

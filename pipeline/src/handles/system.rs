@@ -31,12 +31,10 @@ impl SystemChanges {
         if self.local.is_audited() {
             return Ok(true);
         }
-        let Some(AuditLogOptions { name, segment_level }) = self.local.node().audit.clone() else {
-            return Ok(false);
-        };
         if self.local.state_format()? < AUDIT_FORMAT {
             return Ok(false);
         }
+        let AuditLogOptions { name, segment_level } = self.local.node().audit.clone();
         self.commit_prerequisite(BeginAudit { name, segment_level }, deadline).await.map(|()| true)
     }
 
