@@ -13,6 +13,7 @@ use key_service::KeyService;
 use pipeline::{NodeInfo, Pipeline};
 use raft_store::{RecoveredReplica, Replica};
 use tokio::net::TcpListener;
+use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 use transport::Peers;
@@ -58,7 +59,7 @@ pub(super) async fn assemble(
     let identity = SlotIdentity::new(node.slot.clone(), node.keys.identity_spki.clone());
     let identity = identity.with_delegates(roster.clone());
     let peers = Peers::new(Arc::new(identity), roster.clone(), node.budget.peers())?;
-    let service = Arc::new(PeerRouter::default());
+    let service = Arc::new(PeerRouter::new(Handle::current()));
 
     let config = replica_config(node, &local);
     let recovered = match &start_mode {

@@ -16,6 +16,7 @@ use gateway::{
 };
 use model_types::NodeId;
 use raft_store::RaftHandler;
+use tokio::runtime::Handle;
 use tokio::time::Instant;
 use transport::{
     BoxFuture, Bytes, CallError, Channel, PeerCaller, PeerRejection, Peers, Service, UploadBody,
@@ -25,8 +26,10 @@ use transport::{
 /// the cluster upgrades to data format version 4.
 const LEGACY_REQUEST_PREFIX: u8 = 1;
 
-#[derive(Default)]
 pub(super) struct PeerRouter {
+    /// The runtime that serves the API. Everything except Raft's own messages runs there, so that
+    /// forwarded requests use all cores and cannot delay heartbeats.
+    api_runtime: Handle,
     raft: OnceLock<RaftHandler>,
     handlers: OnceLock<ServiceHandlers>,
 }
@@ -55,6 +58,10 @@ impl ServiceHandlers {
 }
 
 impl PeerRouter {
+    pub(super) fn new(api_runtime: Handle) -> Self {
+        Self { api_runtime, raft: OnceLock::new(), handlers: OnceLock::new() }
+    }
+
     pub(super) fn serve_raft(&self, handler: RaftHandler) {
         let _ = self.raft.set(handler);
     }
@@ -143,6 +150,10 @@ impl Service for PeerRouter {
                 Err(panicked) => resume_unwind(Box::new(panicked.0)),
             }
         })
+    }
+
+    fn runtime(&self, channel: Channel) -> Option<&Handle> {
+        (channel != Channel::Raft).then_some(&self.api_runtime)
     }
 
     fn receive(

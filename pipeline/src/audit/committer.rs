@@ -12,7 +12,7 @@ use model::{
 use model_types::{NodeId, OperationId, Time};
 use raft_store::Replica;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, oneshot};
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use crate::audit::batch::{AuditRecord, BatchQueue};
 use crate::audit::recent_operations::{AttemptHistory, RecentOperations};
@@ -66,8 +66,7 @@ impl AuditCommitter {
     pub(crate) fn new(replica: Replica, environment: Environment, node: NodeId) -> Arc<Self> {
         let recent = Arc::<RecentOperations>::default();
         replica.subscribe(recent.clone());
-        let (queue, units) =
-            (BatchQueue::new(0, Instant::now()).into(), Semaphore::new(CAPACITY_UNITS));
+        let (queue, units) = (BatchQueue::new(0).into(), Semaphore::new(CAPACITY_UNITS));
         Arc::new(Self {
             replica,
             environment,
@@ -89,15 +88,6 @@ impl AuditCommitter {
         }
         let units = u32::try_from(1 + bytes / BYTES_PER_UNIT).unwrap_or(u32::MAX);
         self.capacity.try_acquire_many(units).map_err(|_| queue_full())
-    }
-
-    /// Yields to other async tasks before a CPU-heavy operation. While it is suspended, the
-    /// operation is counted in `backlog`, which delays the next batch of audit records so that it
-    /// can include this operation's record.
-    pub(crate) async fn yield_as_backlog(self: &Arc<Self>) {
-        self.queue().backlog += 1;
-        let _backlog = BacklogGuard(self);
-        tokio::task::yield_now().await;
     }
 
     /// Queues an audit record for commit in this Raft term, without waiting for the outcome.
@@ -208,9 +198,8 @@ impl AuditCommitter {
     fn queue_for_term(&self, term: u64) -> Result<MutexGuard<'_, BatchQueue<Waiter>>, Error> {
         let mut queue = self.queue();
         if queue.term < term {
-            let earlier = std::mem::replace(&mut *queue, BatchQueue::new(term, Instant::now()));
-            queue.backlog = earlier.backlog;
-            for waiting in earlier.pending.into_iter().filter_map(|(.., waiter)| waiter) {
+            let earlier = std::mem::replace(&mut *queue, BatchQueue::new(term));
+            for waiting in earlier.pending.into_iter().filter_map(|(_, waiter)| waiter) {
                 drop(waiting.reply.send(Err(NOT_LEADER)));
             }
             self.completed.notify_waiters();
@@ -226,38 +215,41 @@ impl AuditCommitter {
     }
 
     fn start_batch_if_ready(self: &Arc<Self>, mut queue: MutexGuard<'_, BatchQueue<Waiter>>) {
-        queue.drop_abandoned();
-        let (sealed, term) = (queue.seal(Instant::now()), queue.term);
+        let (is_claimed, term) = (queue.claim_batch(), queue.term);
         PENDING.set(queue.pending.len());
         IN_FLIGHT.set(queue.in_flight.len());
         drop(queue);
-        if let Some((batch, waiters)) = sealed {
+        if is_claimed {
             // Commit in a separate task, because the request that triggered the batch may be
             // cancelled.
-            self.replica.runtime().spawn(Arc::clone(self).commit_batch(term, batch, waiters));
+            self.replica.runtime().spawn(Arc::clone(self).commit_batch(term));
         }
+    }
+
+    /// Takes the batch that was claimed in `term`, unless a later term has replaced the queue.
+    fn take_batch(self: &Arc<Self>, term: u64) -> Option<(Uses, Vec<Waiter>)> {
+        let mut queue = Some(self.queue()).filter(|queue| queue.term == term)?;
+        queue.drop_abandoned();
+        let batch = queue.take_batch();
+        self.start_batch_if_ready(queue);
+        batch
     }
 
     /// Proposes a batch of audit records to Raft and reports the outcome to the waiting requests. A
     /// rejected batch is not proposed again, because its records could then land in the log after
     /// those of the requests' own retries.
-    async fn commit_batch(self: Arc<Self>, term: u64, batch: Uses, waiters: Vec<Waiter>) {
+    async fn commit_batch(self: Arc<Self>, term: u64) {
+        let Some((batch, waiters)) = self.take_batch(term) else { return };
         let started = Instant::now();
         let verdicts = self.propose(term, Uses { leader: self.node, ..batch }).await;
         if verdicts.is_ok() {
             COMMIT_SECONDS.record(started.elapsed());
             RECORDS.add(waiters.len() as u64);
         }
-        let mut wait_until = None;
         {
             let mut queue = self.queue();
             if queue.term == term {
-                queue.complete(
-                    verdicts.as_ref().ok().map(|verdicts| verdicts.first),
-                    started.elapsed(),
-                );
-                let callers = queue.active_attempts.len();
-                wait_until = queue.plan_wait(callers, Instant::now());
+                queue.complete(verdicts.as_ref().ok().map(|verdicts| verdicts.first));
                 for waiting in waiters.iter().flatten() {
                     queue.active_attempts.remove(&waiting.operation);
                 }
@@ -271,10 +263,6 @@ impl AuditCommitter {
             if let Err(undelivered) = reply.send(result.map_err(Error::clone)) {
                 self.report_undelivered(returns_result, &undelivered);
             }
-        }
-        if let Some(until) = wait_until {
-            sleep_until(until).await;
-            self.start_batch_if_ready(self.queue());
         }
     }
 
@@ -341,24 +329,11 @@ impl BatchQueue<Waiter> {
     /// Drops the audit records of cancelled requests from the front of the queue, where the oldest
     /// requests are. Their callers never got a result, so there is nothing to audit.
     fn drop_abandoned(&mut self) {
-        let is_cancelled = |(.., waiter): &mut (_, _, Waiter)| {
-            waiter.as_ref().is_some_and(|it| it.reply.is_closed())
-        };
-        while let Some((_, entry, _)) = self.pending.pop_front_if(is_cancelled) {
-            self.active_attempts.remove(&entry.operation);
+        let is_cancelled =
+            |(_, waiter): &mut (_, Waiter)| waiter.as_ref().is_some_and(|it| it.reply.is_closed());
+        while let Some((record, _)) = self.pending.pop_front_if(is_cancelled) {
+            self.active_attempts.remove(&record.entry.operation);
         }
-    }
-}
-
-/// Counts a CPU-heavy operation as one that the next batch of audit records should wait for.
-/// Dropping the guard ends that, even if the request was cancelled.
-struct BacklogGuard<'a>(&'a Arc<AuditCommitter>);
-
-impl Drop for BacklogGuard<'_> {
-    fn drop(&mut self) {
-        let mut queue = self.0.queue();
-        queue.backlog -= 1;
-        self.0.start_batch_if_ready(queue);
     }
 }
 

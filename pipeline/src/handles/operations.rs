@@ -135,13 +135,6 @@ impl CryptoOperations {
         result
     }
 
-    /// Yields to other requests before a CPU-heavy operation, and signals that the next batch of
-    /// audit records should wait for this operation. Otherwise a CPU-bound leader would see records
-    /// arrive one by one, and commit each in its own Raft entry.
-    pub async fn yield_before_slow_work(&self) {
-        self.recorder.committer.yield_as_backlog().await;
-    }
-
     fn decide<V: PermitKind, F>(
         &self,
         view: &View<'_>,

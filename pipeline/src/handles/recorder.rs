@@ -209,5 +209,5 @@ pub(super) fn new_record(
         aad: None,
         again: None,
     };
-    AuditRecord { read_set, entry }
+    AuditRecord { read_set: Arc::new(read_set), entry }
 }

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
-const THREADS: usize = 2;
+/// A commit passes through half a dozen tasks, one after the other. With a second thread, Tokio
+/// wakes it for most of these steps, which costs more than the steps themselves.
+const THREADS: usize = 1;
 
 /// How long [`RaftRuntime::join`] waits for tasks that still write files.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);

@@ -27,6 +27,8 @@ use crate::types::{ApplyResult, Entry, LogId, Membership, SnapshotMeta, TypeConf
 /// The maximum number of entries applied in one batch. Readers are blocked while a batch is
 /// written.
 const BATCH_ENTRIES: usize = 256;
+/// A batch also ends at this size, because applying it keeps Raft's thread from other work.
+const BATCH_BYTES: usize = 256 << 10;
 
 #[derive(Clone, Debug)]
 pub(crate) struct StateMachine {
@@ -208,12 +210,19 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     {
         let store = Arc::clone(&self.store);
         let mut guard = PanicGuard(&store, false);
-        let mut batch = Vec::new();
+        let (mut batch, mut bytes) = (Vec::new(), 0);
         let applied = async {
             while let Some(entry) = entries.next().await {
-                batch.push(entry?);
-                if batch.len() == BATCH_ENTRIES {
+                let entry = entry?;
+                if let EntryPayload::Normal(proposal) = &entry.0.payload {
+                    bytes += proposal.0.len();
+                }
+                batch.push(entry);
+                if batch.len() == BATCH_ENTRIES || bytes >= BATCH_BYTES {
                     self.apply_batch(std::mem::take(&mut batch)).await?;
+                    bytes = 0;
+                    // Let heartbeats through while a long backlog is applied.
+                    tokio::task::yield_now().await;
                 }
             }
             self.apply_batch(batch).await

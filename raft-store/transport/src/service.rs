@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use tokio::runtime::Handle;
 
 use crate::channel::{Channel, NodeId, PeerCaller};
 use crate::error::PeerRejection;
@@ -18,6 +19,11 @@ pub trait Service: Send + Sync + 'static {
         channel: Channel,
         request: Bytes,
     ) -> BoxFuture<'_, Result<Bytes, PeerRejection>>;
+
+    /// The runtime on which to run a channel's calls, if not the one that serves the connections.
+    fn runtime(&self, _channel: Channel) -> Option<&Handle> {
+        None
+    }
 
     /// Handles an upload on the snapshot channel. The sender is slowed to the rate at which `body`
     /// is read.

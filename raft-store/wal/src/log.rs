@@ -281,7 +281,7 @@ impl Log {
         }
         let operation = prepare(&mut state, done);
         // Do not wake the writer just for a commit position, which is written with the next batch.
-        let is_work = !matches!(operation, WriteRequest::Committed(_));
+        let is_work = operation.needs_write();
         state.queue.push_back(operation);
         drop(state);
         if is_work {

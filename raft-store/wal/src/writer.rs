@@ -13,12 +13,6 @@ use crate::index::EntryIndex;
 use crate::journal::{Journal, WrittenEntry};
 use crate::metadata::LogMetadata;
 
-/// A batch with at least this many entries indicates many concurrent writers.
-const BUSY_ENTRIES: usize = 4;
-/// With many writers, wait this long for more entries before the next sync. Fewer and larger
-/// batches cost the disk and the processor less, and the delay is small compared with a sync.
-const LINGER: Duration = Duration::from_millis(1);
-
 /// A completion callback. The writer thread calls it once, in request order, so a slow callback
 /// delays the log. If the log has already stopped, it runs immediately on the caller's thread.
 pub type WriteCallback = Box<dyn FnOnce(Result<(), WriteError>) + Send>;
@@ -100,12 +94,9 @@ impl WriterShared {
     }
 
     fn serve(&self, journal: &mut Journal) -> Result<(), WriteError> {
-        let mut busy = false;
         loop {
-            match self.next(journal, busy) {
+            match self.next(journal) {
                 WriterAction::Batch(operations) => {
-                    busy =
-                        operations.iter().map(WriteRequest::entries).sum::<usize>() >= BUSY_ENTRIES;
                     let mut callbacks = Vec::with_capacity(operations.len());
                     match write(journal, operations, &mut callbacks) {
                         Ok(written) => self.publish(journal, written, callbacks),
@@ -128,20 +119,15 @@ impl WriterShared {
         }
     }
 
-    fn next(&self, journal: &Journal, busy: bool) -> WriterAction {
+    fn next(&self, journal: &Journal) -> WriterAction {
         let mut state = self.lock();
         loop {
-            if !state.queue.is_empty() {
-                if busy {
-                    let more = |state: &mut WriterState| {
-                        state.stopped.is_none() && state.queue.iter().all(WriteRequest::may_wait)
-                    };
-                    let lingered = self.work.wait_timeout_while(state, LINGER, more);
-                    state = lingered.unwrap_or_else(PoisonError::into_inner).0;
-                }
+            // A commit position alone is no reason to write. It waits for the next batch.
+            let is_stopped = state.stopped.is_some();
+            if state.queue.iter().any(|request| is_stopped || request.needs_write()) {
                 return WriterAction::Batch(std::mem::take(&mut state.queue));
             }
-            if state.stopped.is_some() {
+            if is_stopped {
                 return WriterAction::Stop;
             }
             let due = journal.marker_due(self.idle_mark);
@@ -236,12 +222,8 @@ fn poisoned(cause: &impl ToString) -> WriteError {
 }
 
 impl WriteRequest {
-    fn entries(&self) -> usize {
-        if let Self::Append(entries, _) = self { entries.len() } else { 0 }
-    }
-
-    fn may_wait(&self) -> bool {
-        matches!(self, Self::Append(..) | Self::Barrier(_) | Self::Committed(_))
+    pub(crate) fn needs_write(&self) -> bool {
+        !matches!(self, Self::Committed(_))
     }
 
     fn into_done(self) -> Option<WriteCallback> {

@@ -89,7 +89,7 @@ impl CallHandler<'_> {
                         let (service, session) =
                             (Arc::clone(self.service), Arc::clone(&self.session));
                         let replies = replies.clone();
-                        self.tasks.spawn(async move {
+                        let call = async move {
                             let channel = session.channel;
                             let call = async { service.call(caller, channel, frame.payload).await };
                             let (kind, payload) = outcome(call).await;
@@ -101,7 +101,11 @@ impl CallHandler<'_> {
                             // Sending fails only if the connection has closed, and then the
                             // response is not needed.
                             let _ = replies.send(reply).await;
-                        });
+                        };
+                        match self.service.runtime(self.session.channel) {
+                            Some(runtime) => self.tasks.spawn_on(call, runtime),
+                            None => self.tasks.spawn(call),
+                        };
                         continue;
                     }
                     let (kind, payload) = rejection_frame(&PeerRejection::Busy);

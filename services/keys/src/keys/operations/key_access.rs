@@ -44,7 +44,7 @@ impl KeyAccess<'_> {
         // seconds.
         let is_costly = usable.key.algorithm.has_public_key();
         if is_costly {
-            self.keys.operations.yield_before_slow_work().await;
+            tokio::task::yield_now().await;
         }
         if let Some(cached) = self.unwrapped_keys.get(&usable.id()) {
             if is_costly {
