@@ -5,6 +5,8 @@
 //! process id in the source address of their connections. While any fault is active, connections
 //! from unidentified sources are closed, since the fault might apply to them.
 //!
+//! While a node refuses connections, so does its proxy listener, as its peers must see that.
+//!
 //! Bytes are delayed but never dropped from a live stream: real TCP would retransmit them, and a
 //! gap would break TLS.
 
@@ -20,7 +22,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::program::ProgramError;
 use crate::random::Random;
@@ -32,6 +34,8 @@ const SOURCE_ADDRESS_BASE: Ipv4Addr = Ipv4Addr::new(127, 128, 0, 0);
 /// Linux waits at least this long before it retransmits a lost TCP segment.
 const RETRANSMISSION_TIMEOUT: Duration = Duration::from_millis(200);
 const RETRANSMISSIONS_MAX: u32 = 4;
+/// How often the proxy checks whether a stopped node listens again.
+const NODE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// How the proxy treats the bytes in one direction of a connection, from mildest to most severe.
 #[derive(Clone, Copy, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
@@ -171,8 +175,7 @@ impl PeerProxy {
         let mut listeners = Vec::new();
         for (to, route) in routes.iter().enumerate() {
             let listener = TcpListener::bind(route.advertised).await?;
-            let listening = route.listening;
-            let task = serve(listener, listening, to, watching.clone(), Arc::clone(&shared));
+            let task = serve(listener, *route, to, watching.clone(), Arc::clone(&shared));
             listeners.push(tokio::spawn(task).abort_handle());
         }
         Ok(Self { links, shared, listeners, nodes: routes.len(), recordings: None })
@@ -237,8 +240,8 @@ impl Drop for PeerProxy {
 }
 
 async fn serve(
-    listener: TcpListener,
-    target: SocketAddr,
+    mut listener: TcpListener,
+    route: Route,
     to: usize,
     links: watch::Receiver<Links>,
     shared: Arc<Shared>,
@@ -246,14 +249,32 @@ async fn serve(
     // Aborting the listener task drops this set, which closes all its connections.
     let mut connections = JoinSet::new();
     loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            Some(_) = connections.join_next() => continue,
-        };
-        let Ok((caller, address)) = accepted else { continue };
-        let link = LinkWatcher { links: links.clone(), shared: Arc::clone(&shared), address, to };
-        shared.has_identified_source.fetch_or(link.source().is_some(), Ordering::Relaxed);
-        connections.spawn(connect(caller, target, link));
+        tokio::select! {
+            accepted = listener.accept() => {
+                let Ok((caller, address)) = accepted else { continue };
+                let link =
+                    LinkWatcher { links: links.clone(), shared: Arc::clone(&shared), address, to };
+                shared.has_identified_source.fetch_or(link.source().is_some(), Ordering::Relaxed);
+                connections.spawn(connect(caller, route.listening, link));
+            }
+            Some(ended) = connections.join_next() => {
+                if matches!(ended, Ok(Err(_))) && TcpStream::connect(route.listening).await.is_err() {
+                    drop(listener);
+                    listener = listen_once_node_does(route).await;
+                }
+            }
+        }
+    }
+}
+
+async fn listen_once_node_does(route: Route) -> TcpListener {
+    loop {
+        if TcpStream::connect(route.listening).await.is_ok()
+            && let Ok(listener) = TcpListener::bind(route.advertised).await
+        {
+            return listener;
+        }
+        sleep(NODE_POLL_INTERVAL).await;
     }
 }
 
@@ -294,11 +315,16 @@ impl LinkWatcher {
     }
 }
 
-async fn connect(mut caller: TcpStream, target: SocketAddr, mut link: LinkWatcher) {
+/// Forwards one connection until it ends. Fails if the node at `target` does not accept it.
+async fn connect(
+    mut caller: TcpStream,
+    target: SocketAddr,
+    mut link: LinkWatcher,
+) -> io::Result<()> {
     if link.current().cut {
-        return;
+        return Ok(());
     }
-    let Ok(mut callee) = TcpStream::connect(target).await else { return };
+    let mut callee = TcpStream::connect(target).await?;
     for stream in [&caller, &callee] {
         // Disable Nagle's algorithm, so that the proxy adds no unintended delay.
         let _ = stream.set_nodelay(true);
@@ -308,13 +334,14 @@ async fn connect(mut caller: TcpStream, target: SocketAddr, mut link: LinkWatche
     let requests = pump(caller_reads, callee_writes, link.clone(), |link| link.requests);
     let responses = pump(callee_reads, caller_writes, link.clone(), |link| link.responses);
     tokio::select! {
-        ((), ()) = async { tokio::join!(requests, responses) } => return,
+        ((), ()) = async { tokio::join!(requests, responses) } => return Ok(()),
         () = link.until(|link| link.cut) => {}
     }
     for stream in [caller, callee] {
         // With a linger time of zero, closing a socket sends a TCP reset.
         let _ = stream.set_zero_linger();
     }
+    Ok(())
 }
 
 /// Copies one direction of a proxied connection. Delayed bytes are queued, so that added latency

@@ -1,5 +1,6 @@
 //! Connects openraft to the log, the network and the timers of this node.
 
+pub(crate) mod early_election;
 pub(crate) mod handler;
 pub(crate) mod heartbeats;
 pub(crate) mod housekeeping;

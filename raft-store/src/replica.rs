@@ -11,7 +11,7 @@ mod reads;
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use std::{fmt, io};
@@ -58,6 +58,7 @@ pub(crate) struct ReplicaInner {
     pub(crate) subscribers: Subscribers,
     /// The time needed to detect a leader failure and elect a new leader.
     pub(crate) election_time: Duration,
+    pub(crate) may_campaign: Arc<AtomicBool>,
     /// Serializes leadership transfers.
     pub(crate) transfer_lock: Arc<tokio::sync::Mutex<()>>,
     /// Each proposal in flight holds a read lock. A leadership transfer takes the write lock, so
@@ -173,6 +174,13 @@ impl Replica {
         })
     }
 
+    /// Returns how many committed log entries this follower has not applied, as of the last message
+    /// from a leader. Returns `None` if it has had no such message.
+    pub fn lag(&self) -> Option<u64> {
+        let committed = self.0.handler.contact.leader_commit()?;
+        Some(self.0.store.read(|view| committed.saturating_sub(view.index())))
+    }
+
     /// Lists the corrupt files in the quarantine directory. They stay there until an operator
     /// removes them.
     pub fn quarantined(&self) -> Vec<String> {
@@ -205,6 +213,7 @@ impl Replica {
     /// Sets whether this node may start elections. Disable this while it cannot serve requests. It
     /// still votes and accepts leadership transfers.
     pub fn set_may_campaign(&self, enabled: bool) {
+        self.0.may_campaign.store(enabled, Ordering::Relaxed);
         self.0.raft.runtime_config().elect(enabled);
     }
 

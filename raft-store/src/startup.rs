@@ -1,7 +1,9 @@
 //! Starts a replica in three steps: recover its files, ask the peers whether it has lost votes or
 //! log entries, and run Raft.
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -9,6 +11,7 @@ use transport::{BoxFuture, Peers};
 
 use crate::audit_files::AuditFiles;
 use crate::config::{AddressBook, Config};
+use crate::consensus::early_election::EarlyElection;
 use crate::consensus::handler::RaftHandler;
 use crate::consensus::heartbeats::HeartbeatSender;
 use crate::consensus::housekeeping::Housekeeping;
@@ -201,6 +204,16 @@ impl RecoveredReplica {
                 lease: config.election_max,
             };
             runtime.handle().spawn(heartbeats.run());
+            let may_campaign = Arc::new(AtomicBool::new(true));
+            let early_election = EarlyElection {
+                raft: raft.clone(),
+                network: network.clone(),
+                contact: Arc::clone(&handler.contact),
+                may_campaign: Arc::clone(&may_campaign),
+                lease: Duration::from_millis(raft.config().election_timeout_max),
+                election_min: config.election_min,
+            };
+            runtime.handle().spawn(early_election.run());
             let membership_lock = Arc::default();
             let housekeeping = Housekeeping {
                 raft: raft.clone(),
@@ -235,6 +248,7 @@ impl RecoveredReplica {
                 leader,
                 subscribers,
                 election_time,
+                may_campaign,
                 transfer_lock: Arc::default(),
                 proposal_lock: Arc::default(),
                 membership_lock,

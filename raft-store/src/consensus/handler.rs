@@ -129,10 +129,11 @@ impl RaftHandler {
             RaftMessage::Append(append) => {
                 self.check_sender(from, &append.vote)?;
                 self.validate(from, |own_term| check_append(&append, own_term))?;
-                self.contact.record_message(from);
+                let committed = index_of(append.leader_commit.as_ref());
+                self.contact.record_message(from, committed);
                 self.promises.record_vote(from, &append.vote);
                 self.promises.record_committed(from, append.leader_commit);
-                self.readiness.record_commit(index_of(append.leader_commit.as_ref()));
+                self.readiness.record_commit(committed);
                 // Heartbeats pass even when the disk is full: refusing them would cause an
                 // election.
                 if !append.entries.is_empty() && !self.budget.admit_entries(request.len() as u64) {

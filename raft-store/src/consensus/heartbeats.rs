@@ -20,7 +20,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::consensus::leader_contact::LeaderContact;
 use crate::consensus::network::RaftTransport;
-use crate::consensus::raft::Raft;
+use crate::consensus::raft::{Raft, is_quorum};
 
 pub(crate) struct HeartbeatSender {
     pub(crate) raft: Raft,
@@ -102,7 +102,7 @@ impl HeartbeatSender {
         let mut reachable = BTreeSet::new();
         while let Some(response) = probes.join_next().await {
             reachable.extend(response.ok().flatten());
-            if sets.iter().all(|set| set.intersection(&reachable).count() > set.len() / 2) {
+            if is_quorum(sets, |voter| reachable.contains(voter)) {
                 return true;
             }
         }

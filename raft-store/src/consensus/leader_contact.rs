@@ -21,14 +21,27 @@ pub(crate) struct LeaderContact(Mutex<ContactTimes>);
 struct ContactTimes {
     /// The sender and arrival time of the last message from a leader.
     message: Option<(NodeId, Instant)>,
+    /// The commit index in that message.
+    committed: Option<u64>,
     /// The last time this node knew of a live leader.
     leader_seen: Option<Instant>,
 }
 
 impl LeaderContact {
-    /// Records that a message has just arrived from leader `from`.
-    pub(crate) fn record_message(&self, from: NodeId) {
-        self.times().message = Some((from, Instant::now()));
+    /// Records that a message has just arrived from leader `from`, with this commit index.
+    pub(crate) fn record_message(&self, from: NodeId, committed: u64) {
+        let mut times = self.times();
+        (times.message, times.committed) = (Some((from, Instant::now())), Some(committed));
+    }
+
+    /// Returns when the last message from a leader arrived, if `leader` sent it.
+    pub(crate) fn last_message_from(&self, leader: u64) -> Option<Instant> {
+        self.times().message.filter(|(from, _)| from.0 == leader).map(|(_, at)| at)
+    }
+
+    /// Returns the commit index in the last message from a leader.
+    pub(crate) fn leader_commit(&self) -> Option<u64> {
+        self.times().committed
     }
 
     /// Records that the cluster has a live leader right now.
@@ -46,8 +59,7 @@ impl LeaderContact {
     pub(crate) fn time_since_contact(&self, metrics: &RaftMetrics<TypeConfig>) -> Option<Duration> {
         let leader = metrics.current_leader?;
         if leader != metrics.id {
-            let message = self.times().message.filter(|(from, _)| from.0 == leader);
-            return message.map(|(_, at)| at.elapsed());
+            return self.last_message_from(leader).map(|at| at.elapsed());
         }
         let voters = metrics.membership_config.membership().get_joint_config();
         if voters.iter().all(|voter_set| voter_set.iter().all(|voter| *voter == leader)) {

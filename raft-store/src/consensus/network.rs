@@ -20,7 +20,7 @@ use openraft::raft::{
 use openraft::{AnyError, OptionalSend};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
-use transport::{CallError, Channel, PeerRejection, Peers, UploadTimeouts};
+use transport::{CallError, Channel, NotSent, PeerRejection, Peers, UploadTimeouts};
 
 use crate::config::AddressBook;
 use crate::consensus::messages::{RaftMessage, SnapshotHeader};
@@ -81,6 +81,26 @@ impl RaftTransport {
     ) -> Option<DiskStatus> {
         let connection = RaftClient { network: self.clone(), target };
         connection.call(&RaftMessage::Storage, time_limit).await.ok()
+    }
+
+    /// Asks a member whether it would vote for this node. Returns `None` if the call fails.
+    pub(crate) async fn request_pre_vote(
+        &self,
+        target: u64,
+        request: VoteRequest<TypeConfig>,
+        time_limit: Duration,
+    ) -> Option<VoteResponse<TypeConfig>> {
+        let mut connection = RaftClient { network: self.clone(), target };
+        connection.pre_vote(request, RPCOption::new(time_limit)).await.ok()
+    }
+
+    /// Whether the connection to a member has ended and its host refuses a new one, which means
+    /// that its process is not running.
+    pub(crate) async fn refuses_connections(&self, target: u64, time_limit: Duration) -> bool {
+        let Some(address) = self.addresses.peer_address(NodeId(target)) else { return false };
+        let (request, deadline) = (encode(&RaftMessage::Storage), Instant::now() + time_limit);
+        let response = self.peers.call(target, &address, Channel::Raft, request.into(), deadline);
+        matches!(response.await, Err(CallError::NotSent(NotSent::Connect { is_refused: true, .. })))
     }
 }
 

@@ -1,5 +1,6 @@
 //! Configures openraft, and provides helpers to read and advance the current term.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
@@ -52,6 +53,12 @@ pub(crate) fn raft_config(config: &Config) -> Result<openraft::Config, OpenError
 
 pub(crate) fn term(raft: &Raft) -> u64 {
     raft.metrics().borrow_watched().current_term
+}
+
+/// Whether the voters for which `agrees` holds are a majority of each set. There is one set, or two
+/// during joint consensus.
+pub(crate) fn is_quorum(voters: &[BTreeSet<u64>], agrees: impl Fn(&u64) -> bool) -> bool {
+    voters.iter().all(|set| set.iter().filter(|voter| agrees(voter)).count() > set.len() / 2)
 }
 
 /// Options for a strict `ReadIndex` read, which needs a fresh round of heartbeats and does not rely

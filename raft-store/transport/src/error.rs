@@ -26,7 +26,12 @@ pub enum NotSent {
     #[error("node {0} is not a known member")]
     NoSuchNode(NodeId),
     #[error("could not connect to {address}: {cause}")]
-    Connect { address: String, cause: String },
+    Connect {
+        address: String,
+        cause: String,
+        /// Whether the host responded that nothing listens on the port.
+        is_refused: bool,
+    },
     #[error("the handshake with {address} failed: {cause}")]
     Handshake { address: String, cause: String },
     #[error("{0} presented a key that does not belong to the expected member")]

@@ -42,9 +42,14 @@ pub(crate) async fn dial(
 ) -> Result<DialedConnection, NotSent> {
     let options = &local.options;
     let connect = timeout(options.connect_timeout, local.transport.open(address)).await;
-    let stream = connect
-        .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
-        .map_err(|error| NotSent::Connect { address: address.into(), cause: error.to_string() })?;
+    let stream =
+        connect.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())).map_err(|error| {
+            NotSent::Connect {
+                address: address.into(),
+                cause: error.to_string(),
+                is_refused: error.kind() == io::ErrorKind::ConnectionRefused,
+            }
+        })?;
     let welcome = async {
         read_welcome(local.transport.connect(stream, channel, expect).await?, options).await
     };

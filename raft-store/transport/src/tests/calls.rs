@@ -28,7 +28,10 @@ async fn client_detects_a_killed_server_and_reconnects() {
         assert!(matches!(outcome, Err(CallError::Unknown(_))), "{outcome:?}");
     }
     let dead = pair.call(Channel::Raft, "hello").await;
-    assert!(matches!(dead, Err(CallError::NotSent(NotSent::Connect { .. }))), "{dead:?}");
+    assert!(
+        matches!(dead, Err(CallError::NotSent(NotSent::Connect { is_refused: true, .. }))),
+        "{dead:?}"
+    );
 
     let address = pair.server.address.clone();
     let (identity, options) = (&pair.identities[1], Options::default());
