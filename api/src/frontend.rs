@@ -7,14 +7,14 @@ use axum::body::Body;
 use axum::extract::{FromRequestParts, RawPathParams, Request};
 use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
 use axum::response::Response;
 use bytes::Bytes;
 use gateway::http::{AuthenticatedMarker, HttpBody};
 use gateway::listener::ClientInfo;
 use gateway::requests::Authenticate;
 use gateway::{
-    AuditTarget, BodySource, CompletedRequest, Dispatcher, Gateway, IncomingRequest, Node,
+    AuditTarget, BodySource, CompletedRequest, Dispatcher, Gateway, IncomingRequest, Node, Receipt,
     RequestIds, RequestKind, ScreenedRequest, TypedRequest,
 };
 use model_types::{Action, KeyName};
@@ -32,6 +32,9 @@ use crate::parse::unique_header::unique_header;
 use crate::problem::{ApiError, Problem};
 use crate::response::reply::{Reply, StreamedReply};
 use crate::routes::route::Route;
+
+const AUDIT: HeaderName = HeaderName::from_static(wire::header::AUDIT);
+const COMPUTED_BY: HeaderName = HeaderName::from_static(wire::header::COMPUTED_BY);
 
 /// A route's handler. Its type is erased, so that the code around it is compiled once for all
 /// routes.
@@ -53,13 +56,12 @@ impl From<Route> for MeteredRoute {
 }
 
 impl MeteredRoute {
-    /// Records a response in the metrics and the debug log. `receipt` is the index of the request's
-    /// record in the audit log, and is returned to the caller in a header.
+    /// Records a response in the metrics and the debug log, and adds the receipt to its headers.
     fn finish(
         &self,
         mut response: Response,
         ids: &RequestIds,
-        receipt: Option<u64>,
+        receipt: Receipt,
         started_at: Instant,
     ) -> Response {
         let (route, status, took) = (&self.route, response.status(), started_at.elapsed());
@@ -71,8 +73,11 @@ impl MeteredRoute {
         if is_served && route.kind != RequestKind::Public {
             response.extensions_mut().insert(AuthenticatedMarker);
         }
-        if let Some(leaf) = receipt {
-            response.headers_mut().insert(wire::header::AUDIT, leaf.into());
+        if let Some(leaf) = receipt.leaf {
+            response.headers_mut().insert(AUDIT, leaf.into());
+        }
+        if let Some(node) = receipt.computed_by {
+            response.headers_mut().insert(COMPUTED_BY, node.0.into());
         }
         response
     }

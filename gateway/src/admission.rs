@@ -16,8 +16,8 @@ use tokio::time::Instant;
 
 pub use self::error::{AuditTarget, RequestError};
 pub use self::ids::RequestIds;
-use self::proof::Receipt;
-pub use self::proof::{AdmittedRequest, BodySource, RequestOptions, ScreenedRequest};
+use self::proof::ReceiptCell;
+pub use self::proof::{AdmittedRequest, BodySource, Receipt, RequestOptions, ScreenedRequest};
 use crate::dispatch::Dispatcher;
 use crate::dispatch::retry::NO_LEADER;
 use crate::error::{BodyError, GatewayError};
@@ -55,8 +55,7 @@ pub struct IncomingRequest<'a, E> {
 #[derive(Debug)]
 pub struct CompletedRequest<T, E> {
     pub result: Result<T, E>,
-    /// The index of the request's record in the audit log. Failed requests can have a record too.
-    pub receipt: Option<u64>,
+    pub receipt: Receipt,
 }
 
 /// The metadata of a request that another node has checked and then forwarded with the protocol of
@@ -106,7 +105,7 @@ where
         E: From<GatewayError>,
         F: Future<Output = Result<T, RequestError<E>>>,
     {
-        let (source, receipt) = (incoming.client.source, Receipt::default());
+        let (source, receipt) = (incoming.client.source, Arc::default());
         let mut result = catch_panic(pin!(self.run(incoming, &receipt, handler))).await;
         if result.as_ref().is_err_and(RequestError::is_failed_login)
             && let Err(throttled) = self.dispatcher.count_failed_login(source)
@@ -115,9 +114,9 @@ where
         }
         let receipt = if result.as_ref().is_err_and(RequestError::is_unauthenticated) {
             self.count_unauthenticated(source);
-            None
+            Receipt::default()
         } else {
-            receipt.get().copied()
+            receipt.get()
         };
         CompletedRequest { result: result.map_err(RequestError::into_inner), receipt }
     }
@@ -125,7 +124,7 @@ where
     async fn run<T, E, F>(
         &self,
         incoming: IncomingRequest<'_, E>,
-        receipt: &Receipt,
+        receipt: &Arc<ReceiptCell>,
         handler: impl FnOnce(ScreenedRequest) -> F,
     ) -> Result<T, RequestError<E>>
     where
@@ -220,17 +219,17 @@ where
         request: RequestMetadata,
         reason: Error,
         target: &AuditTarget,
-        receipt: &Receipt,
+        receipt: &ReceiptCell,
     ) -> Result<(), GatewayError> {
         let AuditTarget { namespace, resource, dry_run } = target.clone();
         let request = RequestMetadata { namespace, dry_run, ..request };
         let record =
             Record { action, about: resource.into(), ending: RemoteOutcome::Refused(reason) };
         let mut progress = RequestProgress::default();
-        progress.leaf = receipt.get().copied();
+        progress.leaf = receipt.get().leaf;
         let result = self.dispatcher.record(&request, &record, &mut progress).await;
         if let Some(leaf) = progress.leaf {
-            receipt.get_or_init(|| leaf);
+            receipt.leaf.get_or_init(|| leaf);
         }
         only_authentication_error(result.map(drop))
     }

@@ -5,6 +5,7 @@
 
 mod erased;
 mod failed_logins;
+mod follower;
 mod local;
 pub(crate) mod retry;
 mod screening;
@@ -25,6 +26,7 @@ use self::failed_logins::FailedLogins;
 use self::retry::{LeaderRetry, NO_LEADER, RetryStep};
 use crate::admission::AdmittedRequest;
 use crate::error::GatewayError;
+use crate::forwarding::audit_records::RecordSender;
 use crate::forwarding::envelope;
 use crate::forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
 use crate::forwarding::legacy::{AttemptError, LegacyResponse};
@@ -74,6 +76,7 @@ pub struct Dispatcher<N> {
     /// The local node. It is in an `Arc` because every request clones the dispatcher.
     node: Arc<N>,
     forwarder: Arc<dyn Forwarder>,
+    records: Arc<RecordSender>,
     pub(crate) options: GatewayOptions,
     /// The nodes that understand only legacy forwarding (release 0.1), and when that was detected.
     legacy: Arc<Mutex<BTreeMap<NodeId, Instant>>>,
@@ -96,7 +99,8 @@ impl<N: Node> Dispatcher<N> {
     /// Creates a dispatcher for the local `node`, which reaches other nodes through `forwarder`.
     pub fn new(node: N, forwarder: Arc<dyn Forwarder>, options: GatewayOptions) -> Self {
         let failures = Arc::new(FailedLogins::new(options.failures_max));
-        Self { node: Arc::new(node), forwarder, options, legacy: Arc::default(), failures }
+        let records = Arc::new(RecordSender::new(Arc::clone(&forwarder)));
+        Self { node: Arc::new(node), forwarder, records, options, legacy: Arc::default(), failures }
     }
 
     pub(crate) fn node(&self) -> &N {
@@ -148,6 +152,7 @@ impl<N: Node> Dispatcher<N> {
         }
         let result = self.route(request, &mut context, &mut pending).await;
         request.set_receipt(context.progress.leaf);
+        request.set_computed_by(context.progress.computed_by);
         result?;
         Ok(pending.into_response()?)
     }
@@ -256,10 +261,23 @@ impl<N: Node> Dispatcher<N> {
         let mut watch = self.node.watch_leader();
         let mut retry = LeaderRetry::new(typed.kind(), request.dry_run, self.options.leader_wait);
         let mut target = leader(&mut watch);
+        let is_operation = typed.kind() == RequestKind::CryptoOperation && !request.dry_run;
+        let mut may_compute = is_operation;
         loop {
-            let started_at = Instant::now();
+            let (started_at, mut served_by) = (Instant::now(), target);
             let outcome = match target {
                 None => AttemptOutcome::Retry(AttemptError::NoLeader),
+                Some(to)
+                    if to != local_id && may_compute && self.node.may_compute_as_follower() =>
+                {
+                    let attempt = self.compute_as_follower(to, request, context, typed, &watch);
+                    let Some(outcome) = attempt.await else {
+                        may_compute = false;
+                        continue;
+                    };
+                    served_by = Some(local_id);
+                    outcome
+                }
                 Some(to) if to == local_id => {
                     let kind = typed.kind();
                     let response =
@@ -287,7 +305,10 @@ impl<N: Node> Dispatcher<N> {
                 {
                     return Err(Error::OutcomeUnknown.into());
                 }
-                AttemptOutcome::Completed(response) => return response,
+                AttemptOutcome::Completed(response) => {
+                    context.progress.computed_by = served_by.filter(|_| is_operation);
+                    return response;
+                }
                 AttemptOutcome::Retry(failure) => failure,
             };
             context.progress.leaf = None;

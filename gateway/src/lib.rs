@@ -45,13 +45,14 @@ pub use access_service::messages as access;
 pub use access_service::{LoginRequest, RecoveryParameters};
 pub use admission::{
     AdmittedRequest, AuditTarget, BodySource, CompletedRequest, Gateway, IncomingRequest,
-    LegacyMetadata, RequestError, RequestIds, RequestOptions, ScreenedRequest,
+    LegacyMetadata, Receipt, RequestError, RequestIds, RequestOptions, ScreenedRequest,
     TYPED_FORWARDING_FORMAT, UNAUTHENTICATED_BODY_BUDGET,
 };
 pub use audit_service::messages as audit;
 pub use audit_service::{AuditQuery, AuditReader, PruneRequest, SearchPage};
 pub use dispatch::{Dispatcher, GatewayOptions};
 pub use error::{BodyError, GatewayError};
+pub use forwarding::audit_records::{AUDIT_RECORDS_PREFIX, serve_audit_records};
 pub use forwarding::encoding::{Decoder, Encoded};
 pub use forwarding::envelope::{REQUEST_PREFIX, serve_forwarded};
 pub use forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};

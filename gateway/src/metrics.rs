@@ -1,4 +1,4 @@
-//! Metrics for requests that are forwarded to the leader.
+//! Metrics for the requests that a follower receives.
 
 use telemetry::{Counter, StaticVec};
 
@@ -12,7 +12,20 @@ telemetry::label! {
     }
 }
 
+telemetry::label! {
+    /// How a follower's attempt to compute an operation itself ended.
+    FollowerOutcome in "outcome" {
+        Served = "served",
+        Forwarded = "forwarded",
+        Unknown = "unknown",
+    }
+}
+
 telemetry::metrics! {
+    /// Attempts of this follower to compute an operation itself, with `serve_on` set to `any`:
+    /// `served`, `forwarded` to the leader after all, or `unknown` because the leader's verdict was
+    /// lost.
+    FOLLOWER_OPERATIONS: StaticVec<FollowerOutcome, Counter> = "strongroom_follower_operations_total";
     /// Attempts to forward a request to another node, by how they ended: `answered`, `not_leader`,
     /// `not_sent`, `unknown`.
     FORWARDED: StaticVec<Attempt, Counter> = "strongroom_forwarded_total";

@@ -6,7 +6,10 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use model_types::{Action, NodeId};
-use pipeline::{AuditKind, Environment, Error, RemoteOutcome, RequestAttributes, RequestContext};
+use pipeline::{
+    AuditKind, Environment, Error, FollowerRecords, RemoteOutcome, RemoteVerdict,
+    RequestAttributes, RequestContext,
+};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -167,6 +170,17 @@ pub trait Node: Clone + Send + Sync + 'static {
         record: &'a Record,
         context: &'a mut RequestContext,
     ) -> ResponseFuture<'a, u64>;
+
+    /// Whether this follower should try to compute cryptographic operations itself.
+    fn may_compute_as_follower(&self) -> bool;
+
+    /// Runs on the leader to commit the audit records of operations that the follower `from`
+    /// computed. Returns one verdict for each record.
+    fn commit_for_follower(
+        &self,
+        from: NodeId,
+        groups: Vec<FollowerRecords>,
+    ) -> impl Future<Output = Vec<RemoteVerdict>> + Send;
 
     /// Counts a rejected unauthenticated request for the audit log.
     fn count_unauthenticated(&self, source: Option<IpAddr>);

@@ -9,8 +9,8 @@ use cluster_service::ClusterServices;
 use key_service::KeyService;
 use model_types::NodeId;
 use pipeline::{
-    AuditRecorder, CallerRequests, Credential, Environment, Error, LocalState, Pipeline,
-    RequestContext,
+    AuditRecorder, CallerRequests, Credential, Environment, Error, FollowerRecords, LocalState,
+    Pipeline, RemoteVerdict, RequestContext,
 };
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -110,6 +110,18 @@ impl Node for Services {
                 recorded => recorded,
             }
         })
+    }
+
+    fn may_compute_as_follower(&self) -> bool {
+        self.local.may_compute_as_follower()
+    }
+
+    async fn commit_for_follower(
+        &self,
+        from: NodeId,
+        groups: Vec<FollowerRecords>,
+    ) -> Vec<RemoteVerdict> {
+        self.recorder.commit_for_follower(from, groups).await
     }
 
     fn knows_from(&self, credential: &Credential, source: Option<IpAddr>) -> bool {

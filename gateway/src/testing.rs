@@ -5,17 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::{Future, ready};
 use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use model::{Attribution, AuditedOperation, CommitVerdict, IntendedOutcome, Principal, ReadSet};
 use model_types::{Action, NodeId, OperationId, Version};
-use pipeline::{Environment, Error, RequestContext};
+use pipeline::{AuditRecord, Environment, Error, FollowerRecords, RemoteVerdict, RequestContext};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::forwarding::audit_records::serve_audit_records;
 use crate::forwarding::encoding::Decoder;
 use crate::forwarding::envelope::{serve, serve_forwarded};
 use crate::forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
@@ -66,6 +68,9 @@ pub struct MockCluster {
     barriers: AtomicUsize,
     audit_log: Mutex<Option<Vec<(NodeId, Action)>>>,
     unauthenticated: Mutex<Vec<Option<IpAddr>>>,
+    serves_on_any: AtomicBool,
+    /// For each message that a follower sent with audit records, their attempt numbers by caller.
+    record_messages: Mutex<Vec<Vec<Vec<u16>>>>,
 }
 
 impl std::fmt::Debug for MockCluster {
@@ -101,6 +106,8 @@ impl MockCluster {
             barriers: AtomicUsize::new(0),
             audit_log: Mutex::default(),
             unauthenticated: Mutex::default(),
+            serves_on_any: AtomicBool::new(false),
+            record_messages: Mutex::default(),
         });
         let options = GatewayOptions { leader_wait: LEADER_WAIT, ..GatewayOptions::default() };
         let dispatchers = (1..=3).map(|id| {
@@ -137,6 +144,16 @@ impl MockCluster {
     /// The audit records so far, each with the node that wrote it.
     pub fn audit_log(&self) -> Vec<(NodeId, Action)> {
         self.audit_log.lock().unwrap().clone().unwrap_or_default()
+    }
+
+    /// Lets followers compute the [`Use`] request themselves.
+    pub fn serve_on_any_node(&self) {
+        self.serves_on_any.store(true, Ordering::Relaxed);
+    }
+
+    /// For each message with audit records that reached a leader, their attempt numbers by caller.
+    pub fn record_messages(&self) -> Vec<Vec<Vec<u16>>> {
+        self.record_messages.lock().unwrap().clone()
     }
 
     /// Makes a node the leader in a new term.
@@ -268,6 +285,31 @@ impl Node for MockNode {
         Box::pin(ready(Ok(0)))
     }
 
+    fn may_compute_as_follower(&self) -> bool {
+        self.cluster.serves_on_any.load(Ordering::Relaxed)
+    }
+
+    async fn commit_for_follower(
+        &self,
+        _: NodeId,
+        groups: Vec<FollowerRecords>,
+    ) -> Vec<RemoteVerdict> {
+        let attempts = |group: &FollowerRecords| {
+            group.entries.iter().map(|it| it.attribution.attempt).collect()
+        };
+        self.cluster.record_messages.lock().unwrap().push(groups.iter().map(attempts).collect());
+        // The leaf index is the first byte of the operation id, so that tests can match them.
+        let verdicts = |group: FollowerRecords| {
+            let is_known = self.knows(&group.credential);
+            group.entries.into_iter().map(move |entry| {
+                let committed =
+                    RemoteVerdict::Committed(CommitVerdict::Stands, entry.operation.0[0].into());
+                if is_known { committed } else { RemoteVerdict::Declined }
+            })
+        };
+        groups.into_iter().flat_map(verdicts).collect()
+    }
+
     fn count_unauthenticated(&self, source: Option<IpAddr>) {
         self.cluster.unauthenticated.lock().unwrap().push(source);
     }
@@ -318,13 +360,19 @@ impl Forwarder for MockNode {
         Box::pin(async move {
             let fault = self.cluster.faults.lock().unwrap().get(&to).copied();
             let dispatcher = self.cluster.dispatcher(to.0);
-            match (fault, encoding) {
-                (None, ForwardFormat::Typed) => {
-                    Ok(serve_forwarded(dispatcher.node(), self.id, request).await)
+            let (node, payload) = (dispatcher.node(), request.clone());
+            let serve = async move {
+                if encoding == ForwardFormat::AuditRecords {
+                    serve_audit_records(node, self.id, payload).await.expect("valid records")
+                } else {
+                    serve_forwarded(node, self.id, payload).await
                 }
+            };
+            match (fault, encoding) {
+                (None, ForwardFormat::Typed | ForwardFormat::AuditRecords) => Ok(serve.await),
                 (Some(Fault::Dead), _) => Err(ForwardError::NotSent),
                 (Some(Fault::DropsResponses), _) => {
-                    serve_forwarded(dispatcher.node(), self.id, request).await;
+                    serve.await;
                     Err(ForwardError::Unknown)
                 }
                 (Some(Fault::Paused), _) => std::future::pending().await,
@@ -332,9 +380,8 @@ impl Forwarder for MockNode {
                     Some(handler) => handler(to, request).await,
                     None => Err(ForwardError::NotSent),
                 },
-                (Some(Fault::Legacy), ForwardFormat::Typed) | (None, ForwardFormat::Legacy) => {
-                    Err(ForwardError::UnknownFormat)
-                }
+                (Some(Fault::Legacy), ForwardFormat::Typed | ForwardFormat::AuditRecords)
+                | (None, ForwardFormat::Legacy) => Err(ForwardError::UnknownFormat),
             }
         })
     }
@@ -365,7 +412,7 @@ macro_rules! mock_requests {
 
 mock_requests! {
     Change: RotateKey Change = |node, context| ready(act(node, context));
-    Use: Sign CryptoOperation = |node, context| ready(act(node, context));
+    Use: Sign CryptoOperation = |node, context| compute(node, context);
     Read: ListKeys Read = |node, context| ready(act(node, context));
     Status: ShowCluster Read = |node, context| ready(act(node, context));
     Once: TransferLeader NonIdempotent = |node, context| ready(act(node, context));
@@ -433,6 +480,44 @@ fn act(node: &MockNode, context: &RequestContext) -> Result<NodeId, Error> {
     }
     node.cluster.executed.lock().unwrap().push((node.id, context.clone()));
     Ok(node.id)
+}
+
+/// Like [`act`], but a follower succeeds if it has replicated [`TOKEN`] and the leader commits its
+/// audit record.
+async fn compute(node: &MockNode, context: &mut RequestContext) -> Result<NodeId, Error> {
+    let Some(leader) = context.progress.remote_committer.clone() else { return act(node, context) };
+    if node.cluster.lagging.lock().unwrap().contains(&node.id) {
+        return Err(Error::NotLeader { leader: None });
+    }
+    match leader.commit(audit_record(context)).await {
+        RemoteVerdict::Committed(_, leaf) => context.progress.leaf = Some(leaf),
+        RemoteVerdict::Declined => return Err(Error::NotLeader { leader: None }),
+        RemoteVerdict::Unknown => return Err(Error::OutcomeUnknown),
+    }
+    Ok(node.id)
+}
+
+fn audit_record(context: &RequestContext) -> AuditRecord {
+    let (key, roles, namespace, policies, anchors, valid_until) = Default::default();
+    let by = Principal::Cluster;
+    let read_set = ReadSet { key, by, roles, namespace, policies, anchors, valid_until };
+    let RequestContext { action, attempt, operation, .. } = *context;
+    let (request_id, edge, source, details) = Default::default();
+    let attribution =
+        Attribution { action, attempt, request_id, edge, source, details, basis: None };
+    let (basis, decided_at, versions, aad, again) = Default::default();
+    let intent = IntendedOutcome::Release;
+    let entry = AuditedOperation {
+        operation,
+        attribution,
+        basis,
+        decided_at,
+        intent,
+        versions,
+        aad,
+        again,
+    };
+    AuditRecord { read_set: Arc::new(read_set), entry }
 }
 
 /// Simulates revoking the caller's own token, so that a retry fails authentication.

@@ -1,6 +1,7 @@
 //! Tests admission and dispatch against a mock three-node cluster.
 
 mod admission;
+mod follower;
 mod legacy;
 mod retries;
 pub(crate) mod rng;
@@ -58,11 +59,16 @@ async fn wait_for_first_request(cluster: &MockCluster) {
 }
 
 #[test]
-fn the_request_prefix_is_unique() {
-    assert!(
-        ![1, cluster_service::MESSAGE_PREFIX, cluster_service::RPC_PREFIX]
-            .contains(&REQUEST_PREFIX)
-    );
+fn the_message_prefixes_are_unique() {
+    let prefixes = [
+        1,
+        cluster_service::MESSAGE_PREFIX,
+        cluster_service::RPC_PREFIX,
+        REQUEST_PREFIX,
+        audit_service::AUDIT_MESSAGE_PREFIX,
+        crate::AUDIT_RECORDS_PREFIX,
+    ];
+    assert!(prefixes.is_sorted_by(|a, b| a < b), "{prefixes:?}");
 }
 
 #[tokio::test]

@@ -23,6 +23,7 @@ mod operators;
 mod properties;
 mod replica;
 mod samples;
+mod serve_on;
 mod sinks;
 mod succession;
 mod tokens;

@@ -6,4 +6,5 @@ pub(crate) mod counts;
 pub(crate) mod pending_result;
 pub(crate) mod plan;
 pub(crate) mod recent_operations;
+pub(crate) mod remote;
 pub(crate) mod tagger;

@@ -1,6 +1,7 @@
 //! The handles through which services read state, authorize requests and commit changes. Each
 //! handle exposes one capability, and a service gets only those that it needs.
 
+pub(crate) mod follower_records;
 pub(crate) mod local;
 pub(crate) mod operations;
 pub(crate) mod recorder;

@@ -50,7 +50,7 @@ pub use cluster::operators::{ClusterOperators, RotateOperators};
 pub use cluster::recovery_kit::{
     Escrow, PinRecoveryKit, RecoveryKit, RecoveryKitStatus, RecoveryKits,
 };
-pub use cluster::settings::{Settings, SettingsPatch};
+pub use cluster::settings::{ServeOnPatch, Settings, SettingsPatch};
 pub use cluster::succession::{Succession, SuccessionCause};
 pub use cluster::{ClusterStatus, KeyToRotate, Snapshot, Survives, TransferLeader};
 pub use extended::{Extended, Extension};
@@ -74,7 +74,7 @@ pub use model_types::limits::{
 };
 pub use model_types::{
     Algorithm, AuthMethod, Encoding, Export, HashAlgorithm, KeyFormat, KeyOrder, MemberRole,
-    Minting, Origin, Protection, Purpose, Scheme, TokenRole, UnknownWord,
+    Minting, Origin, Protection, Purpose, Scheme, ServeOn, TokenRole, UnknownWord,
 };
 pub use page::{Consistency, ListKeys, PAGE_SIZE_DEFAULT, Page};
 pub use problem::{Code, Problem};
@@ -90,6 +90,7 @@ pub use values::{
 /// Names of the headers that the API reads and writes, in lower case as HTTP/2 requires.
 pub mod header {
     pub const AUDIT: &str = "x-strongroom-audit";
+    pub const COMPUTED_BY: &str = "x-strongroom-computed-by";
     pub const INDEX: &str = "x-strongroom-index";
     pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
     pub const IDEMPOTENT_REPLAYED: &str = "idempotent-replayed";

@@ -47,7 +47,7 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     parse_single::<wire::RotateOperators>,
     parse_single::<wire::ScheduleDestruction>,
     parse_single::<wire::SetPrimary>,
-    parse_single::<wire::SettingsPatch>,
+    parse_single::<wire::Extended<wire::SettingsPatch, wire::ServeOnPatch>>,
     parse_single::<wire::TestPolicy>,
     parse_single::<wire::TransferLeader>,
     parse_single::<wire::Unwrap>,

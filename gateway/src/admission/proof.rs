@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use model_types::{Action, Namespace};
+use model_types::{Action, Namespace, NodeId};
 use pipeline::{Error, IdempotencyKey, Precondition};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
@@ -22,9 +22,28 @@ const SMALL_BODY_BYTES: usize = 4 << 10;
 /// The time that an unauthenticated client has to send its body while the listener is busy.
 const THROTTLED_BODY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A shared cell for the index of a request's record in the audit log. The gateway can read it even
-/// if the handler later fails or panics.
-pub(super) type Receipt = Arc<OnceLock<u64>>;
+/// What a response tells the caller about how its request was served.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+pub struct Receipt {
+    /// The index of the request's record in the audit log. Failed requests can have a record too.
+    pub leaf: Option<u64>,
+    /// The node that computed or rejected a cryptographic operation.
+    pub computed_by: Option<NodeId>,
+}
+
+/// Collects a request's [`Receipt`]. It is shared, so that the gateway can read it even if the
+/// handler later fails or panics.
+#[derive(Debug, Default)]
+pub(super) struct ReceiptCell {
+    pub(super) leaf: OnceLock<u64>,
+    computed_by: OnceLock<NodeId>,
+}
+
+impl ReceiptCell {
+    pub(super) fn get(&self) -> Receipt {
+        Receipt { leaf: self.leaf.get().copied(), computed_by: self.computed_by.get().copied() }
+    }
+}
 
 /// A request body that has not been read yet.
 pub trait BodySource {
@@ -41,7 +60,7 @@ pub trait BodySource {
 pub struct ScreenedRequest {
     pub(super) action: Action,
     pub(super) metadata: RequestMetadata,
-    pub(super) receipt: Receipt,
+    pub(super) receipt: Arc<ReceiptCell>,
     pub(super) is_throttled: bool,
 }
 
@@ -90,7 +109,7 @@ impl ScreenedRequest {
 pub struct AdmittedRequest {
     action: Action,
     metadata: RequestMetadata,
-    receipt: Receipt,
+    receipt: Arc<ReceiptCell>,
     /// Counts this request's body against the memory limit for unauthenticated clients, until the
     /// request is dropped.
     _reservation: Option<OwnedSemaphorePermit>,
@@ -110,7 +129,7 @@ pub struct RequestOptions {
 
 impl AdmittedRequest {
     pub(super) fn unchecked(action: Action, metadata: RequestMetadata) -> Self {
-        Self { action, metadata, receipt: Receipt::default(), _reservation: None }
+        Self { action, metadata, receipt: Arc::default(), _reservation: None }
     }
 
     #[cfg(any(test, feature = "testing"))]
@@ -161,12 +180,18 @@ impl AdmittedRequest {
     }
 
     pub(crate) fn receipt(&self) -> Option<u64> {
-        self.receipt.get().copied()
+        self.receipt.get().leaf
     }
 
     pub(crate) fn set_receipt(&self, leaf: Option<u64>) {
         if let Some(leaf) = leaf {
-            self.receipt.get_or_init(|| leaf);
+            self.receipt.leaf.get_or_init(|| leaf);
+        }
+    }
+
+    pub(crate) fn set_computed_by(&self, node: Option<NodeId>) {
+        if let Some(node) = node {
+            self.receipt.computed_by.get_or_init(|| node);
         }
     }
 }

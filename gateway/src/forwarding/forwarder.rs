@@ -15,6 +15,9 @@ pub enum ForwardFormat {
     Typed,
     /// A wrapped HTTP request, for nodes that run release 0.1.
     Legacy,
+    /// The audit records of operations that this follower computed, as
+    /// [`serve_audit_records`](crate::serve_audit_records) expects them.
+    AuditRecords,
 }
 
 /// Sends encoded requests to other nodes.

@@ -96,6 +96,7 @@ fn unknown_fields_are_rejected_at_any_depth() {
             safeguards: model::SafeguardsPatch::default(),
             minting: Some(model_types::Minting::Open),
             consent: Some(pipeline::OperatorConsent { statement: vec![1], signatures: vec![2] }),
+            serve_on: Some(model_types::ServeOn::Any),
         },
     });
 }

@@ -35,9 +35,9 @@ async fn an_invalid_request_is_audited_only_for_an_authenticated_caller() {
     cluster.enable_audit();
     let invalid = || RequestError::Invalid(PROTOCOL_ERROR, Box::default());
     let known = serve_failing(&cluster, TOKEN, invalid).await;
-    assert_eq!((known.result, known.receipt), (Err(PROTOCOL_ERROR), Some(0)));
+    assert_eq!((known.result, known.receipt.leaf), (Err(PROTOCOL_ERROR), Some(0)));
     let unknown = serve_failing(&cluster, "guess", invalid).await;
-    assert_eq!((unknown.result, unknown.receipt), (Err(Error::Unauthenticated.into()), None));
+    assert_eq!((unknown.result, unknown.receipt.leaf), (Err(Error::Unauthenticated.into()), None));
     assert_eq!(cluster.audit_log(), [(NodeId(2), Action::Encrypt)]);
     assert_eq!(cluster.unauthenticated().len(), 1);
 }
@@ -60,7 +60,7 @@ async fn a_forwarded_request_returns_the_leaders_receipt() {
         Ok(gateway.dispatcher().dispatch(&admitted, &encrypt).await?)
     };
     let completed = gateway.serve(incoming, handler).await;
-    assert_eq!((completed.result.map(drop), completed.receipt), (Ok(()), Some(0)));
+    assert_eq!((completed.result.map(drop), completed.receipt.leaf), (Ok(()), Some(0)));
     assert_eq!(cluster.audit_log(), [(NodeId(2), Action::Encrypt)]);
 }
 

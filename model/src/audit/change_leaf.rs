@@ -283,6 +283,10 @@ fn cluster_details(change: &ClusterChange) -> Details {
         ClusterChange::PatchSafeguards(it) => safeguards(it),
         ClusterChange::PatchAuditSettings(it) => audit(it),
         ClusterChange::PatchKeySettings(it) => keys(it),
+        ClusterChange::PatchServeOn(it) => {
+            let own = vec![("minting", it.minting.and_then(text)), ("serve_on", text(it.serve_on))];
+            [keys(&it.others), own].concat()
+        }
         ClusterChange::PatchMinting(it) => {
             [keys(&it.others), vec![("minting", text(it.minting))]].concat()
         }

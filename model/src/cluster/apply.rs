@@ -29,6 +29,11 @@ impl<R: Records> ApplyContext<'_, R> {
                 self.draft.put(at::certificate_names(), names.as_ref().unwrap_or(&initial.0));
                 Ok(Receipt::Done)
             }
+            ClusterChange::PatchServeOn(it) => {
+                self.draft.put(at::serve_on(), &it.serve_on);
+                it.minting.map(|minting| self.set_minting(minting)).transpose()?;
+                self.patch_up_to_keys(&it.others)
+            }
             ClusterChange::PatchMinting(it) => {
                 self.set_minting(it.minting)?;
                 self.patch_up_to_keys(&it.others)

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use model_types::{ClusterId, Lineage, Minting, NodeId, Revision, Time};
+use model_types::{ClusterId, Lineage, Minting, NodeId, Revision, ServeOn, Time};
 use serde::{Deserialize, Serialize};
 use trust::Operators;
 
 use super::settings::{
-    CertificateNames, KekPolicy, KekPolicyPatch, SAFEGUARDS_FORMAT, SafeguardsPatch, Settings,
-    SettingsPatch,
+    CertificateNames, KekPolicy, KekPolicyPatch, SAFEGUARDS_FORMAT, SERVE_ON_FORMAT,
+    SafeguardsPatch, Settings, SettingsPatch,
 };
 use crate::access::{ACCESS_FORMAT, Token};
 use crate::audit::{AUDIT_FORMAT, AuditSettingsPatch};
@@ -31,6 +31,7 @@ changes! {
         PatchAuditSettings -> (Settings, KekPolicy, Revision),
         PatchKeySettings -> (Settings, KekPolicy, Revision),
         PatchMinting -> (Settings, KekPolicy, Revision),
+        PatchServeOn -> (Settings, KekPolicy, Revision),
     }
 }
 
@@ -48,6 +49,7 @@ impl ClusterChange {
             Self::PatchAuditSettings(_) => AUDIT_FORMAT,
             Self::PatchKeySettings(_) => LIFECYCLE_FORMAT,
             Self::PatchMinting(_) => ACCESS_FORMAT,
+            Self::PatchServeOn(_) => SERVE_ON_FORMAT,
         }
     }
 
@@ -62,6 +64,7 @@ impl ClusterChange {
             | Self::Tick(_)
             | Self::BeginCertificateNames(_) => true,
             Self::PatchKeySettings(_)
+            | Self::PatchServeOn(_)
             | Self::PatchMinting(_)
             | Self::PatchSafeguards(_)
             | Self::PatchSettings(_)
@@ -82,6 +85,7 @@ impl ClusterChange {
             Self::PatchSafeguards(_)
             | Self::PatchAuditSettings(_)
             | Self::PatchKeySettings(_)
+            | Self::PatchServeOn(_)
             | Self::PatchMinting(_) => true,
         }
     }
@@ -150,6 +154,14 @@ pub struct PatchKeySettings {
 pub struct PatchMinting {
     pub others: PatchKeySettings,
     pub minting: Minting,
+}
+
+/// Updates the `serve_on` setting. Also carries every setting of the older `PatchMinting` command.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct PatchServeOn {
+    pub others: PatchKeySettings,
+    pub minting: Option<Minting>,
+    pub serve_on: ServeOn,
 }
 
 /// Initializes the list of names allowed in node certificates, unless it already exists.

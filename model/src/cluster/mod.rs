@@ -9,7 +9,8 @@ pub(crate) mod view;
 
 pub use change::{
     BeginCertificateNames, ClusterChange, Initialise, PatchAuditSettings, PatchKekPolicy,
-    PatchKeySettings, PatchMinting, PatchSafeguards, PatchSettings, SwitchFormat, Tick,
+    PatchKeySettings, PatchMinting, PatchSafeguards, PatchServeOn, PatchSettings, SwitchFormat,
+    Tick,
 };
 pub use settings::{
     CertificateNames, KEK_POLICY_FORMAT, KekPolicy, KekPolicyPatch, SAFEGUARDS_FORMAT,

@@ -20,3 +20,6 @@ pub(crate) fn certificate_names() -> Vec<u8> {
 pub(crate) fn development() -> Vec<u8> {
     vec![tables::DEVELOPMENT]
 }
+pub(crate) fn serve_on() -> Vec<u8> {
+    vec![tables::SERVE_ON]
+}

@@ -78,6 +78,9 @@ pub struct KekPolicyPatch {
 /// their signatures.
 pub const SAFEGUARDS_FORMAT: u16 = 4;
 
+/// The first version of the state format in which followers can compute cryptographic operations.
+pub(super) const SERVE_ON_FORMAT: u16 = 5;
+
 /// Host names that the cluster's CA may put in node certificates, in addition to names that a
 /// member proves it is reachable at.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]

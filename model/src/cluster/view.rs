@@ -1,6 +1,6 @@
 //! Read-only queries for the cluster record and settings.
 
-use model_types::Time;
+use model_types::{ServeOn, Time};
 
 use super::record_keys as at;
 use super::settings::{CertificateNames, KekPolicy, Settings};
@@ -36,4 +36,9 @@ pub fn certificate_names(
 /// Whether the operators declared this a development cluster, which holds no valuable keys.
 pub fn is_development(records: &impl Records) -> Result<bool, StateReadError> {
     Ok(read(records, &at::development())?.unwrap_or_default())
+}
+
+/// Returns which nodes compute cryptographic operations.
+pub fn serve_on(records: &impl Records) -> Result<ServeOn, StateReadError> {
+    Ok(read(records, &at::serve_on())?.unwrap_or(ServeOn::Leader))
 }

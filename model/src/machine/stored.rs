@@ -156,4 +156,5 @@ stored! {
     Issuer::IssuerChange::NoteKeys,
     Key::KeyChange::StageVersion,
     Key::KeyChange::AcceptExposure,
+    Cluster::ClusterChange::PatchServeOn,
 }

@@ -76,6 +76,7 @@ impl Change {
                 ClusterChange::PatchAuditSettings(it) => Some(format!("{it:?}")),
                 ClusterChange::PatchKeySettings(it) => Some(format!("{it:?}")),
                 ClusterChange::PatchMinting(it) => Some(format!("{it:?}")),
+                ClusterChange::PatchServeOn(it) => Some(format!("{it:?}")),
                 ClusterChange::SwitchFormat(it) => Some(it.to.to_string()),
                 ClusterChange::Initialise(_) | ClusterChange::Tick(_) => None,
             },

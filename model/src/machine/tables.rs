@@ -88,6 +88,7 @@ pub(crate) const KEY_COUNT: u8 = 78;
 pub(crate) const TARGETED_FORBID: u8 = 79;
 pub(crate) const STAGED: u8 = 80;
 pub(crate) const ACCEPTANCE: u8 = 81;
+pub(crate) const SERVE_ON: u8 = 82;
 
 /// Builds a storage key from a table number and parts. Variable-length parts must be delimited or
 /// come last.

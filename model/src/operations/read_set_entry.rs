@@ -151,6 +151,20 @@ impl ReadSetEntry {
         Self::KeyRules { namespace, name, revision: Some(lifecycle.rules.revision) }
     }
 
+    /// Whether a cryptographic operation can have produced this entry. Validating any other entry
+    /// may fail to decode a record, which stops every replica.
+    pub fn is_valid_for_operation(&self) -> bool {
+        match self {
+            Self::Token(_) | Self::Key { .. } | Self::Version { .. } => true,
+            Self::Absent(record) => {
+                ReadValidation::for_record(record, None).ok()
+                    == Some(ReadValidation::Entry(self.clone()))
+            }
+            Self::Revised { record, .. } => revisioned_kind(record).is_some(),
+            Self::KeyRules { .. } => false,
+        }
+    }
+
     pub(super) fn is_current(&self, records: &impl Records) -> Result<bool, StateReadError> {
         Ok(match self {
             Self::Token(id) => records.get(&crate::at::token(*id))?.is_some(),

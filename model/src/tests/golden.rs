@@ -292,6 +292,12 @@ fn format_5_key_changes_match_golden_files() {
 }
 
 #[test]
+fn serve_on_setting_matches_golden_files() {
+    let files = ["commands-serve-on.txt", "leaves-serve-on.txt", "records-serve-on.txt"];
+    compare_audited(super::serve_on::history(), files);
+}
+
+#[test]
 fn outcomes_match_golden_file() {
     compare("outcomes.txt", outcomes());
 }

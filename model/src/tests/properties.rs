@@ -254,6 +254,7 @@ fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
             | ClusterChange::PatchAuditSettings(_)
             | ClusterChange::PatchKeySettings(_)
             | ClusterChange::PatchMinting(_)
+            | ClusterChange::PatchServeOn(_)
             | ClusterChange::PatchKekPolicy(_) => Vec::new(),
         },
         Change::Key(change) => match change {

@@ -20,6 +20,7 @@ mod network;
 mod retention;
 mod scheme;
 mod sealing;
+mod serve_on;
 #[cfg(test)]
 mod tables;
 pub mod text;
@@ -44,6 +45,7 @@ pub use network::{Network, NetworkError};
 pub use retention::Retention;
 pub use scheme::{Encoding, HashAlgorithm, KeyFormat, Scheme};
 pub use sealing::sealing_info;
+pub use serve_on::ServeOn;
 pub use time::{Span, Time};
 pub use words::UnknownWord;
 #[cfg(feature = "openapi")]

@@ -12,7 +12,8 @@ use audit_service::{AUDIT_MESSAGE_PREFIX, AuditService};
 use axum::Router;
 use cluster_service::PeerHandler;
 use gateway::{
-    ForwardError, ForwardFormat, Forwarder, REQUEST_PREFIX, Services, TYPED_FORWARDING_FORMAT,
+    AUDIT_RECORDS_PREFIX, ForwardError, ForwardFormat, Forwarder, REQUEST_PREFIX, Services,
+    TYPED_FORWARDING_FORMAT,
 };
 use model_types::NodeId;
 use raft_store::RaftHandler;
@@ -21,6 +22,7 @@ use tokio::time::Instant;
 use transport::{
     BoxFuture, Bytes, CallError, Channel, PeerCaller, PeerRejection, Peers, Service, UploadBody,
 };
+use zeroize::Zeroizing;
 
 /// The first byte of a client request that a peer forwards in the old encoding, which is used until
 /// the cluster upgrades to data format version 4.
@@ -99,6 +101,14 @@ impl PeerRouter {
                     request.slice(1..),
                 )
                 .await),
+                Some(&AUDIT_RECORDS_PREFIX) => {
+                    let services = &self.handlers()?.services;
+                    let verdicts =
+                        gateway::serve_audit_records(services, NodeId(node), request.slice(1..));
+                    verdicts
+                        .await
+                        .map_err(|_| PeerRejection::Invalid("malformed audit records".into()))
+                }
                 Some(&AUDIT_MESSAGE_PREFIX) => self
                     .handlers()?
                     .audit
@@ -185,13 +195,16 @@ impl Forwarder for PeerForwarder {
             let Some(address) = raft_store::AddressBook::peer_address(&*self.addresses, to) else {
                 return Err(ForwardError::NotSent);
             };
-            let mut framed = Vec::with_capacity(request.len() + 1);
+            // The request contains a credential, so this copy is zeroized too.
+            let mut framed = Zeroizing::new(Vec::with_capacity(request.len() + 1));
             framed.push(match form {
                 ForwardFormat::Typed => REQUEST_PREFIX,
                 ForwardFormat::Legacy => LEGACY_REQUEST_PREFIX,
+                ForwardFormat::AuditRecords => AUDIT_RECORDS_PREFIX,
             });
             framed.extend_from_slice(&request);
-            let call = self.peers.call(to.0, &address, Channel::Forward, framed.into(), deadline);
+            let framed = Bytes::from_owner(framed);
+            let call = self.peers.call(to.0, &address, Channel::Forward, framed, deadline);
             call.await.map_err(|error| match error {
                 CallError::Rejected(PeerRejection::Invalid(_)) => ForwardError::UnknownFormat,
                 CallError::NotSent(_) | CallError::Rejected(_) => ForwardError::NotSent,

@@ -153,13 +153,13 @@ pub(crate) fn entry_bytes(
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use model::{Attribution, IntendedOutcome, Principal};
     use model_types::{Action, Namespace, NodeId};
 
     use super::*;
 
-    fn record(entries: Vec<ReadSetEntry>) -> AuditRecord {
+    pub(crate) fn record(entries: Vec<ReadSetEntry>) -> AuditRecord {
         let (key, roles, valid_until, request_id, source, details) = Default::default();
         let read_set = ReadSet {
             key,

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use model::{KekEpoch, Records, view};
-use model_types::{Lineage, NodeId, Time};
+use model_types::{Lineage, NodeId, ServeOn, Time};
 use raft_store::{Replica, Subscriber, View};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -15,6 +15,10 @@ use crate::{Environment, Error, NodeInfo};
 
 /// How long a leader waits for a quorum to confirm its leadership before a read.
 pub(super) const BARRIER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A follower that is more than this many log entries behind forwards its requests. A healthy one
+/// learns of commits a few milliseconds late, and so is a few dozen entries behind under load.
+const FOLLOWER_LAG_MAX: u64 = 256;
 
 /// Reads this node's state, identity, clock and current leader. This handle cannot commit anything.
 #[derive(Clone)]
@@ -127,6 +131,18 @@ impl LocalState {
     /// loaded.
     pub fn knows_recent_operations(&self) -> bool {
         self.0.recent.is_complete()
+    }
+
+    /// Whether the `serve_on` setting lets followers unwrap keys and compute operations.
+    pub fn serves_on_any_node(&self) -> bool {
+        self.read(|view| view::serve_on(view)).is_ok_and(|it| it == ServeOn::Any)
+    }
+
+    /// Whether this follower may compute operations, and its state is recent enough to try.
+    pub fn may_compute_as_follower(&self) -> bool {
+        self.serves_on_any_node()
+            && self.is_audited()
+            && self.0.replica.lag().is_some_and(|entries| entries <= FOLLOWER_LAG_MAX)
     }
 
     /// Watches the current Raft term and leader.

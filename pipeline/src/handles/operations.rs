@@ -15,7 +15,7 @@ use crate::authz::tracking_view::{TrackingMode, TrackingView};
 use crate::request::progress::Conflict;
 use crate::{
     AuditRecorder, AuthorizationContext, Caller, Error, PendingResult, Permit, PermitKind,
-    RequestContext,
+    RemoteCommitter, RemoteVerdict, RequestContext,
 };
 
 /// An audit record contains an HMAC of each distinct non-empty AAD value in a batch request, up to
@@ -32,13 +32,21 @@ pub struct OperationInput<'a> {
     pub bytes: usize,
 }
 
-/// An authorization decision on the leader's local state, which no quorum has confirmed yet.
+/// An authorization decision on this node's state, which no quorum has confirmed yet.
 struct TentativeDecision<F> {
     caller: Arc<Caller>,
     scope: Scope,
     read_set: ReadSet,
     at: Time,
     data: Result<F, Error>,
+}
+
+/// How an operation's audit record reaches the Raft log.
+enum CommitRoute {
+    /// This node proposes it, as the leader of this term.
+    Local(u64),
+    /// This node is a follower, and sends it to the leader.
+    Remote(Arc<dyn RemoteCommitter>),
 }
 
 /// Authorizes, runs and audits cryptographic operations. No other type issues the `Permit` that
@@ -49,7 +57,7 @@ pub struct CryptoOperations {
 }
 
 impl CryptoOperations {
-    /// Runs a cryptographic operation: authorizes it on the leader's local state, runs `compute` on
+    /// Runs a cryptographic operation: authorizes it on this node's state, runs `compute` on
     /// the data from `read`, and commits an audit record.
     ///
     /// An authenticated caller gets the result, or error, only after that commit confirms that the
@@ -59,6 +67,9 @@ impl CryptoOperations {
     /// This check replaces a read barrier. If it fails, the result is discarded and
     /// [`Error::Superseded`] tells [`ConflictRetry`](crate::ConflictRetry) to serve the request
     /// again.
+    ///
+    /// A follower serves only complete successes. In every other case it fails with
+    /// [`Error::NotLeader`], so that the leader decides and audits the request.
     pub async fn perform<
         V: PermitKind,
         F,
@@ -71,7 +82,7 @@ impl CryptoOperations {
         read: impl Fn(&AuthorizationContext<'_>) -> Result<F, Error>,
         compute: impl FnOnce(Permit<V>, F) -> C,
     ) -> Result<Vec<Result<T, Error>>, Error> {
-        let AuditRecorder { local, requests, committer, .. } = &self.recorder;
+        let AuditRecorder { requests, committer, .. } = &self.recorder;
         if request.dry_run || !requests.system.ensure_audit_log(request.deadline).await? {
             let (permit, response) =
                 requests.decide_after_barrier(request, &input.aad, &read).await?;
@@ -85,33 +96,21 @@ impl CryptoOperations {
                 return Ok(compute(permit, response.value).await?.items);
             }
         }
-        let mut decide = |view: &View<'_>| self.decide::<V, F>(view, request, &input.aad, &read);
-        let (term, TentativeDecision { caller, scope, read_set, at, data }) =
-            match local.replica().read_as_leader(&mut decide) {
-                Some((term, Ok(decision))) => (term, decision),
-                // Before rejecting the caller, confirm leadership with a read barrier and try
-                // again. This node could be a deposed leader whose stale state lacks a newly
-                // created token.
-                Some((_, Err(_))) | None => {
-                    local.barrier().await?;
+        let (route, TentativeDecision { caller, scope, read_set, at, data }) =
+            match request.progress.remote_committer.clone() {
+                None => {
                     let (term, decision) =
-                        local.replica().read_as_leader(decide).ok_or(NOT_LEADER)?;
-                    (term, decision?)
+                        self.decide_as_leader::<V, F>(request, &input.aad, &read).await?;
+                    (CommitRoute::Local(term), decision)
+                }
+                Some(leader) => {
+                    let decide =
+                        |view: &View<'_>| self.decide::<V, F>(view, request, &input.aad, &read);
+                    let decision =
+                        self.recorder.local.read(decide).ok().filter(|it| it.data.is_ok());
+                    (CommitRoute::Remote(leader), decision.ok_or(NOT_LEADER)?)
                 }
             };
-        if data.as_ref().is_err_and(Error::is_denial)
-            && self.recorder.count_excess_denial(request, &caller)
-        {
-            // This caller is denied so often that the denial is only counted, not committed as an
-            // audit record. That commit would have proved that the local state is current, so
-            // authorize again after a Raft read barrier instead.
-            requests.decide_after_barrier::<V, F>(request, &input.aad, &read).await.map(drop)?;
-            request.progress.conflict = Some(Conflict::DenialOverturned);
-            return Err(Error::Superseded);
-        }
-        if !local.knows_recent_operations() {
-            return Err(NOT_LEADER);
-        }
         let _reservation = committer.reserve(input.bytes)?;
         let mut record = new_record(request, &caller, read_set, IntendedOutcome::Release);
         record.entry.decided_at = Some(at);
@@ -121,7 +120,18 @@ impl CryptoOperations {
         };
         record_outcome(&mut record, &mut pending)?;
         self.tag_aad(&mut record, &input.aad);
-        let (verdict, leaf) = committer.commit(term, record, request.deadline).await?;
+        let (verdict, leaf) = match route {
+            CommitRoute::Local(term) => committer.commit(term, record, request.deadline).await?,
+            CommitRoute::Remote(leader) => {
+                let has_succeeded =
+                    pending.as_ref().is_ok_and(|it| it.items.iter().all(Result::is_ok));
+                // Without the HMAC key, this node's record would say less than the leader's.
+                if !has_succeeded || record.entry.aad == Some(Tag::Untagged) {
+                    return Err(NOT_LEADER);
+                }
+                accept_remote_verdict(leader.commit(record).await)?
+            }
+        };
         let result = match verdict {
             CommitVerdict::Stands => pending.map(|pending| pending.items),
             CommitVerdict::LimitReached => Err(Error::LimitReached),
@@ -133,6 +143,41 @@ impl CryptoOperations {
         };
         request.progress.leaf = Some(leaf);
         result
+    }
+
+    /// Authorizes an operation on the leader's state, and returns the decision with the Raft term.
+    async fn decide_as_leader<V: PermitKind, F>(
+        &self,
+        request: &mut RequestContext,
+        aad: &[&[u8]],
+        read: &impl Fn(&AuthorizationContext<'_>) -> Result<F, Error>,
+    ) -> Result<(u64, TentativeDecision<F>), Error> {
+        let AuditRecorder { local, requests, .. } = &self.recorder;
+        let mut decide = |view: &View<'_>| self.decide::<V, F>(view, request, aad, read);
+        let (term, decision) = match local.replica().read_as_leader(&mut decide) {
+            Some((term, Ok(decision))) => (term, decision),
+            // Before rejecting the caller, confirm leadership with a read barrier and try again.
+            // This node could be a deposed leader whose stale state lacks a newly created token.
+            Some((_, Err(_))) | None => {
+                local.barrier().await?;
+                let (term, decision) = local.replica().read_as_leader(decide).ok_or(NOT_LEADER)?;
+                (term, decision?)
+            }
+        };
+        if decision.data.as_ref().is_err_and(Error::is_denial)
+            && self.recorder.count_excess_denial(request, &decision.caller)
+        {
+            // This caller is denied so often that the denial is only counted, not committed as an
+            // audit record. That commit would have proved that the local state is current, so
+            // authorize again after a Raft read barrier instead.
+            requests.decide_after_barrier::<V, F>(request, aad, read).await.map(drop)?;
+            request.progress.conflict = Some(Conflict::DenialOverturned);
+            return Err(Error::Superseded);
+        }
+        if !local.knows_recent_operations() {
+            return Err(NOT_LEADER);
+        }
+        Ok((term, decision))
     }
 
     fn decide<V: PermitKind, F>(
@@ -176,6 +221,18 @@ impl CryptoOperations {
         if !more.is_empty() {
             record.entry.attribution.details.push(("more_aad".into(), more.join(",")));
         }
+    }
+}
+
+/// Returns the verdict and audit leaf of an operation that this follower computed. If its read set
+/// was outdated, a retry here would probably read the same state, so the leader takes over.
+fn accept_remote_verdict(verdict: RemoteVerdict) -> Result<(CommitVerdict, u64), Error> {
+    match verdict {
+        RemoteVerdict::Committed(CommitVerdict::Superseded, _) | RemoteVerdict::Declined => {
+            Err(NOT_LEADER)
+        }
+        RemoteVerdict::Committed(verdict, leaf) => Ok((verdict, leaf)),
+        RemoteVerdict::Unknown => Err(Error::OutcomeUnknown),
     }
 }
 

@@ -5,7 +5,7 @@ pub(crate) mod commit;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::view;
+use model::{Principal, view};
 use model_types::Time;
 use raft_store::View;
 use tokio::time::Instant;
@@ -36,7 +36,7 @@ pub struct CallerRequests {
 #[derive(Default)]
 pub(crate) struct SharedTables {
     cache: AuthorizationCache,
-    rates: RateLimiter,
+    pub(super) rates: RateLimiter,
     observed_groups: ObservedGroups,
     pub(super) tags: OptionalTagger,
     pub(crate) rules_lock: RulesLock,
@@ -272,6 +272,26 @@ impl CallerRequests {
         }
         progress.caller = Some(Arc::clone(&caller));
         AuthorizationContext::new(cache, view, request, caller)
+    }
+
+    /// Authenticates a caller whose request a follower has authorized, and takes the same notes on
+    /// it as for the leader's own requests.
+    pub(super) fn identify(
+        &self,
+        view: &View<'_>,
+        credential: &Credential,
+        source: Option<IpAddr>,
+        now: Time,
+    ) -> Option<Principal> {
+        let (cache, source) = (&self.shared.cache, SourceCheck::At(source));
+        let tracking = &TrackingView::new(view, TrackingMode::Off, now);
+        let caller =
+            Authenticator { cache, view: tracking, source }.authenticate(credential).ok()?;
+        if let Some(verified) = &caller.verified {
+            self.shared.observed_groups.observe(verified, || self.local.is_leader());
+        }
+        self.notice_first_token(view, &caller);
+        Some(caller.principal)
     }
 
     fn authenticates(&self, credential: &Credential, source: SourceCheck) -> bool {

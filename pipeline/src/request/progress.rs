@@ -4,9 +4,9 @@ use std::any::Any;
 use std::sync::Arc;
 
 use model::ReadSet;
-use model_types::{Name, Revision};
+use model_types::{Name, NodeId, Revision};
 
-use crate::Caller;
+use crate::{Caller, RemoteCommitter};
 
 /// Tracks what has already been done for one request, such as auditing and rate limiting. It
 /// outlives each attempt, so that a failed request can still be audited and a retry is not counted
@@ -16,6 +16,8 @@ pub struct RequestProgress {
     /// The index of this request's record in the audit log. It is returned to the client, who can
     /// use it to look the record up.
     pub leaf: Option<u64>,
+    /// The node that computed or rejected this cryptographic operation.
+    pub computed_by: Option<NodeId>,
     pub(crate) caller: Option<Arc<Caller>>,
     /// What this request's latest authorization for a read or a state change was based on: the
     /// caller's roles, the deciding policies and, for a change, the records to check again at
@@ -36,6 +38,8 @@ pub struct RequestProgress {
     /// different one. The next attempt expects this revision.
     pub(crate) revision: Option<Revision>,
     pub(crate) saved_work: Option<Arc<dyn Any + Send + Sync>>,
+    /// Set if a follower computes this attempt, and so must have the leader commit its record.
+    pub remote_committer: Option<Arc<dyn RemoteCommitter>>,
 }
 
 /// The ways in which a request can lose a race with a concurrent change.
@@ -52,6 +56,12 @@ pub(crate) enum Conflict {
 }
 
 impl RequestProgress {
+    /// The state of an attempt that a follower computes. The leader applies the rate limit when it
+    /// receives the audit record.
+    pub fn on_follower(committer: Arc<dyn RemoteCommitter>) -> Self {
+        Self { remote_committer: Some(committer), passed_rate_limit: true, ..Self::default() }
+    }
+
     /// If the caller's JWT was signed with an unknown key, returns the JWT's issuer and clears it
     /// from this request. Fetching that issuer's keys again may let authentication succeed.
     pub fn take_issuer_to_refresh(&mut self) -> Option<Name> {

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use model::{
     AuditSettings, AuditSettingsPatch, KekPolicy, KekPolicyPatch, KeySettings, KeySettingsPatch,
     PatchAuditSettings, PatchKekPolicy, PatchKeySettings, PatchMinting, PatchSafeguards,
-    PatchSettings, Records, SAFEGUARDS_FORMAT, SafeguardsPatch, view,
+    PatchServeOn, PatchSettings, Records, SAFEGUARDS_FORMAT, SafeguardsPatch, view,
 };
-use model_types::Minting;
+use model_types::{Minting, ServeOn};
 use pipeline::{
     ChangeCluster, ChangeResponse, Error, OperatorConsent, ReadCluster, ReadResponse,
     RequestContext,
@@ -46,6 +46,8 @@ pub struct ClusterSettings {
     pub keys: KeySettings,
     #[serde(default)]
     pub minting: Option<Minting>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub serve_on: Option<ServeOn>,
 }
 
 /// A partial update of the cluster settings. Unset fields stay unchanged.
@@ -62,6 +64,8 @@ pub struct ClusterSettingsPatch {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub minting: Option<Minting>,
     pub consent: Option<OperatorConsent>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub serve_on: Option<ServeOn>,
 }
 
 impl SettingsService {
@@ -92,8 +96,16 @@ impl SettingsService {
         context: &mut RequestContext,
         patch: ClusterSettingsPatch,
     ) -> Result<ChangeResponse<ClusterSettings>, Error> {
-        let ClusterSettingsPatch { settings, kek, safeguards, audit, keys, minting, consent } =
-            patch;
+        let ClusterSettingsPatch {
+            settings,
+            kek,
+            safeguards,
+            audit,
+            keys,
+            minting,
+            consent,
+            serve_on,
+        } = patch;
         // Authorize before taking the lock, so that an unauthorized caller cannot block other
         // updates.
         self.handles.requests.authorize::<ChangeCluster>(context).await?.spend();
@@ -103,6 +115,7 @@ impl SettingsService {
         });
         let (permit, ReadResponse { value: (cluster, log_time, before), .. }) = decision.await?;
         let minting = minting.filter(|requested| Some(*requested) != before.minting);
+        let serve_on = serve_on.filter(|requested| Some(*requested) != before.serve_on);
         if let Some(cluster) = cluster.filter(|it| it.format >= SAFEGUARDS_FORMAT) {
             let current = before.settings.min_destruction_after;
             let mut overrides = SafeguardOverride::for_settings(
@@ -134,21 +147,25 @@ impl SettingsService {
         let development = safeguards.development.unwrap_or(before.development);
         // Propose the oldest Raft command that can express this update, because newer commands are
         // unavailable until the whole cluster has been upgraded.
-        let done = if let Some(minting) = minting {
-            let others = PatchSafeguards { settings, kek, safeguards };
-            let others = PatchAuditSettings { others, audit: audit.unwrap_or_default() };
-            let others = PatchKeySettings { others, keys: keys.unwrap_or_default() };
-            self.handles.requests.commit(context, permit, PatchMinting { others, minting }).await?
-        } else if let Some(keys) = keys {
-            let others = PatchSafeguards { settings, kek, safeguards };
-            let others = PatchAuditSettings { others, audit: audit.unwrap_or_default() };
-            self.handles.requests.commit(context, permit, PatchKeySettings { others, keys }).await?
-        } else if let Some(audit) = audit {
-            let others = PatchSafeguards { settings, kek, safeguards };
-            self.handles
-                .requests
-                .commit(context, permit, PatchAuditSettings { others, audit })
-                .await?
+        let up_to_audit = PatchAuditSettings {
+            others: PatchSafeguards {
+                settings: settings.clone(),
+                kek: kek.clone(),
+                safeguards: safeguards.clone(),
+            },
+            audit: audit.unwrap_or_default(),
+        };
+        let up_to_keys = |others| PatchKeySettings { others, keys: keys.unwrap_or_default() };
+        let done = if let Some(serve_on) = serve_on {
+            let change = PatchServeOn { others: up_to_keys(up_to_audit), minting, serve_on };
+            self.handles.requests.commit(context, permit, change).await?
+        } else if let Some(minting) = minting {
+            let change = PatchMinting { others: up_to_keys(up_to_audit), minting };
+            self.handles.requests.commit(context, permit, change).await?
+        } else if keys.is_some() {
+            self.handles.requests.commit(context, permit, up_to_keys(up_to_audit)).await?
+        } else if audit.is_some() {
+            self.handles.requests.commit(context, permit, up_to_audit).await?
         } else if safeguards != SafeguardsPatch::default() {
             self.handles
                 .requests
@@ -169,6 +186,7 @@ impl SettingsService {
             audit: before.audit.patched(&audit.unwrap_or_default()),
             keys: before.keys.patched(&keys.unwrap_or_default()),
             minting: minting.or(before.minting),
+            serve_on: serve_on.or(before.serve_on),
         });
         Ok(ChangeResponse { revision: None, ..done })
     }
@@ -184,6 +202,7 @@ impl ClusterSettings {
             audit: view::audit_settings(records)?,
             keys: view::key_settings(records)?,
             minting: Some(view::minting(records)?),
+            serve_on: Some(view::serve_on(records)?),
         })
     }
 }

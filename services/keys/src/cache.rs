@@ -2,8 +2,9 @@
 //!
 //! The cache never decides whether a key may be used: every operation first checks the key's state,
 //! so a disabled key is rejected even while it is cached. A key is evicted when it is disabled. All
-//! keys are evicted when the node stops leading, the HSM fails or the node shuts down. [`CacheGeneration`]
-//! keeps an unwrap that races with an eviction from adding the key again.
+//! keys are evicted when the node stops leading or loses the leader, when the HSM fails, and at
+//! shutdown. [`CacheGeneration`] keeps an unwrap that races with an eviction from adding the key
+//! again.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,8 +12,8 @@ use std::time::{Duration, Instant};
 
 use crypto::key::Key;
 use crypto::{LockedMemory, SecretBytes};
-use model::{KeyNotification, KeyState};
-use model_types::{Algorithm, KeyId, Version};
+use model::{Change, ClusterChange, KeyNotification, KeyState, Receipt};
+use model_types::{Algorithm, KeyId, NodeId, Version};
 use pipeline::{LocalState, Subscriber};
 use wrapping::Unwrapper;
 
@@ -193,6 +194,12 @@ impl KeyCache {
 /// Evicts keys when a change is applied, so that eviction happens on every node and even if the
 /// request that made the change was cancelled.
 impl Subscriber for KeyCache {
+    fn applied(&self, change: &Change, _: &Receipt) {
+        if matches!(change, Change::Cluster(ClusterChange::PatchServeOn(_))) {
+            self.wipe();
+        }
+    }
+
     fn touched(&self, keys: &[KeyNotification]) {
         for notification in keys {
             match notification {
@@ -220,14 +227,27 @@ impl Drop for CloseOnDrop<'_> {
     }
 }
 
-/// Evicts expired keys, and wipes the cache whenever this node is not the leader or its HSM is
+/// Whether a node may keep its cached keys, given the Raft term and leader that it knew at the last
+/// check and knows now. A follower that has lost its leader may be missing revocations.
+fn may_keep_keys(
+    node: NodeId,
+    [before, now]: [Option<(u64, NodeId)>; 2],
+    serves_on_any: bool,
+) -> bool {
+    now.is_some_and(|(_, leader)| leader == node || (serves_on_any && before == now))
+}
+
+/// Evicts expired keys, and wipes the cache whenever this node may not keep keys or its HSM is
 /// unhealthy.
 pub(crate) async fn run_eviction(cache: &KeyCache, local: &LocalState, unwrapper: &Unwrapper) {
     let _closing = CloseOnDrop(cache);
     let (mut leader, mut health) = (local.watch_leader(), unwrapper.slot().health());
+    let mut before = None;
     loop {
+        let now = *leader.borrow_and_update();
+        let leaders = [std::mem::replace(&mut before, now), now];
         let healthy = health.borrow_and_update().is_healthy();
-        if leader.borrow_and_update().is_none_or(|(_, node)| node != local.node_id()) || !healthy {
+        if !healthy || !may_keep_keys(local.node_id(), leaders, local.serves_on_any_node()) {
             cache.wipe();
         }
         CACHED_KEYS.set(cache.sweep());
@@ -369,5 +389,22 @@ mod tests {
         let huge = SecretBytes::random(1_000).unwrap();
         cache.insert(cache.generation(), (KeyId([8; 16]), Version::FIRST), AES, huge);
         assert!(!is_cached(&cache, 8), "a key larger than the cache must not be cached");
+    }
+
+    #[test]
+    fn a_follower_keeps_keys_only_under_serve_on_any_and_the_same_leader() {
+        let (own, other, later) =
+            (Some((1, NodeId(1))), Some((1, NodeId(2))), Some((2, NodeId(2))));
+        for (leaders, under_leader, under_any) in [
+            ([other, own], true, true),
+            ([other, other], false, true),
+            ([other, later], false, false),
+            ([own, later], false, false),
+            ([other, None], false, false),
+            ([None, None], false, false),
+        ] {
+            let keeps = [false, true].map(|any| may_keep_keys(NodeId(1), leaders, any));
+            assert_eq!(keeps, [under_leader, under_any], "{leaders:?}");
+        }
     }
 }

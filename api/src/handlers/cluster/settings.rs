@@ -9,7 +9,7 @@ use model::{
 };
 use model_types::Span;
 use model_types::host::{CERTIFICATE_NAMES_MAX, canonical};
-use wire::{Bytes64, Patch};
+use wire::{Bytes64, Extended, Patch, ServeOn, ServeOnPatch};
 
 use crate::parse::request::RestRequest;
 use crate::problem::ApiError;
@@ -30,7 +30,16 @@ pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) 
 }
 
 fn to_response(
-    ClusterSettings { settings, kek, certificate_names, development, audit, keys, minting }: &ClusterSettings,
+    ClusterSettings {
+        settings,
+        kek,
+        certificate_names,
+        development,
+        audit,
+        keys,
+        minting,
+        serve_on,
+    }: &ClusterSettings,
 ) -> HandlerResult {
     Reply::json(&wire::Settings {
         min_destruction_after: wire::Span(settings.min_destruction_after.0),
@@ -44,6 +53,7 @@ fn to_response(
         destruction_unused_for: keys.destruction_unused_for.map(|span| wire::Span(span.0)),
         draft_algorithms: keys.draft_algorithms,
         minting: *minting,
+        serve_on: Some(serve_on.unwrap_or(ServeOn::Leader)),
         audit: Some(wire::AuditSettings {
             reads: if audit.counts_reads {
                 wire::AuditReads::Counted
@@ -58,7 +68,9 @@ fn to_response(
     })
 }
 
-fn settings_patch(body: &wire::SettingsPatch) -> Result<ClusterSettingsPatch, ApiError> {
+fn settings_patch(
+    Extended { base: body, extension: serve_on }: &Extended<wire::SettingsPatch, ServeOnPatch>,
+) -> Result<ClusterSettingsPatch, ApiError> {
     let (default, kek) = (Settings::default(), KekPolicy::default());
     Ok(ClusterSettingsPatch {
         settings: SettingsPatch {
@@ -86,6 +98,7 @@ fn settings_patch(body: &wire::SettingsPatch) -> Result<ClusterSettingsPatch, Ap
         .filter(|patch| *patch != KeySettingsPatch::default()),
         minting: patched(&body.minting, model_types::Minting::Within),
         consent: consent(body.statement.clone(), body.signatures.clone())?,
+        serve_on: patched(&serve_on.0, ServeOn::Leader),
     })
 }
 
@@ -161,5 +174,7 @@ mod tests {
         assert_eq!(set.settings.idempotency_window, Some(Span::from_hours(48)));
         assert_eq!(set.settings.min_destruction_after, None);
         assert_eq!(set.kek.rotation_period, Some(Span(0)));
+        assert_eq!(patched(r#"{"serve_on":"any"}"#).serve_on, Some(ServeOn::Any));
+        assert_eq!(patched(r#"{"serve_on":null}"#).serve_on, Some(ServeOn::Leader));
     }
 }

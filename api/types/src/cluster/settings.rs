@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{AuditSettings, AuditSettingsPatch, Bytes64, Minting, Patch, Span};
+use crate::{AuditSettings, AuditSettingsPatch, Bytes64, Extension, Minting, Patch, ServeOn, Span};
 
 /// The settings that all members share.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -42,6 +42,8 @@ pub struct Settings {
     pub draft_algorithms: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub minting: Option<Minting>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub serve_on: Option<ServeOn>,
 }
 
 impl Settings {
@@ -73,6 +75,7 @@ impl Default for Settings {
             destruction_unused_for: None,
             draft_algorithms: false,
             minting: None,
+            serve_on: None,
         }
     }
 }
@@ -133,4 +136,15 @@ pub struct SettingsPatch {
     /// The operators' Ed25519 signatures of `statement`, concatenated, 64 bytes each.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signatures: Option<Bytes64>,
+}
+
+/// Which nodes unwrap keys and compute cryptographic operations. `null` restores the default,
+/// `leader`.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(transparent)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(value_type = Option<ServeOn>))]
+pub struct ServeOnPatch(pub Patch<ServeOn>);
+
+impl Extension for ServeOnPatch {
+    const FIELD: &'static str = "serve_on";
 }

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use client::Client;
-use wire::{Minting, Patch, Settings, SettingsPatch, Span};
+use wire::{Minting, Patch, ServeOn, Settings, SettingsPatch, Span};
 
 use crate::choice::one_of;
 use crate::display::output::{facts, notice, or_dash};
@@ -70,6 +70,10 @@ pub struct SetSettings {
     /// (`within`). Changing it requires operator signatures
     #[arg(long, value_parser = one_of!(Minting))]
     minting: Option<Minting>,
+    /// Which nodes unwrap keys and compute operations: only the leader (`leader`), or the node that
+    /// receives a request (`any`)
+    #[arg(long, value_parser = one_of!(ServeOn))]
+    serve_on: Option<ServeOn>,
     #[command(flatten)]
     signers: consent::SignerOptions,
 }
@@ -99,7 +103,7 @@ impl SetSettings {
             names.retain(|name| !self.forbid_name.contains(name));
             patch.certificate_names = Patch::Set(names);
         }
-        let settings = if patch == SettingsPatch::default() {
+        let settings = if patch == SettingsPatch::default() && self.serve_on.is_none() {
             client.settings().await?
         } else {
             self.update(client, patch).await?
@@ -115,13 +119,13 @@ impl SetSettings {
     }
 
     async fn update(&self, client: &Client, patch: SettingsPatch) -> Result<Settings, CliError> {
-        match client.update_settings(&patch).await {
+        match client.update_settings_with(&patch, self.serve_on).await {
             Err(error) if self.may_need_signatures() && self.signers.can_retry_signed(&error) => {
                 let keys = operator_keys(&self.signers.operator_keys)?;
                 let signed =
                     consent::sign(client, patch, &keys, self.signers.change.as_deref()).await?;
                 Ok(client
-                    .update_settings(&signed)
+                    .update_settings_with(&signed, self.serve_on)
                     .await
                     .inspect_err(|it| self.signers.advise(it))?)
             }
@@ -193,6 +197,7 @@ fn table(settings: &Settings) -> Page {
             ("destruction_unused_for", or_dash(settings.destruction_unused_for)),
             ("draft_algorithms", settings.draft_algorithms.to_string()),
             ("minting", or_dash(settings.minting)),
+            ("serve_on", or_dash(settings.serve_on)),
         ]),
     )
 }

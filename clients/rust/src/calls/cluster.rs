@@ -92,7 +92,17 @@ impl Client {
 
     /// Changes the cluster settings that `patch` specifies.
     pub async fn update_settings(&self, patch: &SettingsPatch) -> Result<Settings, Error> {
-        let request = self.change_request(Method::PATCH, "/v1/cluster/settings")?.json(patch)?;
+        self.update_settings_with(patch, None).await
+    }
+
+    /// Like [`Self::update_settings`], but also changes the `serve_on` setting if it is given.
+    pub async fn update_settings_with(
+        &self,
+        patch: &SettingsPatch,
+        serve_on: Option<wire::ServeOn>,
+    ) -> Result<Settings, Error> {
+        let body = wire::Extended { base: patch, extension: wire::ServeOnPatch(serve_on.into()) };
+        let request = self.change_request(Method::PATCH, "/v1/cluster/settings")?.json(&body)?;
         Ok(self.call(request).await?.value)
     }
 }

@@ -14,6 +14,7 @@ use super::{
     REQUEST_PREFIX, RequestHead, ResponseEnvelope, decode_request, decode_response, encode_request,
     not_served, request_head,
 };
+use crate::forwarding::audit_records::RecordGroup;
 use crate::forwarding::encoding;
 use crate::node::{Record, RequestKind, TypedRequest};
 use crate::requests::registry;
@@ -106,6 +107,8 @@ fn forwarded_messages_match_the_golden_file() {
     suite.message::<ResponseEnvelope<u64>>("envelope.response");
     suite.message::<pipeline::ErrorDetail>("envelope.error_detail");
     add_framing(&mut suite);
+    suite.message::<RecordGroup>("audit_records.request");
+    suite.message::<pipeline::RemoteVerdict>("audit_records.response");
 
     add_json(&mut suite);
     add_word::<model_types::AuthMethod>(&mut suite, "auth_method");

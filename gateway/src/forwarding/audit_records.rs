@@ -1,0 +1,175 @@
+//! Carries audit records from a follower to the leader, and the verdicts back. Followers do this
+//! for the operations that they compute themselves when the `serve_on` setting is `any`.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::future::Future;
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use model::{AuditedOperation, ReadSet};
+use model_types::NodeId;
+use pipeline::{
+    AuditRecord, FollowerRecords, REMOTE_COMMIT_TIMEOUT, RemoteCommitter, RemoteVerdict,
+};
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use crate::forwarding::encoding::{DecodeError, Decoder, encode};
+use crate::forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
+use crate::metadata::{Credential, RequestMetadata};
+use crate::node::Node;
+
+/// The first byte of a message with audit records on the forwarding channel between nodes.
+pub const AUDIT_RECORDS_PREFIX: u8 = 6;
+
+/// The records of one caller that share a read set. A message is a list of groups, and its response
+/// has one verdict for each entry, in order.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RecordGroup {
+    credential: Credential,
+    source: Option<IpAddr>,
+    read_set: Arc<ReadSet>,
+    entries: Vec<AuditedOperation>,
+}
+
+struct QueuedRecord {
+    credential: Credential,
+    source: Option<IpAddr>,
+    record: AuditRecord,
+    reply: oneshot::Sender<RemoteVerdict>,
+}
+
+/// Sends a follower's audit records to the leader. Records that are ready at the same time share a
+/// message.
+pub(crate) struct RecordSender {
+    forwarder: Arc<dyn Forwarder>,
+    /// The records for each leader. A task is about to send every list in this map.
+    queues: Mutex<BTreeMap<NodeId, Vec<QueuedRecord>>>,
+}
+
+/// One request's access to the [`RecordSender`].
+struct RequestCommitter {
+    sender: Arc<RecordSender>,
+    leader: NodeId,
+    credential: Credential,
+    source: Option<IpAddr>,
+}
+
+impl RecordSender {
+    pub(crate) fn new(forwarder: Arc<dyn Forwarder>) -> Self {
+        Self { forwarder, queues: Mutex::default() }
+    }
+
+    /// Returns the handle through which `request` has its record committed by `leader`.
+    pub(crate) fn committer(
+        self: &Arc<Self>,
+        leader: NodeId,
+        request: &RequestMetadata,
+    ) -> Arc<dyn RemoteCommitter> {
+        let (credential, source) = (request.credential.clone(), request.source);
+        Arc::new(RequestCommitter { sender: Arc::clone(self), leader, credential, source })
+    }
+
+    fn enqueue(self: &Arc<Self>, leader: NodeId, queued: QueuedRecord) {
+        let mut queues = self.queues();
+        let queue = queues.entry(leader).or_default();
+        queue.push(queued);
+        let is_first = queue.len() == 1;
+        drop(queues);
+        if is_first {
+            tokio::spawn(Arc::clone(self).send_queue(leader));
+        }
+    }
+
+    async fn send_queue(self: Arc<Self>, leader: NodeId) {
+        // Let the requests that can run now add their records first. On an idle node there are none.
+        tokio::task::yield_now().await;
+        let queued = self.queues().remove(&leader).unwrap_or_default();
+        let (groups, replies) = group_records(queued);
+        if groups.is_empty() {
+            return;
+        }
+        let (message, deadline) = (encode(&groups), Instant::now() + REMOTE_COMMIT_TIMEOUT);
+        let format = ForwardFormat::AuditRecords;
+        let sent = self.forwarder.forward(leader, format, Bytes::from_owner(message), deadline);
+        let verdicts: Vec<RemoteVerdict> = match sent.await {
+            Ok(response) => Decoder::new(&response).read().unwrap_or_default(),
+            Err(ForwardError::NotSent | ForwardError::UnknownFormat) => {
+                vec![RemoteVerdict::Declined; replies.len()]
+            }
+            Err(ForwardError::Unknown) => Vec::new(),
+        };
+        // A request that gets no verdict here sees its channel close, which means `Unknown`.
+        if verdicts.len() == replies.len() {
+            for (reply, verdict) in replies.into_iter().zip(verdicts) {
+                let _ = reply.send(verdict);
+            }
+        }
+    }
+
+    fn queues(&self) -> MutexGuard<'_, BTreeMap<NodeId, Vec<QueuedRecord>>> {
+        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Groups the records whose requests still wait, so that the leader authenticates each caller once.
+/// Returns the reply channels in the order of the groups' entries.
+fn group_records(
+    mut queued: Vec<QueuedRecord>,
+) -> (Vec<RecordGroup>, Vec<oneshot::Sender<RemoteVerdict>>) {
+    queued.retain(|it| !it.reply.is_closed());
+    queued.sort_by(|a, b| (&a.record.read_set, a.source).cmp(&(&b.record.read_set, b.source)));
+    let (mut groups, mut replies) = (Vec::<RecordGroup>::new(), Vec::with_capacity(queued.len()));
+    for QueuedRecord { credential, source, record: AuditRecord { read_set, entry }, reply } in
+        queued
+    {
+        let is_same = |group: &&mut RecordGroup| {
+            group.read_set == read_set && group.source == source && group.credential == credential
+        };
+        match groups.last_mut().filter(is_same) {
+            Some(group) => group.entries.push(entry),
+            None => groups.push(RecordGroup { credential, source, read_set, entries: vec![entry] }),
+        }
+        replies.push(reply);
+    }
+    (groups, replies)
+}
+
+impl RemoteCommitter for RequestCommitter {
+    fn commit(&self, record: AuditRecord) -> Pin<Box<dyn Future<Output = RemoteVerdict> + Send>> {
+        let (reply, verdict) = oneshot::channel();
+        let (credential, source) = (self.credential.clone(), self.source);
+        self.sender.enqueue(self.leader, QueuedRecord { credential, source, record, reply });
+        Box::pin(async { verdict.await.unwrap_or(RemoteVerdict::Unknown) })
+    }
+}
+
+impl fmt::Debug for RequestCommitter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RequestCommitter").field("leader", &self.leader).finish_non_exhaustive()
+    }
+}
+
+/// Commits the audit records that the member `from` sent, and returns the encoded verdicts.
+///
+/// `payload` is the message after [`AUDIT_RECORDS_PREFIX`]. It contains credentials, so its buffer
+/// should be zeroized on drop. If it cannot be decoded, nothing is committed.
+pub async fn serve_audit_records<N: Node>(
+    node: &N,
+    from: NodeId,
+    payload: Bytes,
+) -> Result<Bytes, DecodeError> {
+    let groups: Vec<RecordGroup> = Decoder::new(&payload).read()?;
+    let groups = groups.into_iter().map(|group| FollowerRecords {
+        credential: group.credential.to_verifiable(),
+        source: group.source,
+        read_set: Arc::unwrap_or_clone(group.read_set),
+        entries: group.entries,
+    });
+    Ok(Bytes::from_owner(encode(&node.commit_for_follower(from, groups.collect()).await)))
+}
