@@ -1,6 +1,6 @@
 //! Static HTML pages: a home page, the API reference, and help for each error code.
 //!
-//! They are rendered once, from the OpenAPI document and the manual. They reveal nothing about the
+//! They are rendered on first use, from the OpenAPI document and the manual. They reveal nothing about the
 //! cluster, so they need no credential. They use no scripts or external resources, so they work
 //! offline.
 
@@ -10,7 +10,7 @@ mod html;
 mod problems;
 mod reference;
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
@@ -29,21 +29,29 @@ pub(crate) struct Page {
     /// The path under which metrics count requests for this page. The help pages of all error codes
     /// share one value.
     pub(crate) pattern: &'static str,
-    pub(crate) html: Bytes,
+    pub(crate) html: LazyBody,
 }
 
-pub(crate) fn all(document: &Value) -> impl Iterator<Item = Page> {
+/// A response body that is rendered on first use. Building the OpenAPI document takes over 10 MiB,
+/// and most nodes never serve it.
+pub(crate) type LazyBody = Arc<LazyLock<Bytes, Box<dyn FnOnce() -> Bytes + Send>>>;
+
+pub(crate) fn lazy_body(render: impl FnOnce() -> String + Send + 'static) -> LazyBody {
+    Arc::new(LazyLock::new(Box::new(|| render().into())))
+}
+
+/// Returns every page. `document` builds the OpenAPI document.
+pub(crate) fn all(document: impl FnOnce() -> Value + Send + 'static) -> impl Iterator<Item = Page> {
     let pages = [
-        ("/", home::render()),
-        ("/docs", reference::render(document)),
-        ("/problems", problems::index()),
+        ("/", lazy_body(home::render)),
+        ("/docs", lazy_body(|| reference::render(&document()))),
+        ("/problems", lazy_body(problems::index)),
     ];
-    let pages =
-        pages.map(|(path, html)| Page { path: path.to_owned(), pattern: path, html: html.into() });
+    let pages = pages.map(|(path, html)| Page { path: path.to_owned(), pattern: path, html });
     let problems = problems::pages().map(|(path, html)| Page {
         path,
         pattern: "/problems/{code}",
-        html: html.into(),
+        html: lazy_body(|| html),
     });
     pages.into_iter().chain(problems)
 }

@@ -259,11 +259,12 @@ where
 {
     let route =
         get("/v1/openapi.json", Action::Openapi, "This document").streams("application/json");
-    let document = openapi::document(table.routes.iter().chain([&route]));
-    let table = pages::all(&document).fold(table, RouteTable::page);
-    let document = Bytes::from(document.to_string());
+    let routes: Vec<_> = table.routes.iter().chain([&route]).cloned().collect();
+    let build_document = move || openapi::document(routes.iter());
+    let table = pages::all(build_document.clone()).fold(table, RouteTable::page);
+    let document = pages::lazy_body(move || build_document().to_string());
     table.on(route, move |_, _| {
-        let document = document.clone();
+        let document = Bytes::clone(&document);
         async move { Ok(Reply::document(document)) }
     })
 }

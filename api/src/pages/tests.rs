@@ -13,8 +13,8 @@ use crate::frontend::RestFrontend;
 use crate::routes::table::RouteTable;
 
 async fn get_page(path: &str) -> (Response, String) {
-    let document = crate::openapi::document(crate::routes::table().routes.iter());
-    let table = all(&document).fold(RouteTable::default(), RouteTable::page);
+    let document = || crate::openapi::document(crate::routes::table().routes.iter());
+    let table = all(document).fold(RouteTable::default(), RouteTable::page);
     let router = table.router(RestFrontend::new(MockCluster::new(Some(1)).gateway(1)));
     let request = Request::get(path).body(Body::empty()).unwrap();
     let mut response = router.oneshot(request).await.unwrap();

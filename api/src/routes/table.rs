@@ -8,6 +8,7 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::Response;
 use axum::routing::{MethodFilter, on};
+use bytes::Bytes;
 use gateway::requests::Authenticate;
 use gateway::{Dispatcher, Node, TypedRequest};
 use wire::Code;
@@ -55,7 +56,8 @@ where
         let metered = Arc::new(MeteredRoute::from(route.clone()));
         self.add(route, move |State(frontend): State<RestFrontend<N>>, request: Request| {
             let (metered, handler) = (metered.clone(), handler.clone());
-            async move { frontend.serve(&metered, &handler, request).await }
+            // Boxed here, because axum moves the future several times before it boxes it.
+            Box::pin(async move { frontend.serve(&metered, &handler, request).await })
         })
     }
 
@@ -81,7 +83,7 @@ where
     pub(crate) fn page(mut self, Page { path, pattern, html }: Page) -> Self {
         let metrics = Arc::new(RouteMetrics::new(pattern, &Method::GET, StatusCode::OK));
         let serve = move |State(frontend): State<RestFrontend<N>>, request: HeaderMap| {
-            let (metrics, html) = (metrics.clone(), html.clone());
+            let (metrics, html) = (metrics.clone(), Bytes::clone(&html));
             async move { frontend.page(&metrics, &request, html) }
         };
         self.router = self.router.route(&path, on(MethodFilter::GET, serve));

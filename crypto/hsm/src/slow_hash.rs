@@ -1,9 +1,11 @@
 //! Hashes a PIN with Argon2id. The working memory is zeroized, because the hash could be recomputed
 //! from it.
 
+use std::alloc::System;
+
 use argon2::{Algorithm, Argon2, Block, Params, Version};
 use secrecy::{ExposeSecret, SecretString};
-use zeroize::Zeroizing;
+use zeroize::{Zeroize, Zeroizing};
 
 #[derive(Clone, Copy)]
 pub(crate) struct Argon2Cost {
@@ -19,12 +21,12 @@ pub(crate) fn slow_hash<const LENGTH: usize>(
 ) -> Result<Zeroizing<[u8; LENGTH]>, argon2::Error> {
     let params = Params::new(memory_kib, passes, lanes, Some(LENGTH))?;
     let mut output = Zeroizing::new([0; LENGTH]);
-    let mut memory = Zeroizing::new(vec![Block::new(); params.block_count()]);
-    Argon2::new(Algorithm::Argon2id, Version::V0x13, params).hash_password_into_with_memory(
-        pin.expose_secret().as_bytes(),
-        salt,
-        &mut *output,
-        &mut *memory,
-    )?;
-    Ok(output)
+    // The system allocator returns this memory to the kernel when it is freed. The program's own
+    // allocator would keep it for as long as the node is idle.
+    let mut memory = allocator_api2::vec![in System; Block::new(); params.block_count()];
+    let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
+    let pin = pin.expose_secret().as_bytes();
+    let hashed = argon2.hash_password_into_with_memory(pin, salt, &mut *output, &mut *memory);
+    memory.iter_mut().zeroize();
+    hashed.map(|()| output)
 }
