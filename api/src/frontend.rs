@@ -214,11 +214,10 @@ where
         let (mut request, body) =
             screened.admit(&self.gateway, HttpBody::new(parts, body), route.body_max).await?;
         headers::check_content(&parts.method, &parts.headers, &body)?;
-        request.set_legacy_encoder(Arc::new(LegacyRequest::new(
-            parts.method.clone(),
-            parts.uri.clone(),
-            body.clone(),
-        )));
+        if self.gateway.needs_legacy_encoder() {
+            let legacy = LegacyRequest::new(parts.method.clone(), parts.uri.clone(), body.clone());
+            request.set_legacy_encoder(Arc::new(legacy));
+        }
         if wants_redirect(&parts.headers) {
             request.prefer_redirect();
         }

@@ -79,6 +79,12 @@ impl<N: Node> Gateway<N> {
         &self.dispatcher
     }
 
+    /// Whether the leader may run release 0.1, so that requests need a
+    /// [`LegacyEncoder`](crate::LegacyEncoder). That release has no audit log.
+    pub fn needs_legacy_encoder(&self) -> bool {
+        !self.dispatcher.node().is_audited()
+    }
+
     /// Generates a new request's two ids: one for logs and one for deduplicating retries. If the
     /// client `proposed` a valid id, it is used for logs.
     pub fn request_ids(&self, proposed: Option<&[u8]>) -> RequestIds {

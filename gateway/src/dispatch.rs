@@ -270,7 +270,8 @@ impl<N: Node> Dispatcher<N> {
                 Some(to)
                     if to != local_id && may_compute && self.node.may_compute_as_follower() =>
                 {
-                    let attempt = self.compute_as_follower(to, request, context, typed, &watch);
+                    let attempt =
+                        Box::pin(self.compute_as_follower(to, request, context, typed, &watch));
                     let Some(outcome) = attempt.await else {
                         may_compute = false;
                         continue;
@@ -295,7 +296,7 @@ impl<N: Node> Dispatcher<N> {
                     return Err(address
                         .map_or(NO_LEADER.into(), |address| GatewayError::Redirect { address }));
                 }
-                Some(to) => self.forward(to, request, context, typed, &watch).await,
+                Some(to) => Box::pin(self.forward(to, request, context, typed, &watch)).await,
             };
             let failure = match outcome {
                 // Report an unknown outcome: this attempt was rejected, but an earlier attempt that

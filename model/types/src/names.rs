@@ -6,18 +6,19 @@ use std::fmt;
 use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
 
 const KEY_NAME_MAX: usize = 128;
 const NODE_NAME_MAX: usize = 63;
 
 /// Defines a string newtype that dereferences to `str`. Each type adds its own validating
-/// constructor.
+/// constructor. A request clones its names many times, which `SmolStr` does without allocating.
 macro_rules! name {
     ($(#[$meta:meta])* $name:ident) => {
         $(#[$meta])*
         #[derive(Clone, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
         #[serde(transparent)]
-        pub struct $name(String);
+        pub struct $name(SmolStr);
 
         impl $name {
             pub fn as_str(&self) -> &str {
@@ -35,7 +36,7 @@ macro_rules! name {
 
         impl From<$name> for String {
             fn from(name: $name) -> Self {
-                name.0
+                name.0.into()
             }
         }
 
@@ -92,7 +93,7 @@ impl KeyName {
     pub fn new(text: impl Into<String>) -> Result<Self, KeyNameError> {
         let text = text.into();
         Self::check(&text)?;
-        Ok(Self(text))
+        Ok(Self(text.into()))
     }
 
     /// Validates a key name without allocating.
@@ -139,7 +140,7 @@ impl NodeName {
         let text = text.into();
         let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
         let is_valid = (1..=Self::MAX).contains(&text.len()) && text.chars().all(plain);
-        if is_valid { Ok(Self(text)) } else { Err(NodeNameError) }
+        if is_valid { Ok(Self(text.into())) } else { Err(NodeNameError) }
     }
 }
 
@@ -163,7 +164,7 @@ impl Name {
         let text = text.into();
         let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
         let is_valid = (1..=Self::MAX).contains(&text.len()) && text.bytes().all(plain);
-        if is_valid && !text.starts_with('-') { Ok(Self(text)) } else { Err(NameError) }
+        if is_valid && !text.starts_with('-') { Ok(Self(text.into())) } else { Err(NameError) }
     }
 }
 

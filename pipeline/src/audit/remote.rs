@@ -103,7 +103,7 @@ mod tests {
             ("fast clock", |_, entry| entry.decided_at = Some(NOW.plus(Span(251)))),
             ("marks another leaf as lost", |_, entry| entry.again = Some(5)),
             ("a second read set", |read, entry| {
-                entry.attribution.basis = Some(read.clone().into())
+                entry.attribution.basis = Some(read.clone().into());
             }),
             ("counts another version", |_, entry| entry.versions[0].version = Version(2)),
             ("a record without a revision", |read, _| {

@@ -119,11 +119,11 @@ impl<'a> AuthorizationContext<'a> {
     }
 
     /// Looks up a key in the request's namespace.
-    pub fn key(&self, name: &KeyName) -> Result<Option<Key>, Error> {
+    pub fn key(&self, name: &KeyName) -> Result<Option<Arc<Key>>, Error> {
         match &self.resource.scope {
-            Scope::Key(_, own) if own == name => Ok(self.resource.key.as_deref().cloned()),
+            Scope::Key(_, own) if own == name => Ok(self.resource.key.clone()),
             Scope::Cluster | Scope::Namespace(_) | Scope::Key(..) => {
-                Ok(self.view.key(&self.request.namespace, name)?)
+                Ok(self.view.key(&self.request.namespace, name)?.map(Arc::new))
             }
         }
     }

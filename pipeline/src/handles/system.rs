@@ -35,7 +35,9 @@ impl SystemChanges {
             return Ok(false);
         }
         let AuditLogOptions { name, segment_level } = self.local.node().audit.clone();
-        self.commit_prerequisite(BeginAudit { name, segment_level }, deadline).await.map(|()| true)
+        // Boxed, because this future would otherwise enlarge that of every request.
+        Box::pin(self.commit_prerequisite(BeginAudit { name, segment_level }, deadline)).await?;
+        Ok(true)
     }
 
     /// Enables role bindings and namespaces once the cluster has been upgraded to a state format

@@ -6,7 +6,7 @@
 
 use std::borrow::Cow;
 use std::cell::RefCell;
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
 use model::{Changes, Record, Records, StateReadError, scan_over};
 
@@ -14,8 +14,8 @@ use model::{Changes, Record, Records, StateReadError, scan_over};
 pub(crate) struct Overlay<'a, R> {
     base: &'a R,
     changes: Cow<'a, Changes>,
-    get_cache: RefCell<HashMap<Vec<u8>, Option<Vec<u8>>>>,
-    scan_cache: RefCell<HashMap<ScanKey, CachedScan>>,
+    get_cache: RefCell<BTreeMap<Vec<u8>, Option<Vec<u8>>>>,
+    scan_cache: RefCell<BTreeMap<ScanKey, CachedScan>>,
 }
 
 /// The prefix of a scan, and the key it starts after.

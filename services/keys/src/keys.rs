@@ -65,6 +65,11 @@ impl KeyService {
 /// Loads a key from the request's namespace, with any activation or expiry date that has passed
 /// applied to its state.
 fn load_key(authz: &AuthorizationContext<'_>, name: &KeyName) -> Result<Key, Error> {
+    load_shared_key(authz, name).map(Arc::unwrap_or_clone)
+}
+
+/// Like [`load_key`], but does not copy the key that authorization has already decoded.
+fn load_shared_key(authz: &AuthorizationContext<'_>, name: &KeyName) -> Result<Arc<Key>, Error> {
     Ok(apply_dates(authz, authz.key(name)?.ok_or_else(|| key_not_found(name))?))
 }
 
@@ -76,7 +81,7 @@ fn load_other_key(
     (right, aad): (Right, &[u8]),
 ) -> Result<Arc<Key>, Error> {
     if let Some(key) = authz.key(name)? {
-        return Ok(Arc::new(apply_dates(authz, key)));
+        return Ok(apply_dates(authz, key));
     }
     let scope = Scope::Key(authz.request().namespace.clone(), name.clone());
     authz.require(right, &scope, Context { aad, ..authz.policy_context() })?;
@@ -87,8 +92,10 @@ fn key_not_found(name: &KeyName) -> Error {
     Error::not_found(EntityKind::Key, format!("the key {name}"))
 }
 
-fn apply_dates(authz: &AuthorizationContext<'_>, key: Key) -> Key {
-    let key = key.as_of(authz.now());
+fn apply_dates(authz: &AuthorizationContext<'_>, mut key: Arc<Key>) -> Arc<Key> {
+    if key.next_transition_at().is_some_and(|at| at <= authz.now()) {
+        key = Arc::new(Arc::unwrap_or_clone(key).as_of(authz.now()));
+    }
     authz.expire_at(key.next_transition_at());
     key
 }

@@ -1,7 +1,5 @@
 //! Data keys, data key pairs, random bytes and hashes for callers' own cryptography.
 
-use std::sync::Arc;
-
 use crypto::SecretBytes;
 use crypto::key::Key;
 use model_types::limits::RANDOM_MAX;
@@ -16,7 +14,7 @@ use wrapping::internal;
 use super::encrypt::encrypt_under;
 use super::perform::{OperationItem, OperationOutput, VersionedOutput};
 use super::select_versions::{CandidateVersions, UsableVersion, VersionFinder, VersionSelector};
-use crate::keys::{KeyService, load_key};
+use crate::keys::{KeyService, load_shared_key};
 
 struct DataKey<'a> {
     bytes: usize,
@@ -83,7 +81,7 @@ impl KeyService {
         }
         self.check_draft(algorithm)?;
         let read = |authz: &AuthorizationContext<'_>| {
-            let key = Arc::new(load_key(authz, name)?);
+            let key = load_shared_key(authz, name)?;
             VersionFinder::new(authz).find(
                 &key,
                 KeyUse::MakeDataKey,

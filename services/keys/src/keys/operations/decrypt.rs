@@ -15,7 +15,7 @@ use super::perform::{ItemResults, OperationItem, OperationOutput, collect_items}
 use super::select_versions::{
     CandidateVersions, UsableVersion, VersionFinder, VersionSelector, check_key, required_right,
 };
-use crate::keys::{KeyService, apply_dates, check, load_key};
+use crate::keys::{KeyService, apply_dates, check, load_shared_key};
 
 /// One ciphertext to decrypt.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -46,7 +46,7 @@ impl KeyService {
         let bytes = items.iter().map(|item| item.ciphertext.len()).sum();
         let read = |authz: &AuthorizationContext<'_>| {
             let request = authz.request();
-            let key = name.map(|name| load_key(authz, name)).transpose()?.map(Arc::new);
+            let key = name.map(|name| load_shared_key(authz, name)).transpose()?;
             let finder = VersionFinder::new(authz);
             collect_items(
                 request,
@@ -83,7 +83,7 @@ impl DecryptItem {
             Some(key) => Some(Arc::clone(key)),
             None => view::key_by_id(finder.authz, KeyId(header.key))?
                 .filter(|key| key.namespace == request.namespace && decrypts(key))
-                .map(|key| Arc::new(apply_dates(finder.authz, key))),
+                .map(|key| apply_dates(finder.authz, Arc::new(key))),
         };
         let version = Version(header.version);
         let key = key

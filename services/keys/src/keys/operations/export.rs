@@ -1,7 +1,5 @@
 //! Exports a key version's material, if the key's `export` setting allows it.
 
-use std::sync::Arc;
-
 use model::Key;
 use model_types::{Export, KeyFormat, KeyName, KeyUse, Right, Scheme, Version};
 use pipeline::{
@@ -12,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::perform::{OperationItem, OperationOutput, VersionedOutput};
 use super::select_versions::{CandidateVersions, VersionFinder, VersionSelector};
 use super::wrap::{WrapItem, scheme_of};
-use crate::keys::{KeyService, load_key, load_other_key};
+use crate::keys::{KeyService, load_other_key, load_shared_key};
 
 /// Selects the key version to export, and its encoding.
 #[derive(Debug, Deserialize, Serialize)]
@@ -50,7 +48,7 @@ impl KeyService {
             None => ExportProtection::Plaintext,
         };
         let read = |authz: &AuthorizationContext<'_>| {
-            let (key, finder) = (Arc::new(load_key(authz, name)?), VersionFinder::new(authz));
+            let (key, finder) = (load_shared_key(authz, name)?, VersionFinder::new(authz));
             check_export(&key, protection)?;
             let selector = VersionSelector {
                 accepts_compromised: item.accept_compromised,

@@ -66,7 +66,7 @@ impl KeyAccess<'_> {
             return Ok(key);
         }
         let (generation, algorithm) = (cache.generation(), usable.key.algorithm);
-        let key = self.unwrap_in_hsm(usable).await;
+        let key = Box::pin(self.unwrap_in_hsm(usable)).await;
         match usable.key.traits.protection {
             Protection::Software if self.is_unchanged(usable) => {
                 Ok(cache.insert(generation, usable.id(), algorithm, key?))

@@ -1,8 +1,6 @@
 //! The steps shared by cryptographic operations on a named key: select versions, unwrap, compute,
 //! and commit the audit record.
 
-use std::sync::Arc;
-
 use crypto::SecretBytes;
 use crypto::key::Key;
 use model_types::{KeyName, KeyUse, Operation, Scheme, Version};
@@ -14,7 +12,7 @@ use super::key_access::KeyAccess;
 use super::select_versions::{
     CandidateVersions, UsableVersion, VersionFinder, VersionSelector, check_key, required_right,
 };
-use crate::keys::{KeyService, check, load_key};
+use crate::keys::{KeyService, check, load_shared_key};
 
 /// One item of a cryptographic request. Other crates cannot implement this trait, because its
 /// argument types are private.
@@ -96,7 +94,7 @@ impl KeyService {
         let bytes = items.iter().map(|item| item.bytes()).sum();
         let read = |authz: &AuthorizationContext<'_>| {
             let request = authz.request();
-            let (key, finder) = (Arc::new(load_key(authz, name)?), VersionFinder::new(authz));
+            let (key, finder) = (load_shared_key(authz, name)?, VersionFinder::new(authz));
             // If the key or its primary version does not allow this operation at all, fail the
             // whole request instead of each batch item separately.
             check_key(&key, items[0].key_use(), true)?;

@@ -15,7 +15,7 @@ use super::encrypt::encrypt_under;
 use super::key_access::KeyAccess;
 use super::perform::{ItemResults, OperationItem, OperationOutput, VersionedOutput, collect_items};
 use super::select_versions::{CandidateVersions, UsableVersion, VersionFinder, VersionSelector};
-use crate::keys::{KeyService, check, load_key, load_other_key};
+use crate::keys::{KeyService, check, load_other_key, load_shared_key};
 
 /// One ciphertext to decrypt and encrypt again.
 #[derive(Debug, Deserialize, Serialize)]
@@ -40,7 +40,7 @@ impl KeyService {
         let bytes = items.iter().map(|item| item.from.ciphertext.len()).sum();
         let read = |authz: &AuthorizationContext<'_>| {
             let request = authz.request();
-            let (key, finder) = (Arc::new(load_key(authz, name)?), VersionFinder::new(authz));
+            let (key, finder) = (load_shared_key(authz, name)?, VersionFinder::new(authz));
             collect_items(
                 request,
                 items.iter().map(|item| item.find_versions(&finder, request, &key)),
