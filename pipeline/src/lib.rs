@@ -25,6 +25,7 @@ mod handles;
 mod log_time;
 mod metrics;
 mod node;
+mod poll;
 mod request;
 mod retry;
 
@@ -62,6 +63,7 @@ pub use log_time::{ClockUpdate, LogTime};
 pub use metrics::METRICS;
 pub use node::{AuditLogOptions, NodeInfo};
 pub use policy::Context;
+pub use poll::next_poll;
 pub use raft_store::Subscriber;
 pub use request::precondition::Precondition;
 pub use request::progress::RequestProgress;

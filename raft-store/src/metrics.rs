@@ -26,6 +26,8 @@ telemetry::metrics! {
     RAFT_LEADER: Gauge = "strongroom_raft_leader";
     /// The Raft term. Every election increases it, so a steady increase is a problem.
     RAFT_TERM: Gauge = "strongroom_raft_term";
+    /// Elections that this node started early, because the leader's host refused a connection.
+    RAFT_EARLY_ELECTIONS: Counter = "strongroom_raft_early_elections_total";
     /// The last log entry that this node knows to be committed.
     RAFT_COMMIT_INDEX: Gauge = "strongroom_raft_commit_index";
     /// The index of the last log entry that this node has applied.

@@ -46,7 +46,7 @@ pub(super) async fn sync_node_file(
         }
         tokio::select! {
             () = stop.cancelled() => return,
-            () = tokio::time::sleep(SYNC_INTERVAL) => {}
+            () = pipeline::next_poll(SYNC_INTERVAL) => {}
         }
     }
 }

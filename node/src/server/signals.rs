@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use cluster_service::{WarningKind, Warnings};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -43,7 +42,7 @@ pub(super) fn shut_down_on_signals(stop: &CancellationToken) -> io::Result<()> {
 /// Raises a status warning while log lines are being lost.
 pub(super) async fn watch_log(warnings: Warnings, stop: CancellationToken) {
     const POLL_INTERVAL: Duration = Duration::from_secs(2);
-    while stop.run_until_cancelled(sleep(POLL_INTERVAL)).await.is_some() {
+    while stop.run_until_cancelled(pipeline::next_poll(POLL_INTERVAL)).await.is_some() {
         warnings.report(WarningKind::LogFile, logging::write_error().map_or(Ok(()), Err));
     }
 }

@@ -50,7 +50,7 @@ pub(super) async fn publish_status(
         tokio::select! {
             () = stop.cancelled() => return,
             changed = leader.changed() => if changed.is_err() { return },
-            () = tokio::time::sleep(Duration::from_millis(200)) => {}
+            () = pipeline::next_poll(Duration::from_millis(200)) => {}
         }
     }
 }

@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::consensus::leader_contact::LeaderContact;
 use crate::consensus::network::RaftTransport;
 use crate::consensus::raft::{Raft, is_quorum};
+use crate::metrics::RAFT_EARLY_ELECTIONS;
 use crate::types::{LogId, TypeConfig, Vote};
 
 /// The pause between attempts to reach a silent leader.
@@ -52,6 +53,10 @@ impl EarlyElection {
     /// Watches the leader until Raft's runtime stops.
     pub(crate) async fn run(self) {
         loop {
+            let mut role = self.raft.server_metrics();
+            if role.wait_until(|it| !it.state.is_leader()).await.is_err() {
+                return;
+            }
             let Some(leader) = self.followed_leader() else {
                 sleep(self.lease / 2).await;
                 continue;
@@ -66,6 +71,7 @@ impl EarlyElection {
                 && self.wait_for_quorum(&leader).await
             {
                 tracing::info!(leader = leader_id, "the leader's process is gone: campaigning");
+                RAFT_EARLY_ELECTIONS.inc();
                 // This fails only if Raft has stopped.
                 let _ = self.raft.trigger().elect(true).await;
                 sleep(self.election_min).await;

@@ -33,12 +33,12 @@ pub(crate) struct LeaderWatch {
 
 impl LeaderWatch {
     pub(crate) async fn run(self) {
-        let mut metrics = self.raft.metrics();
+        let (mut metrics, mut roles) = (self.raft.metrics(), self.raft.server_metrics());
         // The leader that openraft reports, and since when. A new leader gets a grace period to
         // send its first message.
         let mut reported = (None, Instant::now());
         loop {
-            let (live_leader, running) = {
+            let (live_leader, silence, running) = {
                 let metrics = metrics.borrow_and_update();
                 if metrics.state.is_leader() {
                     let membership = metrics.membership_config.membership();
@@ -52,7 +52,8 @@ impl LeaderWatch {
                 }
                 let silence = self.contact.time_since_contact(&metrics);
                 let silence = silence.unwrap_or(Duration::MAX).min(reported.1.elapsed());
-                (leader.filter(|_| silence < self.contact_timeout), metrics.running_state.clone())
+                let live_leader = leader.filter(|_| silence < self.contact_timeout);
+                (live_leader, silence, metrics.running_state.clone())
             };
             if let Err(error) = running {
                 if !matches!(error, openraft::errors::Fatal::Stopped) {
@@ -65,13 +66,24 @@ impl LeaderWatch {
             }
             self.leader
                 .send_if_modified(|before| std::mem::replace(before, live_leader) != live_leader);
-            // openraft's metrics do not change when a leader goes silent, so also recheck on a
-            // timer.
-            match timeout(self.contact_timeout / 8, metrics.changed()).await {
+            // The full metrics change several times for each commit, so with a live leader watch
+            // only votes, roles and membership. Nothing changes when a leader goes silent, so also
+            // recheck on a timer.
+            let recheck = self.contact_timeout / 4;
+            let changed = if live_leader.is_some() {
+                timeout(recheck.min(self.contact_timeout.saturating_sub(silence)), roles.changed())
+                    .await
+            } else {
+                timeout(recheck, metrics.changed()).await
+            };
+            match changed {
                 Ok(Ok(())) | Err(_) => {}
-                // The metrics channel closed without an error. Outside shutdown, that means
-                // openraft panicked.
+                // If openraft stopped with an error, the next iteration handles it. Without one,
+                // and outside shutdown, a closed channel means that openraft panicked.
                 Ok(Err(_)) => {
+                    if metrics.borrow_watched().running_state.is_err() {
+                        continue;
+                    }
                     if !self.shutting_down.load(Ordering::Relaxed) {
                         self.fatal.raise("raft has panicked");
                     }

@@ -24,9 +24,10 @@ pub(crate) fn raft_config(config: &Config) -> Result<openraft::Config, OpenError
     let tick = (heartbeat / 5).min(config.election_max.saturating_sub(config.election_min) / 4);
     openraft::Config {
         cluster_name: config.cluster.to_string(),
-        // In effect this is the heartbeat response timeout. The `heartbeats` module sets the actual
-        // sending rate.
+        // In effect this is the heartbeat response timeout. The `heartbeats` module triggers all
+        // heartbeats, so openraft sends none by itself.
         heartbeat_interval: millis(heartbeat),
+        enable_heartbeat: false,
         // Do not let openraft skip heartbeats, because followers treat a silent leader as
         // unreachable.
         heartbeat_min_interval: Some(0),

@@ -7,7 +7,7 @@ use model::{CountKeys, NoteGroups, Principal, view};
 use model_types::Span;
 use pipeline::Error;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::service::AccessService;
 
@@ -25,7 +25,7 @@ impl AccessService {
         // others.
         let mut fetches = JoinSet::new();
         loop {
-            sleep(POLL_INTERVAL).await;
+            pipeline::next_poll(POLL_INTERVAL).await;
             while fetches.try_join_next().is_some() {}
             if self.local.is_leader()
                 && let Err(error) = self.run_leader_tasks(&mut fetches).await

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use model::Tally;
 use model_types::NodeId;
-use pipeline::Error;
-use tokio::time::{Instant, sleep};
+use pipeline::{Error, next_poll};
+use tokio::time::Instant;
 use transport::{BoxFuture, PeerRejection};
 
 use crate::checkpoints::CheckpointState;
@@ -17,7 +17,7 @@ use crate::service::{AuditService, commit_deadline};
 use crate::sinks::SinkPositions;
 use crate::summary::SegmentSummary;
 
-const FAST_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const FAST_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 type WarningCallback = Box<dyn Fn(Option<&str>) + Send + Sync>;
@@ -31,21 +31,19 @@ impl AuditService {
                 || (self.local.is_leader()
                     && self.system.ensure_audit_log(commit_deadline()).await == Ok(true)))
             {
-                sleep(FAST_POLL_INTERVAL).await;
+                next_poll(FAST_POLL_INTERVAL).await;
             }
             let tags = async {
                 while self.load_tag_key().await != Ok(true) {
-                    sleep(FAST_POLL_INTERVAL).await;
+                    next_poll(FAST_POLL_INTERVAL).await;
                 }
             };
             let checkpoints = async {
                 let mut sealing = CheckpointState::default();
                 loop {
-                    log_and_sleep(
-                        self.sign_checkpoint_if_due(&mut sealing).await,
-                        FAST_POLL_INTERVAL,
-                    )
-                    .await;
+                    let signed = self.sign_checkpoint_if_due(&mut sealing).await;
+                    let interval = self.checkpoint_interval().unwrap_or(FAST_POLL_INTERVAL);
+                    log_and_sleep(signed, interval.min(FAST_POLL_INTERVAL)).await;
                 }
             };
             let cosignatures = async {
@@ -57,8 +55,8 @@ impl AuditService {
             };
             let backfill = async {
                 loop {
-                    sleep(if self.backfill().await == Ok(false) {
-                        2 * FAST_POLL_INTERVAL
+                    next_poll(if self.backfill().await == Ok(false) {
+                        FAST_POLL_INTERVAL
                     } else {
                         2 * SLOW_POLL_INTERVAL
                     })
@@ -127,7 +125,8 @@ impl AuditService {
             });
             let indexed_to = indexed_to.await.ok().flatten();
             next = indexed_to.unwrap_or(next);
-            sleep(if indexed_to.is_some() { FAST_POLL_INTERVAL } else { SLOW_POLL_INTERVAL }).await;
+            next_poll(if indexed_to.is_some() { FAST_POLL_INTERVAL } else { SLOW_POLL_INTERVAL })
+                .await;
         }
     }
 
@@ -177,5 +176,5 @@ async fn log_and_sleep(step: Result<(), Error>, delay: Duration) {
     if let Err(error) = step {
         tracing::debug!(%error, "an audit background task failed and will be retried");
     }
-    sleep(delay).await;
+    next_poll(delay).await;
 }

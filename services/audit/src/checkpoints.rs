@@ -37,9 +37,7 @@ impl AuditService {
             return Ok(());
         }
         let (log, head) = self.log()?;
-        let interval = Duration::from_millis(
-            self.read(|view| view::audit_settings(view))?.checkpoint_interval.0,
-        );
+        let interval = self.checkpoint_interval()?;
         let is_due = self.shared.wants_checkpoint.swap(false, Ordering::Relaxed)
             || state.signed_at.is_none_or(|at| at.elapsed() >= interval);
         if !is_due || log.checkpoint.as_ref().is_some_and(|last| last.size == head.tree.size()) {
@@ -55,6 +53,11 @@ impl AuditService {
         let signed = signed
             .map(|((size, root), signer)| (size, signer.sign(&log.checkpoint_of(size, root))));
         self.system.commit(SealHead { signed, offer: false }, commit_deadline()).await
+    }
+
+    pub(crate) fn checkpoint_interval(&self) -> Result<Duration, Error> {
+        let settings = self.read(|view| view::audit_settings(view))?;
+        Ok(Duration::from_millis(settings.checkpoint_interval.0))
     }
 
     pub(crate) async fn gather_cosignatures(&self, last: &mut Instant) -> Result<(), Error> {

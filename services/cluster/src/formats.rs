@@ -90,7 +90,7 @@ impl FormatPoller {
             if before != supported {
                 self.wake.notify();
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            pipeline::next_poll(POLL_INTERVAL).await;
         }
     }
 

@@ -114,7 +114,7 @@ impl KeyIndex {
 
     pub(crate) async fn run_updates(&self) {
         loop {
-            tokio::time::sleep(UPDATE_INTERVAL).await;
+            pipeline::next_poll(UPDATE_INTERVAL).await;
             if let Ok(mut rows) = self.rows.try_lock() {
                 self.catch_up(&mut rows);
             }

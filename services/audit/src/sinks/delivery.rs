@@ -8,7 +8,6 @@ use model::{Sink, SinkFilter};
 use outbound::{SendError, SinkBatch, SinkClient, SinkRecord, SinkSecrets};
 use pipeline::Error;
 use raft_store::{LeafBatch, LeafError};
-use tokio::time::sleep;
 use values::AuditEntry;
 
 use super::{filter, options};
@@ -65,7 +64,7 @@ pub(super) async fn deliver(
                 attempts.succeeded();
                 on_progress(delivery.position);
                 if !is_behind {
-                    sleep(POLL_INTERVAL).await;
+                    pipeline::next_poll(POLL_INTERVAL).await;
                 }
             }
             Err(error) => {

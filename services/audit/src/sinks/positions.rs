@@ -56,7 +56,7 @@ impl AuditService {
                 SINK_LAG.of(&[&sink.id]).set(size.saturating_sub(sink.position()));
             }
             previous = sinks;
-            tokio::time::sleep(POLL_INTERVAL).await;
+            pipeline::next_poll(POLL_INTERVAL).await;
         }
     }
 

@@ -9,7 +9,6 @@ use model::{KeepCosignature, SignedHead, Witness, WitnessCosignature, view};
 use model_types::Span;
 use outbound::{SendError, Url, WitnessResponse, add_checkpoint};
 use pipeline::Error;
-use tokio::time::sleep;
 
 use crate::metrics::WITNESSES_FAILING;
 use crate::peer_protocol::DeliveryTarget;
@@ -32,7 +31,7 @@ impl AuditService {
                 .filter(|_| self.local.is_leader())
                 .map(|(it, _)| (it.clone(), self.clone().run_witness(it)));
             workers.reconcile(tasks.collect()).await;
-            sleep(POLL_INTERVAL).await;
+            pipeline::next_poll(POLL_INTERVAL).await;
         }
     }
 
@@ -43,7 +42,7 @@ impl AuditService {
                 Ok(()) => attempts.succeeded(),
                 Err(error) => attempts.failed(error).await,
             }
-            sleep(POLL_INTERVAL).await;
+            pipeline::next_poll(POLL_INTERVAL).await;
         }
     }
 

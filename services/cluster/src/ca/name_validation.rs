@@ -9,7 +9,7 @@ use model::{BeginCertificateNames, CertificateNames, Member, SAFEGUARDS_FORMAT, 
 use model_types::NodeId;
 use model_types::host::canonical;
 use pipeline::Error;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 use transport::BoxFuture;
 
 use super::names::{self, is_allowed, is_host_of, requested_names};
@@ -105,7 +105,7 @@ impl NameValidator {
     /// Waits until the replicated state contains the allowlist of certificate names.
     pub(crate) async fn wait_for_allowlist(self) {
         while !matches!(self.load_or_init_allowlist().await, Ok(Some(_))) {
-            sleep(CHECK_INTERVAL).await;
+            pipeline::next_poll(CHECK_INTERVAL).await;
         }
     }
 

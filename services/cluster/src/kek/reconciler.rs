@@ -87,7 +87,7 @@ impl Reconciler {
             tokio::select! {
                 _ = leader.changed() => {}
                 () = self.wake.notified() => {}
-                () = tokio::time::sleep(POLL_INTERVAL) => {}
+                () = pipeline::next_poll(POLL_INTERVAL) => {}
             }
         }
     }

@@ -16,7 +16,7 @@ use crate::leadership::Leadership;
 use crate::metrics::CARETAKER;
 use crate::status::condition::NodeCondition;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a leader may be unfit before it hands over. Importing a new KEK takes a moment, which
 /// should not cause a leader change.
 const UNFIT_GRACE_PERIOD: Duration = Duration::from_millis(500);
@@ -91,7 +91,7 @@ impl FitnessMonitor {
             self.handles.system.load_recent_operations().await;
             self.check(&mut state).await;
             tokio::select! {
-                () = tokio::time::sleep(POLL_INTERVAL) => {}
+                () = pipeline::next_poll(POLL_INTERVAL) => {}
                 Ok(()) = health.changed() => {}
             }
         }

@@ -38,7 +38,7 @@ impl OutageReporter {
             if self.is_leaderless() {
                 self.report_until_over().await;
             }
-            sleep(POLL_INTERVAL).await;
+            pipeline::next_poll(POLL_INTERVAL).await;
         }
     }
 
@@ -65,7 +65,7 @@ impl OutageReporter {
                 (logged, log_again) = (Some(reason.clone()), Instant::now() + LOG_INTERVAL);
             }
             self.condition.set_outage_reason(Some(reason));
-            sleep(POLL_INTERVAL).await;
+            pipeline::next_poll(POLL_INTERVAL).await;
         }
         self.condition.set_outage_reason(None);
         if let Some(leader) = logged.and(self.condition.health().leader) {

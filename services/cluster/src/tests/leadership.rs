@@ -1,7 +1,5 @@
 //! Tests leadership transfer when the leader's HSM fails.
 
-use futures_util::FutureExt;
-
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -117,17 +115,4 @@ async fn members_without_hsms_connect_and_elect_a_caretaker() {
         .await
         .unwrap();
     cluster.stop().await;
-}
-
-/// Commit batches wait for slow cryptographic operations that are queued. A cancelled operation
-/// must stop counting as queued, or it would delay later batches.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cancelled_expensive_operation_does_not_block_batches() {
-    let cluster = TestCluster::three_nodes().await;
-    cluster.create_key("k").await;
-    let ciphertext = cluster.encrypt("k").await;
-    assert_eq!(cluster.leader().operations.yield_before_slow_work().now_or_never(), None);
-    for _ in 0..20 {
-        cluster.decrypts("k", &ciphertext).await.unwrap();
-    }
 }

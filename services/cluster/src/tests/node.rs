@@ -6,7 +6,6 @@ use crate::handles::Handles;
 pub(super) struct TestNode {
     pub(super) services: ClusterServices,
     pub(super) handles: Handles,
-    pub(super) operations: pipeline::CryptoOperations,
     pub(super) unwrapper: Unwrapper,
     pub(super) peers: Peers,
     pub(super) roster: Arc<Roster>,
@@ -116,7 +115,7 @@ pub(super) async fn assemble(
         Replica::create(config, peers.clone(), roster.clone()).await.unwrap()
     };
     let info = NodeInfo {
-        audit: Some(pipeline::AuditLogOptions::default()),
+        audit: pipeline::AuditLogOptions::default(),
         id,
         name: me.name.clone(),
         api_address: me.api_address.clone(),
@@ -137,8 +136,7 @@ pub(super) async fn assemble(
     };
     let unwrapper = Unwrapper::new(slot.clone());
     let cache = CacheOptions { keys: 100, ..CacheOptions::default() };
-    let keys =
-        KeyService::new(local, requests, operations.clone(), system, unwrapper.clone(), cache);
+    let keys = KeyService::new(local, requests, operations, system, unwrapper.clone(), cache);
     let services = ClusterServices::new(
         handles.clone(),
         unwrapper.clone(),
@@ -182,7 +180,6 @@ pub(super) async fn assemble(
     Ok(TestNode {
         services,
         handles: Arc::new(handles),
-        operations,
         unwrapper,
         peers,
         roster,

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use crate::cache;
 use crate::keys::KeyService;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How many due rotations are read from the state at a time.
 const ROTATION_BATCH_SIZE: usize = 16;
@@ -35,7 +35,7 @@ impl KeyService {
     async fn run_rotations(&self) {
         let mut staged_at = Time(0);
         loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
+            pipeline::next_poll(POLL_INTERVAL).await;
             if self.local.is_leader() && self.unwrapper.can_unwrap() {
                 if let Err(error) = self.ensure_lineage_key(Instant::now() + COMMIT_TIMEOUT).await {
                     tracing::debug!(%error, "cannot create the lineage key yet");
