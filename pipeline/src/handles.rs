@@ -32,6 +32,7 @@ pub struct Pipeline {
 }
 
 impl Pipeline {
+    /// Creates the pipeline. Call this on the Tokio runtime that will serve requests.
     pub fn new(
         replica: Replica,
         node: NodeInfo,

@@ -11,6 +11,7 @@ use model::{
 };
 use model_types::{NodeId, OperationId, Time};
 use raft_store::Replica;
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, oneshot};
 use tokio::time::{Instant, timeout_at};
 
@@ -54,6 +55,8 @@ pub(crate) struct AuditCommitter {
     replica: Replica,
     environment: Environment,
     node: NodeId,
+    /// The runtime that serves requests. Batches are committed on the replica's runtime.
+    request_runtime: Handle,
     pub(crate) log_time: LogTime,
     pub(crate) recent: Arc<RecentOperations>,
     queue: Mutex<BatchQueue<Waiter>>,
@@ -71,6 +74,7 @@ impl AuditCommitter {
             replica,
             environment,
             node,
+            request_runtime: Handle::current(),
             log_time: LogTime::default(),
             recent,
             queue,
@@ -222,7 +226,12 @@ impl AuditCommitter {
         if is_claimed {
             // Commit in a separate task, because the request that triggered the batch may be
             // cancelled.
-            self.replica.runtime().spawn(Arc::clone(self).commit_batch(term));
+            let committer = Arc::clone(self);
+            self.request_runtime.spawn(async move {
+                // Let the requests that can run now join the batch. An idle node has none.
+                tokio::task::yield_now().await;
+                committer.replica.runtime().spawn(Arc::clone(&committer).commit_batch(term));
+            });
         }
     }
 
