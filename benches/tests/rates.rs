@@ -4,16 +4,23 @@
 use std::process::Command;
 
 #[test]
-fn encrypt_rate_reports_its_figures() {
+fn capacity_reports_its_figures() {
     let figures = [
-        "encrypt, one node: requests/s, ratio to bare",
-        "encrypt, three nodes: requests/s, ratio to bare",
-        "create, three nodes: requests/s",
+        "encrypt with aes-256-gcm: leader's CPU time, any to leader",
+        "sign with rsa-2048, any: projected requests/s per core on 3, 5, 7 machines",
     ];
+    assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_capacity")), &figures);
+}
+
+#[test]
+fn latency_reports_its_figures_beside_vault() {
+    let output = tempfile::tempdir().unwrap();
+    let figures = ["idle node: resident MiB", "1 caller: median, at most 1.5 times Vault's"];
     assert_reports(
-        Command::new(env!("CARGO_BIN_EXE_encrypt-rate")).env("BENCH_CONNECTIONS", "8"),
+        Command::new(env!("CARGO_BIN_EXE_latency")).env("BENCH_OUTPUT", output.path()),
         &figures,
     );
+    assert!(std::fs::read_to_string(output.path().join("latency.svg")).unwrap().contains("Vault"));
 }
 
 /// Smoke-tests the authorization benchmark, which has its own assertions: Cedar policies must be

@@ -63,6 +63,9 @@ struct RunArguments {
     /// The number of nodes, from 1 to 9 (default: as in the scenario)
     #[arg(long, value_name = "N")]
     nodes: Option<usize>,
+    /// Which nodes compute operations: `leader` or `any` (default: as in the scenario)
+    #[arg(long, value_name = "NODES")]
+    serve_on: Option<wire::ServeOn>,
     /// Repeat the scenario's faults for this many whole minutes
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..=MINUTES_MAX))]
     minutes: Option<u64>,
@@ -192,6 +195,10 @@ impl RunArguments {
         if let Some(nodes) = self.nodes {
             scenario.resize(nodes)?;
             words.extend(["--nodes".into(), nodes.to_string()]);
+        }
+        if let Some(serve_on) = self.serve_on {
+            scenario.cluster.serve_on = serve_on;
+            words.extend(["--serve-on".into(), serve_on.to_string()]);
         }
         if let Some(minutes) = self.minutes {
             scenario.duration = Some(wire::Span(minutes * 60_000));

@@ -95,7 +95,7 @@ pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report
         canaries,
         stop,
     });
-    let mut monitors = monitor::start(&run);
+    let mut monitors = monitor::start(&run, scenario.cluster.serve_on);
     inject_faults(&run, scenario, *seed).await;
     let healed_at = run.recorder.now();
 
@@ -119,7 +119,7 @@ pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report
     observations.faults.sort_by_key(|fault| fault.started);
     let mut checks = block_in_place(|| check_records(scenario, &history, &observations, healed_at));
     checks.push(recovery);
-    checks.extend(check_stored_data(&run, &history).await);
+    checks.extend(check_stored_data(&run, &history, scenario.cluster.serve_on).await);
     checks.sort_by_key(|result| result.id);
     run.progress.finish_and_clear();
 
@@ -188,7 +188,11 @@ fn check_records(
 }
 
 /// Runs the checks that read the cluster's audit log and files.
-async fn check_stored_data(run: &RunState, history: &History) -> [CheckResult; 2] {
+async fn check_stored_data(
+    run: &RunState,
+    history: &History,
+    serve_on: wire::ServeOn,
+) -> [CheckResult; 2] {
     let client = run.cluster.client_with(RECOVERY_TIMEOUT);
     run.print("comparing the audit log with the history");
     run.progress.set_message("");
@@ -196,7 +200,7 @@ async fn check_stored_data(run: &RunState, history: &History) -> [CheckResult; 2
         run.progress.set_length(total);
         run.progress.set_position(done);
     };
-    let audit = checks::audit::check(&client, history, show_progress).await;
+    let audit = checks::audit::check(&client, history, serve_on, show_progress).await;
     run.print("searching the nodes' files for plaintext keys");
     let mut paths = vec![run.cluster.folder.path()];
     paths.extend(run.cluster.nodes.iter().map(|node| &*node.log));

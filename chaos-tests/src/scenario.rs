@@ -49,11 +49,12 @@ pub struct ClusterShape {
     /// The zone of each node. If empty, each node is a zone of its own.
     pub zones: Vec<String>,
     pub hsm: Hsm,
+    pub serve_on: wire::ServeOn,
 }
 
 impl Default for ClusterShape {
     fn default() -> Self {
-        Self { nodes: 3, zones: Vec::new(), hsm: Hsm::Embedded }
+        Self { nodes: 3, zones: Vec::new(), hsm: Hsm::Embedded, serve_on: wire::ServeOn::Leader }
     }
 }
 

@@ -11,6 +11,7 @@ mod revocations;
 mod tests;
 
 use client::Client;
+use wire::ServeOn;
 
 use self::comparison::LogComparison;
 use super::{Check, CheckResult, Violation};
@@ -19,11 +20,19 @@ use crate::units::count;
 
 /// Compares the cluster's whole audit log with the history. `progress` receives the number of
 /// records read so far and the size of the log.
-pub async fn check(client: &Client, history: &History, progress: impl Fn(u64, u64)) -> CheckResult {
+pub async fn check(
+    client: &Client,
+    history: &History,
+    serve_on: ServeOn,
+    progress: impl Fn(u64, u64),
+) -> CheckResult {
     let mut comparison = LogComparison::new(history);
     let last_receipt = history.0.iter().filter_map(|operation| operation.receipt).max();
     match download::each_record(client, last_receipt, |leaf| comparison.push(leaf), progress).await
     {
+        Ok(()) if serve_on == ServeOn::Any && comparison.computed_by_followers == 0 => {
+            comparison.abandon("`serve_on` is `any`, but no follower computed an operation".into())
+        }
         Ok(()) => comparison.finish(),
         Err(error) => comparison.abandon(error.to_string()),
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::sleep;
-use wire::{Health, Role};
+use wire::{Health, Role, ServeOn, SettingsPatch};
 
 use super::claims::Resource;
 use super::lock;
@@ -19,8 +19,11 @@ const SECOND: Duration = Duration::from_secs(1);
 const UNEXPECTED_EXITS_MAX: usize = 5;
 
 /// Starts the monitors. Dropping the result stops them.
-pub(super) fn start(run: &Arc<RunState>) -> JoinSet<()> {
+pub(super) fn start(run: &Arc<RunState>, serve_on: ServeOn) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
+    if serve_on == ServeOn::Any {
+        tasks.spawn(serve_on_any_node(Arc::clone(run)));
+    }
     let reports = Arc::new(Mutex::new(vec![None; run.cluster.nodes.len()]));
     for node in 0..run.cluster.nodes.len() {
         tasks.spawn(track_leader(Arc::clone(run), node, Arc::clone(&reports)));
@@ -29,6 +32,14 @@ pub(super) fn start(run: &Arc<RunState>) -> JoinSet<()> {
     tasks.spawn(sample_cluster(Arc::clone(run)));
     tasks.spawn(show_progress(Arc::clone(run)));
     tasks
+}
+
+/// Sets `serve_on` as soon as the cluster supports it, which may be only after an upgrade.
+async fn serve_on_any_node(run: Arc<RunState>) {
+    let (client, others) = (&run.cluster.client, SettingsPatch::default());
+    while client.update_settings_with(&others, Some(ServeOn::Any)).await.is_err() {
+        sleep(SECOND).await;
+    }
 }
 
 async fn track_leader(run: Arc<RunState>, node: usize, reports: Arc<Mutex<Vec<Option<Health>>>>) {

@@ -2,6 +2,7 @@
 //! operator or when idle.
 
 mod command_line;
+pub(crate) mod early_election;
 mod high_latency;
 mod outage;
 mod porcupine;

@@ -6,6 +6,7 @@ pub(crate) mod kek_rotation;
 pub(crate) mod lifecycle;
 pub(crate) mod mixed_hsms;
 pub(crate) mod reencrypt;
+pub(crate) mod serve_on;
 pub(crate) mod usage;
 pub(crate) mod vectors;
 pub(crate) mod wrong_pin;

@@ -43,6 +43,6 @@ fn the_setting_defaults_to_leader_and_needs_format_5() {
 fn the_setting_changes_together_with_others_and_survives_a_restore() {
     let (mut replica, _) = history();
     assert_eq!(view::minting(&replica.records).unwrap(), Minting::Within);
-    replica.create_successor(&super::changes::plan(&replica)).unwrap();
+    replica.create_successor(&plan(&replica)).unwrap();
     assert_eq!(view::serve_on(&replica.records).unwrap(), ServeOn::Any);
 }

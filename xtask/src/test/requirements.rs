@@ -32,7 +32,7 @@ pub(super) struct Requirement {
 /// All test requirements, in the order in which they are processed. Those that apply only with
 /// `--full` come first, so that a default run drops their tests before installing anything else for
 /// them.
-pub(super) const REQUIREMENTS: [Requirement; 16] = [
+pub(super) const REQUIREMENTS: [Requirement; 17] = [
     // These tests need root to create loop devices, device files, or the Linux namespaces that
     // simulate hosts and Kubernetes pods.
     Requirement {
@@ -107,6 +107,11 @@ pub(super) const REQUIREMENTS: [Requirement; 16] = [
             "e2e::faults::scenarios::as_root::soak",
         ],
         provide: |_| Ok(variables([released::build(V0_2)?])),
+    },
+    Requirement {
+        tier: Tier::Full,
+        tests: &["latency_reports_its_figures_beside_vault"],
+        provide: |_| Ok(variables([("VAULT_BIN", tools::vault()?)])),
     },
     Requirement {
         tier: Tier::Full,

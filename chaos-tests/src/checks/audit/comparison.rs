@@ -19,6 +19,7 @@ pub(super) struct LogComparison<'a> {
     receipts: Vec<Receipt<'a>>,
     receipts_compared: usize,
     records_read: usize,
+    pub(super) computed_by_followers: usize,
     /// The operation id and index of each record of a released use or an applied change.
     effects: Vec<([u8; 16], u64)>,
     /// Records whose response, according to a later record, never reached the client.
@@ -56,6 +57,8 @@ impl<'a> LogComparison<'a> {
     pub(super) fn push(&mut self, leaf: &Leaf) {
         let index = self.records_read as u64;
         self.records_read += 1;
+        self.computed_by_followers +=
+            usize::from(leaf.details.iter().any(|(name, _)| name == "computed_by"));
         self.undelivered.extend(leaf.undelivered_leaves());
         self.compare_receipts(index, leaf);
         if leaf.stamp.outcome == RecordOutcome::Released {
@@ -88,8 +91,12 @@ impl<'a> LogComparison<'a> {
         }
         self.check_effective_records();
         self.check_change_counts();
+        let by_followers = match self.computed_by_followers {
+            0 => String::new(),
+            records => format!(", {} of them computed by followers", count(records)),
+        };
         let summary = format!(
-            "{} receipts compared with {} audit records",
+            "{} receipts compared with {} audit records{by_followers}",
             count(self.receipts.len()),
             count(self.records_read)
         );

@@ -45,6 +45,11 @@ scenarios!(
     zone_loss
 );
 
+#[test]
+fn partitions_with_followers_computing() {
+    run("partitions --serve-on any");
+}
+
 /// These scenarios run only with `--full`, to keep the default tests short.
 mod long {
     scenarios!(
@@ -62,6 +67,21 @@ mod long {
         rolling_upgrade,
         snapshot_catch_up
     );
+
+    #[test]
+    fn quick_with_followers_computing() {
+        super::run("quick --serve-on any");
+    }
+
+    #[test]
+    fn revocation_with_followers_computing() {
+        super::run("revocation --serve-on any");
+    }
+
+    #[test]
+    fn flaky_network_with_followers_computing() {
+        super::run("flaky-network --serve-on any");
+    }
 }
 
 mod as_root {

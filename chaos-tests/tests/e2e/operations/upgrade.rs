@@ -152,6 +152,7 @@ async fn format_5_is_rejected(cluster: &DevCluster) {
         for (route, body) in [
             ("POST /v1/audit/sinks", &sink),
             ("PUT /v1/issuers/early", &issuer),
+            ("PATCH /v1/cluster/settings", &json!({"serve_on": "any"})),
             ("POST /v1/issuers/early/check", &json!({"jwt": "a"})),
         ] {
             let response = TestCaller::root(cluster).at(node).send(route, body.clone()).await;

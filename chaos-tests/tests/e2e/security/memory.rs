@@ -1,5 +1,5 @@
-//! Tests that unwrapped keys exist only in the leader's locked memory, and are erased once they may
-//! no longer be used.
+//! Tests that unwrapped keys exist only in the locked memory of nodes that serve with them, and are
+//! erased once they may no longer be used.
 //!
 //! The test obtains the plaintext keys by unwrapping them with a copy of an HSM token, then
 //! searches all memory of the node processes.
@@ -9,7 +9,7 @@ use std::time::Duration;
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
 use chaos_tests::memory::{ExitTrap, Hit, search};
 use tokio::time::{Instant, sleep};
-use wire::{Algorithm, CreateKey, KeyState, ScheduleDestruction};
+use wire::{Algorithm, CreateKey, KeyState, ScheduleDestruction, ServeOn, SettingsPatch};
 
 use crate::e2e::security::secrets::{extract_keys, use_key};
 use crate::e2e::support::{figure, size};
@@ -111,6 +111,42 @@ async fn keys_are_erased_from_memory() {
         matches.len(),
     );
     cluster.restart(next).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_erases_keys_when_it_may_no_longer_use_them() {
+    let options = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() };
+    let mut cluster = DevCluster::bootstrap(&options).await;
+    let client = cluster.client();
+    let create = CreateKey { name: "k".into(), ..CreateKey::default() };
+    let created = [client.create_key(&create).await.expect("created")];
+    let keys = [key_of(&extract_keys(&cluster, &cluster.status().await.lineage_id, &created), "k")];
+    let leader = cluster.leader().await;
+    let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let serve_on = async |nodes| {
+        client.update_settings_with(&SettingsPatch::default(), Some(nodes)).await.expect("set");
+    };
+    let load_key = async |cluster: &DevCluster| {
+        serve_on(ServeOn::Any).await;
+        cluster.await_caught_up().await;
+        use_all(cluster, follower, &created).await;
+        let hits = find_keys(cluster, follower, &keys);
+        assert!(!hits.is_empty() && hits.iter().all(|hit| hit.guarded), "{hits:?}");
+    };
+
+    load_key(&cluster).await;
+    serve_on(ServeOn::Leader).await;
+    await_erased(&cluster, follower, &keys, "after `serve_on` became `leader`").await;
+
+    load_key(&cluster).await;
+    client.disable_key("k").await.expect("disabled");
+    await_erased(&cluster, follower, &keys, "after a disable").await;
+    client.enable_key("k").await.expect("enabled");
+
+    load_key(&cluster).await;
+    cluster.kill(other);
+    cluster.kill(leader);
+    await_erased(&cluster, follower, &keys, "after the leader was lost").await;
 }
 
 async fn use_all(cluster: &DevCluster, node: usize, keys: &[wire::Key]) {

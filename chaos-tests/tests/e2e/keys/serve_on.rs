@@ -1,0 +1,167 @@
+//! Tests the `serve_on` setting, with which followers compute operations themselves.
+
+use std::fs;
+
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
+use serde_json::json;
+use transport::Channel;
+use wire::header::{COMPUTED_BY, NO_FORWARD};
+
+use crate::e2e::support::audit::{eventually, run_cli};
+use crate::e2e::support::callers::{TestCaller, TestResponse};
+use crate::e2e::support::faulty_member::FaultyMember;
+use crate::e2e::support::keys::{create, kinds, protect};
+use crate::e2e::support::metric;
+
+/// Sets `serve_on` to `any` on a cluster with the key `k`. Returns the leader and a follower.
+async fn serve_on_any(cluster: &DevCluster) -> (usize, usize) {
+    let root = TestCaller::root(cluster);
+    root.namespace("default").await;
+    assert!(run_cli(cluster, "cluster settings --serve-on any", 0).contains("any"));
+    cluster.await_caught_up().await;
+    let leader = cluster.leader().await;
+    (leader, (leader + 1) % 3)
+}
+
+/// Returns the index of the node that a response names as having computed it.
+fn computed_by(cluster: &DevCluster, response: &TestResponse) -> usize {
+    let id = response.header(COMPUTED_BY);
+    cluster.nodes.iter().position(|node| node.id.to_string() == id).expect("a node of the cluster")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_receiving_node_computes_and_the_audit_record_names_it() {
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let (leader, follower) = serve_on_any(&cluster).await;
+    let root = TestCaller::root(&cluster).at(follower);
+    for node in 0..3 {
+        let response = root.at(node).encrypt("default", "k").await;
+        assert_eq!(computed_by(&cluster, &response), node);
+        let (record, id) = (root.audit_record(&response).await, cluster.nodes[node].id.to_string());
+        assert_eq!(record.details.get("computed_by"), (node != leader).then_some(&id));
+        let ciphertext = json!({"ciphertext": response.ok()["ciphertext"]});
+        root.at(2 - node).send("POST /v1/keys/k/decrypt", ciphertext).await.ok();
+    }
+    let direct = root.with_header(NO_FORWARD, "1").encrypt("default", "k").await;
+    assert_eq!(computed_by(&cluster, &direct), follower);
+
+    let served = r#"strongroom_follower_operations_total{outcome="served"}"#;
+    for (number, (algorithm, purpose)) in kinds().into_iter().enumerate() {
+        let key = json!({"name": format!("k{number}"), "algorithm": algorithm, "purpose": purpose});
+        let key = create(&root.client, key).await;
+        cluster.await_caught_up().await;
+        let before = metric(&cluster, follower, served).await;
+        protect(&root.client, &key).await.unwrap();
+        assert!(metric(&cluster, follower, served).await > before, "{algorithm} {purpose}");
+    }
+
+    let settings = root.send("PATCH /v1/cluster/settings", json!({"serve_on": null})).await.ok();
+    assert_eq!(settings["serve_on"], "leader");
+    assert_eq!(computed_by(&cluster, &root.encrypt("default", "k").await), leader);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn fresh_changes_take_effect_at_once_and_the_leader_decides_rejections() {
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let (leader, follower) = serve_on_any(&cluster).await;
+    let root = TestCaller::root(&cluster).at(leader);
+    // A follower learns of a change some milliseconds after the leader has acknowledged it.
+    for round in 0..20 {
+        let name = format!("key-{round}");
+        let user = root.token("default", &["user"]).await.at(follower);
+        root.key("default", json!({"name": name})).await;
+        user.encrypt("default", &name).await.ok();
+        eventually("the follower computes", async || {
+            computed_by(&cluster, &user.encrypt("default", &name).await) == follower
+        })
+        .await;
+        root.call(&format!("POST /v1/keys/{name}/disable")).await.ok();
+        let rejected = user.encrypt("default", &name).await;
+        assert_eq!(computed_by(&cluster, rejected.assert_code("wrong_state")), leader);
+        root.call(&format!("DELETE /v1/tokens/{}", user.id())).await.ok();
+        user.encrypt("default", "k").await.assert_code("unauthenticated");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn limits_count_the_operations_of_all_nodes_together() {
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let (leader, follower) = serve_on_any(&cluster).await;
+    let root = TestCaller::root(&cluster);
+    root.key("default", json!({"name": "limited", "limits": {"uses": 3}})).await;
+    cluster.await_caught_up().await;
+    for node in 0..3 {
+        root.at(node).encrypt("default", "limited").await.ok();
+    }
+    root.at(follower).encrypt("default", "limited").await.assert_code("limit_reached");
+
+    root.send("PATCH /v1/namespaces/default", json!({"quotas": {"uses_per_second": 1}})).await.ok();
+    cluster.await_caught_up().await;
+    let (started, mut served) = (std::time::Instant::now(), 0);
+    for node in (0..3).cycle().take(30) {
+        let response = root.at(node).encrypt("default", "k").await;
+        if response.code() == "ok" {
+            served += 1;
+        } else {
+            assert_eq!(computed_by(&cluster, response.assert_code("rate_limited")), leader);
+        }
+    }
+    assert!((1..=1 + started.elapsed().as_secs()).contains(&served), "{served} were served");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_with_a_failed_hsm_forwards() {
+    let options = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() };
+    let cluster = DevCluster::start(&options).await;
+    let (leader, follower) = serve_on_any(&cluster).await;
+    let tokens = &cluster.nodes[follower].hsm.as_ref().unwrap().tokens_dir;
+    let moved = tokens.with_extension("moved");
+    let caller = TestCaller::root(&cluster).at(follower);
+    let is_computed_by = async |node| {
+        let response = caller.encrypt("default", "k").await;
+        computed_by(&cluster, response.assert_code("ok")) == node
+    };
+    eventually("the follower computes", async || is_computed_by(follower).await).await;
+    fs::rename(tokens, &moved).unwrap();
+    eventually("the follower forwards", async || is_computed_by(leader).await).await;
+    fs::rename(&moved, tokens).unwrap();
+    eventually("the follower computes again", async || is_computed_by(follower).await).await;
+}
+
+/// A member that has no caller's credential must not be able to write records in a caller's name.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_leader_commits_only_records_that_carry_their_callers_credential() {
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let (leader, follower) = serve_on_any(&cluster).await;
+    let root = TestCaller::root(&cluster);
+    let other = root.mint("default", &["user"]).await.ok();
+    let member = FaultyMember::impersonate(&cluster, follower).await;
+    let send = async |token: &str| {
+        let attribution = json!({
+            "action": "draw_random", "attempt": 1, "request_id": "r", "details": [],
+            "edge": cluster.nodes[follower].id, "source": null, "basis": null,
+        });
+        let entry = json!({
+            "operation": vec![7; 16], "attribution": attribution, "basis": 0, "intent": "Release",
+            "decided_at": wire::Time::now().0, "versions": [], "aad": null, "again": null,
+        });
+        let read_set = json!({
+            "key": null, "by": root.principal, "roles": 0, "namespace": "default", "policies": [],
+            "anchors": [], "valid_until": null,
+        });
+        let group = json!({
+            "credential": {"Bearer": token.as_bytes()}, "source": null, "read_set": read_set,
+            "entries": [entry],
+        });
+        let message = [vec![6], rmp_serde::to_vec(&[group]).unwrap()].concat();
+        member.send_for_text(leader, Channel::Forward, message).await
+    };
+    for token in ["sr.unknown", other["token"].as_str().unwrap()] {
+        let verdict = send(token).await;
+        assert!(verdict.contains("Declined"), "{verdict}");
+    }
+    let verdict = send(&cluster.token).await;
+    assert!(verdict.contains("Committed"), "{verdict}");
+    let repeated = send(&cluster.token).await;
+    assert!(repeated.contains("Unknown"), "an attempt is committed only once: {repeated}");
+}
