@@ -115,6 +115,7 @@ fn records(replica: super::replica::Replica) -> Vec<Sample> {
                 79 => reencode::<model_types::Scope>,
                 80 => reencode::<crate::Staging>,
                 81 => reencode::<crate::keys::follow_up::Acceptance>,
+                82 => reencode::<model_types::ServeOn>,
                 other => panic!("table {other} is not known here"),
             },
             name: hex::encode(record),
