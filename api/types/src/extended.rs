@@ -7,7 +7,7 @@
 use std::fmt;
 use std::marker::PhantomData;
 
-use serde::de::value::MapAccessDeserializer;
+use serde::de::value::{self, MapAccessDeserializer};
 use serde::de::{DeserializeSeed, Error, IntoDeserializer, MapAccess, Visitor};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -87,7 +87,10 @@ impl<'de, A: MapAccess<'de>, E: Extension + Deserialize<'de>> MapAccess<'de> for
     ) -> Result<Option<K::Value>, A::Error> {
         while let Some(name) = self.map.next_key::<String>()? {
             if name != E::FIELD {
-                return seed.deserialize(name.into_deserializer()).map(Some);
+                // The base type's error for an unknown field lists only its own fields.
+                let add_field =
+                    |error: value::Error| Error::custom(format_args!("{error}, or `{}`", E::FIELD));
+                return seed.deserialize(name.into_deserializer()).map(Some).map_err(add_field);
             }
             if self.extension.replace(self.map.next_value()?).is_some() {
                 return Err(Error::duplicate_field(E::FIELD));
@@ -149,6 +152,7 @@ mod tests {
         }
         for (text, expected) in [
             (r#"{"transport":{},"other":1}"#, "unknown field `other`"),
+            (r#"{"other":1}"#, ", or `transport`"),
             (r#"{"transport":{"other":1}}"#, "unknown field `other`"),
             (r#"{"transport":{},"transport":{}}"#, "duplicate field `transport`"),
             (r#"{"transport":{"header":1}}"#, "`transport.header`: expected a string"),
