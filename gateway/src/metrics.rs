@@ -22,9 +22,8 @@ telemetry::label! {
 }
 
 telemetry::metrics! {
-    /// Attempts of this follower to compute an operation itself, with `serve_on` set to `any`:
-    /// `served`, `forwarded` to the leader after all, or `unknown` because the leader's verdict was
-    /// lost.
+    /// Attempts of this follower to compute an operation while `serve_on` is `any`, by how they
+    /// ended: `served`, `forwarded` to the leader, or `unknown` if the leader's response was lost.
     FOLLOWER_OPERATIONS: StaticVec<FollowerOutcome, Counter> = "strongroom_follower_operations_total";
     /// Attempts to forward a request to another node, by how they ended: `answered`, `not_leader`,
     /// `not_sent`, `unknown`.

@@ -66,6 +66,7 @@ impl CacheEntries {
         let Self { keys, order, .. } = self;
         keys.retain(|id, (_, since)| keep(id, *since));
         order.retain(|id| keys.contains_key(id));
+        CACHED_KEYS.set(keys.len());
     }
 
     fn evict_oldest(&mut self) {
@@ -152,6 +153,7 @@ impl KeyCache {
         if entries.keys.insert((id, version), (Arc::clone(&key), Instant::now())).is_none() {
             entries.order.push_back((id, version));
         }
+        CACHED_KEYS.set(entries.keys.len());
         key
     }
 
@@ -174,8 +176,7 @@ impl KeyCache {
     pub(crate) fn wipe(&self) {
         let mut entries = self.lock();
         entries.next_generation();
-        entries.keys.clear();
-        entries.order.clear();
+        entries.retain(|_, _| false);
     }
 
     /// Evicts all keys and stops caching new ones.
@@ -250,7 +251,7 @@ pub(crate) async fn run_eviction(cache: &KeyCache, local: &LocalState, unwrapper
         if !healthy || !may_keep_keys(local.node_id(), leaders, local.serves_on_any_node()) {
             cache.wipe();
         }
-        CACHED_KEYS.set(cache.sweep());
+        cache.sweep();
         let changed = tokio::select! {
             changed = leader.changed() => changed,
             changed = health.changed() => changed,

@@ -45,6 +45,7 @@ async fn the_receiving_node_computes_and_the_audit_record_names_it() {
     let direct = root.with_header(NO_FORWARD, "1").encrypt("default", "k").await;
     assert_eq!(computed_by(&cluster, &direct), follower);
 
+    root.send("PATCH /v1/cluster/settings", json!({"draft_algorithms": true})).await.ok();
     let served = r#"strongroom_follower_operations_total{outcome="served"}"#;
     for (number, (algorithm, purpose)) in kinds().into_iter().enumerate() {
         let key = json!({"name": format!("k{number}"), "algorithm": algorithm, "purpose": purpose});
@@ -55,8 +56,11 @@ async fn the_receiving_node_computes_and_the_audit_record_names_it() {
         assert!(metric(&cluster, follower, served).await > before, "{algorithm} {purpose}");
     }
 
+    let cached_keys = async || metric(&cluster, follower, "strongroom_cached_keys").await;
+    assert!(cached_keys().await > Some(0));
     let settings = root.send("PATCH /v1/cluster/settings", json!({"serve_on": null})).await.ok();
     assert_eq!(settings["serve_on"], "leader");
+    eventually("the follower wipes its cache", async || cached_keys().await == Some(0)).await;
     assert_eq!(computed_by(&cluster, &root.encrypt("default", "k").await), leader);
 }
 
