@@ -44,7 +44,7 @@ const RESERVE_MIN: u64 = 256 << 20;
 /// constantly busy.
 const SCRUB_MIN: Duration = Duration::from_mins(1);
 
-/// Upper limits for the size and entry lifetime of the leader's cache of unwrapped keys.
+/// Upper limits for the size and entry lifetime of the cache of unwrapped keys.
 const CACHE_KEYS_MAX: usize = 1_000_000;
 const CACHE_AGE_MAX: Duration = Duration::from_hours(24);
 
