@@ -72,6 +72,7 @@ convert_structs! {
     CreateToken { name, ttl, roles, source, parent }
     RevokePrincipal { principal, not_before }
     RefuseCredential { sha256, until }
+    RegisterCertificate { name, roles, principal, ttl, certificate, csr }
     CreateMachine { name, session_ttl, source }
     CreateMachineSecret { ttl, uses, source, recipient }
     PutIssuer {
@@ -107,6 +108,7 @@ convert_structs! {
 
 convert_structs! {
     access => wire:
+    ClientCertificate { id, name, principal, roles, fingerprint, created_at, not_after, expires_at }
     Token {
         id, name, roles, created_at, expires_at, namespace, kind, principal, owner, parent, source,
         last_used_at; bindings

@@ -66,6 +66,7 @@ impl MeteredRoute {
     ) -> Response {
         let (route, status, took) = (&self.route, response.status(), started_at.elapsed());
         self.metrics.count(status, took);
+        gateway::Protocol::Rest.count_request(status.as_u16() < 400, took);
         debug!(request_id = ids.request_id(), route = route.name, status = status.as_u16(), ?took);
         // Success on a non-public route proves that the caller authenticated. Mark such a response,
         // so that the listener relaxes the limits on the caller's connection.

@@ -80,6 +80,7 @@ impl LegacyEncoder for LegacyRequest {
             credential: match request.credential.to_verifiable() {
                 pipeline::Credential::None
                 | pipeline::Credential::Secret { .. }
+                | pipeline::Credential::KmipCertificate { .. }
                 | pipeline::Credential::Reviewed { .. } => LegacyCredential::None,
                 pipeline::Credential::Bearer { digest }
                 | pipeline::Credential::Jwt { digest, .. } => LegacyCredential::Bearer { digest },

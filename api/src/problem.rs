@@ -380,7 +380,7 @@ impl From<Error> for Problem {
                 let errors = policy_errors.into_iter().map(|(offset, message)| wire::PolicyError { offset, message });
                 Self::from_body(wire::Problem { errors: errors.collect(), ..body })
             }
-            Error::NeedsSignatures(reason) | Error::AboveCeiling(reason) => Self::with_detail(Code::Forbidden, reason),
+            Error::NeedsSignatures(reason) | Error::AboveCeiling(reason) | Error::ForbiddenBySetting(reason) => Self::with_detail(Code::Forbidden, reason),
             Error::NotFound(resource) => Self::with_detail(Code::NotFound, format!("{resource} does not exist")),
             Error::AlreadyExists(resource) => Self::with_detail(Code::AlreadyExists, format!("{resource} exists already")),
             Error::WrongState(reason) => Self::with_detail(Code::WrongState, reason),

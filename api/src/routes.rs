@@ -16,12 +16,12 @@ use crate::frontend::RestFrontend;
 use crate::handlers::audit::{audit_log, sinks, witnesses};
 use crate::handlers::cluster::{backup, kits, maintenance, members, settings, status};
 use crate::handlers::keys::{
-    agreement, encryption, lifecycle, manage, public, signing, transfer, versions,
+    agreement, attributes, encryption, lifecycle, manage, public, raw, signing, transfer, versions,
 };
 use crate::handlers::sys;
 use crate::parse::pagination;
 use crate::response::reply::Reply;
-use crate::routes::route::{delete, get, patch, post};
+use crate::routes::route::{delete, get, patch, post, put};
 use crate::routes::table::RouteTable;
 use crate::{openapi, pages};
 
@@ -91,7 +91,7 @@ fn cluster_routes() -> RouteTable<Services> {
         .on(get("/v1/cluster/settings", Action::ShowSettings, "Show the settings of the cluster")
             .returns::<wire::Settings>(), settings::show)
         .on(patch("/v1/cluster/settings", Action::UpdateSettings, "Change the settings of the cluster")
-            .takes::<wire::Extended<wire::SettingsPatch, wire::ServeOnPatch>>()
+            .takes::<wire::AllSettingsPatch<wire::SettingsPatch>>()
             .returns::<wire::Settings>(), settings::update)
         .on(get("/v1/cluster/recovery-kits", Action::ListRecoveryKits, "List the recovery kits and the KEK epochs that each can recover")
             .returns::<wire::RecoveryKits>(), kits::list)
@@ -170,6 +170,10 @@ fn key_routes(table: RouteTable<Services>) -> RouteTable<Services> {
             .named("accept_key_exposure").takes::<wire::AcceptExposure>().returns::<wire::Key>(), lifecycle::accept_exposure)
         .on(post("/v1/keys/{name}/primary", Action::SetPrimary, "Choose the primary version, which encrypts and signs")
             .takes::<wire::SetPrimary>().returns::<wire::Key>(), manage::set_primary)
+        .on(get("/v1/keys/{name}/attributes", Action::ShowAttributes, "Show the attributes and links of a key")
+            .returns::<wire::KeyAttributes>(), attributes::show)
+        .on(put("/v1/keys/{name}/attributes", Action::SetAttributes, "Replace the attributes and links of a key")
+            .takes::<wire::SetAttributes>().returns::<wire::KeyAttributes>(), attributes::set)
         // Routes that manage the versions of a key.
         .on(get("/v1/keys/{name}/versions", Action::ListVersions, "List the versions of a key")
             .query(&[pagination::SIZE, pagination::TOKEN]).returns::<wire::Versions>(), versions::list)
@@ -198,6 +202,10 @@ fn key_routes(table: RouteTable<Services>) -> RouteTable<Services> {
             .takes_ciphertexts::<Decrypt>().returns_batch::<Plaintext>(), encryption::decrypt_any)
         .on(post("/v1/keys/{name}/reencrypt", Action::Reencrypt, "Re-encrypt a ciphertext; the plaintext never leaves the cluster")
             .takes_ciphertexts::<wire::Reencrypt>().returns_batch::<wire::Ciphertext>(), encryption::reencrypt)
+        .on(post("/v1/keys/{name}/raw-encrypt", Action::RawEncrypt, "Encrypt with a raw AES key, in a block cipher mode of your choice")
+            .takes::<wire::RawEncrypt>().returns::<wire::RawCiphertext>(), raw::encrypt)
+        .on(post("/v1/keys/{name}/raw-decrypt", Action::RawDecrypt, "Decrypt with a raw AES key")
+            .takes::<wire::RawDecrypt>().returns::<Plaintext>(), raw::decrypt)
         .on(post("/v1/keys/{name}/data-key", Action::MakeDataKey, "Create a data key")
             .takes::<DataKeyRequest>().returns::<DataKey>(), encryption::data_key)
         .on(post("/v1/random", Action::DrawRandom, "Generate random bytes")

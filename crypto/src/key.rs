@@ -142,6 +142,13 @@ impl Key {
         matches!(self.expand(), Some(ParsedKey::Hmac(key)) if hmac::verify(key, message, mac).is_ok())
     }
 
+    /// Computes an HMAC with this symmetric key and the hash function of the HMAC `algorithm`.
+    pub fn mac_as(&self, algorithm: Algorithm, message: &[u8]) -> Result<Vec<u8>, CryptoError> {
+        let key = self.stored.expose(|key| symmetric::hmac_key(algorithm, key));
+        let key = key.ok_or(CryptoError::Unsupported { algorithm, operation: "make a MAC" })?;
+        Ok(hmac::sign(&key, message).as_ref().to_vec())
+    }
+
     /// Decrypts an RSA-OAEP ciphertext that has an empty label.
     pub fn decrypt_oaep(
         &self,
@@ -215,7 +222,7 @@ impl fmt::Debug for Key {
 impl ParsedKey {
     fn new(algorithm: Algorithm, stored: &[u8]) -> Option<Self> {
         Some(match algorithm.family() {
-            Family::Aead | Family::KeyWrap => return None,
+            Family::Aead | Family::KeyWrap | Family::RawAes | Family::Opaque => return None,
             Family::Hmac => Self::Hmac(symmetric::hmac_key(algorithm, stored)?.into()),
             Family::Rsa => Self::Rsa(rsa::RsaKey::new(algorithm, stored)?.into()),
             Family::Ecdsa => Self::Ecdsa(ecdsa::EcdsaKey::new(algorithm, stored)?.into()),

@@ -85,6 +85,11 @@ impl<N: Node> Gateway<N> {
         !self.dispatcher.node().is_audited()
     }
 
+    /// This node's current time.
+    pub fn now(&self) -> model_types::Time {
+        self.dispatcher.node().environment().now()
+    }
+
     /// Generates a new request's two ids: one for logs and one for deduplicating retries. If the
     /// client `proposed` a valid id, it is used for logs.
     pub fn request_ids(&self, proposed: Option<&[u8]>) -> RequestIds {

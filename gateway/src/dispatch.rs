@@ -7,6 +7,7 @@ mod erased;
 mod failed_logins;
 mod follower;
 mod local;
+pub(crate) mod lookup;
 pub(crate) mod retry;
 mod screening;
 

@@ -35,10 +35,12 @@ pub use cluster_service::{
     OutgoingEpoch, Phase, RecoveryPath, Role, StorageState, TombstonePage, UpgradeBlocker,
 };
 pub use key_service::{
-    AgreeItem, CertificateItem, CompromiseReport, CsrItem, DecapsulateItem, DecryptItem,
-    DeriveItem, EncryptItem, ExportItem, ImportItem, ImportParameters, KeyDetails, KeyFilter,
-    MacItem, NewKey, PublicVersion, ReencryptItem, SignItem, Signable, StoredChain, UnwrapItem,
-    VerifyItem, VerifyMacItem, VersionDetails, WrapItem,
+    AgreeItem, AttributeUpdate, CertificateItem, CompromiseReport, CsrItem, DecapsulateItem,
+    DecryptItem, Derivation, DeriveItem, EncryptItem, ExportItem, FetchOptions, FetchedMaterial,
+    FetchedObject, ImportItem, ImportParameters, KeyDetails, KeyFilter, KeyObject, KeyWrapping,
+    MacItem, MaterialSource, NewKey, ObjectTemplate, PublicVersion, RawCiphertext, RawDecryptItem,
+    ReencryptItem, SignItem, Signable, StoredChain, UnwrapItem, VerifyItem, VerifyMacItem,
+    VersionDetails, WrapItem,
 };
 
 pub use access_service::messages as access;
@@ -50,6 +52,7 @@ pub use admission::{
 };
 pub use audit_service::messages as audit;
 pub use audit_service::{AuditQuery, AuditReader, PruneRequest, SearchPage};
+pub use dispatch::lookup::KeyReference;
 pub use dispatch::{Dispatcher, GatewayOptions};
 pub use error::{BodyError, GatewayError};
 pub use forwarding::audit_records::{AUDIT_RECORDS_PREFIX, serve_audit_records};
@@ -58,7 +61,7 @@ pub use forwarding::envelope::{REQUEST_PREFIX, serve_forwarded};
 pub use forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
 pub use forwarding::legacy::{AttemptError, LegacyResponse};
 pub use metadata::{Credential, LegacyEncoder, RequestMetadata, Routing, idempotency_fingerprint};
-pub use metrics::METRICS;
+pub use metrics::{METRICS, Protocol};
 pub use node::{EncodedFuture, Node, Record, RequestKind, ResponseFuture, TypedRequest};
 pub use pipeline::OperatorConsent;
 pub use requests::defaults::default_key;

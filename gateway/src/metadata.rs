@@ -27,6 +27,8 @@ pub enum Credential {
     Bearer(Zeroizing<Vec<u8>>),
     /// A client certificate chain in DER, leaf first.
     Certificates(Vec<Vec<u8>>),
+    /// The `SubjectPublicKeyInfo` of the certificate with which a KMIP client connected.
+    KmipCertificate(Vec<u8>),
     /// The SHA-256 hash of a token, which nodes of release 0.1 forward instead of the token.
     #[serde(skip)]
     Digest([u8; 32]),
@@ -158,6 +160,12 @@ impl Credential {
         }
     }
 
+    /// The credential of a KMIP client that presented this certificate chain.
+    pub fn kmip(certificates: &[Vec<u8>]) -> Self {
+        let key = certificates.first().and_then(|der| identity::CertificateKey::from_der(der));
+        key.map_or(Self::None, |key| Self::KmipCertificate(key.spki))
+    }
+
     /// Converts the credential to the type that the request pipeline verifies. A bearer token is
     /// replaced by its hash.
     pub fn to_verifiable(&self) -> pipeline::Credential {
@@ -167,6 +175,7 @@ impl Credential {
             Self::Certificates(chain) => {
                 pipeline::Credential::Certificates { chain: chain.clone() }
             }
+            Self::KmipCertificate(spki) => pipeline::Credential::kmip_certificate(spki),
             Self::Digest(digest) => pipeline::Credential::Bearer { digest: *digest },
         }
     }
@@ -178,6 +187,7 @@ impl fmt::Debug for Credential {
             Self::None => "None",
             Self::Bearer(_) => "Bearer(..)",
             Self::Certificates(_) => "Certificates(..)",
+            Self::KmipCertificate(_) => "KmipCertificate(..)",
             Self::Digest(_) => "Digest(..)",
         })
     }

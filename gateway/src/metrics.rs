@@ -1,6 +1,6 @@
-//! Metrics for the requests that a follower receives.
+//! Metrics for the requests that a node receives.
 
-use telemetry::{Counter, StaticVec};
+use telemetry::{Counter, Histogram, Label, StaticVec, buckets};
 
 telemetry::label! {
     /// How an attempt to forward a request ended.
@@ -21,11 +21,54 @@ telemetry::label! {
     }
 }
 
+/// The protocol in which a request arrived.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Protocol {
+    Rest,
+    Kmip,
+}
+
+impl Label for Protocol {
+    const NAME: &'static str = "protocol";
+
+    fn all() -> impl Iterator<Item = Self> {
+        [Self::Rest, Self::Kmip].into_iter()
+    }
+
+    fn word(self) -> &'static str {
+        match self {
+            Self::Rest => "rest",
+            Self::Kmip => "kmip",
+        }
+    }
+}
+
+telemetry::label! {
+    /// Whether a request succeeded.
+    RequestResult in "outcome" {
+        Success = "success",
+        Failure = "failure",
+    }
+}
+
 telemetry::metrics! {
+    /// Requests that callers made to this node, by protocol. Each operation in a KMIP batch is a request.
+    REQUESTS: StaticVec<(Protocol, RequestResult), Counter> = "strongroom_requests_total";
+    /// The time from the start of a request to its result, by protocol.
+    REQUEST_SECONDS: StaticVec<Protocol, Histogram> = "strongroom_request_seconds" in buckets::REQUESTS;
     /// Attempts of this follower to compute an operation while `serve_on` is `any`, by how they
     /// ended: `served`, `forwarded` to the leader, or `unknown` if the leader's response was lost.
     FOLLOWER_OPERATIONS: StaticVec<FollowerOutcome, Counter> = "strongroom_follower_operations_total";
     /// Attempts to forward a request to another node, by how they ended: `answered`, `not_leader`,
     /// `not_sent`, `unknown`.
     FORWARDED: StaticVec<Attempt, Counter> = "strongroom_forwarded_total";
+}
+
+impl Protocol {
+    /// Counts a finished request of this protocol.
+    pub fn count_request(self, has_succeeded: bool, elapsed: std::time::Duration) {
+        let result = if has_succeeded { RequestResult::Success } else { RequestResult::Failure };
+        REQUESTS[(self, result)].inc();
+        REQUEST_SECONDS[self].record(elapsed);
+    }
 }

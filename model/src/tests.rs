@@ -17,6 +17,7 @@ mod integrations;
 mod key_format_5;
 mod keys;
 mod kits;
+mod kmip;
 mod lifecycle;
 mod members;
 mod operators;

@@ -10,6 +10,7 @@ mod bootstrap;
 mod endpoint;
 mod home;
 mod hsm;
+mod kmip;
 mod log;
 mod outbound_proxy;
 mod proxies;
@@ -34,6 +35,7 @@ pub(crate) use backup::BackupConfig;
 pub(crate) use bootstrap::BootstrapConfig;
 pub(crate) use endpoint::Endpoint;
 pub(crate) use hsm::{HsmConfig, Token};
+pub(crate) use kmip::KmipConfig;
 pub(crate) use log::{LogConfig, LogFormat};
 pub(crate) use proxies::ProxyConfig;
 
@@ -69,6 +71,8 @@ pub(crate) struct Config {
     /// How long this node serves stale reads after it last heard from a leader.
     pub(crate) api_stale_max: Duration,
     pub(crate) api_proxies: ProxyConfig,
+    /// The KMIP listener. If absent, the node does not serve KMIP.
+    pub(crate) kmip: Option<KmipConfig>,
     pub(crate) access: access_control::AccessConfig,
     pub(crate) peers: Endpoint,
     /// Peer address overrides by member name, for when all members' addresses changed at once.
@@ -216,7 +220,7 @@ impl Config {
         reader.finish(node);
 
         let mut section = reader.section(&mut root, "api", true);
-        let api_names = if section.has("names") {
+        let mut api_names = if section.has("names") {
             reader.list(&mut section, "names", host_name).unwrap_or_default()
         } else {
             Vec::new()
@@ -225,6 +229,13 @@ impl Config {
         let api_stale_max = reader.defaulted(&mut section, "stale_max", "10s", duration);
         let api_proxies = proxies::read(&mut reader, &mut section);
         let api = endpoint::read(&mut reader, section);
+        let kmip = root.has("kmip").then(|| kmip::read(&mut reader, &mut root)).flatten();
+        // KMIP clients verify the same certificate as API clients do.
+        api_names.extend(
+            kmip.as_ref()
+                .and_then(|it| it.advertised_host.clone())
+                .filter(|it| !api_names.contains(it)),
+        );
         let mut section = reader.section(&mut root, "peers", true);
         let moved = if section.has("moved") {
             reader.list(&mut section, "moved", name_and_address).unwrap_or_default()
@@ -317,6 +328,7 @@ impl Config {
                 api_idle_timeout,
                 api_stale_max,
                 api_proxies,
+                kmip,
                 access,
                 peers: peers?,
                 moved: moved.into_iter().collect(),

@@ -10,7 +10,17 @@ const GROUPS: [(&str, &[&str]); 9] = [
     ("Sign and verify", &["sign", "verify", "jwt", "mac", "verify-mac", "hash"]),
     (
         "Exchange and derive keys",
-        &["agree", "encapsulate", "decapsulate", "derive", "wrap", "unwrap", "random"],
+        &[
+            "agree",
+            "encapsulate",
+            "decapsulate",
+            "derive",
+            "wrap",
+            "unwrap",
+            "random",
+            "raw-encrypt",
+            "raw-decrypt",
+        ],
     ),
     (
         "Control and audit access",
@@ -21,6 +31,7 @@ const GROUPS: [(&str, &[&str]); 9] = [
             "policy",
             "issuer",
             "machine",
+            "client-certificate",
             "principal",
             "credential",
             "explain",

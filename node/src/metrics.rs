@@ -25,6 +25,7 @@ fn all() -> impl Iterator<Item = &'static dyn AnyMetric> {
     let crates = [
         access_service::METRICS,
         api::METRICS,
+        kmip::METRICS,
         cluster_service::METRICS,
         key_service::METRICS,
         pipeline::METRICS,

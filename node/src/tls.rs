@@ -16,7 +16,7 @@ use rustls_pki_types::pem::{self, PemObject};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use thiserror::Error;
 
-use self::possession::PossessionVerifier;
+use self::possession::{ClientAuth, PossessionVerifier};
 use crate::metrics::{CERTIFICATE_EXPIRY, CERTIFICATE_LIFETIME};
 
 /// An error from loading or generating the API's TLS certificate.
@@ -88,7 +88,7 @@ impl ApiCertificate {
         wants_certificates: W,
     ) -> Result<impl Fn() -> ServerConfig + use<W>, CertificateError> {
         let provider = Arc::new(aws_lc_rs::default_provider());
-        let possession = PossessionVerifier(provider.signature_verification_algorithms);
+        let possession = PossessionVerifier::new(&provider, ClientAuth::Optional);
         let builder =
             ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
         // Build two TLS configurations, with and without client certificates, each with its own
@@ -100,6 +100,15 @@ impl ApiCertificate {
         ]
         .map(|builder| builder.with_cert_resolver(Arc::new(self.clone())));
         Ok(move || if wants_certificates() { with_client_auth.clone() } else { plain.clone() })
+    }
+
+    /// Returns a configuration that ends the handshake unless the client has a certificate.
+    pub(crate) fn mutual_server_config(&self) -> Result<ServerConfig, CertificateError> {
+        let provider = Arc::new(aws_lc_rs::default_provider());
+        let possession = Arc::new(PossessionVerifier::new(&provider, ClientAuth::Required));
+        let builder =
+            ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+        Ok(builder.with_client_cert_verifier(possession).with_cert_resolver(Arc::new(self.clone())))
     }
 
     /// Returns the current leaf certificate in DER.

@@ -95,6 +95,9 @@ pub enum Error {
     /// token is valid. Nodes on releases from before state format 5 cannot decode this error.
     #[error("Kubernetes could not review the token; `strongroom issuer show` tells an admin why")]
     IssuerUnavailable,
+    /// A cluster setting forbids the request, whatever permissions the caller has.
+    #[error("{0}")]
+    ForbiddenBySetting(String),
 }
 
 impl From<model::StateReadError> for Error {
@@ -181,7 +184,10 @@ impl Error {
             | Self::Superseded
             | Self::IssuerUnavailable
             | Self::OutcomeUnknown => return None,
-            Self::Forbidden | Self::NeedsSignatures(_) | Self::AboveCeiling(_) => "forbidden",
+            Self::Forbidden
+            | Self::NeedsSignatures(_)
+            | Self::AboveCeiling(_)
+            | Self::ForbiddenBySetting(_) => "forbidden",
             Self::Frozen => "frozen",
             Self::InvalidPolicy(_) => "invalid_policy",
             Self::QuotaExceeded(_) => "quota_exceeded",

@@ -37,7 +37,7 @@ pub use audit::remote::{REMOTE_COMMIT_TIMEOUT, RemoteCommitter, RemoteVerdict};
 pub use audit::tagger::Tagger;
 pub use authn::authenticator::verify_jwt;
 pub use authn::caller::{Caller, MACHINE_ISSUER, VerifiedCredential, parse_policy_principal};
-pub use authn::credential::{Credential, digests};
+pub use authn::credential::{Credential, digests, key_fingerprint};
 pub use authn::mint::{MintedToken, mint};
 pub use authn::observed_groups::ObservedGroups;
 pub use authz::consent::OperatorConsent;
@@ -64,7 +64,7 @@ pub use metrics::METRICS;
 pub use node::{AuditLogOptions, NodeInfo};
 pub use policy::Context;
 pub use poll::next_poll;
-pub use raft_store::Subscriber;
+pub use raft_store::{Subscriber, View};
 pub use request::precondition::Precondition;
 pub use request::progress::RequestProgress;
 pub use request::{

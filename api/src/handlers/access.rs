@@ -2,6 +2,7 @@
 
 pub(crate) mod auth;
 pub(crate) mod bindings;
+pub(crate) mod client_certificates;
 pub(crate) mod issuers;
 pub(crate) mod machines;
 pub(crate) mod namespaces;

@@ -1,10 +1,12 @@
 //! Handlers for keys and cryptographic operations.
 
 pub(crate) mod agreement;
+pub(crate) mod attributes;
 pub(crate) mod encryption;
 pub(crate) mod lifecycle;
 pub(crate) mod manage;
 pub(crate) mod public;
+pub(crate) mod raw;
 pub(crate) mod signing;
 pub(crate) mod transfer;
 pub(crate) mod versions;

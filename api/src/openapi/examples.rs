@@ -28,7 +28,10 @@ fn for_access_field(schema: &str, field: &str) -> Option<Value> {
         ("Session" | "Caller" | "RevokePrincipal" | "ChangedCall", "principal") => {
             json!("user:corp/ann")
         }
-        ("Machine", "principal") => json!("machine:9f86d081884c7d659a2feaa0c55ad015"),
+        ("RegisterCertificate" | "ClientCertificate", "roles") => json!(["officer", "user"]),
+        ("Machine" | "ClientCertificate" | "RegisteredCertificate", "principal") => {
+            json!("machine:9f86d081884c7d659a2feaa0c55ad015")
+        }
         ("Session" | "Caller", "groups") => json!(["group:corp/billing"]),
         ("CreateBinding" | "Binding" | "PermittedSubject", "subject") => {
             json!("group:corp/billing")

@@ -5,11 +5,12 @@
 
 use model::KekPolicy;
 use model_types::limits::{
-    AAD_MAX, BACKUP_RECIPIENTS_MAX, CONTEXT_MAX, DERIVED_BITS_MAX, DESCRIPTION_MAX, GROUPS_MAX,
-    ISSUER_KEYS_MAX, JOIN_TOKEN_USES_MAX, JWT_MAX, KEY_MATERIAL_MAX, LABEL_MAX, LABELS_MAX,
-    NAMESPACE_POLICIES_MAX, PAGE_SIZE_MAX, PLAINTEXT_MAX, POLICY_DESCRIPTION_MAX, POLICY_TEXT_MAX,
-    RANDOM_MAX, REASON_MAX, ROTATE_BYTES_MIN, ROTATED_FILES_MAX, SINK_TEXT_MAX, SOURCES_MAX,
-    SUBJECT_MAX, SUBJECT_NAME_MAX, TESTED_CALLS_MAX, TOKEN_NAME_MAX, WITNESSES_MAX,
+    AAD_MAX, ATTRIBUTE_NAME_MAX, ATTRIBUTES_BYTES_MAX, ATTRIBUTES_MAX, BACKUP_RECIPIENTS_MAX,
+    CONTEXT_MAX, DERIVED_BITS_MAX, DESCRIPTION_MAX, GROUPS_MAX, ISSUER_KEYS_MAX,
+    JOIN_TOKEN_USES_MAX, JWT_MAX, KEY_MATERIAL_MAX, LABEL_MAX, LABELS_MAX, NAMESPACE_POLICIES_MAX,
+    PAGE_SIZE_MAX, PLAINTEXT_MAX, POLICY_DESCRIPTION_MAX, POLICY_TEXT_MAX, RANDOM_MAX, REASON_MAX,
+    ROTATE_BYTES_MIN, ROTATED_FILES_MAX, SINK_TEXT_MAX, SOURCES_MAX, SUBJECT_MAX, SUBJECT_NAME_MAX,
+    TESTED_CALLS_MAX, TOKEN_NAME_MAX, WITNESSES_MAX,
 };
 use model_types::{Algorithm, KeyName, Name, NodeName, Right, Scheme, host};
 use serde::Serialize;
@@ -42,6 +43,8 @@ pub(super) fn for_schema(name: &str) -> Option<Value> {
         "Span" => json!({"pattern": SPAN}),
         "Sign" | "Verify" => one_of("message", "digest"),
         "CheckCredential" => one_of("jwt", "certificate_pem"),
+        "RegisterCertificate" => one_of("roles", "principal"),
+        "Attribute" => one_of("value", "binary"),
         "Wrap" => one_of("key_material", "key"),
         "CertificateRequest" => one_of("self_signed", "pem"),
         // This is the schema of a node id. An earlier release published it under the name `u64`,
@@ -73,11 +76,9 @@ pub(super) fn for_field(schema: &str, field: &str) -> Option<Value> {
             only(Scheme::ALL, |it| Scheme::IMPORT.contains(it))
         }
         ("Verify", "signature") => json!({"pattern": "^[A-Za-z0-9+/=_-]*$"}),
-        ("Encrypt", "plaintext") | ("Sign" | "Verify" | "MakeMac" | "VerifyMac", "message") => {
-            bytes(PLAINTEXT_MAX)
-        }
+        ("Encrypt" | "RawEncrypt", "plaintext")
+        | ("Sign" | "Verify" | "MakeMac" | "VerifyMac", "message") => bytes(PLAINTEXT_MAX),
         ("Sign" | "Verify", "context") => bytes(CONTEXT_MAX),
-        ("Derive", "context") | ("DataKeyPairRequest", "aad") => bytes(AAD_MAX),
         ("Derive", "bits") => json!({"minimum": 8, "maximum": DERIVED_BITS_MAX, "multipleOf": 8}),
         ("Wrap", "key_material") => bytes(KEY_MATERIAL_MAX),
         ("CompromiseRequest" | "AcceptExposure", "reason") => line(1, REASON_MAX),
@@ -113,14 +114,22 @@ pub(super) fn for_field(schema: &str, field: &str) -> Option<Value> {
         ("SinkOptionsPatch", "keep") => json!({"minimum": 1, "maximum": ROTATED_FILES_MAX}),
         ("UpdateWitnesses", "witnesses") => json!({"maxItems": WITNESSES_MAX}),
         ("WitnessConfig", "name") => json!({"pattern": "^[!-*,-~]{1,255}$"}),
-        ("CreateToken", "name") => line(1, TOKEN_NAME_MAX),
+        ("RegisterCertificate", "certificate" | "csr") => json!({"maxLength": wire::BODY_MAX}),
+        ("RegisterCertificate", "principal") => json!({"maxLength": model::Principal::MAX}),
+        ("Attribute", "name") => line(1, ATTRIBUTE_NAME_MAX),
+        ("Attribute", "value") | ("Link", "key") => json!({"maxLength": ATTRIBUTES_BYTES_MAX}),
+        ("SetAttributes", "attributes" | "links") => json!({"maxItems": ATTRIBUTES_MAX}),
+        ("CreateToken" | "RegisterCertificate", "name") => line(1, TOKEN_NAME_MAX),
         ("CreateJoinToken", "name" | "zone") => node_name(),
         ("CreateJoinToken", "uses") => json!({"minimum": 1, "maximum": JOIN_TOKEN_USES_MAX}),
         ("CreateJoinToken", "auto_approve") => json!({"not": {"const": true}}),
         ("MakeBackup", "recipients") => json!({"minItems": 1, "maxItems": BACKUP_RECIPIENTS_MAX}),
-        ("Encrypt" | "Decrypt" | "Reencrypt" | "DataKeyRequest", "aad" | "to_aad") => {
-            bytes(AAD_MAX)
-        }
+        (
+            "Encrypt" | "Decrypt" | "Reencrypt" | "DataKeyRequest" | "RawEncrypt" | "RawDecrypt",
+            "aad" | "to_aad",
+        )
+        | ("Derive", "context")
+        | ("DataKeyPairRequest", "aad") => bytes(AAD_MAX),
         (_, "recipient") => {
             json!({"minLength": base64_length(32), "maxLength": base64_length(1_568)})
         }

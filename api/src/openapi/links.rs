@@ -44,6 +44,7 @@ const LINKS: &[(Action, LinkSource, &[Action])] = &[
         Action::ShowMachine, Action::CreateMachineSecret, Action::RevokeMachine,
     ]),
     (Action::CreateMachineSecret, ID, &[Action::RevokeMachineSecret]),
+    (Action::RegisterCertificate, ID, &[Action::RevokeClientCertificate]),
     (Action::CreateNamespace, Field("name", "ns"), &[
         Action::ShowNamespace, Action::UpdateNamespace, Action::FreezeNamespace, Action::DeleteNamespace,
     ]),

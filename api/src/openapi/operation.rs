@@ -105,7 +105,14 @@ fn tag(path: &str) -> &'static str {
         _ if path.contains("/bindings") || path.contains("/policies") => "access",
         Some("cluster" | "tokens" | "audit") => "cluster",
         Some(
-            "auth" | "principals" | "credentials" | "issuers" | "machines" | "explain" | "who-can"
+            "auth"
+            | "principals"
+            | "credentials"
+            | "issuers"
+            | "machines"
+            | "client-certificates"
+            | "explain"
+            | "who-can"
             | "namespaces",
         ) => "access",
         _ => "keys",

@@ -68,12 +68,15 @@ const CONTRACT: &str = "
     PUT /v1/keys/{name}/policies/{policy}  GET /v1/keys/{name}/policies/{policy}
     DELETE /v1/keys/{name}/policies/{policy}  GET /v1/keys/{name}/policies
     POST /v1/explain  POST /v1/who-can
+    POST /v1/client-certificates  GET /v1/client-certificates  DELETE /v1/client-certificates/{id}
+    GET /v1/keys/{name}/attributes  PUT /v1/keys/{name}/attributes
+    POST /v1/keys/{name}/raw-encrypt  POST /v1/keys/{name}/raw-decrypt
     POST /v1/namespaces  GET /v1/namespaces  GET /v1/namespaces/{ns}  PATCH /v1/namespaces/{ns}
     DELETE /v1/namespaces/{ns}  POST /v1/namespaces/{ns}/freeze  POST /v1/namespaces/{ns}/thaw";
 
 /// The path prefixes that also exist under `/v1/namespaces/{ns}`. `SHARED` lists the exceptions.
 const NAMESPACED: &str = "keys decrypt random hash jwks backup-recipient audit/entries audit/tail
-    tokens machines bindings policies explain who-can";
+    tokens machines client-certificates bindings policies explain who-can";
 const SHARED: [&str; 2] = ["GET /v1/audit/entries/{leaf}/proof", "GET /v1/policies/schema"];
 
 fn parsed() -> Value {

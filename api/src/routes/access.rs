@@ -3,7 +3,9 @@
 use gateway::Services;
 use model_types::Action;
 
-use crate::handlers::access::{auth, bindings, issuers, machines, namespaces, policies, tokens};
+use crate::handlers::access::{
+    auth, bindings, client_certificates, issuers, machines, namespaces, policies, tokens,
+};
 use crate::parse::pagination;
 use crate::routes::route::{Parameter, delete, get, patch, post, put};
 use crate::routes::table::RouteTable;
@@ -59,6 +61,13 @@ pub(super) fn access_routes(table: RouteTable<Services>) -> RouteTable<Services>
             .may_take::<wire::CreateMachineSecret>().creates::<wire::CreatedMachineSecret>(), machines::create_secret)
         .on(delete("/v1/machines/{machine}/secrets/{id}", Action::RevokeMachineSecret, "Revoke a secret and its sessions"),
             machines::revoke_secret)
+        // Routes that manage the certificates of KMIP clients.
+        .on(post("/v1/client-certificates", Action::RegisterCertificate, "Create or register a certificate for a KMIP client")
+            .takes::<wire::RegisterCertificate>().creates::<wire::RegisteredCertificate>(), client_certificates::register)
+        .on(get("/v1/client-certificates", Action::ListClientCertificates, "List the client certificates")
+            .query(PAGE).returns::<wire::ClientCertificates>(), client_certificates::list)
+        .on(delete("/v1/client-certificates/{id}", Action::RevokeClientCertificate, "Revoke a client certificate"),
+            client_certificates::revoke)
         // Routes that grant and revoke roles.
         .on(post("/v1/bindings", Action::CreateBinding, "Grant a role in a namespace")
             .takes::<wire::CreateBinding>().creates::<wire::Binding>(), bindings::create)

@@ -29,8 +29,9 @@ const DRY_RUN: Parameter = Parameter {
 };
 
 /// The first path segments of the routes that also exist under `/v1/namespaces/{ns}`.
-const NAMESPACED: [&str; 11] = [
+const NAMESPACED: [&str; 12] = [
     "keys",
+    "client-certificates",
     "decrypt",
     "random",
     "hash",

@@ -2,6 +2,7 @@
 
 pub(crate) mod auth;
 pub(crate) mod binding;
+pub(crate) mod client_certificate;
 pub(crate) mod explain;
 pub(crate) mod issuer;
 pub(crate) mod machine;

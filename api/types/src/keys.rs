@@ -1,10 +1,12 @@
 //! Requests and responses for managing keys and for cryptographic operations.
 
 pub(crate) mod agreement;
+pub(crate) mod attributes;
 pub(crate) mod certificate;
 pub(crate) mod key;
 pub(crate) mod lifecycle;
 pub(crate) mod operation;
+pub(crate) mod raw;
 pub(crate) mod remains;
 pub(crate) mod signing;
 pub(crate) mod transfer;

@@ -24,6 +24,7 @@ mod system;
 
 pub use access::auth::*;
 pub use access::binding::*;
+pub use access::client_certificate::*;
 pub use access::explain::*;
 pub use access::issuer::*;
 pub use access::machine::*;
@@ -50,11 +51,15 @@ pub use cluster::operators::{ClusterOperators, RotateOperators};
 pub use cluster::recovery_kit::{
     Escrow, PinRecoveryKit, RecoveryKit, RecoveryKitStatus, RecoveryKits,
 };
-pub use cluster::settings::{ServeOnPatch, Settings, SettingsPatch};
+pub use cluster::settings::{
+    AllSettingsPatch, KmipSettings, KmipSettingsPatch, MoreSettings, PlaintextExportPatch,
+    ServeOnPatch, Settings, SettingsPatch,
+};
 pub use cluster::succession::{Succession, SuccessionCause};
 pub use cluster::{ClusterStatus, KeyToRotate, Snapshot, Survives, TransferLeader};
 pub use extended::{Extended, Extension};
 pub use keys::agreement::*;
+pub use keys::attributes::*;
 pub use keys::certificate::*;
 pub use keys::key::{
     CreateKey, Key, KeyState, Keys, Rotation, RotationPatch, RotationRequest, ScheduleDestruction,
@@ -65,6 +70,7 @@ pub use keys::operation::{
     Answer, Ciphertext, DataKey, DataKeyRequest, Decrypt, DryRun, Encrypt, Input, Items, Outcome,
     Plaintext, Random, RandomRequest, Reencrypt,
 };
+pub use keys::raw::*;
 pub use keys::remains::{LastDestruction, Remains};
 pub use keys::signing::*;
 pub use keys::transfer::*;
@@ -73,8 +79,9 @@ pub use model_types::limits::{
     AAD_MAX, BATCH_MAX, BODY_MAX, CIPHERTEXTS_BODY_MAX, PAGE_SIZE_MAX, PLAINTEXT_MAX, RANDOM_MAX,
 };
 pub use model_types::{
-    Algorithm, AuthMethod, Encoding, Export, HashAlgorithm, KeyFormat, KeyOrder, MemberRole,
-    Minting, Origin, Protection, Purpose, Scheme, ServeOn, TokenRole, UnknownWord,
+    Algorithm, AuthMethod, CipherMode, Encoding, Export, HashAlgorithm, KeyFormat, KeyOrder,
+    LinkKind, MemberRole, Minting, Origin, Padding, PlaintextExport, Protection, Purpose, Scheme,
+    ServeOn, TokenRole, UnknownWord,
 };
 pub use page::{Consistency, ListKeys, PAGE_SIZE_DEFAULT, Page};
 pub use problem::{Code, Problem};

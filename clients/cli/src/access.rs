@@ -1,6 +1,7 @@
 //! Commands for authentication and access control.
 
 pub(crate) mod binding;
+pub(crate) mod client_certificate;
 pub(crate) mod explain;
 pub(crate) mod issuer;
 pub(crate) mod jwt;

@@ -1,5 +1,6 @@
 //! The `key` commands, which manage keys and their versions.
 
+mod attributes;
 mod certificate;
 mod create;
 mod destroy;
@@ -101,6 +102,8 @@ pub enum Command {
     /// Print or store the certificates of a key, or create a self-signed one
     #[command(alias = "certificates")]
     Certificate(certificate::Certificate),
+    /// Show or change the attributes and links of a key, which KMIP clients see too
+    Attributes(attributes::Attributes),
 }
 
 pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
@@ -148,6 +151,7 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
             return global.show(&client.backup_recipient().await?, |it| it.recipient.to_string());
         }
         Command::Csr(csr) => return csr.run(client, global).await,
+        Command::Attributes(attributes) => return attributes.run(client, global).await,
         Command::Certificate(certificate) => return certificate.run(client, global).await,
     };
     match target.version {

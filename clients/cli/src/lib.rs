@@ -91,6 +91,10 @@ pub enum Command {
     Decapsulate(operations::agreement::Decapsulate),
     /// Derive a key from a key and a context
     Derive(operations::agreement::Derive),
+    /// Encrypt with a raw AES key, in a block cipher mode of your choice
+    RawEncrypt(operations::raw::Encrypt),
+    /// Decrypt with a raw AES key
+    RawDecrypt(operations::raw::Decrypt),
     /// Wrap key material, or a key of the cluster, under a key
     Wrap(operations::wrapping::Wrap),
     /// Unwrap key material
@@ -119,6 +123,9 @@ pub enum Command {
     /// Manage workloads that log in with a secret
     #[command(subcommand)]
     Machine(access::machine::Command),
+    /// Manage the certificates with which KMIP clients authenticate
+    #[command(subcommand)]
+    ClientCertificate(access::client_certificate::Command),
     /// Revoke all credentials issued to a principal
     #[command(subcommand)]
     Principal(access::revocation::PrincipalCommand),
@@ -188,6 +195,8 @@ pub fn run(command: Command, global: GlobalOptions) -> CommandFuture {
             Command::Encapsulate(new) => operations::agreement::encapsulate(new, &global).await,
             Command::Decapsulate(old) => operations::agreement::decapsulate(old, &global).await,
             Command::Derive(derive) => operations::agreement::derive(derive, &global).await,
+            Command::RawEncrypt(encrypt) => encrypt.run(&global).await,
+            Command::RawDecrypt(decrypt) => decrypt.run(&global).await,
             Command::Wrap(wrap) => operations::wrapping::wrap(wrap, &global).await,
             Command::Unwrap(unwrap) => operations::wrapping::unwrap(unwrap, &global).await,
             Command::Login(login) => login.run(&global).await,
@@ -199,6 +208,9 @@ pub fn run(command: Command, global: GlobalOptions) -> CommandFuture {
             Command::Namespace(command) => access::namespace::run(command, &global).await,
             Command::Issuer(command) => access::issuer::run(command, &global).await,
             Command::Machine(command) => access::machine::run(command, &global).await,
+            Command::ClientCertificate(command) => {
+                access::client_certificate::run(command, &global).await
+            }
             Command::Principal(command) => command.run(&global).await,
             Command::Credential(command) => command.run(&global).await,
             Command::Explain(explain) => explain.run(&global).await,

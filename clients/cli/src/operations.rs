@@ -6,6 +6,7 @@ pub(crate) mod ciphertext;
 pub(crate) mod file;
 pub(crate) mod jwt_sign;
 pub(crate) mod random;
+pub(crate) mod raw;
 pub(crate) mod reencrypt_files;
 pub(crate) mod signing;
 pub(crate) mod wrapping;

@@ -4,11 +4,13 @@
 //! mutations and batches.
 
 mod agreement;
+mod attributes;
 mod audit_log;
 mod auth;
 mod backups;
 mod bindings;
 mod certificates;
+mod client_certificates;
 mod cluster;
 mod encryption;
 mod issuers;
@@ -18,6 +20,7 @@ mod lifecycle;
 mod machines;
 mod namespaces;
 mod policies;
+mod raw;
 mod signing;
 mod sinks;
 mod tokens;

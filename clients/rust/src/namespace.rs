@@ -21,7 +21,7 @@ fn is_namespaced(rest: &str) -> bool {
         ["policies", "schema"] => false,
         ["audit", "entries" | "tail"]
         | ["audit", "entries", _]
-        | ["keys" | "tokens" | "bindings" | "policies" | "machines", ..]
+        | ["keys" | "tokens" | "bindings" | "policies" | "machines" | "client-certificates", ..]
         | ["decrypt" | "random" | "hash" | "jwks" | "backup-recipient" | "explain" | "who-can"] => {
             true
         }

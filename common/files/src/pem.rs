@@ -53,6 +53,20 @@ pub fn certificates(bytes: &[u8]) -> Result<String, FileErrorKind> {
     }
 }
 
+/// Returns the certificate signing request in a PEM file, without the file's other sections.
+pub fn certificate_request(bytes: &[u8]) -> Result<String, FileErrorKind> {
+    const LABEL: &str = "CERTIFICATE REQUEST";
+    let text = decode_pem_text(bytes, "openssl req -inform DER -in FILE -out PEM")?;
+    let sections = sections(&text)?;
+    // Windows and Java's keytool write `NEW CERTIFICATE REQUEST`.
+    match sections.iter().find(|section| section.label.ends_with(LABEL)) {
+        Some(found) => Ok(Section { label: LABEL, body: found.body.clone(), encrypted: false }
+            .to_pem()
+            .to_string()),
+        None => Err(missing_section_error("certificate signing request", &text, &sections)),
+    }
+}
+
 /// Returns the decoded bytes of every unencrypted private key in a file, of any type. Fails if
 /// there is none.
 pub fn decoded_private_keys(bytes: &[u8]) -> Result<Vec<Zeroizing<Vec<u8>>>, FileErrorKind> {

@@ -16,7 +16,9 @@ impl PublicKey {
         let name = names(self.algorithm).map(|names| names.jose.to_owned()).unwrap_or_default();
         let text = |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes);
         let (kty, members) = match self.algorithm.family() {
-            Family::Aead | Family::KeyWrap | Family::Hmac => return BTreeMap::new(),
+            Family::Aead | Family::KeyWrap | Family::Hmac | Family::RawAes | Family::Opaque => {
+                return BTreeMap::new();
+            }
             Family::Rsa => {
                 let (n, e) = rsa::components(self.raw()).unwrap_or_default();
                 ("RSA", vec![("n", text(n)), ("e", text(e))])

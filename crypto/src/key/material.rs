@@ -2,7 +2,9 @@
 
 use std::ops::RangeInclusive;
 
+use model_types::limits::OPAQUE_MAX;
 use model_types::{Algorithm, Family, KeyFormat};
+use zeroize::Zeroizing;
 
 use super::ecdsa::{self, Curve};
 use super::pkcs8::{Pkcs8, pkcs8};
@@ -23,6 +25,8 @@ impl Key {
     ) -> Result<Self, CryptographicFailure> {
         let is_raw = if algorithm.family() == Family::Hmac {
             HMAC_BYTES.contains(&material.len())
+        } else if algorithm == Algorithm::Opaque {
+            (1..=OPAQUE_MAX).contains(&material.len())
         } else {
             has_raw_form(algorithm) && material.len() == usize::from(algorithm.material().bytes)
         };
@@ -31,6 +35,42 @@ impl Key {
                 return Ok(Self::new(algorithm, secret(material)));
             }
             Self::from_pkcs8(algorithm, material).ok_or(CryptographicFailure)
+        })
+    }
+
+    /// Like [`Self::import`], but also accepts an RSA key as PKCS#1 and an EC key as SEC 1.
+    pub fn import_any(
+        algorithm: Algorithm,
+        material: &SecretBytes,
+    ) -> Result<Self, CryptographicFailure> {
+        Self::import(algorithm, material).or_else(|failure| {
+            let wrapped = material.expose(|bytes| pkcs8(algorithm, bytes));
+            wrapped.and_then(|it| Self::from_pkcs8(algorithm, &it)).ok_or(failure)
+        })
+    }
+
+    /// Exports an RSA key as PKCS#1, or an EC key as SEC 1 with its curve. Returns `None` for other
+    /// keys.
+    pub fn export_traditional(&self) -> Option<SecretBytes> {
+        self.stored.expose(|stored| match PrivateKeyEncoding::for_algorithm(self.algorithm)? {
+            PrivateKeyEncoding::Rsa => Some(secret(stored)),
+            PrivateKeyEncoding::Curve(_) => {
+                // The identifier is the OID `id-ecPublicKey`, followed by the curve's OID.
+                let identifier = super::identifier(self.algorithm)?;
+                let curve = identifier.get(2 + usize::from(*identifier.get(1)?)..)?;
+                let scalar = Zeroizing::new(der::element(OCTET_STRING, &[stored]));
+                let point = der::bit_string(self.public().ok()?.raw());
+                let sec1 = der::sequence(&[
+                    &der::unsigned(&[1]),
+                    &scalar,
+                    &der::element(der::constructed(0), &[curve]),
+                    &der::element(der::constructed(1), &[&point]),
+                ]);
+                Some(SecretBytes::from_zeroizing(sec1.into()))
+            }
+            PrivateKeyEncoding::Octets | PrivateKeyEncoding::Lattice | PrivateKeyEncoding::Bare => {
+                None
+            }
         })
     }
 
@@ -95,7 +135,7 @@ enum PrivateKeyEncoding {
 impl PrivateKeyEncoding {
     fn for_algorithm(algorithm: Algorithm) -> Option<Self> {
         match algorithm.family() {
-            Family::Aead | Family::KeyWrap | Family::Hmac => None,
+            Family::Aead | Family::KeyWrap | Family::Hmac | Family::RawAes | Family::Opaque => None,
             Family::Rsa => Some(Self::Rsa),
             Family::Ecdsa | Family::Ecdh | Family::EdDsa => {
                 Some(Curve::for_algorithm(algorithm).map_or(Self::Octets, Self::Curve))

@@ -1,6 +1,6 @@
 //! Public keys and their encodings.
 
-use model_types::Algorithm;
+use model_types::{Algorithm, Family};
 
 use super::identifier::identifier;
 use crate::encoding::der::{self, Reader};
@@ -28,6 +28,21 @@ impl PublicKey {
         let algorithm_matches = reader.take(der::SEQUENCE)? == identifier(algorithm)?;
         let raw = reader.take(der::BIT_STRING)?.strip_prefix(&[0])?;
         (algorithm_matches && reader.is_empty()).then(|| Self::new(algorithm, raw.to_vec()))
+    }
+
+    /// Parses an RSA, ECDSA or Ed25519 key from a `SubjectPublicKeyInfo` or from its raw form, and
+    /// checks that it has the algorithm's size.
+    pub fn import(algorithm: Algorithm, bytes: &[u8]) -> Option<Self> {
+        let key = Self::from_spki(algorithm, bytes)
+            .unwrap_or_else(|| Self::new(algorithm, bytes.to_vec()));
+        let size = usize::from(algorithm.material().bytes);
+        let is_valid = match (algorithm.family(), key.raw()) {
+            (Family::Rsa, raw) => super::rsa::components(raw)?.0.len() == size,
+            (Family::Ecdsa, [4, point @ ..]) => point.len() == 2 * size,
+            (Family::EdDsa, raw) => raw.len() == size,
+            _ => false,
+        };
+        is_valid.then_some(key)
     }
 
     pub fn raw(&self) -> &[u8] {

@@ -24,7 +24,13 @@ impl PublicKey {
             Family::Ecdsa => ecdsa::verify(self, scheme, input, encoding, signature),
             Family::EdDsa => ed25519::verify(self.raw(), scheme, input, context, signature),
             Family::MlDsa => mldsa::verify(self, input, context, signature),
-            Family::Aead | Family::KeyWrap | Family::Hmac | Family::Ecdh | Family::Kem => None,
+            Family::Aead
+            | Family::KeyWrap
+            | Family::Hmac
+            | Family::Ecdh
+            | Family::Kem
+            | Family::RawAes
+            | Family::Opaque => None,
         };
         verified.is_some()
     }

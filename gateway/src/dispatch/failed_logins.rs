@@ -23,8 +23,9 @@ pub(crate) struct FailedLogins {
     has_any: AtomicBool,
     buckets: Mutex<Buckets>,
     /// When this node last started to sync its state with the leader in order to check an unknown
-    /// credential. Requests that arrived before that time need no sync of their own.
-    pub(crate) caught_up: tokio::sync::Mutex<Option<Instant>>,
+    /// credential, and whether that succeeded. Requests that arrived before that time need no sync of
+    /// their own.
+    pub(crate) caught_up: tokio::sync::Mutex<Option<(Instant, bool)>>,
 }
 
 #[derive(Debug, Default)]

@@ -46,30 +46,31 @@ impl<N: Node> Dispatcher<N> {
     }
 
     /// Waits until this node has applied the changes that the leader acknowledged before `since`.
-    /// If the leader cannot be asked, succeeds without syncing. Concurrent callers share one
+    /// Returns false if the leader could not be asked. Concurrent callers share one
     /// request to the leader, so that a flood of credential guesses cannot overload it.
     pub(crate) async fn catch_up(
         &self,
         since: Instant,
         deadline: Instant,
-    ) -> Result<(), GatewayError> {
+    ) -> Result<bool, GatewayError> {
         let last = tokio::time::timeout_at(deadline, self.failures.caught_up.lock()).await;
         let mut last = last.map_err(|_| crate::dispatch::retry::NO_LEADER)?;
-        if last.is_none_or(|started_at| started_at < since) {
+        if last.is_none_or(|(started_at, _)| started_at < since) {
             let started_at = Instant::now();
             let request = RequestMetadata::internal(
                 self.node().environment().new_operation_id().map_err(Error::from)?,
                 deadline,
             );
-            match self.send(&request, &CatchUp {}).await {
-                Ok(index) => self.node().wait_applied(index, deadline).await?,
+            let index = self.send(&request, &CatchUp {}).await;
+            match &index {
+                Ok(index) => self.node().wait_applied(*index, deadline).await?,
                 // Syncing with the leader failed, so continue with this node's possibly stale
                 // state. Either there is no leader, in which case no new credentials are being
                 // issued, or the leader's release does not support the sync request.
                 Err(error) => tracing::debug!(?error, "this node could not catch up"),
             }
-            *last = Some(started_at);
+            *last = Some((started_at, index.is_ok()));
         }
-        Ok(())
+        Ok(last.is_some_and(|(_, has_synced)| has_synced))
     }
 }

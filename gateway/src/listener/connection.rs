@@ -106,6 +106,7 @@ pub struct Connection {
 #[derive(Debug)]
 pub struct RequestSlot {
     client: ClientInfo,
+    is_authenticated: bool,
     permit: Option<UnauthenticatedPermit>,
     _active: ActiveRequest,
 }
@@ -122,23 +123,23 @@ impl RequestSlot {
     pub fn client(&self) -> &ClientInfo {
         &self.client
     }
+
+    /// Whether this node recognizes the request's credential. This only selects limits.
+    pub fn is_authenticated(&self) -> bool {
+        self.is_authenticated
+    }
 }
 
 impl Connection {
-    /// Registers a new request, or rejects it if the limits for unauthenticated clients are
-    /// exceeded. `head_bytes` is the size of its headers. Without a bearer `token`, the client
-    /// certificate identifies the caller.
-    pub fn begin_request(
-        &self,
-        token: Option<&[u8]>,
-        head_bytes: usize,
-    ) -> Result<RequestSlot, RejectedRequest> {
-        self.begin_request_from(
-            self.peer.clone(),
-            token,
-            || head_bytes,
-            |chain| Some(Credential::new(token, chain)),
-        )
+    /// Registers a new request of a protocol whose credential is the same for the whole connection,
+    /// or rejects it if the limits for unauthenticated clients are exceeded.
+    pub fn begin_request(&self, credential: &Credential) -> Result<RequestSlot, RejectedRequest> {
+        self.begin_request_from(self.peer.clone(), None, || 0, |_| Some(credential.clone()))
+    }
+
+    /// The certificate chain that the client presented, in DER.
+    pub fn certificates(&self) -> &[Vec<u8>] {
+        &self.peer.certificates
     }
 
     /// Registers a new request from `client`, which may be behind a proxy. The header size and the
@@ -156,7 +157,12 @@ impl Connection {
         match self.state.admit(token, !client.certificates.is_empty(), head_bytes, is_known) {
             Ok(permit) => {
                 client.is_throttled = permit.as_ref().is_some_and(|permit| permit.is_throttled);
-                Ok(RequestSlot { client, permit, _active: active })
+                Ok(RequestSlot {
+                    client,
+                    is_authenticated: permit.is_none(),
+                    permit,
+                    _active: active,
+                })
             }
             Err(reason) => {
                 callers.count_unauthenticated(client.source);

@@ -70,6 +70,8 @@ registry! {
         RotateKek, ShowCa, RotateCa, DropFormerCa, ShowOperators, RotateOperators, ListRecoveryKits,
         PinRecoveryKit, DropRecoveryKit, MakeSnapshot, ListTombstones, ShowSettings, UpdateSettings,
         CreateSink, ListSinks, ShowSink, UpdateSink, DeleteSink, ListWitnesses, UpdateWitnesses,
-        PruneAudit, Record, CatchUp, RecoverAccess,
+        PruneAudit, Record, CatchUp, RecoverAccess, RegisterCertificate, ListClientCertificates,
+        RevokeClientCertificate, ShowAttributes, SetAttributes, RawEncrypt, RawDecrypt, CreateObject,
+        FindObjects, FetchObject, DeactivateObject, CompromiseObject, UnwrapObject, DeriveObject,
     ]
 }

@@ -97,6 +97,10 @@ fn unknown_fields_are_rejected_at_any_depth() {
             minting: Some(model_types::Minting::Open),
             consent: Some(pipeline::OperatorConsent { statement: vec![1], signatures: vec![2] }),
             serve_on: Some(model_types::ServeOn::Any),
+            protocols: Some(model::ProtocolSettingsPatch {
+                allows_ecb: Some(true),
+                ..Default::default()
+            }),
         },
     });
 }

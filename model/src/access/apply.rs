@@ -26,6 +26,8 @@ impl<R: Records> ApplyContext<'_, R> {
             AccessChange::RevokeMachine(it) => self.revoke_machine(it),
             AccessChange::CreateSecret(it) => self.create_secret(it),
             AccessChange::RevokeSecret(it) => self.revoke_secret(it),
+            AccessChange::RegisterCertificate(it) => self.register_certificate(it),
+            AccessChange::RevokeCertificate(it) => self.revoke_certificate(it),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The audit details of access control changes: enough to reconstruct who had which permissions.
 
-use super::change::AccessChange;
+use super::change::{AccessChange, CertificateHolder};
 use crate::machine::details::{Details, list, non_empty_list, span, text};
 
 impl AccessChange {
@@ -66,6 +66,20 @@ impl AccessChange {
                 ("uses", it.uses.and_then(text)),
                 ("source", non_empty_list(&it.source)),
             ],
+            Self::RegisterCertificate(it) => {
+                let roles = match &it.holder {
+                    CertificateHolder::Existing(_) => None,
+                    CertificateHolder::NewMachine(_, roles) => list(roles),
+                };
+                vec![
+                    ("certificate", text(it.id)),
+                    ("sha256", text(hex::encode(it.fingerprint))),
+                    ("subject", text(it.holder.principal())),
+                    ("roles", roles),
+                    ("expires_at", it.expires_at.and_then(|at| text(at.0))),
+                ]
+            }
+            Self::RevokeCertificate(it) => vec![("certificate", text(it.id))],
             Self::RevokeSecret(it) => {
                 vec![("machine", text(it.machine)), ("secret_id", text(it.id))]
             }

@@ -54,9 +54,10 @@ impl<R: Records> ApplyContext<'_, R> {
         self.track_binding_change(binding, -1)
     }
 
-    /// Removes the role bindings and the `Account` record of a token or machine identity that is
+    /// Removes the role bindings, client certificates and the `Account` record of a token or machine identity that is
     /// permanently deleted.
     pub(super) fn remove_principal(&mut self, principal: Principal) -> Result<(), ApplyError> {
+        self.remove_certificates_of(&principal)?;
         let account = at::account(&principal);
         for binding in view::bindings_of(&self.draft, &RoleHolder::Principal(principal))? {
             self.unbind(&binding)?;

@@ -9,6 +9,7 @@ use model_types::{
 use serde::{Deserialize, Serialize};
 
 use super::state::{ACCESS_FORMAT, Binding, Machine, Token, TokenDetails};
+use crate::keys::KMIP_FORMAT;
 use crate::machine::{Principal, RoleHolder, changes};
 
 changes! {
@@ -32,6 +33,8 @@ changes! {
         RevokeMachine -> (),
         CreateSecret -> TokenId,
         RevokeSecret -> (),
+        RegisterCertificate -> TokenId,
+        RevokeCertificate -> (),
     }
 }
 
@@ -39,7 +42,13 @@ impl AccessChange {
     /// Returns the version of the replicated state's format that introduced this change. The
     /// cluster must be upgraded to at least that version before the change is accepted.
     pub(crate) fn format(&self) -> u16 {
-        if matches!(self, Self::CreateToken(_) | Self::RevokeToken(_)) { 1 } else { ACCESS_FORMAT }
+        if matches!(self, Self::CreateToken(_) | Self::RevokeToken(_)) {
+            1
+        } else if matches!(self, Self::RegisterCertificate(_) | Self::RevokeCertificate(_)) {
+            KMIP_FORMAT
+        } else {
+            ACCESS_FORMAT
+        }
     }
 
     /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
@@ -51,6 +60,7 @@ impl AccessChange {
             | Self::RefuseCredential(_)
             | Self::RevokeMachine(_)
             | Self::RevokeSecret(_)
+            | Self::RevokeCertificate(_)
             // Allow enabling access control and recovering admin access on a nearly full disk. An
             // administrator may have to do these before they can revoke a credential.
             | Self::BeginAccess(_)
@@ -64,6 +74,7 @@ impl AccessChange {
             | Self::CreateBinding(_)
             | Self::NoteGroups(_)
             | Self::CreateMachine(_)
+            | Self::RegisterCertificate(_)
             | Self::CreateSecret(_) => false,
         }
     }
@@ -77,6 +88,7 @@ impl AccessChange {
             | Self::CreateBinding(_)
             | Self::NoteGroups(_)
             | Self::CreateMachine(_)
+            | Self::RegisterCertificate(_)
             | Self::CreateSecret(_) => true,
             Self::RevokeToken(_)
             | Self::RecordFounding(_)
@@ -89,6 +101,7 @@ impl AccessChange {
             | Self::RevokePrincipal(_)
             | Self::RefuseCredential(_)
             | Self::RevokeMachine(_)
+            | Self::RevokeCertificate(_)
             | Self::RevokeSecret(_) => false,
         }
     }
@@ -247,5 +260,44 @@ pub struct CreateSecret {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct RevokeSecret {
     pub machine: MachineId,
+    pub id: TokenId,
+}
+
+/// Lets the holder of a TLS client certificate's private key act as a principal through KMIP.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct RegisterCertificate {
+    pub id: TokenId,
+    pub namespace: Namespace,
+    pub name: String,
+    pub fingerprint: [u8; 32],
+    pub holder: CertificateHolder,
+    pub not_after: Time,
+    pub expires_at: Option<Time>,
+    /// The people who may have the private key: see [`CreateSecret::persons`].
+    pub persons: BTreeSet<Principal>,
+}
+
+/// The principal that a client certificate is registered for.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub enum CertificateHolder {
+    Existing(Principal),
+    /// A machine to create, with these roles in its namespace. It outlives the certificate, so that
+    /// a later certificate can own the same objects.
+    NewMachine(CreateMachine, BTreeSet<TokenRole>),
+}
+
+impl CertificateHolder {
+    pub fn principal(&self) -> Principal {
+        match self {
+            Self::Existing(principal) => principal.clone(),
+            Self::NewMachine(machine, _) => Principal::Machine(machine.id),
+        }
+    }
+}
+
+/// Deletes a registered client certificate. Its principal stays.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct RevokeCertificate {
+    pub namespace: Namespace,
     pub id: TokenId,
 }

@@ -4,7 +4,7 @@ use model_types::Minting;
 
 use super::state::AccessState;
 use super::{record_keys as at, view};
-use crate::machine::records::table;
+use crate::machine::records::{parse, table};
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, tables};
 
 impl<R: Records> ApplyContext<'_, R> {
@@ -30,9 +30,9 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// During a restore, deletes all tokens, machine secrets and trusted identity providers,
-    /// because the backup may contain credentials that were revoked after it was taken. Role
-    /// bindings and policies stay: they grant no access without a credential.
+    /// During a restore, deletes all tokens, machine secrets, client certificates and trusted
+    /// identity providers, because the backup may contain credentials that were revoked after it was
+    /// taken. Role bindings and policies stay: they grant no access without a credential.
     pub(crate) fn drop_credentials(&mut self) -> Result<(), ApplyError> {
         if view::access(&self.draft)?.is_none() {
             return Ok(());
@@ -46,6 +46,9 @@ impl<R: Records> ApplyContext<'_, R> {
         }
         for secret in table(&self.draft, tables::SECRET)? {
             self.remove_secret(&secret);
+        }
+        for (record, value) in self.draft.scan(&[tables::CLIENT_CERTIFICATE], None, usize::MAX)? {
+            self.remove_certificate(&parse(&record, &value)?);
         }
         self.drop_issuers()
     }

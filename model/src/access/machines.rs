@@ -1,9 +1,9 @@
 //! Creates and revokes machine identities and their login secrets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model_types::limits::MACHINE_SECRETS_MAX;
-use model_types::{MachineId, Scope, TokenId};
+use model_types::{MachineId, Scope, Time, TokenId};
 
 use super::change::{CreateMachine, CreateSecret, RevokeMachine, RevokeSecret};
 use super::state::{Machine, MachineSecret};
@@ -59,7 +59,7 @@ impl<R: Records> ApplyContext<'_, R> {
     pub(super) fn create_secret(&mut self, new: &CreateSecret) -> Result<Receipt, ApplyError> {
         let CreateSecret { id, machine, digest, ttl, uses, source, persons, expected } =
             new.clone();
-        let mut stored = view::machine(&self.draft, machine)?
+        let stored = view::machine(&self.draft, machine)?
             .ok_or_else(|| Reject::NotFound("the machine".into()))?;
         Reject::check_revision(expected, Some(stored.revision))?;
         if view::secrets(&self.draft, machine)?.len() >= MACHINE_SECRETS_MAX {
@@ -67,18 +67,28 @@ impl<R: Records> ApplyContext<'_, R> {
             return Err(Reject::QuotaExceeded(message).into());
         }
         let (created_at, expires_at) = (self.now, self.now.plus(ttl));
-        stored.keepers.retain(|_, until| *until > created_at);
-        for person in persons {
-            let until = stored.keepers.entry(person).or_default();
-            *until = expires_at.plus(stored.session_ttl).max(*until);
-        }
-        self.draft.put(at::machine(machine), &Machine { revision: self.revision, ..stored });
+        self.add_keepers(stored, persons, expires_at);
         let secret =
             MachineSecret { id, machine, digest, uses_left: uses, source, created_at, expires_at };
         self.draft.put(at::secret(machine, id), &secret);
         self.draft.put(at::secret_digest(&digest), &(machine, id));
         self.schedule_expiry(Some(expires_at), at::secret(machine, id));
         Ok(Receipt::Secret(id))
+    }
+
+    /// Records that `persons` have a credential of the machine that is valid until `expires_at`.
+    pub(super) fn add_keepers(
+        &mut self,
+        mut machine: Machine,
+        persons: BTreeSet<Principal>,
+        expires_at: Time,
+    ) {
+        machine.keepers.retain(|_, until| *until > self.now);
+        for person in persons {
+            let until = machine.keepers.entry(person).or_default();
+            *until = expires_at.plus(machine.session_ttl).max(*until);
+        }
+        self.draft.put(at::machine(machine.id), &Machine { revision: self.revision, ..machine });
     }
 
     pub(super) fn revoke_secret(&mut self, it: &RevokeSecret) -> Result<Receipt, ApplyError> {

@@ -1,8 +1,9 @@
-//! Access control state: tokens, sessions, machine identities and role bindings.
+//! Access control state: tokens, sessions, machine identities, client certificates and role bindings.
 
 mod apply;
 mod audit_details;
 mod bindings;
+mod certificates;
 mod change;
 mod expiry;
 mod first_token;

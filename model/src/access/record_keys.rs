@@ -97,3 +97,18 @@ pub(crate) fn denied_credential(digest: &[u8; 32]) -> Vec<u8> {
 pub(crate) fn group_observation(principal: &Principal) -> Vec<u8> {
     record_key(tables::GROUP_OBSERVATION, &[principal.to_string().as_bytes()])
 }
+
+pub(crate) fn client_certificate(fingerprint: &[u8; 32]) -> Vec<u8> {
+    record_key(tables::CLIENT_CERTIFICATE, &[fingerprint])
+}
+
+/// Returns the storage key prefix of the index that lists a namespace's client certificates. A full
+/// storage key appends the certificate's id.
+pub(crate) fn client_certificates(namespace: &Namespace) -> Vec<u8> {
+    record_key(tables::CLIENT_CERTIFICATE_ID, &[namespace.as_bytes(), &[0]])
+}
+
+/// Like [`client_certificates`], but for the certificates of one principal.
+pub(crate) fn client_certificates_of(principal: &Principal) -> Vec<u8> {
+    record_key(tables::CLIENT_CERTIFICATE_OF, &[principal.to_string().as_bytes(), &[0]])
+}

@@ -170,6 +170,23 @@ pub struct MachineSecret {
     pub expires_at: Time,
 }
 
+/// A registered TLS client certificate. Only its public key identifies it.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct ClientCertificate {
+    pub revision: Revision,
+    pub id: TokenId,
+    /// The namespace in which the certificate's requests are served.
+    pub namespace: Namespace,
+    pub name: String,
+    /// SHA-256 of the certificate's `SubjectPublicKeyInfo`.
+    pub fingerprint: [u8; 32],
+    pub principal: Principal,
+    pub created_at: Time,
+    /// The end of the certificate's own validity, which is shown but not enforced.
+    pub not_after: Time,
+    pub expires_at: Option<Time>,
+}
+
 /// A deny-list entry for a JWT or client certificate.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct DeniedCredential {

@@ -5,8 +5,8 @@ use model_types::{BindingId, MachineId, Minting, Name, Namespace, Scope, TokenId
 
 use super::record_keys as at;
 use super::state::{
-    AccessState, Account, Binding, BootstrapRecord, DeniedCredential, GroupObservation, Machine,
-    MachineSecret, Token, TokenDetails,
+    AccessState, Account, Binding, BootstrapRecord, ClientCertificate, DeniedCredential,
+    GroupObservation, Machine, MachineSecret, Token, TokenDetails,
 };
 use crate::machine::records::{range, read, table};
 use crate::machine::{Principal, Records, RoleHolder, StateReadError, tables};
@@ -175,4 +175,33 @@ pub fn group_observations(
 ) -> Result<Vec<GroupObservation>, StateReadError> {
     let after = after.map(Principal::to_string);
     range(records, &[tables::GROUP_OBSERVATION], after.as_deref().map(str::as_bytes), limit)
+}
+
+/// Looks up a registered client certificate by the SHA-256 of its public key.
+pub fn client_certificate(
+    records: &impl Records,
+    fingerprint: &[u8; 32],
+) -> Result<Option<ClientCertificate>, StateReadError> {
+    read(records, &at::client_certificate(fingerprint))
+}
+
+pub fn client_certificate_by_id(
+    records: &impl Records,
+    namespace: &Namespace,
+    id: TokenId,
+) -> Result<Option<ClientCertificate>, StateReadError> {
+    let fingerprint = read(records, &[&at::client_certificates(namespace)[..], &id.0].concat())?;
+    fingerprint.map_or(Ok(None), |fingerprint| client_certificate(records, &fingerprint))
+}
+
+/// Returns a page of a namespace's client certificates, ordered by id.
+pub fn client_certificates(
+    records: &impl Records,
+    namespace: &Namespace,
+    after: Option<TokenId>,
+    limit: usize,
+) -> Result<Vec<ClientCertificate>, StateReadError> {
+    let (index, after) = (at::client_certificates(namespace), after.as_ref().map(|id| &id.0[..]));
+    let fingerprints = range(records, &index, after, limit)?;
+    fingerprints.iter().filter_map(|it| client_certificate(records, it).transpose()).collect()
 }

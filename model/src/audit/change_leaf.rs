@@ -107,6 +107,12 @@ impl Change {
             texts.push(("reason".into(), reason));
         } else if let Self::Key(KeyChange::AcceptExposure(it)) = self {
             texts.push(("reason".into(), &it.reason));
+        } else if let Self::Key(KeyChange::CreateObject(it)) = self {
+            texts.extend(attribute_texts(&it.object.attributes));
+        } else if let Self::Key(KeyChange::SetAttributes(it)) = self {
+            texts.extend(attribute_texts(&it.attributes));
+        } else if let Self::Access(AccessChange::RegisterCertificate(it)) = self {
+            texts.push(("name".into(), &it.name));
         } else if let Self::Access(AccessChange::CreateToken(it)) = self {
             texts.push(("name".into(), &it.name));
         } else if let Self::Access(AccessChange::IssueToken(it)) = self
@@ -117,6 +123,10 @@ impl Change {
         texts.retain(|(_, text)| !text.is_empty());
         texts
     }
+}
+
+fn attribute_texts(attributes: &[keys::Attribute]) -> impl Iterator<Item = (String, &str)> {
+    attributes.iter().filter_map(|it| Some((format!("attribute {}", it.name), it.value.text()?)))
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the others have no description and no labels")]
@@ -152,6 +162,26 @@ fn change_details(change: &Change) -> Details {
             ("material_expires_at", it.imported.expires_at.and_then(|at| text(at.0))),
         ],
         Change::Key(KeyChange::RestoreKey(it)) => vec![("of_lineage", text(it.is_of_lineage))],
+        Change::Key(KeyChange::RestoreKeyWith(it)) => {
+            vec![("of_lineage", text(it.restore.is_of_lineage))]
+        }
+        Change::Key(KeyChange::CreateObject(it)) => {
+            let own = vec![
+                ("replaces", it.object.replaces.as_ref().and_then(text)),
+                ("public_key", it.public.as_ref().and_then(|public| text(&public.key.name))),
+            ];
+            [new_key_details(&it.object.key), lifecycle_details(&it.object.life), own].concat()
+        }
+        Change::Key(KeyChange::SetAttributes(it)) => {
+            let restrictions = it.restrictions.map_or_else(Vec::new, |it| {
+                vec![
+                    ("export", text(it.export_limit())),
+                    ("process_from", it.process_from.and_then(|at| text(at.0))),
+                    ("protect_until", it.protect_until.and_then(|at| text(at.0))),
+                ]
+            });
+            [restrictions, lifecycle_details(&it.life)].concat()
+        }
         Change::Key(KeyChange::ScheduleKeyDestruction(it)) => vec![("after", span(it.after))],
         Change::Key(KeyChange::ScheduleVersionDestruction(it)) => vec![("after", span(it.after))],
         Change::Access(change) => change.details(),
@@ -274,6 +304,10 @@ fn cluster_details(change: &ClusterChange) -> Details {
         ];
         [audit(&it.others), keys].concat()
     };
+    let serve_on = |it: &crate::PatchServeOn| {
+        let own = vec![("minting", it.minting.and_then(text)), ("serve_on", text(it.serve_on))];
+        [keys(&it.others), own].concat()
+    };
     match change {
         ClusterChange::Initialise(_) | ClusterChange::Tick(_) => Vec::new(),
         ClusterChange::SwitchFormat(it) => vec![("format", text(it.to))],
@@ -283,9 +317,14 @@ fn cluster_details(change: &ClusterChange) -> Details {
         ClusterChange::PatchSafeguards(it) => safeguards(it),
         ClusterChange::PatchAuditSettings(it) => audit(it),
         ClusterChange::PatchKeySettings(it) => keys(it),
-        ClusterChange::PatchServeOn(it) => {
-            let own = vec![("minting", it.minting.and_then(text)), ("serve_on", text(it.serve_on))];
-            [keys(&it.others), own].concat()
+        ClusterChange::PatchServeOn(it) => serve_on(it),
+        ClusterChange::PatchProtocolSettings(it) => {
+            let own = vec![
+                ("plaintext_export", it.protocols.plaintext_export.and_then(text)),
+                ("kmip.ecb", it.protocols.allows_ecb.and_then(text)),
+                ("kmip.process_compromised", it.protocols.processes_compromised.and_then(text)),
+            ];
+            [serve_on(&it.others), own].concat()
         }
         ClusterChange::PatchMinting(it) => {
             [keys(&it.others), vec![("minting", text(it.minting))]].concat()

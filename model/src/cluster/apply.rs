@@ -29,11 +29,13 @@ impl<R: Records> ApplyContext<'_, R> {
                 self.draft.put(at::certificate_names(), names.as_ref().unwrap_or(&initial.0));
                 Ok(Receipt::Done)
             }
-            ClusterChange::PatchServeOn(it) => {
-                self.draft.put(at::serve_on(), &it.serve_on);
-                it.minting.map(|minting| self.set_minting(minting)).transpose()?;
-                self.patch_up_to_keys(&it.others)
+            ClusterChange::PatchProtocolSettings(it) => {
+                let mut settings = view::protocol_settings(&self.draft)?.patched(&it.protocols);
+                settings.revision = self.revision;
+                self.draft.put(at::protocol_settings(), &settings);
+                self.patch_up_to_serve_on(&it.others)
             }
+            ClusterChange::PatchServeOn(it) => self.patch_up_to_serve_on(it),
             ClusterChange::PatchMinting(it) => {
                 self.set_minting(it.minting)?;
                 self.patch_up_to_keys(&it.others)
@@ -45,6 +47,12 @@ impl<R: Records> ApplyContext<'_, R> {
                 self.patch_kek_policy(&it.settings, &it.kek)
             }
         }
+    }
+
+    fn patch_up_to_serve_on(&mut self, it: &super::PatchServeOn) -> Result<Receipt, ApplyError> {
+        self.draft.put(at::serve_on(), &it.serve_on);
+        it.minting.map(|minting| self.set_minting(minting)).transpose()?;
+        self.patch_up_to_keys(&it.others)
     }
 
     fn patch_up_to_keys(&mut self, it: &PatchKeySettings) -> Result<Receipt, ApplyError> {

@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 use trust::Operators;
 
 use super::settings::{
-    CertificateNames, KekPolicy, KekPolicyPatch, SAFEGUARDS_FORMAT, SERVE_ON_FORMAT,
-    SafeguardsPatch, Settings, SettingsPatch,
+    CertificateNames, KekPolicy, KekPolicyPatch, ProtocolSettingsPatch, SAFEGUARDS_FORMAT,
+    SERVE_ON_FORMAT, SafeguardsPatch, Settings, SettingsPatch,
 };
 use crate::access::{ACCESS_FORMAT, Token};
 use crate::audit::{AUDIT_FORMAT, AuditSettingsPatch};
 use crate::authority::Authority;
 use crate::kek::NewEpoch;
-use crate::keys::{CreateKey, KeySettingsPatch, LIFECYCLE_FORMAT};
+use crate::keys::{CreateKey, KMIP_FORMAT, KeySettingsPatch, LIFECYCLE_FORMAT};
 use crate::machine::changes;
 use crate::members::Member;
 
@@ -32,6 +32,7 @@ changes! {
         PatchKeySettings -> (Settings, KekPolicy, Revision),
         PatchMinting -> (Settings, KekPolicy, Revision),
         PatchServeOn -> (Settings, KekPolicy, Revision),
+        PatchProtocolSettings -> (Settings, KekPolicy, Revision),
     }
 }
 
@@ -50,6 +51,7 @@ impl ClusterChange {
             Self::PatchKeySettings(_) => LIFECYCLE_FORMAT,
             Self::PatchMinting(_) => ACCESS_FORMAT,
             Self::PatchServeOn(_) => SERVE_ON_FORMAT,
+            Self::PatchProtocolSettings(_) => KMIP_FORMAT,
         }
     }
 
@@ -65,6 +67,7 @@ impl ClusterChange {
             | Self::BeginCertificateNames(_) => true,
             Self::PatchKeySettings(_)
             | Self::PatchServeOn(_)
+            | Self::PatchProtocolSettings(_)
             | Self::PatchMinting(_)
             | Self::PatchSafeguards(_)
             | Self::PatchSettings(_)
@@ -86,6 +89,7 @@ impl ClusterChange {
             | Self::PatchAuditSettings(_)
             | Self::PatchKeySettings(_)
             | Self::PatchServeOn(_)
+            | Self::PatchProtocolSettings(_)
             | Self::PatchMinting(_) => true,
         }
     }
@@ -162,6 +166,13 @@ pub struct PatchServeOn {
     pub others: PatchKeySettings,
     pub minting: Option<Minting>,
     pub serve_on: ServeOn,
+}
+
+/// Updates the settings for other protocols. Also carries every setting of `PatchServeOn`.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct PatchProtocolSettings {
+    pub others: PatchServeOn,
+    pub protocols: ProtocolSettingsPatch,
 }
 
 /// Initializes the list of names allowed in node certificates, unless it already exists.

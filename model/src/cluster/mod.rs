@@ -9,11 +9,11 @@ pub(crate) mod view;
 
 pub use change::{
     BeginCertificateNames, ClusterChange, Initialise, PatchAuditSettings, PatchKekPolicy,
-    PatchKeySettings, PatchMinting, PatchSafeguards, PatchServeOn, PatchSettings, SwitchFormat,
-    Tick,
+    PatchKeySettings, PatchMinting, PatchProtocolSettings, PatchSafeguards, PatchServeOn,
+    PatchSettings, SwitchFormat, Tick,
 };
 pub use settings::{
-    CertificateNames, KEK_POLICY_FORMAT, KekPolicy, KekPolicyPatch, SAFEGUARDS_FORMAT,
-    SafeguardsPatch, Settings, SettingsPatch,
+    CertificateNames, KEK_POLICY_FORMAT, KekPolicy, KekPolicyPatch, ProtocolSettings,
+    ProtocolSettingsPatch, SAFEGUARDS_FORMAT, SafeguardsPatch, Settings, SettingsPatch,
 };
 pub use state::{Cluster, FORMAT, FORMAT_OLDEST, NewerFormat, check_format_supported};

@@ -23,3 +23,7 @@ pub(crate) fn development() -> Vec<u8> {
 pub(crate) fn serve_on() -> Vec<u8> {
     vec![tables::SERVE_ON]
 }
+
+pub(crate) fn protocol_settings() -> Vec<u8> {
+    vec![tables::PROTOCOL_SETTINGS]
+}

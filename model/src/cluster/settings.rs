@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model_types::{NodeId, Span};
+use model_types::{NodeId, PlaintextExport, Revision, Span};
 use serde::{Deserialize, Serialize};
 
 /// The basic replicated settings of a cluster.
@@ -80,6 +80,51 @@ pub const SAFEGUARDS_FORMAT: u16 = 4;
 
 /// The first version of the state format in which followers can compute cryptographic operations.
 pub(super) const SERVE_ON_FORMAT: u16 = 5;
+
+/// The settings that restrict what clients of other protocols, such as KMIP, may do with keys.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct ProtocolSettings {
+    /// The first field, because operations that read the settings compare it at commit.
+    pub revision: Revision,
+    pub plaintext_export: PlaintextExport,
+    pub allows_ecb: bool,
+    /// Whether KMIP clients may decrypt and verify with a compromised key.
+    pub processes_compromised: bool,
+}
+
+/// A partial update of [`ProtocolSettings`].
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct ProtocolSettingsPatch {
+    pub plaintext_export: Option<PlaintextExport>,
+    pub allows_ecb: Option<bool>,
+    pub processes_compromised: Option<bool>,
+}
+
+impl Default for ProtocolSettings {
+    fn default() -> Self {
+        Self {
+            revision: Revision(0),
+            plaintext_export: PlaintextExport::Allowed,
+            allows_ecb: false,
+            processes_compromised: true,
+        }
+    }
+}
+
+impl ProtocolSettings {
+    #[must_use]
+    pub fn patched(self, patch: &ProtocolSettingsPatch) -> Self {
+        Self {
+            revision: self.revision,
+            plaintext_export: patch.plaintext_export.unwrap_or(self.plaintext_export),
+            allows_ecb: patch.allows_ecb.unwrap_or(self.allows_ecb),
+            processes_compromised: patch
+                .processes_compromised
+                .unwrap_or(self.processes_compromised),
+        }
+    }
+}
 
 /// Host names that the cluster's CA may put in node certificates, in addition to names that a
 /// member proves it is reachable at.

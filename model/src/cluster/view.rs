@@ -3,7 +3,7 @@
 use model_types::{ServeOn, Time};
 
 use super::record_keys as at;
-use super::settings::{CertificateNames, KekPolicy, Settings};
+use super::settings::{CertificateNames, KekPolicy, ProtocolSettings, Settings};
 use super::state::Cluster;
 use crate::machine::records::read;
 use crate::machine::{Records, StateReadError};
@@ -41,4 +41,8 @@ pub fn is_development(records: &impl Records) -> Result<bool, StateReadError> {
 /// Returns which nodes compute cryptographic operations.
 pub fn serve_on(records: &impl Records) -> Result<ServeOn, StateReadError> {
     Ok(read(records, &at::serve_on())?.unwrap_or(ServeOn::Leader))
+}
+
+pub fn protocol_settings(records: &impl Records) -> Result<ProtocolSettings, StateReadError> {
+    Ok(read(records, &at::protocol_settings())?.unwrap_or_default())
 }

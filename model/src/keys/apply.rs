@@ -1,10 +1,12 @@
 //! Applies changes to keys and key versions.
 
+pub(crate) mod attributes;
 pub(crate) mod chain;
 pub(crate) mod create;
 pub(crate) mod destroy;
 pub(crate) mod import;
 pub(crate) mod nonce_limit;
+pub(crate) mod objects;
 pub(crate) mod scheduled;
 pub(crate) mod target;
 pub(crate) mod transition;
@@ -61,6 +63,10 @@ impl<R: Records> ApplyContext<'_, R> {
             KeyChange::ImportMaterial(it) => self.import_material(it),
             KeyChange::RestoreKey(it) => self.restore_key(it),
             KeyChange::StoreChain(it) => self.store_chain(it),
+            KeyChange::CreateObject(it) => self.create_objects(it),
+            KeyChange::SetAttributes(it) => self.set_attributes(it),
+            KeyChange::RevokeObject(it) => self.revoke_object(it),
+            KeyChange::RestoreKeyWith(it) => self.restore_key_with(it),
         }
     }
 
@@ -78,6 +84,7 @@ impl<R: Records> ApplyContext<'_, R> {
         RotateKey { target, from, .. }: &RotateKey,
     ) -> Result<Key, ApplyError> {
         let key = self.load_target_for(target, Operation::Rotate)?;
+        objects::check_may_add_version(&key)?;
         if key.traits.is_imported() {
             return Err(Reject::imported_key_rotation().into());
         }

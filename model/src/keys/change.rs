@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use model_types::{
-    Algorithm, KeyId, KeyName, Label, Namespace, Protection, Purpose, Revision, Span, Version,
-};
+use model_types::{Algorithm, KeyId, KeyName, Label, Namespace, Purpose, Revision, Span, Version};
 use serde::{Deserialize, Serialize};
 
+use super::attributes::{Attribute, KMIP_FORMAT, KeyAttributes, KmipProperties, Restrictions};
 use super::given;
 use super::lifecycle::{ImportMetadata, LIFECYCLE_FORMAT, LifecyclePatch, STAGING_FORMAT};
 use super::state::{Key, KeyTraits, KeyVersion, WrappedMaterial};
@@ -38,6 +37,10 @@ changes! {
         StoreChain -> (KeyId, KeyVersion),
         StageVersion -> Key,
         AcceptExposure -> Key,
+        CreateObject -> Key,
+        SetAttributes -> Key,
+        RevokeObject -> Key,
+        RestoreKeyWith -> Key,
     }
 }
 
@@ -57,13 +60,17 @@ impl KeyChange {
             | Self::DisableVersion(_)
             | Self::ScheduleVersionDestruction(_)
             | Self::CancelVersionDestruction(_) => 1,
-            Self::CreateKeyWith(_)
-            | Self::AmendKey(_)
+            Self::CreateKeyWith(it) => it.key.format().max(LIFECYCLE_FORMAT),
+            Self::RestoreKey(it) => it.key.since_format().max(LIFECYCLE_FORMAT),
+            Self::CreateObject(_)
+            | Self::SetAttributes(_)
+            | Self::RevokeObject(_)
+            | Self::RestoreKeyWith(_) => KMIP_FORMAT,
+            Self::AmendKey(_)
             | Self::TakeStep(_)
             | Self::SetPrimary(_)
             | Self::BeginImport(_)
             | Self::ImportMaterial(_)
-            | Self::RestoreKey(_)
             | Self::StoreChain(_) => LIFECYCLE_FORMAT,
             Self::StageVersion(_) => STAGING_FORMAT,
             Self::AcceptExposure(_) => 5,
@@ -78,6 +85,7 @@ impl KeyChange {
             | Self::CancelKeyDestruction(_)
             | Self::DisableVersion(_)
             | Self::ScheduleVersionDestruction(_)
+            | Self::RevokeObject(_)
             | Self::CancelVersionDestruction(_) => true,
             Self::TakeStep(it) => {
                 !matches!(it.step, LifecycleStep::Activate | LifecycleStep::Enable)
@@ -95,6 +103,9 @@ impl KeyChange {
             | Self::EnableKey(_)
             | Self::StageVersion(_)
             | Self::AcceptExposure(_)
+            | Self::CreateObject(_)
+            | Self::SetAttributes(_)
+            | Self::RestoreKeyWith(_)
             | Self::EnableVersion(_) => false,
         }
     }
@@ -107,6 +118,9 @@ impl KeyChange {
             | Self::CreateKeyWith(_)
             | Self::UpdateKey(_)
             | Self::AmendKey(_)
+            | Self::CreateObject(_)
+            | Self::SetAttributes(_)
+            | Self::RestoreKeyWith(_)
             | Self::RestoreKey(_) => true,
             // `TakeStep` can store caller-supplied text: the reason why a key is marked as
             // compromised. It still needs no record size check, because every key record has space
@@ -126,6 +140,7 @@ impl KeyChange {
             | Self::ScheduleVersionDestruction(_)
             | Self::StageVersion(_)
             | Self::AcceptExposure(_)
+            | Self::RevokeObject(_)
             | Self::CancelVersionDestruction(_) => false,
         }
     }
@@ -137,6 +152,12 @@ impl KeyChange {
             Self::CreateKey(it) => return (&it.namespace, &it.name, None),
             Self::CreateKeyWith(it) => return (&it.key.namespace, &it.key.name, None),
             Self::RestoreKey(it) => return (&it.key.namespace, &it.key.name, None),
+            Self::RestoreKeyWith(it) => {
+                return (&it.restore.key.namespace, &it.restore.key.name, None);
+            }
+            Self::CreateObject(it) => return (&it.object.key.namespace, &it.object.key.name, None),
+            Self::SetAttributes(it) => (&it.target, None),
+            Self::RevokeObject(it) => (&it.target, None),
             Self::UpdateKey(it) => (&it.target, None),
             Self::AmendKey(it) => (&it.target, None),
             Self::RotateKey(it) => (&it.target, None),
@@ -194,11 +215,9 @@ pub struct UpdateKey {
 
 impl CreateKey {
     fn format(&self) -> u16 {
-        if self.purpose != Purpose::EncryptDecrypt || self.traits.to_bits() > 3 {
-            return LIFECYCLE_FORMAT;
-        }
-        let traits_format = if self.traits.protection == Protection::Hsm { 3 } else { 1 };
-        self.algorithm.material().since_format.max(traits_format).max(self.name.since_format())
+        let purpose = if self.purpose == Purpose::EncryptDecrypt { 1 } else { LIFECYCLE_FORMAT };
+        let algorithm = self.algorithm.material().since_format;
+        purpose.max(algorithm).max(self.traits.since_format()).max(self.name.since_format())
     }
 }
 
@@ -365,4 +384,46 @@ pub struct AcceptExposure {
     /// Why the key's owner accepts the risk of continuing to use the key. This text is used only
     /// for the audit log.
     pub reason: String,
+}
+
+/// Creates a KMIP object or, if `public` is set, both objects of a key pair.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct CreateObject {
+    pub object: NewObject,
+    pub public: Option<NewObject>,
+}
+
+/// A KMIP object to create. It is pre-active until its activation date or an explicit activation.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct NewObject {
+    pub key: CreateKey,
+    pub life: LifecyclePatch,
+    pub properties: KmipProperties,
+    pub attributes: Vec<Attribute>,
+    /// The object that gives up its names, and is linked to the new one as its replacement.
+    pub replaces: Option<KeyName>,
+}
+
+/// Replaces a key's attributes and links, and updates its dates and restrictions with them.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct SetAttributes {
+    pub target: KeyChangeTarget,
+    pub attributes: Vec<Attribute>,
+    pub restrictions: Option<Restrictions>,
+    pub life: LifecyclePatch,
+}
+
+/// Deactivates a key, even a pre-active one, or marks it as compromised, and stores the reason.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct RevokeObject {
+    pub target: KeyChangeTarget,
+    pub step: LifecycleStep,
+    pub reason: Attribute,
+}
+
+/// Restores a single key from a backup that includes attributes.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct RestoreKeyWith {
+    pub restore: RestoreKey,
+    pub attributes: KeyAttributes,
 }

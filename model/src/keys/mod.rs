@@ -1,6 +1,7 @@
 //! Keys and their versions.
 
 mod apply;
+mod attributes;
 mod bulk_rotation;
 mod change;
 pub(crate) mod follow_up;
@@ -17,12 +18,17 @@ mod step;
 mod stored;
 pub(crate) mod view;
 
+pub use attributes::{
+    Attribute, AttributeValue, KMIP_FORMAT, KeyAttributes, KmipDescription, KmipProperties,
+    Restrictions,
+};
 pub use bulk_rotation::NextVersion;
 pub use change::{
     AcceptExposure, AmendKey, BeginImport, CancelKeyDestruction, CancelVersionDestruction,
-    CreateKey, CreateKeyWith, DisableKey, DisableVersion, EnableKey, EnableVersion, ImportMaterial,
-    KeyChange, KeyChangeTarget, KeyPatch, RestoreKey, RotateKey, ScheduleKeyDestruction,
-    ScheduleVersionDestruction, SetPrimary, StageVersion, StoreChain, TakeStep, UpdateKey,
+    CreateKey, CreateKeyWith, CreateObject, DisableKey, DisableVersion, EnableKey, EnableVersion,
+    ImportMaterial, KeyChange, KeyChangeTarget, KeyPatch, NewObject, RestoreKey, RestoreKeyWith,
+    RevokeObject, RotateKey, ScheduleKeyDestruction, ScheduleVersionDestruction, SetAttributes,
+    SetPrimary, StageVersion, StoreChain, TakeStep, UpdateKey,
 };
 pub use follow_up::FollowUp;
 pub use lifecycle::{

@@ -1,7 +1,10 @@
 //! Storage keys of the records for cryptographic keys and their versions.
 
 use model_types::{KeyId, Namespace, Time, Version};
+use sha2::{Digest, Sha256};
 
+use super::attributes::Attribute;
+use super::state::Key;
 use crate::machine::StateReadError;
 use crate::machine::tables::{self, malformed, parse_time_at, parse_version_at, record_key};
 
@@ -63,6 +66,22 @@ pub(crate) fn acceptance(id: KeyId) -> Vec<u8> {
 }
 pub(crate) fn deletion() -> Vec<u8> {
     vec![tables::DELETION]
+}
+
+pub(crate) fn key_attributes(id: KeyId) -> Vec<u8> {
+    record_key(tables::KEY_ATTRIBUTES, &[&id.0])
+}
+
+/// Returns the storage key prefix of the index that lists the keys with this attribute. A full
+/// storage key appends the key's [`index_position`].
+pub(crate) fn attribute_index(namespace: &Namespace, attribute: &Attribute) -> Vec<u8> {
+    let digest = Sha256::digest(trust::encode(attribute));
+    record_key(tables::ATTRIBUTE_INDEX, &[namespace.as_bytes(), &[0], &digest])
+}
+
+/// Sorts keys from newest to oldest, and then by id.
+pub(crate) fn index_position(key: &Key) -> Vec<u8> {
+    [&(!key.created_at.0).to_be_bytes()[..], &key.id.0].concat()
 }
 
 /// A sentinel version number that refers to the key as a whole.

@@ -9,7 +9,8 @@ use model_types::{
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::lifecycle::{ImportMetadata, KeyLifecycle, Phase};
+use super::attributes::KMIP_FORMAT;
+use super::lifecycle::{ImportMetadata, KeyLifecycle, LIFECYCLE_FORMAT, Phase};
 
 /// Key material wrapped under the KEK of one epoch. The `crypto` crate defines the format; this
 /// crate cannot unwrap it.
@@ -62,12 +63,15 @@ impl KeyState {
 /// The immutable properties of a key.
 ///
 /// They are stored as one byte: bit 0 for exportable (the only flag before state format 3), bit 1
-/// for [`Protection::Hsm`], bit 2 for plaintext export, and bit 3 for [`Origin::External`].
+/// for [`Protection::Hsm`], bit 2 for plaintext export, bit 3 for [`Origin::External`], and bit 4
+/// for a KMIP object.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct KeyTraits {
     pub export: Export,
     pub protection: Protection,
     pub origin: Origin,
+    /// Whether a KMIP client created or registered the key. Such a key has only one version.
+    pub is_kmip_object: bool,
 }
 
 impl KeyTraits {
@@ -78,6 +82,7 @@ impl KeyTraits {
             | (u8::from(self.protection == Protection::Hsm) << 1)
             | (u8::from(self.export == Export::Plaintext) << 2)
             | (u8::from(self.is_imported()) << 3)
+            | (u8::from(self.is_kmip_object) << 4)
     }
 
     pub(super) fn from_bits(number: u8) -> Option<Self> {
@@ -88,7 +93,21 @@ impl KeyTraits {
         };
         let protection = if number & 2 == 0 { Protection::Software } else { Protection::Hsm };
         let origin = if number & 8 == 0 { Origin::Generated } else { Origin::External };
-        Some(Self { export, protection, origin }).filter(|traits| traits.to_bits() == number)
+        let is_kmip_object = number & 16 != 0;
+        Some(Self { export, protection, origin, is_kmip_object })
+            .filter(|traits| traits.to_bits() == number)
+    }
+
+    pub(crate) fn since_format(self) -> u16 {
+        if self.is_kmip_object {
+            KMIP_FORMAT
+        } else if self.to_bits() > 3 {
+            LIFECYCLE_FORMAT
+        } else if self.protection == Protection::Hsm {
+            3
+        } else {
+            1
+        }
     }
 
     pub fn is_exportable(self) -> bool {
@@ -208,9 +227,22 @@ impl Key {
         self.algorithm.has_public_key() || self.purpose == Purpose::Mac
     }
 
+    /// The principal that created or registered this key through KMIP.
+    pub fn kmip_owner(&self) -> Option<&crate::Principal> {
+        self.lifecycle.owner.as_ref().filter(|_| self.traits.is_kmip_object)
+    }
+
+    /// The first state format that can store this key.
+    pub(crate) fn since_format(&self) -> u16 {
+        self.traits.since_format().max(self.algorithm.material().since_format)
+    }
+
     /// Whether the leader skips this key when it rotates keys after a recovery or a lost HSM.
     pub fn is_left_to_owner(&self) -> bool {
-        self.is_rotated_by_its_owner() || self.has_relying_parties()
+        // Clients hold the bytes of these keys, or ciphertexts that do not name a version.
+        let is_unversioned =
+            self.traits.is_kmip_object || matches!(self.purpose, Purpose::Raw | Purpose::Opaque);
+        is_unversioned || self.is_rotated_by_its_owner() || self.has_relying_parties()
     }
 }
 

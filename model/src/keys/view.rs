@@ -1,8 +1,9 @@
 //! Read-only queries for keys and key versions.
 
 use model_types::limits::{CHAIN_MAX, CHAIN_PART_BYTES, PUBLISHED_KEYS_MAX};
-use model_types::{KeyId, Namespace, Revision, Time, Version};
+use model_types::{KeyId, KeyName, Namespace, Revision, Time, Version};
 
+use super::attributes::{Attribute, KeyAttributes};
 use super::lifecycle::{LIFECYCLE_FORMAT, LegacyKeyScan, Staging, Transition};
 use super::record_keys::{self as at, ScheduledAction};
 use super::residual_copies::Deletion;
@@ -20,10 +21,26 @@ pub fn key(
 }
 
 pub fn key_by_id(records: &impl Records, id: KeyId) -> Result<Option<Key>, StateReadError> {
-    match read::<(Namespace, String)>(records, &at::key_name(id))? {
+    match read::<(Namespace, KeyName)>(records, &at::key_name(id))? {
         Some((namespace, name)) => key(records, &namespace, &name),
         None => Ok(None),
     }
+}
+
+pub fn key_attributes(records: &impl Records, id: KeyId) -> Result<KeyAttributes, StateReadError> {
+    Ok(read(records, &at::key_attributes(id))?.unwrap_or_default())
+}
+
+/// Returns a page of the keys that have `attribute`, newest first. Destroyed keys are not listed.
+pub fn keys_with(
+    records: &impl Records,
+    (namespace, attribute): (&Namespace, &Attribute),
+    after: Option<&Key>,
+    limit: usize,
+) -> Result<Vec<Key>, StateReadError> {
+    let (index, after) = (at::attribute_index(namespace, attribute), after.map(at::index_position));
+    let names = range::<KeyName>(records, &index, after.as_deref(), limit)?;
+    names.iter().filter_map(|name| key(records, namespace, name).transpose()).collect()
 }
 
 /// Returns a page of a namespace's keys, ordered by name.

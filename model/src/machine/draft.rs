@@ -29,9 +29,11 @@ impl<'a, R: Records> Draft<'a, R> {
     }
 
     /// Returns the size in bytes of the largest record that the current command has written to this
-    /// buffer.
+    /// buffer. A key's attributes do not count, because they have a limit of their own.
     pub(crate) fn largest_record_size(&self) -> usize {
-        self.changes.values().flatten().map(Vec::len).max().unwrap_or(0)
+        let limited =
+            self.changes.iter().filter(|(key, _)| key[0] != super::tables::KEY_ATTRIBUTES);
+        limited.filter_map(|(_, value)| value.as_ref()).map(Vec::len).max().unwrap_or(0)
     }
 
     /// Returns the buffered writes, for the caller to store.

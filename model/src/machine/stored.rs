@@ -157,4 +157,11 @@ stored! {
     Key::KeyChange::StageVersion,
     Key::KeyChange::AcceptExposure,
     Cluster::ClusterChange::PatchServeOn,
+    Cluster::ClusterChange::PatchProtocolSettings,
+    Key::KeyChange::CreateObject,
+    Key::KeyChange::SetAttributes,
+    Key::KeyChange::RevokeObject,
+    Key::KeyChange::RestoreKeyWith,
+    Access::AccessChange::RegisterCertificate,
+    Access::AccessChange::RevokeCertificate,
 }

@@ -31,6 +31,8 @@ impl Change {
                 AccessChange::RevokeMachine(it) => Some(format!("{}/{}", it.namespace, it.name)),
                 AccessChange::CreateSecret(it) => Some(it.id.to_string()),
                 AccessChange::RevokeSecret(it) => Some(it.id.to_string()),
+                AccessChange::RegisterCertificate(it) => Some(format!("{} ({})", it.id, it.name)),
+                AccessChange::RevokeCertificate(it) => Some(it.id.to_string()),
                 AccessChange::RecordFounding(_)
                 | AccessChange::ReplaceFirstToken(_)
                 | AccessChange::ClaimFirstToken(_)
@@ -77,6 +79,7 @@ impl Change {
                 ClusterChange::PatchKeySettings(it) => Some(format!("{it:?}")),
                 ClusterChange::PatchMinting(it) => Some(format!("{it:?}")),
                 ClusterChange::PatchServeOn(it) => Some(format!("{it:?}")),
+                ClusterChange::PatchProtocolSettings(it) => Some(format!("{it:?}")),
                 ClusterChange::SwitchFormat(it) => Some(it.to.to_string()),
                 ClusterChange::Initialise(_) | ClusterChange::Tick(_) => None,
             },

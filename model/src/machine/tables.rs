@@ -89,6 +89,12 @@ pub(crate) const TARGETED_FORBID: u8 = 79;
 pub(crate) const STAGED: u8 = 80;
 pub(crate) const ACCEPTANCE: u8 = 81;
 pub(crate) const SERVE_ON: u8 = 82;
+pub(crate) const PROTOCOL_SETTINGS: u8 = 83;
+pub(crate) const KEY_ATTRIBUTES: u8 = 84;
+pub(crate) const ATTRIBUTE_INDEX: u8 = 85;
+pub(crate) const CLIENT_CERTIFICATE: u8 = 86;
+pub(crate) const CLIENT_CERTIFICATE_ID: u8 = 87;
+pub(crate) const CLIENT_CERTIFICATE_OF: u8 = 88;
 
 /// Builds a storage key from a table number and parts. Variable-length parts must be delimited or
 /// come last.

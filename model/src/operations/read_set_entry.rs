@@ -70,7 +70,16 @@ impl ReadValidation {
     /// has not changed. `value` is `None` if the record did not exist.
     pub fn for_record(record: &[u8], value: Option<&[u8]>) -> Result<Self, StateReadError> {
         Ok(Self::Entry(match (record, value) {
-            ([tables::CLOCK | tables::TOKEN_DETAILS | tables::ISSUER_FETCH, ..], _)
+            (
+                [
+                    tables::CLOCK
+                    | tables::TOKEN_DETAILS
+                    | tables::ISSUER_FETCH
+                    | tables::KEY_ATTRIBUTES,
+                    ..,
+                ],
+                _,
+            )
             | ([tables::KEY_NAME | tables::TOKEN_DIGEST, ..], Some(_)) => {
                 return Ok(Self::Implied);
             }
@@ -104,7 +113,8 @@ fn revisioned_kind(record: &[u8]) -> Option<&'static str> {
         tables::ACCOUNT => Some("principal"),
         tables::ISSUER => Some("issuer"),
         tables::MACHINE => Some("machine"),
-        tables::DENIED_CREDENTIAL => Some("credential"),
+        tables::DENIED_CREDENTIAL | tables::CLIENT_CERTIFICATE => Some("credential"),
+        tables::PROTOCOL_SETTINGS => Some("settings"),
         _ => None,
     }
 }

@@ -116,6 +116,11 @@ fn records(replica: super::replica::Replica) -> Vec<Sample> {
                 80 => reencode::<crate::Staging>,
                 81 => reencode::<crate::keys::follow_up::Acceptance>,
                 82 => reencode::<model_types::ServeOn>,
+                83 => reencode::<crate::ProtocolSettings>,
+                84 => reencode::<crate::KeyAttributes>,
+                85 => reencode::<model_types::KeyName>,
+                86 => reencode::<crate::ClientCertificate>,
+                87 | 88 => reencode::<[u8; 32]>,
                 other => panic!("table {other} is not known here"),
             },
             name: hex::encode(record),
@@ -296,6 +301,12 @@ fn format_5_key_changes_match_golden_files() {
 fn serve_on_setting_matches_golden_files() {
     let files = ["commands-serve-on.txt", "leaves-serve-on.txt", "records-serve-on.txt"];
     compare_audited(super::serve_on::history(), files);
+}
+
+#[test]
+fn kmip_changes_match_golden_files() {
+    let files = ["commands-kmip.txt", "leaves-kmip.txt", "records-kmip.txt"];
+    compare_audited(super::kmip::history(), files);
 }
 
 #[test]

@@ -76,7 +76,7 @@ fn import(
         .into()
 }
 
-fn backup(replica: &Replica, name: &str) -> RestoreKey {
+pub(super) fn backup(replica: &Replica, name: &str) -> RestoreKey {
     let key = replica.key(name);
     let versions = view::versions(&replica.records, key.id, None, 99).unwrap();
     let versions = versions.into_iter().map(|stored| (stored, Usage::default())).collect();

@@ -255,6 +255,7 @@ fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
             | ClusterChange::PatchKeySettings(_)
             | ClusterChange::PatchMinting(_)
             | ClusterChange::PatchServeOn(_)
+            | ClusterChange::PatchProtocolSettings(_)
             | ClusterChange::PatchKekPolicy(_) => Vec::new(),
         },
         Change::Key(change) => match change {
@@ -267,7 +268,17 @@ fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
             KeyChange::RestoreKey(it) => {
                 it.versions.iter_mut().flat_map(|(stored, _)| &mut stored.wrapped).collect()
             }
+            KeyChange::RestoreKeyWith(it) => {
+                it.restore.versions.iter_mut().flat_map(|(stored, _)| &mut stored.wrapped).collect()
+            }
+            KeyChange::CreateObject(it) => [&mut it.object]
+                .into_iter()
+                .chain(&mut it.public)
+                .map(|it| &mut it.key.wrapped)
+                .collect(),
             KeyChange::UpdateKey(_)
+            | KeyChange::SetAttributes(_)
+            | KeyChange::RevokeObject(_)
             | KeyChange::AmendKey(_)
             | KeyChange::TakeStep(_)
             | KeyChange::SetPrimary(_)

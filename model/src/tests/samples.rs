@@ -411,6 +411,7 @@ fn samples_cover_every_change() {
         super::key_format_5::history().1,
         super::access_changes::history().1,
         super::serve_on::history().1,
+        super::kmip::history().1,
     ];
     for (command, outcome) in commands.iter().flatten().zip(&outcomes) {
         assert!(outcome.is_ok(), "{outcome:?}: {command:?}");

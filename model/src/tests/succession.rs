@@ -35,7 +35,7 @@ fn newer(list: &[Tombstone]) -> impl Fn(&Replica) -> SuccessionPlan + '_ {
     }
 }
 
-fn dropped() -> CredentialHandling {
+pub(super) fn dropped() -> CredentialHandling {
     let bootstrap =
         Token { id: TokenId(id(77)), name: "new".into(), digest: [77; 32], ..initialise().token };
     CredentialHandling::Dropped { bootstrap: Box::new(bootstrap) }

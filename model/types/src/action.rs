@@ -155,6 +155,20 @@ words! {
         RecoverAccess = "recover_access",
         CatchUp = "catch_up",
         CheckIssuer = "check_issuer",
+        RegisterCertificate = "register_certificate",
+        ListClientCertificates = "list_client_certificates",
+        RevokeClientCertificate = "revoke_client_certificate",
+        ShowAttributes = "show_attributes",
+        SetAttributes = "set_attributes",
+        RawEncrypt = "raw_encrypt",
+        RawDecrypt = "raw_decrypt",
+        CreateObject = "create_object",
+        FindObjects = "find_objects",
+        FetchObject = "fetch_object",
+        DeactivateObject = "deactivate_object",
+        CompromiseObject = "compromise_object",
+        UnwrapObject = "unwrap_object",
+        DeriveObject = "derive_object",
     }
 }
 
@@ -166,12 +180,20 @@ impl Action {
         if self as usize > Self::CatchUp as usize { Some(5) } else { None }
     }
 
-    /// Returns the action's name in the audit log. The two decrypt actions, with and without a key
-    /// name in the request, are both logged as `decrypt`.
+    /// Returns the action's name in the audit log. Actions with the same effect share a name, so
+    /// that one search finds them in every protocol.
     #[expect(clippy::wildcard_enum_match_arm, reason = "all others keep their name")]
     pub const fn audit_name(self) -> &'static str {
         match self {
-            Self::DecryptAny => Self::Decrypt.as_str(),
+            Self::DecryptAny | Self::RawDecrypt => Self::Decrypt.as_str(),
+            Self::RawEncrypt => Self::Encrypt.as_str(),
+            Self::CreateObject => Self::CreateKey.as_str(),
+            Self::FindObjects => Self::ListKeys.as_str(),
+            Self::FetchObject => Self::ExportKey.as_str(),
+            Self::DeactivateObject => Self::DeactivateKey.as_str(),
+            Self::CompromiseObject => Self::CompromiseKey.as_str(),
+            Self::UnwrapObject => Self::Unwrap.as_str(),
+            Self::DeriveObject => Self::Derive.as_str(),
             other => other.as_str(),
         }
     }

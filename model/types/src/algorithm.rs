@@ -13,6 +13,12 @@ words! {
         Wrap = "wrap",
         Derive = "derive",
         SignAndEncrypt = "sign_and_encrypt",
+        /// Encrypts in a block cipher mode that the caller chooses, without a ciphertext header.
+        Raw = "raw",
+        /// Is only stored and exported.
+        Opaque = "opaque",
+        /// A public key that a KMIP client stored. It verifies and encrypts.
+        PublicOnly = "public_only",
     }
 }
 
@@ -29,6 +35,9 @@ impl Purpose {
             Self::Wrap => 6,
             Self::Derive => 7,
             Self::SignAndEncrypt => 8,
+            Self::Raw => 9,
+            Self::Opaque => 10,
+            Self::PublicOnly => 11,
         }
     }
 }
@@ -56,6 +65,8 @@ pub enum Family {
     Ecdh,
     MlDsa,
     Kem,
+    RawAes,
+    Opaque,
 }
 
 /// The fixed properties of an algorithm's key material.
@@ -131,6 +142,10 @@ catalogue! {
     EcdhP521         = "ecdh-p521",          Ecdh,       44,    66,    None, 4;
     HmacSha224       = "hmac-sha224",        Hmac,       24,    28,    None, 4;
     XWing            = "x-wing",             Kem,        64,    32,    None, 4;
+    Aes128Raw        = "aes-128-raw",        RawAes,     71,    16,    None, 5;
+    Aes192Raw        = "aes-192-raw",        RawAes,     72,    24,    None, 5;
+    Aes256Raw        = "aes-256-raw",        RawAes,     73,    32,    None, 5;
+    Opaque           = "opaque",             Opaque,     81,    32,    None, 5;
 }
 
 impl Algorithm {
@@ -153,6 +168,8 @@ impl Algorithm {
             Family::Ecdh if matches!(self, Self::X25519) => &[KeyAgreement, Wrap],
             Family::Ecdh => &[KeyAgreement],
             Family::Kem => &[Encapsulate],
+            Family::RawAes => &[Purpose::Raw],
+            Family::Opaque => &[Purpose::Opaque],
         }
     }
 
@@ -162,7 +179,10 @@ impl Algorithm {
     }
 
     pub const fn has_public_key(self) -> bool {
-        !matches!(self.family(), Family::Aead | Family::KeyWrap | Family::Hmac)
+        !matches!(
+            self.family(),
+            Family::Aead | Family::KeyWrap | Family::Hmac | Family::RawAes | Family::Opaque
+        )
     }
 
     /// Whether equal plaintexts give equal ciphertexts.

@@ -79,6 +79,23 @@ id16!(
     KitId
 );
 
+impl KeyId {
+    /// Writes the id as a lower-case UUID, which is how other protocols spell it.
+    pub fn to_uuid(self) -> String {
+        let mut text = self.to_string();
+        for at in [8, 13, 18, 23] {
+            text.insert(at, '-');
+        }
+        text
+    }
+
+    /// Reads an id that is written as a UUID or as 32 hexadecimal digits, in either case.
+    pub fn parse_any(text: &str) -> Option<Self> {
+        let is_uuid = text.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
+        if is_uuid { Self::parse(&text.replace('-', "")) } else { Self::parse(text) }
+    }
+}
+
 /// The id of a cluster member. Ids are never reused: a node that lost its Raft log rejoins with a
 /// new one.
 #[derive(

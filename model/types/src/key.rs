@@ -16,6 +16,16 @@ words! {
 }
 
 words! {
+    /// Whether new keys may have `export: plaintext`.
+    #[derive(Default)]
+    PlaintextExport {
+        #[default]
+        Allowed = "allowed",
+        Forbidden = "forbidden",
+    }
+}
+
+words! {
     /// Where the material of a key comes from.
     #[derive(Default)]
     Origin {

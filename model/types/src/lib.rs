@@ -7,6 +7,7 @@
 mod access;
 mod action;
 mod algorithm;
+mod attributes;
 pub mod host;
 mod ids;
 pub mod issuer;
@@ -32,18 +33,19 @@ pub use access::roles::{AuthMethod, MemberRole, Minting, Roles, TokenRole};
 pub use access::scope::Scope;
 pub use action::Action;
 pub use algorithm::{Algorithm, Family, Material, Protection, Purpose};
+pub use attributes::{LinkKind, UsageMask};
 pub use ids::{
     BindingId, ClusterId, Epoch, KekId, KeyId, KitId, Lineage, MachineId, NodeId, OperationId,
     Revision, TokenId, Version,
 };
-pub use key::{Export, KeyOrder, Origin};
+pub use key::{Export, KeyOrder, Origin, PlaintextExport};
 pub use label::{Label, LabelError};
 pub use lifecycle::{KeyUse, Operation, State, StateRule};
 pub use long_wait::LongWait;
 pub use names::{KeyName, KeyNameError, Name, NameError, Namespace, NodeName, NodeNameError};
 pub use network::{Network, NetworkError};
 pub use retention::Retention;
-pub use scheme::{Encoding, HashAlgorithm, KeyFormat, Scheme};
+pub use scheme::{CipherMode, Encoding, HashAlgorithm, KeyFormat, Padding, Scheme};
 pub use sealing::sealing_info;
 pub use serve_on::ServeOn;
 pub use time::{Span, Time};

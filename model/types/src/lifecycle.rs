@@ -114,6 +114,13 @@ words! {
         Wrap = "wrap",
         Unwrap = "unwrap",
         Export = "export",
+        RawEncrypt = "encrypt in a raw mode",
+        RawDecrypt = "decrypt in a raw mode",
+        RawMac = "make MACs with a chosen hash",
+        RawVerifyMac = "verify MACs with a chosen hash",
+        RawWrap = "wrap KMIP objects",
+        RawUnwrap = "unwrap KMIP objects",
+        RawDerive = "derive KMIP objects",
     }
 }
 
@@ -129,13 +136,20 @@ impl KeyUse {
             | Self::Agree
             | Self::Encapsulate
             | Self::Derive
-            | Self::Wrap => Operation::Protect,
+            | Self::Wrap
+            | Self::RawEncrypt
+            | Self::RawMac
+            | Self::RawWrap
+            | Self::RawDerive => Operation::Protect,
             Self::Decrypt
             | Self::Verify
             | Self::VerifyMac
             | Self::Decapsulate
             | Self::Unwrap
-            | Self::Export => Operation::Process,
+            | Self::Export
+            | Self::RawDecrypt
+            | Self::RawVerifyMac
+            | Self::RawUnwrap => Operation::Process,
         }
     }
 
@@ -145,6 +159,8 @@ impl KeyUse {
         let encrypts = matches!(purpose, Purpose::EncryptDecrypt | Purpose::SignAndEncrypt);
         let is_rsa = matches!(algorithm.family(), Family::Rsa);
         match self {
+            Self::Encrypt if matches!(purpose, Purpose::PublicOnly) => is_rsa,
+            Self::Verify if matches!(purpose, Purpose::PublicOnly) => true,
             Self::Encrypt | Self::Decrypt => encrypts,
             Self::MakeDataKey => encrypts && !is_rsa,
             Self::Sign | Self::Verify => {
@@ -156,6 +172,13 @@ impl KeyUse {
             Self::Derive => matches!(purpose, Purpose::Derive),
             Self::Wrap | Self::Unwrap => matches!(purpose, Purpose::Wrap) || (encrypts && is_rsa),
             Self::Export => true,
+            Self::RawEncrypt
+            | Self::RawDecrypt
+            | Self::RawMac
+            | Self::RawVerifyMac
+            | Self::RawWrap
+            | Self::RawUnwrap => matches!(purpose, Purpose::Raw),
+            Self::RawDerive => matches!(purpose, Purpose::Raw | Purpose::Opaque | Purpose::Mac),
         }
     }
 }

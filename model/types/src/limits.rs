@@ -47,6 +47,16 @@ pub const DESCRIPTION_MAX: usize = 1_024;
 pub const LABELS_MAX: usize = 16;
 /// The maximum size of a label's name or value, in bytes.
 pub const LABEL_MAX: usize = 63;
+/// The maximum size of an opaque key's material, in bytes.
+pub const OPAQUE_MAX: usize = 3 * 1024;
+/// The maximum number of attributes and links of a key.
+pub const ATTRIBUTES_MAX: usize = 128;
+/// The maximum total size of the names and values of a key's attributes and links, in bytes.
+pub const ATTRIBUTES_BYTES_MAX: usize = 4 * 1024;
+/// The maximum size of an attribute's name, in bytes.
+pub const ATTRIBUTE_NAME_MAX: usize = 128;
+/// The maximum number of registered client certificates of one principal.
+pub const PRINCIPAL_CERTIFICATES_MAX: usize = 1_000;
 /// The maximum number of nodes that may join with one join token.
 pub const JOIN_TOKEN_USES_MAX: u32 = 1_000;
 /// The maximum number of public keys that a backup can be encrypted to.

@@ -71,6 +71,32 @@ words! {
     }
 }
 
+words! {
+    /// A block cipher mode for raw AES keys.
+    CipherMode {
+        Cbc = "cbc",
+        Ctr = "ctr",
+        Gcm = "gcm",
+        /// Allowed only if the cluster setting `kmip.ecb` is on.
+        Ecb = "ecb",
+        /// AES key wrap (RFC 3394).
+        Kw = "kw",
+        /// AES key wrap with padding (RFC 5649).
+        Kwp = "kwp",
+    }
+}
+
+words! {
+    /// How a plaintext is padded to whole blocks in the modes `cbc` and `ecb`.
+    #[derive(Default)]
+    Padding {
+        #[default]
+        Pkcs7 = "pkcs7",
+        /// The plaintext must be a multiple of 16 bytes long.
+        None = "none",
+    }
+}
+
 impl HashAlgorithm {
     /// The size of a digest in bytes.
     pub const fn bytes(self) -> usize {
@@ -152,7 +178,13 @@ impl Algorithm {
             },
             Family::EdDsa => &[Scheme::Ed25519, Scheme::Ed25519Ph],
             Family::MlDsa => &[Scheme::MlDsa],
-            Family::Aead | Family::KeyWrap | Family::Hmac | Family::Ecdh | Family::Kem => &[],
+            Family::Aead
+            | Family::KeyWrap
+            | Family::Hmac
+            | Family::Ecdh
+            | Family::Kem
+            | Family::RawAes
+            | Family::Opaque => &[],
         }
     }
 
@@ -178,7 +210,9 @@ impl Algorithm {
             | Family::EdDsa
             | Family::Ecdh
             | Family::MlDsa
-            | Family::Kem => &[],
+            | Family::Kem
+            | Family::RawAes
+            | Family::Opaque => &[],
         }
     }
 

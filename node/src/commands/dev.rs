@@ -2,6 +2,7 @@
 
 mod cluster;
 mod files;
+mod kmip;
 mod mark;
 mod members;
 mod plan;

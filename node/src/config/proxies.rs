@@ -1,4 +1,4 @@
-//! The `[api]` settings for reverse proxies that are trusted to report a client's address.
+//! The `[api]` and `[kmip]` settings for reverse proxies that are trusted to report a client's address.
 
 use api::ServeOptions;
 use model_types::Network;
@@ -33,8 +33,7 @@ pub(super) fn read<'a>(reader: &mut ConfigReader<'a>, section: &mut Section<'a>)
     let proxy_protocol = reader.flag(section, "proxy_protocol");
     let trusted = trusted.unwrap_or_default();
     if proxy_protocol && trusted.is_empty() {
-        let reason =
-            "[api]: `proxy_protocol` needs `trusted_proxies`, the addresses of the balancers";
+        let reason = "`proxy_protocol` needs `trusted_proxies`, the addresses of the balancers";
         reader.add_error(section.line(), reason);
     }
     ProxyConfig { trusted, proxy_protocol }

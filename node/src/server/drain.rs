@@ -31,7 +31,13 @@ pub(super) async fn drain(slot: Slot, member: AssembledNode, mut running: Runnin
         timeout_at(started_at + LOAD_BALANCER_TIMEOUT, wait_for_load_balancers(&cluster));
     let transferred = timeout_at(started_at + SERVE_TIMEOUT, hand_over(&cluster));
     let _ = tokio::join!(deregistered, transferred);
-    if timeout_at(started_at + SERVE_TIMEOUT, running.api.shutdown()).await.is_err() {
+    let kmip = async {
+        if let Some(listener) = running.kmip {
+            listener.shutdown().await;
+        }
+    };
+    let listeners = async { tokio::join!(running.api.shutdown(), kmip) };
+    if timeout_at(started_at + SERVE_TIMEOUT, listeners).await.is_err() {
         warn!("abandoning the requests that are still in progress");
     }
     running.tasks_stop.cancel();

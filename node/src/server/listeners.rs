@@ -1,6 +1,6 @@
 //! Binds the server's TCP listeners and manages the tasks that serve them.
 
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::AsFd;
 
 use tokio::net::TcpListener;
@@ -8,7 +8,6 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::failure::ServerError;
-use crate::config::Endpoint;
 
 /// A handle for stopping the task that serves a listener.
 pub(super) struct ListenerTask {
@@ -23,12 +22,11 @@ impl ListenerTask {
     }
 }
 
-/// Binds an endpoint. `section` is its configuration section, for error messages.
+/// Binds an address. `section` is its configuration section, for error messages.
 pub(super) async fn bind(
     section: &'static str,
-    endpoint: &Endpoint,
+    address: SocketAddr,
 ) -> Result<TcpListener, ServerError> {
-    let address = endpoint.listen;
     let mut bound = TcpListener::bind(address).await;
     // `[::]` means all addresses, so fall back to IPv4 on a host without IPv6.
     if let Err(error) = &bound

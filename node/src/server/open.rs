@@ -27,6 +27,7 @@ pub(super) struct OpenedNode {
     pub(super) local: Option<LocalMembership>,
     pub(super) api: TcpListener,
     pub(super) peers: TcpListener,
+    pub(super) kmip: Option<TcpListener>,
     /// Incoming requests from the admin socket.
     pub(super) requests: mpsc::Receiver<AdminRequest>,
 }
@@ -37,8 +38,12 @@ pub(super) async fn open(
     stop: &CancellationToken,
 ) -> Result<Option<OpenedNode>, ServerError> {
     let budget = DescriptorBudget::claim()?;
-    let api = listeners::bind("api", &config.api).await?;
-    let peers = listeners::bind("peers", &config.peers).await?;
+    let api = listeners::bind("api", config.api.listen).await?;
+    let peers = listeners::bind("peers", config.peers.listen).await?;
+    let kmip = match &config.kmip {
+        Some(kmip) => Some(listeners::bind("kmip", kmip.listen).await?),
+        None => None,
+    };
     metrics_listener::serve(config.admin_listen, budget.metrics).await?;
     let dir = DataDir::lock(&config.data_dir)?;
     dir.clear_unfinished()?;
@@ -121,7 +126,7 @@ pub(super) async fn open(
         expected,
         budget,
     };
-    Ok(Some(OpenedNode { node, local, api, peers, requests }))
+    Ok(Some(OpenedNode { node, local, api, peers, kmip, requests }))
 }
 
 fn initial_state(

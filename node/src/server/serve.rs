@@ -1,4 +1,4 @@
-//! Starts a member's API listener and background tasks.
+//! Starts a member's listeners and background tasks.
 
 use std::sync::Arc;
 
@@ -6,6 +6,8 @@ use api::RestProtocol;
 use cluster_service::{BackupSchedule, CertificateOptions, RejoinReason};
 use gateway::http::HttpServer;
 use gateway::listener::ServeOptions;
+use gateway::{Gateway, Services};
+use kmip::KmipServer;
 use model_types::LongWait;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -20,7 +22,7 @@ use super::node::NodeContext;
 use super::{admin_requests, certificate, seeds, stage};
 use crate::admin::AdminRequest;
 use crate::commands::Sysexits;
-use crate::config::BackupConfig;
+use crate::config::{BackupConfig, KmipConfig};
 
 /// How long a removed node keeps running before it exits, so that monitoring can see its status.
 const REMOVED_EXIT_DELAY: LongWait = LongWait::from_secs(10);
@@ -39,9 +41,10 @@ pub(super) enum StopReason {
     RemovedPermanently(&'static str),
 }
 
-/// The API listener and background tasks of a serving member.
+/// The listeners and background tasks of a serving member.
 pub(super) struct RunningTasks {
     pub(super) api: ListenerTask,
+    pub(super) kmip: Option<ListenerTask>,
     pub(super) tasks: JoinSet<()>,
     pub(super) tasks_stop: CancellationToken,
     pub(super) cluster_tasks: Vec<JoinHandle<()>>,
@@ -53,6 +56,7 @@ pub(super) fn serve(
     node: &NodeContext,
     member: &AssembledNode,
     api: TcpListener,
+    kmip: Option<TcpListener>,
 ) -> Result<RunningTasks, ServerError> {
     let AssembledNode { local_membership: local, roster, keys, cluster, gateway, router, .. } =
         member;
@@ -96,12 +100,18 @@ pub(super) fn serve(
         tasks_stop.clone(),
     ));
 
+    // KMIP clients get a quarter of the connections, so that neither protocol can starve the other.
+    let kmip_connections = if kmip.is_some() { node.budget.api / 4 } else { 0 };
+    let kmip = kmip.zip(node.config.kmip.as_ref());
+    let kmip = kmip
+        .map(|(listener, config)| serve_kmip(node, gateway, listener, config, kmip_connections))
+        .transpose()?;
     let (stop, requests) = (CancellationToken::new(), gateway.dispatcher().clone());
     let tls = node.certificate.server_config(move || requests.wants_certificates())?;
     let stopped = stop.clone().cancelled_owned();
     let options = ServeOptions {
         idle_timeout: node.config.api_idle_timeout,
-        connections_max: node.budget.api,
+        connections_max: node.budget.api - kmip_connections,
         ..node.config.api_proxies.serve_options()
     };
     let protocol = RestProtocol { gateway: Some(gateway.clone()) };
@@ -110,7 +120,28 @@ pub(super) fn serve(
         gateway::listener::serve(api, tls, server, Arc::new(gateway.clone()), stopped, options);
     let api = ListenerTask { stop, task: tokio::spawn(server_task) };
     info!(node = %local.node, cluster = %local.cluster, "serving");
-    Ok(RunningTasks { api, tasks, tasks_stop, cluster_tasks, cluster_tasks_stop })
+    Ok(RunningTasks { api, kmip, tasks, tasks_stop, cluster_tasks, cluster_tasks_stop })
+}
+
+fn serve_kmip(
+    node: &NodeContext,
+    gateway: &Gateway<Services>,
+    listener: TcpListener,
+    config: &KmipConfig,
+    connections_max: usize,
+) -> Result<ListenerTask, ServerError> {
+    let (tls, stop) = (node.certificate.mutual_server_config()?, CancellationToken::new());
+    let options = ServeOptions { connections_max, ..config.proxies.serve_options() };
+    let (server, callers) = (Arc::new(KmipServer::new(gateway.clone())), Arc::new(gateway.clone()));
+    let serving = gateway::listener::serve(
+        listener,
+        move || tls.clone(),
+        server,
+        callers,
+        stop.clone().cancelled_owned(),
+        options,
+    );
+    Ok(ListenerTask { stop, task: tokio::spawn(serving) })
 }
 
 fn options(node: &NodeContext) -> cluster_service::TaskOptions {

@@ -6,7 +6,7 @@
 
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{
-    WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
+    CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
     verify_tls13_signature_with_raw_key,
 };
 use rustls::server::ParsedCertificate;
@@ -16,11 +16,27 @@ use rustls_pki_types::{CertificateDer, UnixTime};
 use x509_parser::x509::SubjectPublicKeyInfo;
 
 #[derive(Debug)]
-pub(super) struct PossessionVerifier(pub(super) WebPkiSupportedAlgorithms);
+pub(super) struct PossessionVerifier {
+    algorithms: WebPkiSupportedAlgorithms,
+    client_auth: ClientAuth,
+}
+
+/// Whether a client must present a certificate.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum ClientAuth {
+    Optional,
+    Required,
+}
+
+impl PossessionVerifier {
+    pub(super) fn new(provider: &CryptoProvider, client_auth: ClientAuth) -> Self {
+        Self { algorithms: provider.signature_verification_algorithms, client_auth }
+    }
+}
 
 impl ClientCertVerifier for PossessionVerifier {
     fn client_auth_mandatory(&self) -> bool {
-        false
+        self.client_auth == ClientAuth::Required
     }
 
     /// Sends no CA hints, to hide the issuers' names from unauthenticated clients.
@@ -44,10 +60,11 @@ impl ClientCertVerifier for PossessionVerifier {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         let Some(key) = fallback_public_key(certificate) else {
-            return verify_tls12_signature(message, certificate, signed, &self.0);
+            return verify_tls12_signature(message, certificate, signed, &self.algorithms);
         };
         let key = &key.subject_public_key.data;
-        let of_scheme = self.0.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
+        let of_scheme =
+            self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
         let is_valid = of_scheme
             .flat_map(|(_, algorithms)| *algorithms)
             .any(|algorithm| algorithm.verify_signature(key, message, signed.signature()).is_ok());
@@ -63,15 +80,18 @@ impl ClientCertVerifier for PossessionVerifier {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         match fallback_public_key(certificate) {
-            Some(key) => {
-                verify_tls13_signature_with_raw_key(message, &key.raw.into(), signed, &self.0)
-            }
-            None => verify_tls13_signature(message, certificate, signed, &self.0),
+            Some(key) => verify_tls13_signature_with_raw_key(
+                message,
+                &key.raw.into(),
+                signed,
+                &self.algorithms,
+            ),
+            None => verify_tls13_signature(message, certificate, signed, &self.algorithms),
         }
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_schemes()
+        self.algorithms.supported_schemes()
     }
 }
 

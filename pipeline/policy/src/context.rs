@@ -109,14 +109,24 @@ impl Context<'_> {
 
 /// Returns the context attributes that the schema does not define for this action.
 fn undefined_attributes(right: Right) -> AttributeSet {
-    use Right::{CreateBinding, CreateMachine, CreateMachineSecret, CreateToken, PutPolicy};
+    use Right::{
+        CreateBinding, CreateMachine, CreateMachineSecret, CreateToken, PutPolicy,
+        RegisterCertificate,
+    };
     let aad = AttributeSet::AAD
         | AttributeSet::AAD_TEXT
         | AttributeSet::AAD_PAIRS
         | AttributeSet::AAD_SHA256;
     let key_use = aad | AttributeSet::VERSION | AttributeSet::SEALED;
     let new_key = AttributeSet::ALGORITHM | AttributeSet::PURPOSE | AttributeSet::EXPORT;
-    let granting = [CreateToken, CreateBinding, CreateMachine, CreateMachineSecret, PutPolicy];
+    let granting = [
+        CreateToken,
+        CreateBinding,
+        CreateMachine,
+        CreateMachineSecret,
+        PutPolicy,
+        RegisterCertificate,
+    ];
     if right.is_in(&[RightGroup::UseKeys, RightGroup::ExportKeys])
         && right.levels() == [ScopeLevel::Key]
     {

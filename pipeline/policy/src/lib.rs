@@ -39,7 +39,7 @@ pub use context::Context;
 pub use head::PrincipalMatcher;
 pub use lint::{LintReport, Reference, Referent, lint};
 pub use policy::Policy;
-pub use query::AccessQuery;
+pub use query::{AccessQuery, Ownership};
 pub use reference::ROLES;
 pub use resource::{KeyFacts, NamespaceFacts, Resource};
 pub use rules::{PolicyMatch, Rules};

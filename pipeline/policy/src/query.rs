@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cedar_policy_core::ast::{EntityUID, EntityUIDEntry, Request};
 use cedar_policy_core::evaluator::Evaluator;
 use cedar_policy_core::extensions::Extensions;
-use model_types::{Right, Roles, ScopeLevel};
+use model_types::{Right, Roles, ScopeLevel, TokenRole};
 
 use crate::attributes::AttributeSet;
 use crate::caller::Caller;
@@ -26,11 +26,35 @@ pub struct AccessQuery<'a> {
     pub direct_roles: [Roles; 2],
     /// Whether the caller uses an emergency token from `recover-access`.
     pub is_recovery: bool,
+    pub ownership: Ownership,
     pub right: Right,
     pub resource: Resource<'a>,
     /// The policies and group bindings of the cluster, the namespace and the key, in that order.
     pub rules: [Option<&'a Rules>; 3],
     pub context: Context<'a>,
+}
+
+/// Whether a caller who is connected by KMIP owns the key. This changes what their roles allow.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum Ownership {
+    /// The caller uses another protocol, or the resource is not a key.
+    Irrelevant,
+    /// The caller's principal created or registered the key through KMIP.
+    Owner,
+    Other,
+}
+
+impl Ownership {
+    /// Whether `role` grants `right` to a caller with this relation to the key.
+    pub fn grants(self, role: TokenRole, right: Right) -> bool {
+        match self {
+            Self::Irrelevant => role.has(right),
+            Self::Owner => role.has(right) || (role, right) == (TokenRole::User, Right::ExportKey),
+            Self::Other => {
+                role.has(right) && !right.revokes() && right != Right::ScheduleKeyDestruction
+            }
+        }
+    }
 }
 
 impl<'a> AccessQuery<'a> {

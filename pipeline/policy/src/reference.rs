@@ -16,7 +16,7 @@ use model_types::{Right, Roles, ScopeLevel, TokenRole};
 use crate::attributes::AttributeSet;
 use crate::entities::{EntityKind, RequestEntities, cluster, namespace_uid};
 use crate::policy::Policy;
-use crate::query::AccessQuery;
+use crate::query::{AccessQuery, Ownership};
 use crate::rules::PolicyMatch;
 use crate::syntax::on_own_stack;
 use crate::verdict::Verdict;
@@ -24,15 +24,14 @@ use crate::verdict::Verdict;
 /// The built-in roles as Cedar templates.
 pub const ROLES: &str = include_str!("roles.cedar");
 
-static TEMPLATES: LazyLock<HashMap<TokenRole, Arc<Template>>> = LazyLock::new(|| {
+/// The templates by their `@id`.
+static TEMPLATES: LazyLock<HashMap<String, Arc<Template>>> = LazyLock::new(|| {
     let set = parse_policyset(ROLES).expect("the built-in role templates are valid");
-    let template = |role: &TokenRole| {
-        let id = format!("role.{role}");
-        let mut all = set.templates();
-        let own = all.find(|one| one.annotations().any(|(_, value)| value.as_ref() == id));
-        (*role, Arc::new(own.expect("every role has a template").clone()))
+    let with_id = |template: &Template| {
+        let (_, id) = template.annotations().next().expect("every template has an id");
+        (id.as_ref().to_owned(), Arc::new(template.clone()))
     };
-    TokenRole::ALL.iter().map(template).collect()
+    set.templates().map(with_id).collect()
 });
 
 /// The Cedar policies that determined an access decision. The map key is where a policy is attached
@@ -91,7 +90,10 @@ fn authorize<'a>(
             }
         }
     }
-    if !is_forbid && !query.is_policy_only() {
+    let removes_key = query.right.revokes() || query.right == Right::ScheduleKeyDestruction;
+    let ignores_roles =
+        query.is_policy_only() || (query.ownership == Ownership::Other && removes_key);
+    if !is_forbid && !ignores_roles {
         link_roles(query, entities, &mut set);
     }
 
@@ -121,12 +123,14 @@ fn is_exempt(query: &AccessQuery<'_>, level: ScopeLevel) -> bool {
 fn link_roles(query: &AccessQuery<'_>, entities: &RequestEntities, set: &mut PolicySet) {
     let mut links = 0;
     let mut link = |principal: EntityUID, roles: Roles, scope: &EntityUID| {
-        for role in roles.iter() {
+        let is_owner = query.ownership == Ownership::Owner && roles.contains(TokenRole::User);
+        let templates = roles.iter().map(|role| format!("role.{role}"));
+        for template in templates.chain(is_owner.then(|| "role.user.owner".to_owned())) {
             links += 1;
             let id = PolicyID::from_string(format!("binding {links}"));
             let slots =
                 [(SlotId::principal(), principal.clone()), (SlotId::resource(), scope.clone())];
-            let linked = Template::link(Arc::clone(&TEMPLATES[&role]), id, slots.into());
+            let linked = Template::link(Arc::clone(&TEMPLATES[&template]), id, slots.into());
             set.add(linked.expect("a role has these two slots")).expect("the id is new");
         }
     };

@@ -33,7 +33,8 @@ permit (
   principal in ?principal,
   action in [
     Action::"run_cluster", Action::"read_cluster", Action::"manage_audit",
-    Action::"approve_changes", Action::"create_token", Action::"revoke_token", Action::"list_tokens"
+    Action::"approve_changes", Action::"create_token", Action::"revoke_token", Action::"list_tokens",
+    Action::"register_certificate"
   ],
   resource in ?resource
 );
@@ -47,3 +48,8 @@ permit (
   ],
   resource in ?resource
 );
+
+// Linked in addition to `role.user` for a KMIP client's request on an object that it owns. On other
+// objects, the client's roles do not apply to revocation and destruction.
+@id("role.user.owner")
+permit (principal in ?principal, action == Action::"export_key", resource in ?resource);

@@ -107,7 +107,8 @@ impl Verdict {
                 roles = roles | *own | group_roles.unwrap_or_default();
             }
         }
-        let is_by_role = !is_policy_only && roles.iter().any(|role| role.has(query.right));
+        let is_by_role =
+            !is_policy_only && roles.iter().any(|role| query.ownership.grants(role, query.right));
         Self {
             is_allowed: (is_by_role || permits.contains(&true)) && !forbids.contains(&true),
             roles,

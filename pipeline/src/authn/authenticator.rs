@@ -69,6 +69,7 @@ impl Authenticator<'_> {
                     .token_caller(&require_present(view::token_by_digest(self.view, digest)?)?);
             }
             Credential::Secret { digest } => return self.machine_caller(digest),
+            Credential::KmipCertificate { fingerprint } => return self.kmip_caller(fingerprint),
             Credential::Jwt { digest, text } => self.verify_cached(*digest, || self.jwt(text))?,
             Credential::Certificates { chain } => {
                 let each = chain.iter().map(Sha256::digest);
@@ -138,6 +139,7 @@ impl Authenticator<'_> {
             subject,
             token: None,
             verified: None,
+            kmip_certificate: None,
             parent: None,
             expires_at: None,
             bound_roles,
@@ -154,6 +156,28 @@ impl Authenticator<'_> {
         let principal = Principal::Machine(secret.machine);
         let subject = subject(&principal, ("", &[]), AuthMethod::Machine, false);
         self.principal_caller(principal, subject, secret.created_at)
+    }
+
+    fn kmip_caller(&self, fingerprint: &[u8; 32]) -> Result<Caller, AuthenticationFailure> {
+        let certificate = require_present(view::client_certificate(self.view, fingerprint)?)?;
+        self.check_expiry(certificate.expires_at)?;
+        let mut name = String::new();
+        if let Principal::Token(id) = certificate.principal {
+            // The certificate is valid only while its token would be.
+            let token = require_present(view::token(self.view, id)?)?;
+            self.token_caller(&token)?;
+            name = token.name;
+        } else if let Principal::Machine(id) = certificate.principal {
+            self.check_machine(id)?;
+        }
+        let subject = subject(&certificate.principal, (&name, &[]), AuthMethod::Certificate, false);
+        let caller =
+            self.principal_caller(certificate.principal, subject, certificate.created_at)?;
+        Ok(Caller {
+            kmip_certificate: Some(certificate.id),
+            expires_at: certificate.expires_at,
+            ..caller
+        })
     }
 
     fn issuer_caller(
@@ -352,6 +376,7 @@ fn legacy_token_caller(token: &Token) -> Caller {
         principal: Principal::Token(token.id),
         subject: token_subject(token, &details),
         token: Some((token.id, Arc::new(details))),
+        kmip_certificate: None,
         verified: None,
         parent: None,
         expires_at: token.expires_at,

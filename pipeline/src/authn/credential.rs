@@ -24,6 +24,10 @@ pub enum Credential {
     Certificates {
         chain: Vec<Vec<u8>>,
     },
+    /// The SHA-256 digest of the public key with which a KMIP client completed the TLS handshake.
+    KmipCertificate {
+        fingerprint: [u8; 32],
+    },
     /// The digest of a machine identity's secret. Accepted only for login.
     Secret {
         digest: [u8; 32],
@@ -49,6 +53,11 @@ impl Credential {
         }
     }
 
+    /// The credential of a KMIP client whose certificate has this `SubjectPublicKeyInfo`.
+    pub fn kmip_certificate(spki: &[u8]) -> Self {
+        Self::KmipCertificate { fingerprint: key_fingerprint(spki) }
+    }
+
     pub fn secret(text: &[u8]) -> Self {
         Self::Secret { digest: Sha256::digest(text).into() }
     }
@@ -61,6 +70,7 @@ impl fmt::Debug for Credential {
             Self::Bearer { .. } => "Bearer(..)",
             Self::Jwt { .. } => "Jwt(..)",
             Self::Certificates { .. } => "Certificates(..)",
+            Self::KmipCertificate { .. } => "KmipCertificate(..)",
             Self::Secret { .. } => "Secret(..)",
             Self::Reviewed { .. } => "Reviewed(..)",
         })
@@ -72,4 +82,9 @@ impl fmt::Debug for Credential {
 /// signature, is hashed too.
 pub fn digests(presented: &[u8], malleated: Option<&[u8]>) -> Vec<[u8; 32]> {
     [presented].into_iter().chain(malleated).map(|it| Sha256::digest(it).into()).collect()
+}
+
+/// The digest by which a registered client certificate is found.
+pub fn key_fingerprint(spki: &[u8]) -> [u8; 32] {
+    Sha256::digest(spki).into()
 }

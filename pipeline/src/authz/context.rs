@@ -232,7 +232,12 @@ impl<'a> AuthorizationContext<'a> {
         };
         let Some(default_method) = default_method else { return Ok(None) };
         let subject = subject(principal, ("", groups), method.unwrap_or(default_method), mfa);
-        optional_caller(authenticator.principal_caller(principal.clone(), subject, Time(u64::MAX)))
+        let caller = authenticator.principal_caller(principal.clone(), subject, Time(u64::MAX));
+        // A machine can use a certificate only through KMIP.
+        let is_kmip =
+            default_method == AuthMethod::Machine && method == Some(AuthMethod::Certificate);
+        let kmip_certificate = is_kmip.then_some(model_types::TokenId([0; 16]));
+        optional_caller(caller.map(|caller| Caller { kmip_certificate, ..caller }))
     }
 
     fn require_on(

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::{Key, NamespaceRecord, NamespaceState, Quotas, StateReadError, view};
 use model_types::{Label, Namespace, Revision, Right, Roles, Scope};
-use policy::{AccessQuery, Context, KeyFacts, NamespaceFacts, Resource, Rules};
+use policy::{AccessQuery, Context, KeyFacts, NamespaceFacts, Ownership, Resource, Rules};
 
 use crate::authn::caller::Caller;
 use crate::authz::tracking_view::TrackingView;
@@ -123,6 +123,15 @@ impl ProtectedResource {
         }
     }
 
+    /// Whether the caller owns the key, if they are connected by KMIP.
+    pub fn ownership(&self, caller: &Caller) -> Ownership {
+        match self.key.as_deref().filter(|_| caller.kmip_certificate.is_some()) {
+            None => Ownership::Irrelevant,
+            Some(key) if key.kmip_owner() == Some(&caller.principal) => Ownership::Owner,
+            Some(_) => Ownership::Other,
+        }
+    }
+
     /// Builds the input for the policy engine to decide whether `caller` has `right` on this
     /// resource.
     pub fn policy_query<'a>(
@@ -135,6 +144,7 @@ impl ProtectedResource {
             caller: &caller.subject,
             direct_roles: caller.direct_roles(self.scope.namespace()),
             is_recovery: caller.details().is_some_and(|it| it.is_recovery),
+            ownership: self.ownership(caller),
             right,
             resource: self.policy_resource(),
             rules: self.rules.each_ref().map(Option::as_deref),

@@ -4,7 +4,7 @@
 use std::fmt;
 use std::ops::Deref;
 
-use model_types::{State, Version};
+use model_types::{Export, State, Version};
 use serde::{Deserialize, Serialize};
 
 /// The machine-readable cause of an error. Field names are those of the native API.
@@ -20,6 +20,10 @@ pub enum ErrorDetail {
     FieldLimit { name: String, max: u64 },
     /// The request would exceed a quota or a rate limit.
     Quota { name: String, max: u64 },
+    /// The usage mask of a KMIP object does not include the operation.
+    UsageMask,
+    /// The key's material may leave the cluster only as this setting allows.
+    ExportLimit(Export),
 }
 
 /// The kinds of entities that a "not found" or "already exists" error can refer to.

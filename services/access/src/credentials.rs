@@ -1,5 +1,6 @@
 //! Issues and revokes tokens, sessions and machine secrets.
 
+mod certificates;
 pub(crate) mod login;
 pub(crate) mod machines;
 pub(crate) mod recovery;

@@ -10,8 +10,8 @@
 
 use std::collections::BTreeSet;
 
-use model::{Principal, RoleHolder, view};
-use model_types::{MachineId, Minting, Right, Scope, TokenRole};
+use model::{Attribute, Principal, RoleHolder, view};
+use model_types::{MachineId, Minting, Namespace, Right, Scope, TokenRole};
 use pipeline::{AuthorizationContext, Caller, Error, ProtectedResource, parse_policy_principal};
 use policy::{Effect, Policy, PrincipalKind, PrincipalMatcher, Statement};
 
@@ -111,6 +111,31 @@ impl<'a> EscalationCheck<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Like [`Self::check_secret`], but a certificate can also fetch the KMIP objects that the machine
+    /// owns. No role allows that, so the machine must own none or be the caller's own.
+    pub(crate) fn check_certificate(
+        &self,
+        id: MachineId,
+        namespace: &Namespace,
+    ) -> Result<(), Error> {
+        self.check_secret(id)?;
+        let principal = Principal::Machine(id);
+        let owned =
+            view::keys_with(self.authz, (namespace, &Attribute::owner(&principal)), None, 1)?;
+        if owned.is_empty()
+            || self.has_all_roles
+            || self.is_exempt(self.authz.resource())
+            || self.is_own(&RoleHolder::Principal(principal))?
+        {
+            return Ok(());
+        }
+        Err(Error::AboveCeiling(
+            "a certificate for this machine could fetch its KMIP objects: ask the admin who created the \
+             machine, or one with all roles"
+                .into(),
+        ))
     }
 
     /// Checks that the caller's roles allow every action that the policy statement `permit` grants.

@@ -5,12 +5,14 @@
 //! Requests reject unknown fields, so that an older leader never performs only part of a request.
 
 mod analysis;
+mod certificates;
 mod credentials;
 mod issuers;
 mod namespaces;
 mod policies;
 
 pub use analysis::*;
+pub use certificates::*;
 pub use credentials::*;
 pub use issuers::*;
 pub use namespaces::*;

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use model::{Principal, RoleHolder, view};
 use model_types::limits::SOURCES_MAX;
+use model_types::limits::TOKEN_NAME_MAX;
+use model_types::text::is_plain_line;
 use model_types::{Label, Name, Network, Span};
 use pipeline::{AuthorizationContext, Error};
 
@@ -13,6 +15,19 @@ pub(crate) fn invalid(reason: impl Into<String>) -> Error {
 
 pub(crate) fn name(field: &str, text: &str) -> Result<Name, Error> {
     Name::new(text).map_err(|reason| Error::invalid_field(field, format!("`{field}` {reason}")))
+}
+
+/// Checks the name of a token or client certificate.
+pub(crate) fn credential_name(name: &str) -> Result<(), Error> {
+    if name.is_empty() || name.len() > TOKEN_NAME_MAX || !is_plain_line(name) {
+        return Err(Error::invalid_field(
+            "name",
+            format!(
+                "`name` must be 1 to {TOKEN_NAME_MAX} bytes without control or invisible characters"
+            ),
+        ));
+    }
+    Ok(())
 }
 
 pub(crate) fn sources(input: &[String]) -> Result<Vec<Network>, Error> {

@@ -1,7 +1,9 @@
-//! The cluster CA. It signs only the TLS certificates that nodes present to clients.
+//! The cluster CA. It signs the TLS certificates that nodes present to clients, and those of KMIP
+//! clients.
 
 mod authority;
 mod certificates;
+mod client_certificates;
 mod name_validation;
 mod names;
 mod rotation;
@@ -10,6 +12,7 @@ pub(crate) use authority::{CaError, generate_ca};
 #[cfg(test)]
 pub(crate) use certificates::names_in;
 pub use certificates::{CertificateManager, CertificateOptions, IssuedCertificate};
+pub use client_certificates::SignedClientCertificate;
 pub(crate) use name_validation::NameValidator;
 pub use name_validation::{ApiProbe, CertificateNaming};
 pub use rotation::{AuthorityView, CaRotation};

@@ -46,7 +46,7 @@ pub use bootstrap::{
 };
 pub use ca::{
     ApiProbe, AuthorityView, CaRotation, CertificateManager, CertificateNaming, CertificateOptions,
-    IssuedCertificate,
+    IssuedCertificate, SignedClientCertificate,
 };
 pub use cluster::{ClusterServices, TaskOptions};
 pub use exposures::{ExposedVersion, ExposureService, ExposureView};

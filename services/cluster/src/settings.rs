@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use model::{
     AuditSettings, AuditSettingsPatch, KekPolicy, KekPolicyPatch, KeySettings, KeySettingsPatch,
-    PatchAuditSettings, PatchKekPolicy, PatchKeySettings, PatchMinting, PatchSafeguards,
-    PatchServeOn, PatchSettings, Records, SAFEGUARDS_FORMAT, SafeguardsPatch, view,
+    PatchAuditSettings, PatchKekPolicy, PatchKeySettings, PatchMinting, PatchProtocolSettings,
+    PatchSafeguards, PatchServeOn, PatchSettings, ProtocolSettings, ProtocolSettingsPatch, Records,
+    SAFEGUARDS_FORMAT, SafeguardsPatch, view,
 };
 use model_types::{Minting, ServeOn};
 use pipeline::{
@@ -48,6 +49,8 @@ pub struct ClusterSettings {
     pub minting: Option<Minting>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub serve_on: Option<ServeOn>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protocols: Option<ProtocolSettings>,
 }
 
 /// A partial update of the cluster settings. Unset fields stay unchanged.
@@ -66,6 +69,8 @@ pub struct ClusterSettingsPatch {
     pub consent: Option<OperatorConsent>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub serve_on: Option<ServeOn>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protocols: Option<ProtocolSettingsPatch>,
 }
 
 impl SettingsService {
@@ -105,6 +110,7 @@ impl SettingsService {
             minting,
             consent,
             serve_on,
+            protocols,
         } = patch;
         // Authorize before taking the lock, so that an unauthorized caller cannot block other
         // updates.
@@ -156,7 +162,16 @@ impl SettingsService {
             audit: audit.unwrap_or_default(),
         };
         let up_to_keys = |others| PatchKeySettings { others, keys: keys.unwrap_or_default() };
-        let done = if let Some(serve_on) = serve_on {
+        let current = before.protocols.unwrap_or_default();
+        let protocols = protocols.filter(|patch| current.patched(patch) != current);
+        let done = if let Some(protocols) = protocols {
+            let serve_on = serve_on.or(before.serve_on).unwrap_or(ServeOn::Leader);
+            let others = PatchServeOn { others: up_to_keys(up_to_audit), minting, serve_on };
+            self.handles
+                .requests
+                .commit(context, permit, PatchProtocolSettings { others, protocols })
+                .await?
+        } else if let Some(serve_on) = serve_on {
             let change = PatchServeOn { others: up_to_keys(up_to_audit), minting, serve_on };
             self.handles.requests.commit(context, permit, change).await?
         } else if let Some(minting) = minting {
@@ -187,6 +202,7 @@ impl SettingsService {
             keys: before.keys.patched(&keys.unwrap_or_default()),
             minting: minting.or(before.minting),
             serve_on: serve_on.or(before.serve_on),
+            protocols: Some(current.patched(&protocols.unwrap_or_default())),
         });
         Ok(ChangeResponse { revision: None, ..done })
     }
@@ -203,6 +219,7 @@ impl ClusterSettings {
             keys: view::key_settings(records)?,
             minting: Some(view::minting(records)?),
             serve_on: Some(view::serve_on(records)?),
+            protocols: Some(view::protocol_settings(records)?),
         })
     }
 }

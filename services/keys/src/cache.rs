@@ -196,7 +196,12 @@ impl KeyCache {
 /// request that made the change was cancelled.
 impl Subscriber for KeyCache {
     fn applied(&self, change: &Change, _: &Receipt) {
-        if matches!(change, Change::Cluster(ClusterChange::PatchServeOn(_))) {
+        if matches!(
+            change,
+            Change::Cluster(
+                ClusterChange::PatchServeOn(_) | ClusterChange::PatchProtocolSettings(_)
+            )
+        ) {
             self.wipe();
         }
     }

@@ -3,6 +3,7 @@
 mod check;
 mod lineage;
 mod management;
+mod objects;
 mod operations;
 
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use pipeline::{
 use wrapping::Unwrapper;
 
 use crate::cache::{CacheOptions, KeyCache};
+use crate::decrypt_failures::DecryptFailures;
 use crate::index::KeyIndex;
 
 pub use management::change::CompromiseReport;
@@ -23,6 +25,10 @@ pub use management::create::NewKey;
 pub use management::import::{ImportItem, ImportParameters};
 pub use management::public::PublicVersion;
 pub use management::read::{KeyDetails, VersionDetails};
+pub use objects::attributes::{AttributeUpdate, KeyObject};
+pub use objects::create::{MaterialSource, ObjectTemplate};
+pub use objects::derive::Derivation;
+pub use objects::fetch::{FetchOptions, FetchedMaterial, FetchedObject, KeyWrapping};
 pub use operations::agree::{AgreeItem, DecapsulateItem, DeriveItem, EncapsulateItem};
 pub use operations::certificates::{CertificateItem, CsrItem, StoredChain};
 pub use operations::decrypt::DecryptItem;
@@ -30,6 +36,7 @@ pub use operations::encrypt::EncryptItem;
 pub use operations::export::ExportItem;
 pub use operations::mac::{MacItem, VerifyMacItem};
 pub use operations::perform::{OperationItem, OperationOutput, VersionedOutput};
+pub use operations::raw::{RawCiphertext, RawDecryptItem};
 pub use operations::reencrypt::ReencryptItem;
 pub use operations::sign::{SignItem, Signable, VerifyItem};
 pub use operations::wrap::{UnwrapItem, WrapItem};
@@ -44,6 +51,7 @@ pub struct KeyService {
     unwrapper: Unwrapper,
     cache: Arc<KeyCache>,
     index: Arc<KeyIndex>,
+    decrypt_failures: Arc<DecryptFailures>,
 }
 
 impl KeyService {
@@ -58,7 +66,16 @@ impl KeyService {
         let (cache, index) = (Arc::new(KeyCache::new(cache)), Arc::<KeyIndex>::default());
         local.subscribe(cache.clone());
         local.subscribe(index.clone());
-        Self { local, requests, operations, system, unwrapper, cache, index }
+        Self {
+            local,
+            requests,
+            operations,
+            system,
+            unwrapper,
+            cache,
+            index,
+            decrypt_failures: Arc::default(),
+        }
     }
 }
 

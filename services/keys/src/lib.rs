@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 mod cache;
+mod decrypt_failures;
 mod index;
 mod keys;
 mod metrics;

@@ -99,6 +99,18 @@ impl Unwrapper {
         blob::wrap_with(&self.0.slot, epoch, binding, key.into_stored(), public).await
     }
 
+    /// Wraps a public key that has no private key, so that it is stored like any other key.
+    pub async fn wrap_public(
+        &self,
+        epoch: &KekEpoch,
+        binding: &KeyBinding,
+        key: &PublicKey,
+    ) -> Result<WrappedMaterial, Error> {
+        self.check()?;
+        let material = SecretBytes::from_zeroizing(key.raw().to_vec().into());
+        blob::wrap_with(&self.0.slot, epoch, binding, material, key.raw()).await
+    }
+
     /// Unwraps a key in the HSM. Fails if it was wrapped for a different key, version or
     /// attributes.
     pub async fn unwrap(

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use gateway::requests::{ShowSettings, UpdateSettings};
 use gateway::{ClusterSettings, ClusterSettingsPatch, Dispatcher, OperatorConsent, Services};
 use model::{
-    KekPolicy, KekPolicyPatch, KeySettingsPatch, SafeguardsPatch, Settings, SettingsPatch,
+    KekPolicy, KekPolicyPatch, KeySettingsPatch, ProtocolSettings, ProtocolSettingsPatch,
+    SafeguardsPatch, Settings, SettingsPatch,
 };
 use model_types::Span;
 use model_types::host::{CERTIFICATE_NAMES_MAX, canonical};
-use wire::{Bytes64, Extended, Patch, ServeOn, ServeOnPatch};
+use wire::{Bytes64, Extended, Patch, ServeOn};
 
 use crate::parse::request::RestRequest;
 use crate::problem::ApiError;
@@ -39,8 +40,10 @@ fn to_response(
         keys,
         minting,
         serve_on,
+        protocols,
     }: &ClusterSettings,
 ) -> HandlerResult {
+    let protocols = protocols.unwrap_or_default();
     Reply::json(&wire::Settings {
         min_destruction_after: wire::Span(settings.min_destruction_after.0),
         idempotency_window: wire::Span(settings.idempotency_window.0),
@@ -54,6 +57,11 @@ fn to_response(
         draft_algorithms: keys.draft_algorithms,
         minting: *minting,
         serve_on: Some(serve_on.unwrap_or(ServeOn::Leader)),
+        plaintext_export: Some(protocols.plaintext_export),
+        kmip: Some(wire::KmipSettings {
+            ecb: protocols.allows_ecb,
+            process_compromised: protocols.processes_compromised,
+        }),
         audit: Some(wire::AuditSettings {
             reads: if audit.counts_reads {
                 wire::AuditReads::Counted
@@ -69,8 +77,10 @@ fn to_response(
 }
 
 fn settings_patch(
-    Extended { base: body, extension: serve_on }: &Extended<wire::SettingsPatch, ServeOnPatch>,
+    Extended { base, extension: kmip }: &wire::AllSettingsPatch<wire::SettingsPatch>,
 ) -> Result<ClusterSettingsPatch, ApiError> {
+    let Extended { base: Extended { base: body, extension: serve_on }, extension: export } = base;
+    let protocols = ProtocolSettings::default();
     let (default, kek) = (Settings::default(), KekPolicy::default());
     Ok(ClusterSettingsPatch {
         settings: SettingsPatch {
@@ -99,6 +109,15 @@ fn settings_patch(
         minting: patched(&body.minting, model_types::Minting::Within),
         consent: consent(body.statement.clone(), body.signatures.clone())?,
         serve_on: patched(&serve_on.0, ServeOn::Leader),
+        protocols: Some(ProtocolSettingsPatch {
+            plaintext_export: patched(&export.0, protocols.plaintext_export),
+            allows_ecb: patched(&kmip.ecb, protocols.allows_ecb),
+            processes_compromised: patched(
+                &kmip.process_compromised,
+                protocols.processes_compromised,
+            ),
+        })
+        .filter(|patch| *patch != ProtocolSettingsPatch::default()),
     })
 }
 

@@ -82,6 +82,7 @@ fn new_key(body: wire::CreateKey) -> Result<NewKey, ApiError> {
             export: export.unwrap_or(defaults.traits.export),
             protection: body.protection.unwrap_or(defaults.traits.protection),
             origin: body.origin.unwrap_or(defaults.traits.origin),
+            is_kmip_object: false,
         },
         deletion_protection: body.deletion_protection.unwrap_or(defaults.deletion_protection),
         life: LifecyclePatch {

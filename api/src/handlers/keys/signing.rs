@@ -95,7 +95,7 @@ pub(crate) async fn mac(dispatcher: Dispatcher<Services>, call: RestRequest) -> 
     let name = call.key_name()?;
     let BatchItems { items, form } = BatchItems::read(&call, |item: wire::MakeMac, prefix| {
         check_size(prefix, "message", item.message.0.len(), PLAINTEXT_MAX)?;
-        Ok(MacItem { message: item.message.0, version: item.version.map(Version) })
+        Ok(MacItem { message: item.message.0, version: item.version.map(Version), algorithm: None })
     })?;
     let mac = |OperationResult { bytes, key, version, .. }| wire::Mac {
         mac: bytes.into(),
@@ -116,6 +116,7 @@ pub(crate) async fn verify_mac(
         Ok(VerifyMacItem {
             message: message.0,
             mac: mac.0,
+            algorithm: None,
             version: version.map(Version),
             accept_compromised,
         })

@@ -2,7 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{AuditSettings, AuditSettingsPatch, Bytes64, Extension, Minting, Patch, ServeOn, Span};
+use crate::{
+    AuditSettings, AuditSettingsPatch, Bytes64, Extended, Extension, Minting, Patch,
+    PlaintextExport, ServeOn, Span,
+};
 
 /// The settings that all members share.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -44,6 +47,20 @@ pub struct Settings {
     pub minting: Option<Minting>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub serve_on: Option<ServeOn>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plaintext_export: Option<PlaintextExport>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kmip: Option<KmipSettings>,
+}
+
+/// The settings for KMIP clients.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct KmipSettings {
+    /// Whether raw AES keys may be used in ECB mode, which reveals equal blocks.
+    pub ecb: bool,
+    /// Whether KMIP clients may decrypt and verify with a compromised key.
+    pub process_compromised: bool,
 }
 
 impl Settings {
@@ -76,6 +93,8 @@ impl Default for Settings {
             draft_algorithms: false,
             minting: None,
             serve_on: None,
+            plaintext_export: None,
+            kmip: None,
         }
     }
 }
@@ -147,4 +166,62 @@ pub struct ServeOnPatch(pub Patch<ServeOn>);
 
 impl Extension for ServeOnPatch {
     const FIELD: &'static str = "serve_on";
+}
+
+/// Whether new keys may have `export: plaintext`. `null` restores the default, `allowed`.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(transparent)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(value_type = Option<PlaintextExport>))]
+pub struct PlaintextExportPatch(pub Patch<PlaintextExport>);
+
+impl Extension for PlaintextExportPatch {
+    const FIELD: &'static str = "plaintext_export";
+}
+
+/// A merge patch for the settings for KMIP clients.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct KmipSettingsPatch {
+    /// Off by default.
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<bool>))]
+    pub ecb: Patch<bool>,
+    /// On by default.
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<bool>))]
+    pub process_compromised: Patch<bool>,
+}
+
+impl Extension for KmipSettingsPatch {
+    const FIELD: &'static str = "kmip";
+}
+
+/// The whole body of a request that changes settings. `T` is a [`SettingsPatch`].
+pub type AllSettingsPatch<T> =
+    Extended<Extended<Extended<T, ServeOnPatch>, PlaintextExportPatch>, KmipSettingsPatch>;
+
+/// The settings that were added after [`SettingsPatch`] was released. Start from the default value,
+/// because more fields may follow.
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
+#[non_exhaustive]
+pub struct MoreSettings {
+    pub serve_on: Patch<ServeOn>,
+    pub plaintext_export: Patch<PlaintextExport>,
+    pub kmip: KmipSettingsPatch,
+}
+
+impl MoreSettings {
+    /// Combines these settings with the released ones into one request body.
+    pub fn extend<T>(self, base: T) -> AllSettingsPatch<T> {
+        let base = Extended { base, extension: ServeOnPatch(self.serve_on) };
+        let base = Extended { base, extension: PlaintextExportPatch(self.plaintext_export) };
+        Extended { base, extension: self.kmip }
+    }
+}
+
+impl From<ServeOn> for MoreSettings {
+    fn from(serve_on: ServeOn) -> Self {
+        Self { serve_on: Patch::Set(serve_on), ..Self::default() }
+    }
 }

@@ -39,15 +39,15 @@ pub(crate) fn bytes(value: &Value) -> Vec<u8> {
     Bytes64::parse(value.as_str().expect("a text")).expect("base64").0
 }
 
-/// Returns every valid algorithm and purpose pair. Large RSA keys are slow to generate, so they get
-/// only their default purpose.
+/// Returns every algorithm and purpose pair that has an operation. Large RSA keys are slow to
+/// generate, so they get only their default purpose.
 pub(crate) fn kinds() -> Vec<(Algorithm, Purpose)> {
     let is_slow = |algorithm| matches!(algorithm, Algorithm::Rsa3072 | Algorithm::Rsa4096);
     let with_purposes = |algorithm: &Algorithm| {
         let purposes = algorithm.purposes().iter().take(if is_slow(*algorithm) { 1 } else { 9 });
         purposes.map(|purpose| (*algorithm, *purpose)).collect::<Vec<_>>()
     };
-    Algorithm::ALL.iter().flat_map(with_purposes).collect()
+    Algorithm::ALL.iter().filter(|it| **it != Algorithm::Opaque).flat_map(with_purposes).collect()
 }
 
 /// The output of a key operation, such as a ciphertext or signature. It comes with a follow-up
@@ -73,6 +73,13 @@ pub(crate) async fn protect(client: &Client, key: &Value) -> Result<KeyOutput, C
             let response = send_operation("encrypt", &json!({"plaintext": HELLO})).await?;
             ("decrypt", json!({"ciphertext": response["ciphertext"]}), ("plaintext", json!(HELLO)))
         }
+        Purpose::Raw => {
+            let response =
+                send_operation("raw-encrypt", &json!({"plaintext": HELLO, "mode": "gcm"})).await?;
+            let body = json!({"ciphertext": response["ciphertext"], "mode": "gcm", "iv": response["iv"], "version": response["version"]});
+            ("raw-decrypt", body, ("plaintext", json!(HELLO)))
+        }
+        Purpose::Opaque | Purpose::PublicOnly => panic!("{name} has no such operation"),
         Purpose::SignVerify => {
             let response = send_operation("sign", &message).await?;
             (

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use client::Client;
-use wire::{Minting, Patch, ServeOn, Settings, SettingsPatch, Span};
+use wire::{Minting, MoreSettings, Patch, PlaintextExport, ServeOn, Settings, SettingsPatch, Span};
 
 use crate::choice::one_of;
 use crate::display::output::{facts, notice, or_dash};
@@ -74,6 +74,15 @@ pub struct SetSettings {
     /// receives a request (`any`)
     #[arg(long, value_parser = one_of!(ServeOn))]
     serve_on: Option<ServeOn>,
+    /// Whether new keys may be exportable in plaintext, as KMIP objects are by default
+    #[arg(long, value_parser = one_of!(PlaintextExport))]
+    plaintext_export: Option<PlaintextExport>,
+    /// Whether raw AES keys may be used in ECB mode, which reveals equal blocks
+    #[arg(long, value_name = "BOOL")]
+    kmip_ecb: Option<bool>,
+    /// Whether KMIP clients may decrypt and verify with a compromised key
+    #[arg(long, value_name = "BOOL")]
+    kmip_process_compromised: Option<bool>,
     #[command(flatten)]
     signers: consent::SignerOptions,
 }
@@ -103,11 +112,12 @@ impl SetSettings {
             names.retain(|name| !self.forbid_name.contains(name));
             patch.certificate_names = Patch::Set(names);
         }
-        let settings = if patch == SettingsPatch::default() && self.serve_on.is_none() {
-            client.settings().await?
-        } else {
-            self.update(client, patch).await?
-        };
+        let settings =
+            if patch == SettingsPatch::default() && self.more() == MoreSettings::default() {
+                client.settings().await?
+            } else {
+                self.update(client, patch).await?
+            };
         global.show(&settings, table)?;
         if self.minting == Some(Minting::Within) {
             notice(
@@ -118,14 +128,23 @@ impl SetSettings {
         Ok(())
     }
 
+    fn more(&self) -> MoreSettings {
+        let mut more = MoreSettings::default();
+        (more.serve_on, more.plaintext_export) =
+            (self.serve_on.into(), self.plaintext_export.into());
+        more.kmip.ecb = self.kmip_ecb.into();
+        more.kmip.process_compromised = self.kmip_process_compromised.into();
+        more
+    }
+
     async fn update(&self, client: &Client, patch: SettingsPatch) -> Result<Settings, CliError> {
-        match client.update_settings_with(&patch, self.serve_on).await {
+        match client.update_settings_with(&patch, self.more()).await {
             Err(error) if self.may_need_signatures() && self.signers.can_retry_signed(&error) => {
                 let keys = operator_keys(&self.signers.operator_keys)?;
                 let signed =
                     consent::sign(client, patch, &keys, self.signers.change.as_deref()).await?;
                 Ok(client
-                    .update_settings_with(&signed, self.serve_on)
+                    .update_settings_with(&signed, self.more())
                     .await
                     .inspect_err(|it| self.signers.advise(it))?)
             }
@@ -198,6 +217,9 @@ fn table(settings: &Settings) -> Page {
             ("draft_algorithms", settings.draft_algorithms.to_string()),
             ("minting", or_dash(settings.minting)),
             ("serve_on", or_dash(settings.serve_on)),
+            ("plaintext_export", or_dash(settings.plaintext_export)),
+            ("kmip.ecb", or_dash(settings.kmip.map(|it| it.ecb))),
+            ("kmip.process_compromised", or_dash(settings.kmip.map(|it| it.process_compromised))),
         ]),
     )
 }

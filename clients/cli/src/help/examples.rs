@@ -199,6 +199,25 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
         "machine secret create",
         &["strongroom machine secret create invoices --uses 1 --ttl 10m -o name"],
     ),
+    (
+        "client-certificate create",
+        &[
+            "strongroom client-certificate create mongodb --role officer,user --out mongodb",
+            "strongroom client-certificate create array --role officer,user --certificate array.pem",
+            "strongroom client-certificate create mongodb --principal machine:mongodb-1f3a9c2e --out renewed",
+        ],
+    ),
+    ("key attributes", &["strongroom key attributes volume-1 --set x-site=berlin --remove x-rack"]),
+    (
+        "raw-encrypt",
+        &["strongroom raw-encrypt --key legacy --mode cbc record.bin --out record.enc"],
+    ),
+    (
+        "raw-decrypt",
+        &[
+            "strongroom raw-decrypt --key legacy --mode cbc --iv 3q2+7wABAgMEBQYHCAkKCw== record.enc",
+        ],
+    ),
     ("principal revoke", &["strongroom principal revoke user:corp/ann"]),
     ("credential refuse", &["strongroom credential refuse leaked.pem"]),
     (

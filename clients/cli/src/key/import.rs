@@ -179,7 +179,8 @@ impl Import {
 fn expected(algorithm: Algorithm) -> String {
     let bytes = algorithm.material().bytes;
     match algorithm.family() {
-        Family::Aead | Family::KeyWrap => format!("{bytes} bytes"),
+        Family::Aead | Family::KeyWrap | Family::RawAes => format!("{bytes} bytes"),
+        Family::Opaque => format!("1 to {} bytes", model_types::limits::OPAQUE_MAX),
         Family::Hmac => "16 to 1024 bytes".to_owned(),
         Family::Rsa => format!("a private key of {} bits in PEM, DER or a JWK", 8 * bytes),
         Family::Ecdsa | Family::Ecdh | Family::EdDsa | Family::MlDsa | Family::Kem => {

@@ -18,7 +18,7 @@ IDEMPOTENCY_KEY_MAX = 255
 UNAUTHENTICATED, TOO_MANY = 401, 429
 LOGIN = "/v1/auth/login"
 OF_A_NAMESPACE = re.compile(
-    r"/v1/(?!policies/schema$)((keys|tokens|bindings|policies|machines)(/.*)?"
+    r"/v1/(?!policies/schema$)((keys|tokens|bindings|policies|machines|client-certificates)(/.*)?"
     r"|decrypt|random|hash|jwks|backup-recipient|explain|who-can|audit/tail|audit/entries(/[^/]*)?)"
 )
 

@@ -92,16 +92,16 @@ impl Client {
 
     /// Changes the cluster settings that `patch` specifies.
     pub async fn update_settings(&self, patch: &SettingsPatch) -> Result<Settings, Error> {
-        self.update_settings_with(patch, None).await
+        self.update_settings_with(patch, wire::MoreSettings::default()).await
     }
 
-    /// Like [`Self::update_settings`], but also changes the `serve_on` setting if it is given.
+    /// Like [`Self::update_settings`], but also changes the settings that `more` specifies.
     pub async fn update_settings_with(
         &self,
         patch: &SettingsPatch,
-        serve_on: Option<wire::ServeOn>,
+        more: wire::MoreSettings,
     ) -> Result<Settings, Error> {
-        let body = wire::Extended { base: patch, extension: wire::ServeOnPatch(serve_on.into()) };
+        let body = more.extend(patch);
         let request = self.change_request(Method::PATCH, "/v1/cluster/settings")?.json(&body)?;
         Ok(self.call(request).await?.value)
     }

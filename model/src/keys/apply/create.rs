@@ -18,6 +18,18 @@ impl<R: Records> ApplyContext<'_, R> {
         new: &CreateKey,
         lifecycle: &LifecyclePatch,
     ) -> Result<Receipt, ApplyError> {
+        let key = self.new_key(new, lifecycle)?;
+        self.save_key_with_receipt(key)
+    }
+
+    /// Registers a new key and stores its first version. The caller must save the key.
+    pub(super) fn new_key(
+        &mut self,
+        new: &CreateKey,
+        lifecycle: &LifecyclePatch,
+    ) -> Result<Key, ApplyError> {
+        // A KMIP client sends the material with the object, instead of importing it later.
+        let awaits_import = new.traits.is_imported() && !new.traits.is_kmip_object;
         let rotation =
             new.rotation_period.map(|period| Rotation { period, next_at: self.now.plus(period) });
         let mut key = Key {
@@ -45,12 +57,13 @@ impl<R: Records> ApplyContext<'_, R> {
             for (name, date) in ends {
                 self.check_future(name, date.value())?;
             }
-            let is_pending = lifecycle.activate_at.value().is_some_and(|at| at > self.now);
+            let is_pending =
+                lifecycle.activate_at.value().map_or(new.traits.is_kmip_object, |at| at > self.now);
             key.lifecycle = KeyLifecycle {
                 owner: Some(self.by.clone()),
                 latest: Some(Version::FIRST),
                 phase: if is_pending { Phase::PreActive } else { Phase::Active },
-                awaits_import: new.traits.is_imported(),
+                awaits_import,
                 activate_at: lifecycle.activate_at.value(),
                 expires_at: lifecycle.expires_at.value(),
                 ..KeyLifecycle::default()
@@ -58,12 +71,12 @@ impl<R: Records> ApplyContext<'_, R> {
             key.lifecycle_mut().refresh_state();
             self.amend(&mut key, lifecycle)?;
         }
-        let wrapped = (!new.traits.is_imported()).then(|| new.wrapped.clone());
+        let wrapped = (!awaits_import).then(|| new.wrapped.clone());
         self.add_version(
             key.id,
             KeyVersion::new(Version::FIRST, wrapped, self.now, self.revision),
         )?;
-        self.save_key_with_receipt(key)
+        Ok(key)
     }
 
     /// Registers a new key's name and id. Fails if either is already in use.

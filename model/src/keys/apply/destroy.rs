@@ -74,6 +74,7 @@ impl<R: Records> ApplyContext<'_, R> {
             self.destroy_version(&key, Version(version))?;
         }
         let key = self.save_key(key)?;
+        self.unindex_attributes(&key)?;
         // A destroyed key normally keeps its metadata. Delete the temporary wrapping keys of
         // imports completely, because nothing refers to them and they would pile up without limit.
         if key.is_import_key() {

@@ -4,7 +4,7 @@ use model_types::{KeyId, Operation, Span, Version};
 
 use crate::keys::apply::update::postpone;
 use crate::keys::apply::write::{check_key_state, check_version_state};
-use crate::keys::change::{BeginImport, ImportMaterial, RestoreKey};
+use crate::keys::change::{BeginImport, ImportMaterial, RestoreKey, RestoreKeyWith};
 use crate::keys::lifecycle::{Edit, ImportMetadata, LifecyclePatch};
 use crate::keys::record_keys::WHOLE_KEY;
 use crate::keys::state::{Key, KeyState, KeyVersion};
@@ -16,7 +16,9 @@ const IMPORT_KEY_TTL: Span = Span::from_hours(24);
 
 impl<R: Records> ApplyContext<'_, R> {
     pub(crate) fn begin_import(&mut self, it: &BeginImport) -> Result<Receipt, ApplyError> {
-        self.load_target_for(&it.target, Operation::Maintain)?;
+        super::objects::check_may_add_version(
+            &self.load_target_for(&it.target, Operation::Maintain)?,
+        )?;
         let expires_at = Edit::Set(self.now.plus(IMPORT_KEY_TTL));
         self.create_key_with(
             &it.import_key,
@@ -108,11 +110,26 @@ impl<R: Records> ApplyContext<'_, R> {
         self.save_key_with_receipt(key.as_of(self.now))
     }
 
+    /// Restores a key like [`Self::restore_key`], and its attributes if the key did not exist.
+    pub(crate) fn restore_key_with(&mut self, it: &RestoreKeyWith) -> Result<Receipt, ApplyError> {
+        let is_new = view::key_by_id(&self.draft, it.restore.key.id)?.is_none();
+        let receipt = self.restore_key(&it.restore)?;
+        if is_new {
+            let key = self.load_key(it.restore.key.id)?;
+            self.check_names(&key, &it.attributes.attributes)?;
+            self.put_attributes(&key, &it.attributes)?;
+        }
+        Ok(receipt)
+    }
+
     fn restore_new_key(&mut self, it: &RestoreKey) -> Result<Key, ApplyError> {
         let mut key = it.key.clone();
         check_key_state(&key, Operation::Maintain)?;
         self.register_key_name(&key)?;
-        key.lifecycle.owner = Some(self.by.clone());
+        // The owner of a KMIP object may fetch its material, which restoring it must not allow.
+        if !key.traits.is_kmip_object {
+            key.lifecycle.owner = Some(self.by.clone());
+        }
         // A key backup does not include the key's policies.
         (key.lifecycle.rules.revision, key.lifecycle.rules.has_policies) = (self.revision, false);
         self.restore_usage(key.id, WHOLE_KEY, &it.usage);

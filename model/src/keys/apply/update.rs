@@ -135,6 +135,9 @@ fn amend_dates(key: &mut Key, patch: &LifecyclePatch) -> Result<(), Reject> {
 }
 
 fn amend_rotation(key: &mut Key, patch: &LifecyclePatch, now: Time) -> Result<(), Reject> {
+    if key.rotation.is_some() {
+        super::objects::check_may_add_version(key)?;
+    }
     if key.rotation.is_some() && key.traits.is_imported() {
         return Err(Reject::imported_key_rotation());
     }

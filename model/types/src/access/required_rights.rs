@@ -38,11 +38,22 @@ needs! {
         ShowPolicy DeletePolicy TestPolicy Explain WhoCan CreateNamespace ListNamespaces
         ShowNamespace UpdateNamespace DeleteNamespace FreezeNamespace ThawNamespace PutIssuer
         ListIssuers DeleteIssuer RefreshIssuer RevokePrincipal RefuseCredential CreateMachine
-        ListMachines RevokeMachine CreateMachineSecret;
-    Decrypt: DecryptAny;
+        ListMachines RevokeMachine CreateMachineSecret RegisterCertificate;
+    Encrypt: RawEncrypt;
+    Decrypt: DecryptAny RawDecrypt;
+    ShowKey: ShowAttributes;
+    UpdateKey: SetAttributes;
+    CreateKey: CreateObject;
+    ListKeys: FindObjects;
+    ExportKey: FetchObject;
+    DeactivateKey: DeactivateObject;
+    CompromiseKey: CompromiseObject;
+    Unwrap: UnwrapObject;
+    Derive: DeriveObject;
     ReencryptFrom: Reencrypt;
     ImportParameters: MakeImportParameters;
-    ListTokens: ListSeenTokens;
+    ListTokens: ListSeenTokens ListClientCertificates;
+    RevokeToken: RevokeClientCertificate;
     CreateToken: RenewToken;
     ListIssuers: ShowIssuer CheckIssuer;
     ListMachines: ShowMachine;

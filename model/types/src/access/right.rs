@@ -102,7 +102,8 @@ rights! {
         CreateMachine = "create_machine", CreateMachineSecret = "create_machine_secret",
         PutPolicy = "put_policy", UpdateNamespace = "update_namespace",
         ThawNamespace = "thaw_namespace", PutApprovalRule = "put_approval_rule",
-        DeleteApprovalRule = "delete_approval_rule", DeletePolicy = "delete_policy";
+        DeleteApprovalRule = "delete_approval_rule", DeletePolicy = "delete_policy",
+        RegisterCertificate = "register_certificate";
     ManageAccess on Cluster:
         CreateNamespace = "create_namespace", DeleteNamespace = "delete_namespace",
         PutIssuer = "put_issuer", DeleteIssuer = "delete_issuer", RefreshIssuer = "refresh_issuer";
@@ -210,7 +211,12 @@ impl TokenRole {
             ),
             Self::Operator => (
                 &[Group::RunCluster, Group::ReadCluster, Group::ManageAudit, Group::ApproveChanges],
-                &[Right::CreateToken, Right::RevokeToken, Right::ListTokens],
+                &[
+                    Right::CreateToken,
+                    Right::RevokeToken,
+                    Right::ListTokens,
+                    Right::RegisterCertificate,
+                ],
             ),
             Self::Admin => (
                 &[

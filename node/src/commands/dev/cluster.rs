@@ -19,7 +19,7 @@ use super::mark::mark_as_development;
 use super::plan::{ClusterPlan, PlannedNode, Ports, SlotKind};
 use super::prepare::prepare;
 use super::servers::{START_TIMEOUT, Servers, start, stop, wait_for_any_exit};
-use super::{files, members};
+use super::{files, kmip, members};
 use crate::admin::{self, AWAITING_PIN, AdminClient, NodeView};
 use crate::commands::membership;
 
@@ -33,7 +33,8 @@ pub(super) struct DevOptions {
     #[arg(long, value_name = "D", default_value = members::DATA_DIR)]
     data_dir: PathBuf,
     /// The API port of node n1. Each further node adds 10 (by default 8443, 8453, 8463). A node's
-    /// peer port is its API port + 1, and its admin port is its API port + 2
+    /// peer port is its API port + 1, its admin port is its API port + 2, and its KMIP port is
+    /// its API port + 5
     #[arg(long, default_value_t = 8443)]
     base_port: u16,
     /// The type of HSM that each node uses
@@ -89,6 +90,7 @@ pub(super) async fn run(cluster: DevOptions) -> Result<(), String> {
     let _running = members::ClusterLock::acquire(&plan.dir)?;
 
     cli::warn_if_unoptimized();
+    let kmip_addresses = kmip::configure(&plan).map_err(|error| error.to_string())?;
 
     let mut servers = Servers(Vec::new());
     for node in &plan.nodes {
@@ -118,9 +120,12 @@ pub(super) async fn run(cluster: DevOptions) -> Result<(), String> {
             "the cluster could not be marked for development: {reason}"
         ));
     }
+    if let Err(reason) = kmip::write_client_files(&plan, &kmip_addresses).await {
+        crate::logging::print_stderr(format_args!("kmip.env could not be written: {reason}"));
+    }
     let cargo_folder = cargo_output_folder();
     files::write_path(&plan, cargo_folder.as_deref()).map_err(|error| error.to_string())?;
-    files::write_cluster(&plan, &pids).map_err(|error| error.to_string())?;
+    files::write_cluster(&plan, &pids, &kmip_addresses).map_err(|error| error.to_string())?;
     print_instructions(&plan, resumed, alias_target().filter(|_| cargo_folder.is_none()));
     shutdown.await;
     print_step("stopping");
@@ -278,6 +283,13 @@ fn print_instructions(plan: &ClusterPlan, resumed: bool, alias: Option<PathBuf>)
     page += "  strongroom decrypt message.sealed\n";
     page += "  strongroom status\n";
     let _ = writeln!(page, "  strongroom dev kill n1{}", members::data_dir_option(&plan.dir));
+    if plan.dir.join("kmip.env").exists() {
+        let _ = writeln!(
+            page,
+            "\nFor KMIP clients: source {}",
+            files::shell_quote(&plan.dir.join("kmip.env"))
+        );
+    }
     // Keep the cluster running even if stdout is closed.
     let _ = cli::print(&page);
 }

@@ -56,14 +56,18 @@ fn with_path(env: &str, folder: Option<&Path>) -> String {
 
 /// Writes `cluster.json`, which describes the development cluster's nodes. It is written atomically
 /// at the end of startup, so scripts can wait for it to appear.
-pub(super) fn write_cluster(plan: &ClusterPlan, pids: &[u32]) -> io::Result<()> {
+pub(super) fn write_cluster(
+    plan: &ClusterPlan,
+    pids: &[u32],
+    kmip_addresses: &[Option<String>],
+) -> io::Result<()> {
     let token = fs::read_to_string(plan.token())?;
     let module = match plan.hsm {
         SlotKind::Softhsm => Some(softhsm::module().map_err(io::Error::other)?),
         SlotKind::Embedded => None,
     };
     let mut nodes = Vec::new();
-    for (node, pid) in plan.nodes.iter().zip(pids) {
+    for ((node, pid), kmip_address) in plan.nodes.iter().zip(pids).zip(kmip_addresses) {
         // The id is unknown if the node's data directory was deleted.
         let node_id = node_id(&node.data_dir()).ok();
         let mut entry = json!({
@@ -76,6 +80,9 @@ pub(super) fn write_cluster(plan: &ClusterPlan, pids: &[u32]) -> io::Result<()> 
             "config": node.config(),
             "data_dir": node.data_dir(),
         });
+        if let Some(address) = kmip_address {
+            entry["kmip_address"] = json!(address);
+        }
         if let Some(module) = &module {
             entry["hsm"] = json!({
                 "module": module,

@@ -11,6 +11,9 @@ pub(crate) enum SlotKind {
     Softhsm,
 }
 
+/// How far a node's KMIP port is from its API port.
+pub(super) const KMIP_OFFSET: u16 = 5;
+
 pub(super) struct ClusterPlan {
     pub(super) dir: PathBuf,
     pub(super) hsm: SlotKind,
@@ -81,7 +84,7 @@ impl ClusterPlan {
         }
         let Ports { base, peers_advertised } = ports;
         for base in [Some(base), peers_advertised].into_iter().flatten() {
-            if base.checked_add(10 * (count - 1) + 2).is_none() {
+            if base.checked_add(10 * (count - 1) + KMIP_OFFSET).is_none() {
                 return Err(format!("the base port {base} leaves no room for {count} nodes"));
             }
         }

@@ -90,6 +90,7 @@ impl Case {
             caller: &self.caller,
             direct_roles: self.direct_roles,
             is_recovery: self.is_recovery,
+            ownership: crate::Ownership::Irrelevant,
             right: self.right,
             resource,
             rules: self.rules.each_ref().map(Option::as_ref),

@@ -264,6 +264,11 @@ impl State {
             caller,
             direct_roles: [role(choices[6]), role(choices[6] / 12)],
             is_recovery: choices[7] % 8 == 7,
+            ownership: [
+                crate::Ownership::Irrelevant,
+                crate::Ownership::Owner,
+                crate::Ownership::Other,
+            ][choices[7] / 8 % 3],
             right,
             resource,
             rules: [cluster, space, own].map(|scope| Some(&scope.rules)),

@@ -71,6 +71,32 @@ fn role_templates_match_the_role_table() {
 }
 
 #[test]
+fn ownership_changes_only_exports_by_users_and_revocations_by_officers() {
+    use crate::Ownership::{Irrelevant, Other, Owner};
+    let mut case = Case::new();
+    let mut changed = Vec::new();
+    for role in TokenRole::ALL {
+        for right in Right::ALL.iter().filter(|it| it.levels() == [ScopeLevel::Key]) {
+            (case.direct_roles[0], case.right, case.level) = (only(*role), *right, ScopeLevel::Key);
+            let [native, owner, other] = [Irrelevant, Owner, Other].map(|ownership| {
+                let query = AccessQuery { ownership, ..case.query() };
+                let verdict = crate::decide(&query);
+                assert!(crate::reference::agrees(&query, &verdict), "{role} {right} {ownership:?}");
+                verdict.is_allowed
+            });
+            assert_eq!(owner, native || (*role, *right) == (TokenRole::User, Right::ExportKey));
+            changed.extend((native != other).then_some((*role, *right)));
+        }
+    }
+    for right in [Right::DeactivateKey, Right::CompromiseKey, Right::ScheduleKeyDestruction] {
+        assert!(changed.contains(&(TokenRole::Officer, right)), "{right}");
+    }
+    assert!(
+        changed.iter().all(|(_, right)| right.revokes() || *right == Right::ScheduleKeyDestruction)
+    );
+}
+
+#[test]
 fn public_types_are_send_and_sync() {
     fn shared<T: Send + Sync>() {}
     shared::<(Policy, Rules, Caller, AccessQuery<'_>, Verdict, VerdictCache)>();

@@ -234,7 +234,7 @@ fn explain(
     if verdict.is_allowed {
         let mut role_bindings = bindings::caller_bindings(authz, caller)?;
         role_bindings.retain(|it| {
-            it.role.has(call.right)
+            call.resource.ownership(caller).grants(it.role, call.right)
                 && it.scope.contains(&call.resource.scope)
                 && call.accepts_grants_from(&it.scope)
         });

@@ -131,7 +131,19 @@ impl<'a> SubjectSearch<'a> {
         {
             let bindings = view::bindings(self.authz, &scope, None, SCAN_MAX)?;
             is_complete &= bindings.len() < SCAN_MAX;
-            for binding in bindings.iter().filter(|it| it.role.has(call.right)) {
+            // The owner of a KMIP object has more rights on it than their roles alone give.
+            let owner = call
+                .resource
+                .key
+                .as_ref()
+                .and_then(|key| key.kmip_owner().cloned())
+                .map(RoleHolder::Principal);
+            let grants = |it: &&Binding| {
+                let is_owner = Some(&it.holder) == owner.as_ref();
+                if is_owner { policy::Ownership::Owner } else { policy::Ownership::Irrelevant }
+                    .grants(it.role, call.right)
+            };
+            for binding in bindings.iter().filter(grants) {
                 self.add(&Grantee::Holder(binding.holder.clone()), GrantSource::Binding(binding))?;
             }
         }

@@ -6,8 +6,6 @@ use model::{
     Binding, CreateToken, IssueToken, Principal, Records, Reject, RenewToken, RevokeToken,
     RoleHolder, Token, TokenDetails, default_scope, view,
 };
-use model_types::limits::TOKEN_NAME_MAX;
-use model_types::text::is_plain_line;
 use model_types::{NodeId, Right, Scope, Span, TokenId, TokenRole};
 use pipeline::{
     AuthenticatedOnly, AuthorizationContext, ChangeAccess, ChangeResponse, EntityKind, Error,
@@ -203,14 +201,7 @@ fn build_token(
     is_confined: bool,
 ) -> Result<IssueToken, Error> {
     let (name, namespace) = (new.name.clone(), request.namespace.clone());
-    if name.is_empty() || name.len() > TOKEN_NAME_MAX || !is_plain_line(&name) {
-        return Err(Error::invalid_field(
-            "name",
-            format!(
-                "`name` must be 1 to {TOKEN_NAME_MAX} bytes without control or invisible characters"
-            ),
-        ));
-    }
+    validate::credential_name(&name)?;
     let ttl = new.ttl.map(|ttl| Span(ttl.0));
     if ttl == Some(Span(0)) {
         return Err(Error::invalid_field("ttl", "`ttl` must be greater than zero"));

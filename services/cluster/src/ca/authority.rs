@@ -134,11 +134,7 @@ pub(crate) fn issue(
     spki: &[u8],
     now: Time,
 ) -> Result<String, rcgen::Error> {
-    let pair = key.expose(|bytes| {
-        let der = PrivatePkcs8KeyDer::from(bytes);
-        KeyPair::from_pkcs8_der_and_sign_algo(&der, &PKCS_ECDSA_P256_SHA256)
-    })?;
-    let issuer = Issuer::from_ca_cert_pem(authority_pem, pair)?;
+    let issuer = issuer(authority_pem, key)?;
     let public = SubjectPublicKeyInfo::from_der(spki)?;
     let mut params = CertificateParams::new(names)?;
     params.distinguished_name = rcgen::DistinguishedName::new();
@@ -151,6 +147,40 @@ pub(crate) fn issue(
     (params.not_before, params.not_after) = validity(now, SERVER_VALIDITY_DAYS);
     let certificate = params.signed_by(&public, &issuer)?;
     Ok(format!("{}{authority_pem}", certificate.pem()))
+}
+
+/// Issues a client certificate for the public key `spki`, as PEM. It has no host name and is not
+/// valid for a server, so its holder cannot impersonate a node.
+pub(super) fn issue_for_client(
+    authority_pem: &str,
+    key: &SecretBytes,
+    (name, spki): (&str, &[u8]),
+    valid: std::ops::Range<Time>,
+) -> Result<String, rcgen::Error> {
+    let mut params = CertificateParams::default();
+    params.distinguished_name = rcgen::DistinguishedName::new();
+    // The organization keeps the subject different from the CA's, whatever the name is.
+    params.distinguished_name.push(DnType::OrganizationName, "Strongroom KMIP clients");
+    params.distinguished_name.push(DnType::CommonName, name);
+    params.use_authority_key_identifier_extension = true;
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+    (params.not_before, _) = validity(valid.start, 0);
+    (_, params.not_after) = validity(valid.end, 0);
+    Ok(params
+        .signed_by(&SubjectPublicKeyInfo::from_der(spki)?, &issuer(authority_pem, key)?)?
+        .pem())
+}
+
+fn issuer(
+    authority_pem: &str,
+    key: &SecretBytes,
+) -> Result<Issuer<'static, KeyPair>, rcgen::Error> {
+    let pair = key.expose(|bytes| {
+        let der = PrivatePkcs8KeyDer::from(bytes);
+        KeyPair::from_pkcs8_der_and_sign_algo(&der, &PKCS_ECDSA_P256_SHA256)
+    })?;
+    Issuer::from_ca_cert_pem(authority_pem, pair)
 }
 
 /// Returns a validity period, backdated by one hour to tolerate clock skew.

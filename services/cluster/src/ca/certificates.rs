@@ -59,7 +59,7 @@ impl std::fmt::Debug for IssuedCertificate {
 /// Renews this node's TLS certificate and, on the leader, signs the certificates of members.
 #[derive(Clone, Debug)]
 pub struct CertificateManager {
-    handles: Handles,
+    pub(super) handles: Handles,
     unwrapper: Unwrapper,
     peer_client: PeerClient,
     condition: NodeCondition,
@@ -212,6 +212,13 @@ impl CertificateManager {
         // removed node.
         self.handles.replica.barrier(Instant::now() + RETRY_DELAY).await?;
         let names = self.name_validator.names_for(node, requested).await?;
+        let (authority_pem, key) = self.unwrap_authority().await?;
+        authority::issue(&authority_pem, &key, &names, spki, self.handles.local.now())
+            .map_err(|error| Error::Internal(error.to_string()))
+    }
+
+    /// Returns the CA's certificate as PEM, and its private key.
+    pub(super) async fn unwrap_authority(&self) -> Result<(String, crypto::SecretBytes), Error> {
         let records = self.handles.local.read(|view| {
             let Some(authority) = view::authority(view)? else { return Ok(None) };
             let key = view::key(view, &Namespace::system(), &authority.key)?;
@@ -223,15 +230,7 @@ impl CertificateManager {
         let (authority, key, version) = records.ok_or_else(missing)?;
         let binding = KeyBinding::for_version(self.handles.local.lineage(), &key, version.version);
         let wrapped = version.wrapped.as_ref().ok_or_else(missing)?;
-        let secret = self.unwrapper.unwrap(&binding, wrapped).await?;
-        authority::issue(
-            &authority.certificate_pem,
-            &secret,
-            &names,
-            spki,
-            self.handles.local.now(),
-        )
-        .map_err(|error| Error::Internal(error.to_string()))
+        Ok((authority.certificate_pem, self.unwrapper.unwrap(&binding, wrapped).await?))
     }
 }
 

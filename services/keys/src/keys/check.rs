@@ -4,7 +4,7 @@ use crypto::CryptoError;
 use model::{Key, LifecyclePatch, Records, view};
 use model_types::limits::{BATCH_MAX, DESCRIPTION_MAX};
 use model_types::text::is_plain;
-use model_types::{Algorithm, Label, Purpose, Scheme, Span};
+use model_types::{Algorithm, Export, Label, PlaintextExport, Purpose, Scheme, Span};
 use pipeline::{Error, ErrorDetail};
 
 pub(super) fn description(description: &str) -> Result<(), Error> {
@@ -64,6 +64,18 @@ pub(super) fn draft(records: &impl Records, algorithm: Algorithm) -> Result<(), 
         let message =
             "is based on a draft standard: enable the setting `draft_algorithms` to use it";
         return Err(Error::invalid_field("algorithm", format!("{algorithm} {message}")));
+    }
+    Ok(())
+}
+
+/// Checks that the cluster allows a new key with this `export` setting.
+pub(super) fn export(records: &impl Records, export: Export) -> Result<(), Error> {
+    if export == Export::Plaintext
+        && view::protocol_settings(records)?.plaintext_export == PlaintextExport::Forbidden
+    {
+        let message = "the cluster setting `plaintext_export` forbids new keys that can be exported in \
+                       plaintext: make the key non-exportable (in KMIP, set Extractable to false)";
+        return Err(Error::ForbiddenBySetting(message.into()));
     }
     Ok(())
 }

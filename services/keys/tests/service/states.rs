@@ -66,7 +66,8 @@ fn every_algorithm_and_purpose_follows_the_table_in_every_state() {
         keys: Some(keys),
         ..ClusterSettingsPatch::default()
     });
-    for &algorithm in Algorithm::ALL {
+    // An opaque object has no operation except export.
+    for &algorithm in Algorithm::ALL.iter().filter(|it| **it != Algorithm::Opaque) {
         // Large RSA keys are slow to generate, so test them with only one key purpose. RSA-2048 is
         // tested with every purpose.
         let is_slow = matches!(algorithm, Algorithm::Rsa3072 | Algorithm::Rsa4096);

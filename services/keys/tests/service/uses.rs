@@ -1,11 +1,12 @@
 //! For each key purpose, a pair of operations such as encrypt and decrypt, or sign and verify.
 
 use crypto::key::Key;
+use crypto::raw_aes::Cipher;
 use gateway::{
-    AgreeItem, DecapsulateItem, DecryptItem, DeriveItem, MacItem, OperationResult, SignItem,
-    Signable, UnwrapItem, VerifyItem, VerifyMacItem, WrapItem, requests,
+    AgreeItem, DecapsulateItem, DecryptItem, DeriveItem, MacItem, OperationResult, RawDecryptItem,
+    SignItem, Signable, UnwrapItem, VerifyItem, VerifyMacItem, WrapItem, requests,
 };
-use model_types::Purpose;
+use model_types::{CipherMode, Purpose};
 use pipeline::Error;
 use service_fixture::{Caller, PLAINTEXT, plaintext_of, secret, single};
 
@@ -18,7 +19,8 @@ pub(crate) fn protect(caller: &Caller<'_>, key: &model::Key) -> Result<Operation
             single(caller.send(&requests::Sign { name, items: vec![sign_item()] }))
         }
         Purpose::Mac => {
-            let items = vec![MacItem { message: PLAINTEXT.to_vec(), version: None }];
+            let items =
+                vec![MacItem { message: PLAINTEXT.to_vec(), version: None, algorithm: None }];
             single(caller.send(&requests::Mac { name, items }))
         }
         Purpose::Wrap => {
@@ -35,6 +37,21 @@ pub(crate) fn protect(caller: &Caller<'_>, key: &model::Key) -> Result<Operation
             let item = DeriveItem { context: PLAINTEXT.to_vec(), bits: 256, version: None };
             caller.send(&requests::Derive { name, item, recipient: None })
         }
+        Purpose::Raw => {
+            let request =
+                requests::RawEncrypt { name, plaintext: secret(PLAINTEXT), cipher: cipher() };
+            caller.send(&request).map(|raw| OperationResult {
+                secret: None,
+                bytes: raw.ciphertext,
+                public_key: Vec::new(),
+                scheme: None,
+                is_invalid: false,
+                is_compromised: false,
+                key: key.name.to_string(),
+                version: raw.version,
+            })
+        }
+        Purpose::Opaque | Purpose::PublicOnly => panic!("{name} has no such operation"),
     }
 }
 
@@ -64,7 +81,8 @@ pub(crate) fn process(
         }
         Purpose::Mac => {
             let message = PLAINTEXT.to_vec();
-            let item = VerifyMacItem { message, mac: bytes, version, accept_compromised };
+            let item =
+                VerifyMacItem { message, mac: bytes, version, accept_compromised, algorithm: None };
             single(caller.send(&requests::VerifyMac { name, items: vec![item] })).inspect(is_valid)
         }
         Purpose::Wrap => {
@@ -77,8 +95,20 @@ pub(crate) fn process(
             let result = caller.send(&requests::Decapsulate { name, item, recipient: None });
             result.inspect(|output| assert_eq!(plaintext_of(output), plaintext_of(protected)))
         }
-        Purpose::KeyAgreement | Purpose::Derive => return None,
+        Purpose::Raw => {
+            let item =
+                RawDecryptItem { ciphertext: bytes, cipher: cipher(), version, accept_compromised };
+            caller.send(&requests::RawDecrypt { name, item }).inspect(is_plaintext)
+        }
+        Purpose::KeyAgreement | Purpose::Derive | Purpose::Opaque | Purpose::PublicOnly => {
+            return None;
+        }
     })
+}
+
+/// The parameters for raw AES keys.
+pub(crate) fn cipher() -> Cipher {
+    Cipher { iv: vec![7; 12], ..Cipher::new(CipherMode::Gcm) }
 }
 
 pub(crate) fn sign_item() -> SignItem {

@@ -34,9 +34,23 @@ Algorithm = Literal[
     "ecdh-p521",
     "hmac-sha224",
     "x-wing",
+    "aes-128-raw",
+    "aes-192-raw",
+    "aes-256-raw",
+    "opaque",
 ]
 Purpose = Literal[
-    "encrypt_decrypt", "sign_verify", "mac", "key_agreement", "encapsulate", "wrap", "derive", "sign_and_encrypt"
+    "encrypt_decrypt",
+    "sign_verify",
+    "mac",
+    "key_agreement",
+    "encapsulate",
+    "wrap",
+    "derive",
+    "sign_and_encrypt",
+    "raw",
+    "opaque",
+    "public_only",
 ]
 KeyState = Literal[
     "pending_import",

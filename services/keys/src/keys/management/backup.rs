@@ -8,16 +8,20 @@
 //! ```
 //!
 //! The plaintext is [`BackupContents`] in the state's record encoding, followed by each version's key
-//! material.
+//! material, and then by the key's attributes if it has any.
 
 use std::sync::Arc;
 
 use crypto::key::Key as Material;
 use crypto::{Header, SecretBytes, Suite};
-use model::{KekEpoch, Key, KeyVersion, RestoreKey, Usage, view};
-use model_types::limits::{KEY_BACKUP_MAX, KEY_BACKUP_VERSIONS_MAX, REASON_MAX};
+use model::{
+    Attribute, KekEpoch, Key, KeyAttributes, KeyVersion, RestoreKey, RestoreKeyWith, Usage, view,
+};
+use model_types::limits::{
+    ATTRIBUTES_BYTES_MAX, KEY_BACKUP_MAX, KEY_BACKUP_VERSIONS_MAX, REASON_MAX,
+};
 use model_types::text::is_plain_line;
-use model_types::{KeyName, Label, Operation, Right, Scope, Version};
+use model_types::{KeyName, Label, Operation, Purpose, Right, Scope, Version};
 use pipeline::{
     AuthorizationContext, ChangeKeys, ChangeResponse, Context, Error, ExportKeys, OperationInput,
     PendingResult, Permit, ReadKeys, ReadResponse, RequestContext, active_epoch,
@@ -56,7 +60,12 @@ impl KeyService {
         let read = |authz: &AuthorizationContext<'_>| {
             let key = load_key(authz, name)?;
             if recipient.is_some() {
-                check_export(&key, ExportProtection::Sealed)?;
+                check_export(authz, &key, ExportProtection::Sealed)?;
+            }
+            if key.purpose == Purpose::PublicOnly {
+                return Err(Error::UnsupportedForKey(
+                    "a public key alone has no backup: read it instead".into(),
+                ));
             }
             if !key.state.kind().allows(Operation::Maintain) {
                 return Err(Error::wrong_key_state(key.state));
@@ -139,15 +148,23 @@ impl KeyService {
             versions.push((stored, local.read(|view| view::usage(view, key.id, version))?, length));
         }
         let usage = local.read(|view| view::key_usage(view, key.id))?;
+        let attributes = local.read(|view| view::key_attributes(view, key.id))?;
+        let tail = if attributes == KeyAttributes::default() {
+            Vec::new()
+        } else {
+            trust::encode(&attributes)
+        };
         let head = trust::encode(&BackupContents { key, usage, versions });
         // Allocate the full size now: a reallocation would leave copies of key material in freed
         // memory.
-        let length = head.len() + materials.iter().map(SecretBytes::len).sum::<usize>();
+        let length =
+            head.len() + tail.len() + materials.iter().map(SecretBytes::len).sum::<usize>();
         let mut plaintext = Zeroizing::new(Vec::with_capacity(length));
         plaintext.extend(head);
         for material in materials {
             material.expose(|bytes| plaintext.extend_from_slice(bytes));
         }
+        plaintext.extend(tail);
         Ok(plaintext)
     }
 
@@ -173,14 +190,22 @@ impl KeyService {
         let (_, epoch) =
             self.requests.decide::<ChangeKeys, _>(request, |authz| active_epoch(authz)).await?;
         let lineage = self.lineage_key(request.deadline).await?;
-        let mut change = self.decrypt_backup(&lineage, backup, &epoch.value).await?;
+        let (mut change, attributes) = self.decrypt_backup(&lineage, backup, &epoch.value).await?;
         change.key.namespace = request.namespace.clone();
         if let Some(name) = name {
             change.key.name = name.clone();
         }
         let read = |authz: &AuthorizationContext<'_>| authorize_restore(authz, &change.key);
         let (permit, _) = self.requests.decide::<ChangeKeys, _>(request, read).await?;
-        match self.requests.propose(request, permit, change).await? {
+        // Without attributes, propose the older command, which needs no upgraded cluster.
+        let proposed = if attributes == KeyAttributes::default() {
+            self.requests.propose(request, permit, change).await?
+        } else {
+            self.requests
+                .propose(request, permit, RestoreKeyWith { restore: change, attributes })
+                .await?
+        };
+        match proposed {
             Ok(response) => self.changed_key(response),
             Err(reject) => Err(handle_rejection(request, reject)),
         }
@@ -192,7 +217,7 @@ impl KeyService {
         lineage: &LineageKey,
         backup: &[u8],
         epoch: &KekEpoch,
-    ) -> Result<RestoreKey, Error> {
+    ) -> Result<(RestoreKey, KeyAttributes), Error> {
         let (plaintext, is_of_lineage) = match backup.split_first_chunk() {
             Some((LINEAGE_HEADER, body)) => {
                 (crypto::decrypt(&lineage.backup_key()?, LINEAGE_HEADER, body), true)
@@ -203,7 +228,7 @@ impl KeyService {
             Some(_) | None => return Err(Error::Cryptographic),
         };
         let read = plaintext.ok().and_then(|plaintext| plaintext.expose(parse));
-        let (BackupContents { key, usage, versions: all }, materials) =
+        let (BackupContents { key, usage, versions: all }, materials, attributes) =
             read.ok_or(Error::Cryptographic)?;
         self.check_draft(key.algorithm)?;
         self.local.read(|view| {
@@ -225,13 +250,13 @@ impl KeyService {
             }
             versions.push((stored, usage));
         }
-        Ok(RestoreKey { key, usage, versions, is_of_lineage })
+        Ok((RestoreKey { key, usage, versions, is_of_lineage }, attributes))
     }
 }
 
 /// Parses a decrypted key backup. Anyone can encrypt a backup to this cluster's public key, so the
 /// contents are validated as untrusted input.
-fn parse(plaintext: &[u8]) -> Option<(BackupContents, Vec<Option<Material>>)> {
+fn parse(plaintext: &[u8]) -> Option<(BackupContents, Vec<Option<Material>>, KeyAttributes)> {
     let (contents, mut rest): (BackupContents, _) = trust::decode_first(plaintext).ok()?;
     let BackupContents { key, versions, .. } = &contents;
     let phases = versions.iter().map(|(held, ..)| &held.phase).chain([&key.lifecycle.phase]);
@@ -262,7 +287,21 @@ fn parse(plaintext: &[u8]) -> Option<(BackupContents, Vec<Option<Material>>)> {
             (false, false) => Some(Material::import(key.algorithm, &stored).ok()?),
         });
     }
-    (is_valid && rest.is_empty()).then_some((contents, materials))
+    let attributes: KeyAttributes =
+        if rest.is_empty() { KeyAttributes::default() } else { trust::decode(rest).ok()? };
+    // A revocation may add its reason to attributes that are at their limit.
+    let before_revocation =
+        attributes.attributes.split_last().map_or(&[][..], |(_, others)| others);
+    let is_valid = is_valid
+        && rest.len() <= 2 * ATTRIBUTES_BYTES_MAX
+        && Attribute::check_all(before_revocation).is_ok()
+        && attributes
+            .attributes
+            .iter()
+            .all(|it| Attribute::check_all(std::slice::from_ref(it)).is_ok())
+        && attributes.kmip.is_some() == key.traits.is_kmip_object
+        && (!key.traits.is_kmip_object || (versions.len() == 1 && key.rotation.is_none()));
+    is_valid.then_some((contents, materials, attributes))
 }
 
 /// Checks that the caller may create the key or, if it exists, import material into it. Otherwise
@@ -272,6 +311,7 @@ fn authorize_restore(authz: &AuthorizationContext<'_>, key: &Key) -> Result<(), 
         let scope = Scope::Key(key.namespace.clone(), key.name.clone());
         return authz.require(Right::ImportKey, &scope, authz.policy_context());
     }
+    check::export(authz, key.traits.export)?;
     let new_key = Some((key.algorithm, key.purpose, key.traits.export));
     let scope = Scope::Namespace(key.namespace.clone());
     authz.require(Right::CreateKey, &scope, Context { new_key, ..authz.policy_context() })

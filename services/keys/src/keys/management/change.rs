@@ -194,7 +194,7 @@ impl KeyService {
     }
 }
 
-fn check_reason(reason: &str) -> Result<(), Error> {
+pub(crate) fn check_reason(reason: &str) -> Result<(), Error> {
     check::length("reason", reason.len(), REASON_MAX)?;
     if reason.is_empty() || !is_plain_line(reason) {
         return Err(Error::invalid_field("reason", "`reason` must be one line of visible text"));

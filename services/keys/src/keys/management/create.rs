@@ -56,9 +56,13 @@ impl KeyService {
         check::description(&new.description)?;
         check::labels(new.labels.len())?;
         check::purpose(new.algorithm, new.purpose)?;
+        if new.traits.is_kmip_object {
+            return Err(Error::Internal("a KMIP object cannot be created as a plain key".into()));
+        }
         let read = |authz: &AuthorizationContext<'_>| {
             check::rotation(authz, new.rotation_period, &new.life)?;
             check::draft(authz, new.algorithm)?;
+            check::export(authz, new.traits.export)?;
             active_epoch(authz)
         };
         let (permit, epoch) = self.requests.decide_change::<ChangeKeys, _>(request, read).await?;

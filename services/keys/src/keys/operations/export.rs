@@ -8,6 +8,7 @@ use pipeline::{
 use serde::{Deserialize, Serialize};
 
 use super::perform::{OperationItem, OperationOutput, VersionedOutput};
+use super::restrictions::export_limit;
 use super::select_versions::{CandidateVersions, VersionFinder, VersionSelector};
 use super::wrap::{WrapItem, scheme_of};
 use crate::keys::{KeyService, load_other_key, load_shared_key};
@@ -49,7 +50,7 @@ impl KeyService {
         };
         let read = |authz: &AuthorizationContext<'_>| {
             let (key, finder) = (load_shared_key(authz, name)?, VersionFinder::new(authz));
-            check_export(&key, protection)?;
+            check_export(authz, &key, protection)?;
             let selector = VersionSelector {
                 accepts_compromised: item.accept_compromised,
                 ..VersionSelector::exact_or_primary(item.version)
@@ -111,8 +112,12 @@ impl KeyService {
     }
 }
 
-pub(crate) fn check_export(key: &Key, protection: ExportProtection<'_>) -> Result<(), Error> {
-    let message = match (key.traits.export, protection) {
+pub(crate) fn check_export(
+    authz: &AuthorizationContext<'_>,
+    key: &Key,
+    protection: ExportProtection<'_>,
+) -> Result<(), Error> {
+    let message = match (export_limit(authz, key)?, protection) {
         (Export::None, _) => "none, which cannot be changed",
         (Export::Sealed, ExportProtection::Plaintext) => "sealed: name a `recipient`",
         (Export::Sealed, ExportProtection::Sealed | ExportProtection::Wrapped(..))

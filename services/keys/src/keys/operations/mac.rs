@@ -2,7 +2,7 @@
 
 use crypto::key::Key;
 use model_types::limits::PLAINTEXT_MAX;
-use model_types::{KeyUse, Version};
+use model_types::{Algorithm, KeyUse, Version};
 use pipeline::Error;
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +16,9 @@ use crate::keys::check;
 pub struct MacItem {
     pub message: Vec<u8>,
     pub version: Option<Version>,
+    /// For a raw AES key, the HMAC algorithm to use it with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub algorithm: Option<Algorithm>,
 }
 
 /// One message and the MAC to verify for it.
@@ -26,11 +29,14 @@ pub struct VerifyMacItem {
     pub mac: Vec<u8>,
     pub version: Option<Version>,
     pub accept_compromised: bool,
+    /// For a raw AES key, the HMAC algorithm to use it with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub algorithm: Option<Algorithm>,
 }
 
 impl OperationItem for MacItem {
     fn key_use(&self) -> KeyUse {
-        KeyUse::Mac
+        if self.algorithm.is_some() { KeyUse::RawMac } else { KeyUse::Mac }
     }
 
     fn version_selector(&self) -> VersionSelector {
@@ -46,13 +52,16 @@ impl OperationItem for MacItem {
     }
 
     fn run(&self, _: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
-        key.mac(&self.message).map(OperationOutput::public).map_err(check::crypto_error)
+        let mac = self
+            .algorithm
+            .map_or_else(|| key.mac(&self.message), |it| key.mac_as(it, &self.message));
+        mac.map(OperationOutput::public).map_err(check::crypto_error)
     }
 }
 
 impl OperationItem for VerifyMacItem {
     fn key_use(&self) -> KeyUse {
-        KeyUse::VerifyMac
+        if self.algorithm.is_some() { KeyUse::RawVerifyMac } else { KeyUse::VerifyMac }
     }
 
     fn version_selector(&self) -> VersionSelector {
@@ -68,6 +77,12 @@ impl OperationItem for VerifyMacItem {
     }
 
     fn run(&self, _: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
-        Ok(OperationOutput::verdict(key.verify_mac(&self.message, &self.mac)))
+        let Self { message, mac, algorithm, .. } = self;
+        Ok(OperationOutput::verdict(match algorithm {
+            None => key.verify_mac(message, mac),
+            Some(algorithm) => {
+                key.mac_as(*algorithm, message).is_ok_and(|it| crypto::digest::equal(&it, mac))
+            }
+        }))
     }
 }

@@ -78,6 +78,9 @@ pub struct VersionedOutput {
     pub is_compromised: bool,
 }
 
+type Condition<'a> =
+    dyn Fn(&AuthorizationContext<'_>, &model::Key) -> Result<(), Error> + Sync + 'a;
+
 pub(crate) type ItemResults = Result<Vec<Result<VersionedOutput, Error>>, Error>;
 
 impl KeyService {
@@ -89,6 +92,17 @@ impl KeyService {
         name: &KeyName,
         items: &[&dyn OperationItem],
     ) -> ItemResults {
+        self.perform_if(request, name, items, &|_, _| Ok(())).await
+    }
+
+    /// Like [`Self::perform`], but `condition` can reject the request once it is authorized.
+    pub(crate) async fn perform_if(
+        &self,
+        request: &mut RequestContext,
+        name: &KeyName,
+        items: &[&dyn OperationItem],
+        condition: &Condition<'_>,
+    ) -> ItemResults {
         check::batch(items.len())?;
         let aad = items.iter().map(|item| item.aad()).collect();
         let bytes = items.iter().map(|item| item.bytes()).sum();
@@ -98,6 +112,7 @@ impl KeyService {
             // If the key or its primary version does not allow this operation at all, fail the
             // whole request instead of each batch item separately.
             check_key(&key, items[0].key_use(), true)?;
+            condition(authz, &key)?;
             if items.iter().all(|item| item.version_selector() == VersionSelector::default()) {
                 finder.check(&key, items[0].key_use())?;
             }

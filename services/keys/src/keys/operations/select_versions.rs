@@ -11,6 +11,8 @@ use model_types::limits::TRIED_VERSIONS_MAX;
 use model_types::{KeyId, KeyUse, Operation, Right, State, StateRule, Time, Version};
 use pipeline::{AuthorizationContext, EntityKind, Error, RequestContext};
 
+use super::restrictions;
+
 /// A key version, still wrapped, that the current request is allowed to use.
 #[derive(Clone, Debug)]
 pub struct UsableVersion {
@@ -116,6 +118,7 @@ impl<'a> VersionFinder<'a> {
         selector: VersionSelector,
     ) -> Result<CandidateVersions, Error> {
         check_key(key, key_use, selector.accepts_compromised)?;
+        restrictions::check_use(self.authz, key, key_use)?;
         let one = |version| {
             self.load_usable(key, version, key_use.operation(), selector.accepts_compromised)
         };
@@ -157,6 +160,9 @@ impl<'a> VersionFinder<'a> {
             return Err(Error::WrongState(message.into()));
         }
         let is_compromised = key.state == KeyState::Compromised || state == State::Compromised;
+        if is_compromised {
+            restrictions::check_compromised(self.authz)?;
+        }
         let missing = || Error::wrong_version_state(version, State::PendingImport);
         let wrapped = stored.wrapped.ok_or_else(missing)?;
         Ok(UsableVersion { key: Arc::clone(key), version, wrapped, is_compromised })

@@ -1,0 +1,57 @@
+//! Encryption with raw AES keys, in the block cipher modes that other products use.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Bytes64, CipherMode, Padding, SecretBase64};
+
+/// A value to encrypt with a raw AES key.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RawEncrypt {
+    pub plaintext: SecretBase64,
+    pub mode: CipherMode,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub padding: Option<Padding>,
+    /// 16 bytes for `cbc` and `ctr`, and 12 or 16 for `gcm`. Random by default. Never use an IV twice
+    /// with `ctr` or `gcm`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub iv: Option<Bytes64>,
+    /// Additional authenticated data, for `gcm` only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub aad: Option<Bytes64>,
+}
+
+/// A raw ciphertext. It has no header, so store its IV and version with it.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RawCiphertext {
+    /// In `gcm`, the last 16 bytes are the tag.
+    pub ciphertext: Bytes64,
+    /// Empty for modes without an IV.
+    pub iv: Bytes64,
+    /// The name of the key.
+    pub key: String,
+    pub version: u32,
+}
+
+/// A raw ciphertext to decrypt, with the parameters that it was made with.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RawDecrypt {
+    pub ciphertext: Bytes64,
+    pub mode: CipherMode,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub padding: Option<Padding>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub iv: Option<Bytes64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub aad: Option<Bytes64>,
+    /// The key version that made the ciphertext. Defaults to the primary version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<u32>,
+    /// Decrypt even if the key or version is marked as compromised.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_compromised: bool,
+}

@@ -1,0 +1,76 @@
+//! Finds the names that requests need, for protocols whose clients send only ids.
+//!
+//! The results grant nothing, and must not reach the client: the leader authorizes the request that
+//! is built from them.
+
+use model::view;
+use model_types::{Algorithm, KeyId, KeyName, Namespace, Purpose};
+use pipeline::{Credential, Error, View};
+use tokio::time::Instant;
+
+use crate::admission::AdmittedRequest;
+use crate::dispatch::Dispatcher;
+use crate::error::GatewayError;
+use crate::services::Services;
+
+/// The immutable properties of a key that decide which request to send for it.
+#[derive(Clone, Debug)]
+pub struct KeyReference {
+    pub id: KeyId,
+    pub name: KeyName,
+    pub algorithm: Algorithm,
+    pub purpose: Purpose,
+    /// How a KMIP client described the key. Set only if its material has several encodings.
+    pub description: Option<model::KmipDescription>,
+}
+
+impl Dispatcher<Services> {
+    /// Returns the namespace that the request's client certificate is registered in, or the default
+    /// namespace if it is not registered.
+    pub async fn certificate_namespace(
+        &self,
+        request: &AdmittedRequest,
+    ) -> Result<Namespace, GatewayError> {
+        let Credential::KmipCertificate { fingerprint } = request.credential.to_verifiable() else {
+            return Ok(Namespace::default());
+        };
+        let find = |view: &View<'_>| {
+            Ok(view::client_certificate(view, &fingerprint)?.map(|it| it.namespace))
+        };
+        Ok(self.find(request, find).await?.unwrap_or_default())
+    }
+
+    /// Finds a key of the request's namespace by its id.
+    pub async fn find_key(
+        &self,
+        request: &AdmittedRequest,
+        id: KeyId,
+    ) -> Result<Option<KeyReference>, GatewayError> {
+        let find = |view: &View<'_>| {
+            let key = view::key_by_id(view, id)?.filter(|key| key.namespace == request.namespace);
+            let Some(model::Key { name, algorithm, purpose, .. }) = key else { return Ok(None) };
+            let has_formats = algorithm.has_public_key() || algorithm == Algorithm::Opaque;
+            let stored = has_formats.then(|| view::key_attributes(view, id)).transpose()?;
+            let description = stored.and_then(|it| Some(it.kmip?.description));
+            Ok(Some(KeyReference { id, name, algorithm, purpose, description }))
+        };
+        self.find(request, find).await
+    }
+
+    /// Reads this node's state. A record is reported as missing only after this node has caught up
+    /// with the leader, because it may have just been created.
+    async fn find<T>(
+        &self,
+        request: &AdmittedRequest,
+        read: impl Fn(&View<'_>) -> Result<Option<T>, Error>,
+    ) -> Result<Option<T>, GatewayError> {
+        let (started_at, local) = (Instant::now(), &self.node().local);
+        if let Some(found) = local.read(&read)? {
+            return Ok(Some(found));
+        }
+        if !Box::pin(self.catch_up(started_at, request.deadline)).await? {
+            return Err(super::retry::NO_LEADER.into());
+        }
+        Ok(local.read(&read)?)
+    }
+}

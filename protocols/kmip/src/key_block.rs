@@ -1,0 +1,144 @@
+//! Reads and writes managed objects, and the Key Block in which most of them hold their material.
+
+use crypto::SecretBytes;
+use model::KmipDescription;
+use ttlv::enums::{key_format, object_type};
+use ttlv::tag::{self, Tag};
+use ttlv::{Item, Value};
+
+use crate::failure::{Failure, Reason};
+use crate::fields::Fields;
+
+/// How the objects of one type are encoded.
+struct Layout {
+    object_type: u32,
+    tag: Tag,
+    subtype: Option<Tag>,
+    /// The field that holds the object's bytes, if it has no Key Block.
+    value: Option<Tag>,
+}
+
+#[rustfmt::skip]
+const LAYOUTS: [Layout; 6] = [
+    Layout { object_type: object_type::CERTIFICATE, tag: tag::CERTIFICATE, subtype: Some(tag::CERTIFICATE_TYPE), value: Some(tag::CERTIFICATE_VALUE) },
+    Layout { object_type: object_type::SYMMETRIC_KEY, tag: tag::SYMMETRIC_KEY, subtype: None, value: None },
+    Layout { object_type: object_type::PUBLIC_KEY, tag: tag::PUBLIC_KEY, subtype: None, value: None },
+    Layout { object_type: object_type::PRIVATE_KEY, tag: tag::PRIVATE_KEY, subtype: None, value: None },
+    Layout { object_type: object_type::SECRET_DATA, tag: tag::SECRET_DATA, subtype: Some(tag::SECRET_DATA_TYPE), value: None },
+    Layout { object_type: object_type::OPAQUE_OBJECT, tag: tag::OPAQUE_OBJECT, subtype: Some(tag::OPAQUE_DATA_TYPE), value: Some(tag::OPAQUE_DATA_VALUE) },
+];
+
+/// An object as a client registers it.
+pub(crate) struct SuppliedObject<'a> {
+    pub(crate) description: KmipDescription,
+    /// The material, which is wrapped if `wrapping` is set.
+    pub(crate) bytes: &'a [u8],
+    /// The Key Wrapping Data.
+    pub(crate) wrapping: Option<&'a Item>,
+}
+
+pub(crate) fn object_types() -> impl Iterator<Item = u32> {
+    LAYOUTS.iter().map(|layout| layout.object_type)
+}
+
+fn layout(object_type: u32) -> Result<&'static Layout, Failure> {
+    LAYOUTS.iter().find(|layout| layout.object_type == object_type).ok_or_else(|| {
+        Reason::FeatureNotSupported
+            .because("the Object Type is not supported: Query lists those that are")
+    })
+}
+
+/// Parses the object in the payload of Register.
+pub(crate) fn parse(payload: &Item) -> Result<SuppliedObject<'_>, Failure> {
+    let layout = layout(payload.required(tag::OBJECT_TYPE)?)?;
+    let object: &Item = payload.required(layout.tag)?;
+    let subtype = layout.subtype.map(|tag| object.required(tag)).transpose()?;
+    let description =
+        KmipDescription { object_type: layout.object_type, subtype, ..KmipDescription::default() };
+    if let Some(tag) = layout.value {
+        return Ok(SuppliedObject { description, bytes: object.required(tag)?, wrapping: None });
+    }
+    let block: &Item = object.required(tag::KEY_BLOCK)?;
+    check_uncompressed(block)?;
+    let format = match block.required(tag::KEY_FORMAT_TYPE)? {
+        key_format::TRANSPARENT_SYMMETRIC_KEY => key_format::RAW,
+        format @ key_format::RAW..=key_format::EC_PRIVATE_KEY => format,
+        _ => return Err(unsupported_format()),
+    };
+    let (algorithm, bits) =
+        (block.optional(tag::CRYPTOGRAPHIC_ALGORITHM)?, block.optional(tag::CRYPTOGRAPHIC_LENGTH)?);
+    Ok(SuppliedObject {
+        description: KmipDescription { algorithm, bits, key_format: Some(format), ..description },
+        bytes: material_in(block.child(tag::KEY_VALUE)?)?,
+        wrapping: block.optional(tag::KEY_WRAPPING_DATA)?,
+    })
+}
+
+/// The bytes in a Key Value, whether it is wrapped, plain or a Transparent Symmetric Key.
+pub(crate) fn material_in(key_value: &Item) -> Result<&[u8], Failure> {
+    if let Value::Bytes(bytes) = &key_value.value {
+        return Ok(bytes);
+    }
+    let material = key_value.child(tag::KEY_MATERIAL)?;
+    material.first(tag::KEY).unwrap_or(material).get()
+}
+
+pub(crate) fn check_uncompressed(fields: &Item) -> Result<(), Failure> {
+    /// The Key Compression Type that leaves an EC point as it is.
+    const UNCOMPRESSED: u32 = 1;
+    match fields.optional(tag::KEY_COMPRESSION_TYPE)? {
+        None | Some(UNCOMPRESSED) => Ok(()),
+        Some(_) => Err(Reason::CompressionNotSupported.because("keys cannot be compressed")),
+    }
+}
+
+pub(crate) fn unsupported_format() -> Failure {
+    Reason::KeyFormatNotSupported.because(
+        "the Key Format Type must be Raw or Transparent Symmetric Key for a symmetric key, PKCS#1, PKCS#8 or \
+         EC Private Key for a private key, and PKCS#1 or X.509 for a public key",
+    )
+}
+
+/// The Key Value that holds `bytes` in this format.
+pub(crate) fn key_value(bytes: &[u8], format: u32) -> Item {
+    tag::KEY_VALUE.structure([match format {
+        key_format::TRANSPARENT_SYMMETRIC_KEY => {
+            tag::KEY_MATERIAL.structure([tag::KEY.bytes(bytes)])
+        }
+        _ => tag::KEY_MATERIAL.bytes(bytes),
+    }])
+}
+
+/// Encodes an object. `wrapping` is its Key Wrapping Data.
+pub(crate) fn render(
+    description: &KmipDescription,
+    format: u32,
+    key_value: Item,
+    wrapping: Option<Item>,
+) -> Result<Item, Failure> {
+    let layout = layout(description.object_type)?;
+    let subtype =
+        layout.subtype.zip(description.subtype).map(|(tag, subtype)| tag.enumeration(subtype));
+    let value = match layout.value {
+        Some(_) if wrapping.is_some() => {
+            return Err(Reason::IllegalOperation
+                .because("certificates and opaque objects cannot be wrapped"));
+        }
+        Some(tag) => tag.bytes(material_in(&key_value)?),
+        None => {
+            let mut block = vec![tag::KEY_FORMAT_TYPE.enumeration(format), key_value];
+            if description.object_type != object_type::SECRET_DATA {
+                block.extend(
+                    description.algorithm.map(|it| tag::CRYPTOGRAPHIC_ALGORITHM.enumeration(it)),
+                );
+                block.extend(description.bits.map(|it| tag::CRYPTOGRAPHIC_LENGTH.integer(it)));
+            }
+            tag::KEY_BLOCK.structure(block.into_iter().chain(wrapping))
+        }
+    };
+    Ok(layout.tag.structure(subtype.into_iter().chain([value])))
+}
+
+pub(crate) fn secret(bytes: &[u8]) -> SecretBytes {
+    SecretBytes::from_zeroizing(bytes.to_vec().into())
+}

@@ -1,0 +1,8 @@
+//! Prometheus metrics for KMIP operations.
+
+use telemetry::{Counter, DynamicVec};
+
+telemetry::metrics! {
+    /// KMIP operations that clients sent to this node. `operation` is `unsupported` for one that the node does not know.
+    OPERATIONS: DynamicVec<Counter> = "strongroom_kmip_operations_total" by ["operation", "outcome"];
+}

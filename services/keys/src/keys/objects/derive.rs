@@ -1,0 +1,70 @@
+//! Derives the material of a new KMIP object from an existing one.
+
+use crypto::SecretBytes;
+use crypto::kdf::Kdf;
+use model_types::{Export, KeyName, KeyUse, Right};
+use pipeline::{
+    AuthorizationContext, Error, OperationInput, PendingResult, Permit, RequestContext, UseKeys,
+};
+use serde::{Deserialize, Serialize};
+use wrapping::internal;
+
+use super::fetch::check_export_limit;
+use crate::keys::operations::select_versions::{CandidateVersions, VersionFinder, VersionSelector};
+use crate::keys::{KeyService, load_shared_key};
+
+/// How to derive an object.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Derivation {
+    pub kdf: Kdf,
+    /// The `export` setting that the new object will have.
+    pub export: Export,
+}
+
+impl KeyService {
+    /// Returns derived material. The gateway's caller must store it in an object with
+    /// `derivation.export`, and must not release it.
+    ///
+    /// Derived material can be as good as the base key: a hash replaces a long HMAC key, and lets
+    /// anyone guess a password. So the new object may be exported only as far as the caller could
+    /// export the base key.
+    pub async fn derive_object(
+        &self,
+        request: &mut RequestContext,
+        name: &KeyName,
+        derivation: &Derivation,
+    ) -> Result<SecretBytes, Error> {
+        let Derivation { kdf, export } = derivation;
+        let read = |authz: &AuthorizationContext<'_>| {
+            let key = load_shared_key(authz, name)?;
+            let finder = VersionFinder::new(authz);
+            let candidates = finder.find(
+                &key,
+                KeyUse::RawDerive,
+                VersionSelector::default(),
+                (Right::Derive, &[]),
+            )?;
+            if !key.traits.is_kmip_object {
+                return Err(Error::UnsupportedForKey("the base key must be a KMIP object".into()));
+            }
+            if *export != Export::None {
+                authz.require_key_use(Right::ExportKey, &key, key.primary, &[])?;
+                check_export_limit(authz, &key, *export)?;
+            }
+            kdf.check().map_err(|error| Error::invalid_field("kdf", error.to_string()))?;
+            Ok(candidates)
+        };
+        let deadline = request.deadline;
+        let compute = |permit: Permit<UseKeys>, candidates: CandidateVersions| async move {
+            let key = self.key_access(permit, deadline).material(&candidates[0]).await?;
+            let owned = kdf.clone();
+            let derived = tokio::task::spawn_blocking(move || owned.derive(key.stored())).await;
+            let derived = derived.map_err(|error| Error::Internal(error.to_string()))?;
+            let mut pending = PendingResult::with_capacity(1);
+            pending.push(derived.map_err(internal), None, Some(candidates[0].id()), kdf.bytes);
+            Ok(pending)
+        };
+        self.operations.perform(request, OperationInput::default(), read, compute).await?.remove(0)
+    }
+}

@@ -1,0 +1,175 @@
+//! Encrypts and decrypts with raw AES keys, in the block cipher mode that the caller chooses.
+
+use std::sync::OnceLock;
+
+use crypto::SecretBytes;
+use crypto::key::Key;
+use crypto::raw_aes::{Cipher, CipherError};
+use model::view;
+use model_types::limits::{AAD_MAX, PLAINTEXT_MAX};
+use model_types::{CipherMode, KeyName, KeyUse, Version};
+use pipeline::{AuthorizationContext, Error, RequestContext};
+use serde::{Deserialize, Serialize};
+use wrapping::internal;
+
+use super::perform::{OperationItem, OperationOutput, VersionedOutput};
+use super::select_versions::{UsableVersion, VersionSelector};
+use crate::keys::{KeyService, check};
+
+/// The most bytes that padding and a tag add to a plaintext.
+const OVERHEAD_MAX: usize = 16;
+
+/// The result of a raw encryption. The caller must keep all of it, because a raw ciphertext has no
+/// header.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct RawCiphertext {
+    /// In `gcm`, it ends with the tag.
+    pub ciphertext: Vec<u8>,
+    pub iv: Vec<u8>,
+    pub version: Version,
+}
+
+/// One raw ciphertext to decrypt.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct RawDecryptItem {
+    pub ciphertext: Vec<u8>,
+    pub cipher: Cipher,
+    /// The primary version by default.
+    pub version: Option<Version>,
+    pub accept_compromised: bool,
+}
+
+pub(crate) struct RawEncryption<'a> {
+    pub(crate) plaintext: &'a SecretBytes,
+    pub(crate) cipher: &'a Cipher,
+}
+
+struct RawDecryption<'a>(&'a RawDecryptItem, KeyUse);
+
+impl KeyService {
+    /// Encrypts with the key's primary version. Generates a random IV if `cipher` has none.
+    pub async fn raw_encrypt(
+        &self,
+        request: &mut RequestContext,
+        name: &KeyName,
+        plaintext: &SecretBytes,
+        mut cipher: Cipher,
+    ) -> Result<RawCiphertext, Error> {
+        cipher.ensure_iv().map_err(|error| internal(error.into()))?;
+        let item = RawEncryption { plaintext, cipher: &cipher };
+        let condition =
+            |authz: &AuthorizationContext<'_>, _: &model::Key| check_mode(authz, cipher.mode);
+        let done = self.perform_if(request, name, &[&item], &condition).await?.remove(0)?;
+        Ok(RawCiphertext { ciphertext: done.output.bytes, iv: cipher.iv, version: done.version })
+    }
+
+    /// Decrypts data, or key material if `key_use` is [`KeyUse::RawUnwrap`].
+    pub async fn raw_decrypt(
+        &self,
+        request: &mut RequestContext,
+        name: &KeyName,
+        item: &RawDecryptItem,
+        key_use: KeyUse,
+    ) -> Result<VersionedOutput, Error> {
+        let caller_and_key = OnceLock::new();
+        let condition = |authz: &AuthorizationContext<'_>, key: &model::Key| {
+            check_mode(authz, item.cipher.mode)?;
+            let caller_and_key =
+                caller_and_key.get_or_init(|| (authz.caller().principal.clone(), key.id));
+            self.decrypt_failures.check(caller_and_key, self.local.now())
+        };
+        let results =
+            self.perform_if(request, name, &[&RawDecryption(item, key_use)], &condition).await;
+        let result = results.and_then(|mut results| results.remove(0));
+        // A follower hands every failure to the leader, so it must count those as well.
+        if let (Err(Error::Cryptographic | Error::NotLeader { .. }), Some(it)) =
+            (&result, caller_and_key.into_inner())
+        {
+            self.decrypt_failures.count(it, self.local.now());
+        }
+        result
+    }
+}
+
+/// Rejects ECB, which reveals equal blocks, unless the cluster allows it.
+pub(crate) fn check_mode(authz: &AuthorizationContext<'_>, mode: CipherMode) -> Result<(), Error> {
+    if mode != CipherMode::Ecb || view::protocol_settings(authz)?.allows_ecb {
+        return Ok(());
+    }
+    Err(Error::invalid_field("mode", "the mode `ecb` needs the cluster setting `kmip.ecb`"))
+}
+
+fn check_cipher(cipher: &Cipher, key: &model::Key) -> Result<(), Error> {
+    check::length("aad", cipher.aad.len(), AAD_MAX)?;
+    cipher.check(key.algorithm.material().bytes.into()).map_err(invalid)
+}
+
+fn invalid(error: CipherError) -> Error {
+    let field = match error {
+        CipherError::Iv { .. } => "iv",
+        CipherError::Aad => "aad",
+        CipherError::Tag(_) | CipherError::KeySize => "mode",
+        CipherError::Plaintext { .. } => "plaintext",
+    };
+    Error::invalid_field(field, error.to_string())
+}
+
+impl OperationItem for RawEncryption<'_> {
+    fn key_use(&self) -> KeyUse {
+        KeyUse::RawEncrypt
+    }
+
+    fn version_selector(&self) -> VersionSelector {
+        VersionSelector::default()
+    }
+
+    fn bytes(&self) -> usize {
+        self.plaintext.len()
+    }
+
+    fn aad(&self) -> &[u8] {
+        &self.cipher.aad
+    }
+
+    fn check(&self, key: &model::Key) -> Result<(), Error> {
+        check::length("plaintext", self.plaintext.len(), PLAINTEXT_MAX)?;
+        check_cipher(self.cipher, key)?;
+        self.cipher.check_plaintext(self.plaintext.len()).map_err(invalid)
+    }
+
+    fn run(&self, _: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
+        let ciphertext = self.cipher.encrypt(key.stored(), self.plaintext);
+        ciphertext.map(OperationOutput::public).map_err(|error| Error::Internal(error.to_string()))
+    }
+}
+
+impl OperationItem for RawDecryption<'_> {
+    fn key_use(&self) -> KeyUse {
+        self.1
+    }
+
+    // Most modes cannot tell a wrong key from the right one, so only one version is tried.
+    fn version_selector(&self) -> VersionSelector {
+        let accepts_compromised = self.0.accept_compromised;
+        VersionSelector { accepts_compromised, ..VersionSelector::exact_or_primary(self.0.version) }
+    }
+
+    fn bytes(&self) -> usize {
+        self.0.ciphertext.len()
+    }
+
+    fn aad(&self) -> &[u8] {
+        &self.0.cipher.aad
+    }
+
+    fn check(&self, key: &model::Key) -> Result<(), Error> {
+        check::length("ciphertext", self.0.ciphertext.len(), PLAINTEXT_MAX + OVERHEAD_MAX)?;
+        check_cipher(&self.0.cipher, key)
+    }
+
+    fn run(&self, _: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
+        let plaintext = self.0.cipher.decrypt(key.stored(), &self.0.ciphertext);
+        plaintext.map(OperationOutput::secret).map_err(|_| Error::Cryptographic)
+    }
+}
