@@ -7,6 +7,7 @@ pub mod digests;
 pub mod durability;
 #[cfg(test)]
 mod examples;
+pub mod kmip;
 pub mod linearizability;
 pub mod planned;
 pub mod revocation;
@@ -34,6 +35,7 @@ pub enum Check {
     Audit,
     #[serde(rename = "P7")]
     PlannedLeaderChange,
+    Kmip,
     Digests,
     Recovery,
     Expectations,
@@ -60,6 +62,7 @@ impl Check {
             Self::Secrecy => ("P5", "No plaintext key is on disk or between nodes"),
             Self::Audit => ("P6", "Each acknowledged operation has one audit record"),
             Self::PlannedLeaderChange => ("P7", "A planned leader change fails no request"),
+            Self::Kmip => ("kmip", "No acknowledged KMIP object is lost or changed"),
             Self::Digests => ("digests", "All replicas hold the same state"),
             Self::Recovery => ("recovery", "Every node serves again after the faults"),
             Self::Expectations => ("expectations", "Nodes react to faults as the scenario expects"),

@@ -17,6 +17,7 @@ pub mod hosts;
 pub mod isolated;
 pub mod issuer;
 pub mod joining_node;
+pub mod kmip;
 pub mod kube;
 mod machine;
 pub mod memory;

@@ -36,7 +36,7 @@ use crate::report::{Report, RunDetails, Statistics};
 use crate::scenario::Scenario;
 use crate::scenario::schedule::schedule;
 use crate::sync::lock;
-use crate::workload::{Load, WorkloadTarget};
+use crate::workload::{KmipLoad, Load, WorkloadTarget};
 use crate::{program, units};
 
 /// How long the cluster may take to become healthy once no fault is active.
@@ -77,6 +77,7 @@ pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report
     }
 
     let started_at = wire::Time::now();
+    let kmip_load = cluster.start_kmip_load(*seed)?;
     let mut load = Load::mixed(&cluster, &scenario.workload, *seed);
     let mut zones = scenario.cluster.zones.clone();
     zones.extend(cluster.nodes[zones.len()..].iter().map(|node| node.name.clone()));
@@ -105,7 +106,7 @@ pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report
     run.probes.close();
     run.probes.wait().await;
     run.print("reading every key back");
-    load.final_reads(&run.cluster).await;
+    let ((), kmip) = tokio::join!(load.final_reads(&run.cluster), check_kmip(kmip_load));
     monitors.shutdown().await;
     recovery::collect_final_digests(&run).await;
 
@@ -118,7 +119,7 @@ pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report
     let mut observations = std::mem::take(&mut *run.observations());
     observations.faults.sort_by_key(|fault| fault.started);
     let mut checks = block_in_place(|| check_records(scenario, &history, &observations, healed_at));
-    checks.push(recovery);
+    checks.extend([recovery, kmip]);
     checks.extend(check_stored_data(&run, &history, scenario.cluster.serve_on).await);
     checks.sort_by_key(|result| result.id);
     run.progress.finish_and_clear();
@@ -149,6 +150,13 @@ async fn inject_faults(run: &Arc<RunState>, scenario: &Scenario, seed: u64) {
     tokio::join!(nemeses.join_all(), run.stop.run_until_cancelled(sleep(duration)));
     if run.stop.is_cancelled() {
         run.observations().stopped_early.get_or_insert_with(|| "it was interrupted".into());
+    }
+}
+
+async fn check_kmip(load: Option<KmipLoad>) -> CheckResult {
+    match load {
+        Some(load) => checks::kmip::check(&load.finish().await),
+        None => CheckResult::not_applicable(Check::Kmip, "the cluster started without KMIP".into()),
     }
 }
 

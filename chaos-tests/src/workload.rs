@@ -8,6 +8,7 @@ mod command;
 mod credentials;
 mod final_reads;
 mod key_pool;
+mod kmip;
 mod mixed;
 mod options;
 mod pacing;
@@ -25,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::acknowledged::{AcknowledgedData, Value};
 pub use self::caller::{Caller, WorkloadTarget};
+pub use self::kmip::KmipLoad;
 use self::mixed::MixedWorkload;
 pub use self::options::WorkloadOptions;
 use crate::history::{Action, Outcome, Recorder};

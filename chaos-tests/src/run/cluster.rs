@@ -19,12 +19,13 @@ use crate::bad_disk::BadDisk;
 use crate::checks::secrecy::Canaries;
 use crate::dev_cluster::{ClusterDescription, Hsm, Ports, Signal, signal};
 use crate::ext4::Ext4;
+use crate::kmip::Identity;
 use crate::program::{ProgramError, succeeded};
 use crate::proxy::PeerProxy;
 use crate::scenario::ClusterShape;
 use crate::scenario::fault::FaultKind;
 use crate::tools;
-use crate::workload::WorkloadTarget;
+use crate::workload::{KmipLoad, WorkloadTarget};
 
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_mins(3);
 const HEALTH_TIMEOUT: Duration = Duration::from_millis(500);
@@ -112,6 +113,20 @@ impl Cluster {
             _ => return Ok(()),
         };
         Err(RunError::Unsupported(reason.to_owned()))
+    }
+
+    /// Starts the KMIP clients, unless the cluster runs a release without KMIP.
+    pub(super) fn start_kmip_load(&self, seed: u64) -> Result<Option<KmipLoad>, RunError> {
+        let addresses: Vec<_> =
+            self.description.nodes.iter().filter_map(|it| it.kmip_address.clone()).collect();
+        if addresses.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(KmipLoad::start(
+            &Identity::of_dev_cluster(&self.description.ca)?,
+            &addresses,
+            seed,
+        )))
     }
 
     /// Starts the node unless it is running.

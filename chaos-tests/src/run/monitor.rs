@@ -37,7 +37,7 @@ pub(super) fn start(run: &Arc<RunState>, serve_on: ServeOn) -> JoinSet<()> {
 /// Sets `serve_on` as soon as the cluster supports it, which may be only after an upgrade.
 async fn serve_on_any_node(run: Arc<RunState>) {
     let (client, others) = (&run.cluster.client, SettingsPatch::default());
-    while client.update_settings_with(&others, Some(ServeOn::Any)).await.is_err() {
+    while client.update_settings_with(&others, ServeOn::Any.into()).await.is_err() {
         sleep(SECOND).await;
     }
 }
