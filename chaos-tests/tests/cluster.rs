@@ -15,6 +15,7 @@ mod e2e {
     mod faults;
     mod interfaces;
     mod keys;
+    mod kmip;
     mod operations;
     mod security;
     mod support;

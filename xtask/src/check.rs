@@ -30,7 +30,16 @@ const CHECKS: [Step; 9] = [
     }),
     ("python", || {
         let python = tools::client_python()?;
-        run(&mut program(&python, &["-m", "ruff", "check", "--no-cache", "chaos-tests/tlog"]))?;
+        let lint = [
+            "-m",
+            "ruff",
+            "check",
+            "--no-cache",
+            "chaos-tests/tlog",
+            "chaos-tests/kmip",
+            "docs/using",
+        ];
+        run(&mut program(&python, &lint))?;
         for arguments in [
             &["-m", "ruff", "check"][..],
             &["-m", "ruff", "format", "--check"],

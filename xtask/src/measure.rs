@@ -62,6 +62,8 @@ enum Need {
     IdentityProviders,
     /// The Vault server, passed as `VAULT_BIN`.
     Vault,
+    /// PyKMIP, for its server.
+    Pykmip,
 }
 
 pub(crate) fn list() -> Outcome {
@@ -179,6 +181,7 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
             Need::Openapi => command.envs(openapi::tools()?),
             Need::AuditReaders => command.envs(tools::audit_readers()?),
             Need::IdentityProviders => command.envs([tools::identity_providers()?]),
+            Need::Pykmip => command.envs([tools::kmip_python()?]),
             Need::Vault => command.env("VAULT_BIN", tools::vault()?),
         };
     }

@@ -138,6 +138,11 @@ pub(crate) fn client_python() -> Outcome<PathBuf> {
     )
 }
 
+/// Installs PyKMIP and pymongocrypt. Returns the environment variable that names their interpreter.
+pub(crate) fn kmip_python() -> Outcome<(&'static str, PathBuf)> {
+    Ok(("STRONGROOM_KMIP_PYTHON", venv_of("venv-kmip", &["chaos-tests/kmip/requirements.txt"])?))
+}
+
 /// Returns the Python interpreter of a cached virtual environment with exactly these requirements
 /// files installed.
 pub(crate) fn venv_of(name: &str, requirements: &[&str]) -> Outcome<PathBuf> {

@@ -29,6 +29,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("jwks", credentials::jwks),
     ("jwt", credentials::jwt),
     ("key-file", keys::key_file),
+    ("kmip", requests::kmip),
     ("leaf", records::leaf),
     ("log-record", storage::log_record),
     ("pem", keys::pem),

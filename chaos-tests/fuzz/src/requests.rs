@@ -1,4 +1,4 @@
-//! Fuzz target for REST request bodies.
+//! Fuzz targets for REST request bodies and KMIP messages.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -38,6 +38,10 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     parse_single::<wire::PruneAudit>,
     parse_single::<wire::Extended<wire::PutIssuer, wire::IssuerOptions>>,
     parse_single::<wire::PutPolicy>,
+    parse_single::<wire::RawDecrypt>,
+    parse_single::<wire::RawEncrypt>,
+    parse_single::<wire::RegisterCertificate>,
+    parse_single::<wire::SetAttributes>,
     parse_single::<wire::RefuseCredential>,
     parse_single::<wire::RenewToken>,
     parse_single::<wire::RestoreKey>,
@@ -47,7 +51,11 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     parse_single::<wire::RotateOperators>,
     parse_single::<wire::ScheduleDestruction>,
     parse_single::<wire::SetPrimary>,
-    parse_single::<wire::Extended<wire::SettingsPatch, wire::ServeOnPatch>>,
+    parse_single::<wire::AllSettingsPatch<wire::SettingsPatch>>,
+    parse_single::<wire::RegisterCertificate>,
+    parse_single::<wire::SetAttributes>,
+    parse_single::<wire::RawEncrypt>,
+    parse_single::<wire::RawDecrypt>,
     parse_single::<wire::TestPolicy>,
     parse_single::<wire::TransferLeader>,
     parse_single::<wire::Unwrap>,
@@ -93,4 +101,11 @@ fn assert_round_trip<T: DeserializeOwned + Serialize>(read: &T) {
     let written = |value: &T| serde_json::to_string(value).expect("a parsed body serializes");
     let reparsed = parse::<T>(written(read).as_bytes()).expect("a serialized body parses");
     assert_eq!(written(&reparsed), written(read));
+}
+
+pub(crate) fn kmip(bytes: &[u8]) -> bool {
+    if let Ok(item) = ttlv::Item::decode(bytes) {
+        assert_eq!(ttlv::Item::decode(&item.encode()), Ok(item));
+    }
+    kmip::is_valid_request(bytes)
 }

@@ -98,6 +98,11 @@ def keys(walk: Walk, name: str, suffix: str, **place: str) -> None:
         ask("create_key", {"name": f"{name}-{kind}", **fields})
         return functools.partial(ask, name=f"{name}-{kind}")
 
+    raw = new("raw", algorithm="aes-256-raw")
+    encrypted = raw("raw_encrypt", {"plaintext": HELLO, "mode": "cbc"})
+    raw("raw_decrypt", {"ciphertext": encrypted["ciphertext"], "mode": "cbc", "iv": encrypted["iv"]})
+    raw("set_attributes", {"attributes": [{"name": "x-rack", "value": "7"}]})
+    raw("show_attributes")
     states(new)
     signatures(new)
     secrets(new)
@@ -110,6 +115,9 @@ def keys(walk: Walk, name: str, suffix: str, **place: str) -> None:
     ask("show_audit_entry", leaf=entries[0]["leaf"])
 
     machines(walk, ask)
+    certificate = ask("register_certificate", {"name": "db", "roles": ["user"]})
+    ask("list_client_certificates")
+    ask("revoke_client_certificate", id=certificate["id"])
     token = ask("create_token", {"name": "tour", "ttl": "1h", "roles": ["user"]})
     ask("list_tokens")
     ask("renew_token", {}, id=token["id"])

@@ -32,7 +32,7 @@ pub(super) struct Requirement {
 /// All test requirements, in the order in which they are processed. Those that apply only with
 /// `--full` come first, so that a default run drops their tests before installing anything else for
 /// them.
-pub(super) const REQUIREMENTS: [Requirement; 17] = [
+pub(super) const REQUIREMENTS: [Requirement; 18] = [
     // These tests need root to create loop devices, device files, or the Linux namespaces that
     // simulate hosts and Kubernetes pods.
     Requirement {
@@ -162,6 +162,11 @@ pub(super) const REQUIREMENTS: [Requirement; 17] = [
         tier: Tier::Default,
         tests: &["e2e::keys::crosscheck::", "e2e::interfaces::python_client::"],
         provide: |_| Ok(variables([("STRONGROOM_CLIENT_PYTHON", tools::client_python()?)])),
+    },
+    Requirement {
+        tier: Tier::Default,
+        tests: &["e2e::kmip::clients::", "kmip_reports_its_figures"],
+        provide: |_| Ok(variables([tools::kmip_python()?])),
     },
     Requirement {
         tier: Tier::Default,

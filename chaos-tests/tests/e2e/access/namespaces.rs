@@ -59,7 +59,9 @@ async fn tenant_sees_only_its_own_resources(root: &TestCaller, name: &str, tenan
         field_values(&get("keys").await["keys"], "name"),
         ["k", &format!("only-{name}"), "s"]
     );
-    assert_eq!(field_values(&get("machines").await["machines"], "namespace"), [name]);
+    // `dev` creates one more machine in `default`, for its KMIP certificate.
+    let machines = vec![name; 1 + usize::from(name == "default")];
+    assert_eq!(field_values(&get("machines").await["machines"], "namespace"), machines);
     let scope = format!("namespace:{name}");
     assert_eq!(field_values(&get("policies").await["policies"], "scope"), [&scope]);
     assert_eq!(field_values(&get("bindings").await["bindings"], "scope"), [&scope; TENANT.len()]);

@@ -3,7 +3,7 @@
 //! a list of revoked keys.
 
 mod exposed_keys;
-mod side_effects;
+pub(crate) mod side_effects;
 
 use std::collections::BTreeMap;
 use std::fs;

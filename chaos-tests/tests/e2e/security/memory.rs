@@ -124,7 +124,10 @@ async fn a_follower_erases_keys_when_it_may_no_longer_use_them() {
     let leader = cluster.leader().await;
     let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let serve_on = async |nodes| {
-        client.update_settings_with(&SettingsPatch::default(), Some(nodes)).await.expect("set");
+        client
+            .update_settings_with(&SettingsPatch::default(), wire::MoreSettings::from(nodes))
+            .await
+            .expect("set");
     };
     let load_key = async |cluster: &DevCluster| {
         serve_on(ServeOn::Any).await;

@@ -116,6 +116,9 @@ impl Tenant {
         resources.insert("leaf", binding.leaf().into());
         root.machine(name, "robot").await;
         resources.insert("secret", root.secret(name, "robot").await.ok()["id"].take());
+        let client = root
+            .send(&format!("POST {prefix}/client-certificates"), json!({"name": "c", "roles": []}));
+        resources.insert("client", client.await.ok()["id"].take());
         root.put_policy(name, "rule", text(&resources["text"])).await.ok();
         resources.insert("ns", name.into());
         Self { name, callers: create_callers(root, name).await, resources }
@@ -183,6 +186,7 @@ async fn keys(root: &TestCaller, namespace: &str, resources: &mut Resources) {
         ("kem", json!({"algorithm": "ml-kem-768"})),
         ("deriving", json!({"purpose": "derive"})),
         ("wrapping", json!({"algorithm": "aes-256-kwp"})),
+        ("raw", json!({"algorithm": "aes-256-raw"})),
         ("external", json!({"origin": "external"})),
         ("early", json!({"activate_at": "2100-01-01T00:00:00Z"})),
         ("disabled", json!({})),
@@ -204,6 +208,7 @@ async fn keys(root: &TestCaller, namespace: &str, resources: &mut Resources) {
     let own = json!({"self_signed": {"subject": "CN=a", "ttl": "1h"}});
     for (resource, path, body, field) in [
         ("ciphertext", "payments/encrypt", json!({"plaintext": HELLO}), "ciphertext"),
+        ("bare", "raw/raw-encrypt", json!({"plaintext": HELLO, "mode": "kwp"}), "ciphertext"),
         ("capsule", "kem/encapsulate", json!({}), "ciphertext"),
         ("wrapped", "wrapping/wrap", json!({"key_material": HELLO}), "wrapped"),
         ("certificate", "signing/certificates", own, "certificate"),

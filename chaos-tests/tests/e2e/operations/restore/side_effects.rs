@@ -16,12 +16,12 @@ use crate::e2e::support::audit::{
 };
 use crate::e2e::support::until_status;
 
-fn new_recipient(cluster: &DevCluster) -> String {
+pub(crate) fn new_recipient(cluster: &DevCluster) -> String {
     run_cli(cluster, "backup keygen --out identity", 0).lines().next().unwrap().to_owned()
 }
 
 /// Replaces the only node with one restored from the file `backup`, and returns the command's output.
-async fn restore(cluster: &mut DevCluster, options: &str) -> String {
+pub(crate) async fn restore(cluster: &mut DevCluster, options: &str) -> String {
     cluster.kill(0);
     cluster.await_exit(0).await;
     fs::remove_dir_all(&cluster.nodes[0].data_dir).unwrap();
@@ -29,7 +29,7 @@ async fn restore(cluster: &mut DevCluster, options: &str) -> String {
     let command = format!(
         "restore --config {config} --from backup --identity identity --operator-key {key} {options}"
     );
-    let output = run_cli(cluster, &command, 0);
+    let output = run_cli(cluster, command.trim_end(), 0);
     let response: Value =
         serde_json::Deserializer::from_str(&output).into_iter().next().unwrap().unwrap();
     cluster.token = response["token"].as_str().unwrap().into();

@@ -1,0 +1,24 @@
+//! Runs unmodified KMIP clients (`chaos-tests/kmip`) against each node of a cluster.
+
+use std::path::Path;
+use std::process::Command;
+
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
+use chaos_tests::joining_node::output_text;
+use chaos_tests::requirements::tool;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pykmip_and_pymongocrypt_pass_against_each_node() {
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let addresses: Vec<_> =
+        cluster.nodes.iter().map(|it| it.kmip_address.clone().unwrap()).collect();
+    let mut tests = Command::new("sh");
+    tests.args(["-c", r#". "$0" && exec "$1" -B -m pytest -p no:cacheprovider -q --tb=short"#]);
+    tests.arg(cluster.ca.with_file_name("kmip.env")).arg(tool("STRONGROOM_KMIP_PYTHON"));
+    tests.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("kmip"));
+    let output = tests.env("KMIP_ADDRESSES", addresses.join(",")).output().unwrap();
+    let printed = output_text(&output);
+    println!("{printed}");
+    assert!(output.status.success(), "pytest ended with {}", output.status);
+    assert!(printed.contains(" passed") && !printed.contains(" skipped"), "a test was left out");
+}
