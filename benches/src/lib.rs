@@ -14,6 +14,7 @@ pub mod etcd;
 pub mod load;
 pub mod memory;
 mod process;
+pub mod pykmip;
 pub mod replica;
 pub mod report;
 pub mod scrape;

@@ -13,6 +13,14 @@ fn capacity_reports_its_figures() {
 }
 
 #[test]
+fn kmip_reports_its_figures() {
+    assert_reports(
+        &mut Command::new(env!("CARGO_BIN_EXE_kmip")),
+        &["Get/s, ratio", "Locate by name: ms"],
+    );
+}
+
+#[test]
 fn latency_reports_its_figures_beside_vault() {
     let output = tempfile::tempdir().unwrap();
     let figures = ["idle node: resident MiB", "1 caller: median, at most 1.5 times Vault's"];

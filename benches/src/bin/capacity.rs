@@ -89,7 +89,7 @@ async fn measure(
     load: &Workload,
 ) -> RoundResult {
     let (client, others) = (cluster.client(), SettingsPatch::default());
-    client.update_settings_with(&others, Some(serve_on)).await.expect("the setting is changed");
+    client.update_settings_with(&others, serve_on.into()).await.expect("the setting is changed");
     cluster.await_caught_up().await;
     let duration = Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.5));
     target.drive(load, Pacing::Closed, CONNECTIONS, duration).await
