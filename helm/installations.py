@@ -192,6 +192,14 @@ INSTALLATIONS: dict[str, Installation] = {
             "api": {"trusted_proxies": ["10.0.0.10"], "proxy_protocol": True},
         }
     ),
+    "KMIP": Installation({"kmip": {"enabled": True}}),
+    "KMIP for one network, behind a load balancer": Installation(
+        {
+            "kmip": {"enabled": True},
+            "api": {"trusted_proxies": ["10.0.0.10"], "proxy_protocol": True},
+            "networkPolicy": {"enabled": True, "kmipCallers": [{"ipBlock": {"cidr": "10.0.0.0/24"}}]},
+        }
+    ),
     "behind a balancer that hides addresses": Installation({"access": {"failures_max": 0}}),
     "one person who does everything": Installation({"bootstrap": {"minting": "open"}}),
     "pods that log in with their accounts": Installation({"access": {"tokenReview": {"enabled": True}}}),

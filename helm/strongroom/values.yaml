@@ -85,6 +85,11 @@ api:
   # Read the client's address from a PROXY protocol version 2 header instead of X-Forwarded-For.
   proxy_protocol: false
 
+# Serves KMIP on port 5696 of the Service, with the API's certificate (docs/using/kmip.md). If
+# api.proxy_protocol is set, it applies to this port too.
+kmip:
+  enabled: false
+
 # Authentication settings. Add issuers, bindings and policies to the running cluster (docs/using/access.md).
 access:
   # Identity provider hosts that nodes may contact, as `host` or `host:port`. If empty, all are allowed.
@@ -185,6 +190,8 @@ networkPolicy:
   # list of callers admits every pod; an empty list of scrapers admits none.
   callers: []
   scrapers: []
+  # The clients that may reach the KMIP port. If empty, `callers` applies.
+  kmipCallers: []
 
 # The storage class cannot change after installation. To change the size, see "A larger volume" in
 # README.md.

@@ -35,6 +35,15 @@ trusted_proxies = {{ toJson . }}
 {{- if (.api).proxy_protocol }}
 proxy_protocol = true
 {{- end }}
+{{- if (.kmip).enabled }}
+
+[kmip]
+listen = "[::]:5696"
+{{- if (.api).proxy_protocol }}
+trusted_proxies = {{ toJson .api.trusted_proxies }}
+proxy_protocol = true
+{{- end }}
+{{- end }}
 
 [peers]
 listen = "[::]:8444"

@@ -20,6 +20,14 @@ spec:
             matchLabels: {{- include "strongroom.test.labels" $ | nindent 14 }}
         {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- if (.Values.kmip).enabled }}
+    - ports:
+        - port: kmip
+          protocol: TCP
+      {{- with .Values.networkPolicy.kmipCallers | default .Values.networkPolicy.callers }}
+      from: {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
     - ports:
         - port: peers
           protocol: TCP

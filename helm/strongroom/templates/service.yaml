@@ -21,6 +21,11 @@ spec:
       port: 8443
       targetPort: api
       appProtocol: https
+    {{- if (.Values.kmip).enabled }}
+    - name: kmip
+      port: 5696
+      targetPort: kmip
+    {{- end }}
 ---
 # For peers: they must find one another before any of them is ready.
 apiVersion: v1

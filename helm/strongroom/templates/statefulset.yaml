@@ -111,6 +111,10 @@ spec:
               containerPort: 8443
             - name: peers
               containerPort: 8444
+            {{- if (.Values.kmip).enabled }}
+            - name: kmip
+              containerPort: 5696
+            {{- end }}
             {{- if .Values.metrics.expose }}
             - name: admin
               containerPort: 8445
