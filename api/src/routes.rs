@@ -205,7 +205,7 @@ fn key_routes(table: RouteTable<Services>) -> RouteTable<Services> {
         .on(post("/v1/keys/{name}/raw-encrypt", Action::RawEncrypt, "Encrypt with a raw AES key, in a block cipher mode of your choice")
             .takes::<wire::RawEncrypt>().returns::<wire::RawCiphertext>(), raw::encrypt)
         .on(post("/v1/keys/{name}/raw-decrypt", Action::RawDecrypt, "Decrypt with a raw AES key")
-            .takes::<wire::RawDecrypt>().returns::<Plaintext>(), raw::decrypt)
+            .takes::<wire::RawDecrypt>().returns::<wire::RawPlaintext>(), raw::decrypt)
         .on(post("/v1/keys/{name}/data-key", Action::MakeDataKey, "Create a data key")
             .takes::<DataKeyRequest>().returns::<DataKey>(), encryption::data_key)
         .on(post("/v1/random", Action::DrawRandom, "Generate random bytes")

@@ -29,6 +29,8 @@ Check = Callable[[Trial, Key], None]
 # By the beginning of the name of an algorithm; the first row that fits counts.
 USES: list[tuple[tuple[str, ...], list[Check]]] = [
     (("aes-128-kwp", "aes-256-kwp"), [transfer.wrapping]),
+    (("aes-128-raw", "aes-192-raw", "aes-256-raw"), [encryption.raw_modes]),
+    (("opaque",), []),
     (("aes", "chacha20"), [encryption.aead]),
     (("hmac",), [signatures.macs]),
     (("rsa",), [signatures.signatures, certificates.x509_by, encryption.oaep, transfer.wrapping]),
@@ -54,7 +56,7 @@ def algorithm_works(trial: Trial, algorithm: Algorithm) -> None:
         forms.seed(trial, generated)
     if is_pair(algorithm) and algorithm not in ("rsa-3072", "rsa-4096"):
         forms.data_key_pair(trial, algorithm)
-    if not is_pair(algorithm):
+    if not is_pair(algorithm) and not algorithm.endswith(("raw", "opaque")):
         agreement.derivation(trial, trial.generated(algorithm, "derive"))
 
 

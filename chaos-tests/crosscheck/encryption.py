@@ -1,10 +1,13 @@
 """Ciphertexts, as docs/using/encryption.md describes them."""
 
 import os
+from base64 import b64decode, b64encode
 from typing import Any, get_args
 
 from Crypto.Cipher import ChaCha20_Poly1305
+from cryptography.hazmat.primitives import keywrap
 from cryptography.hazmat.primitives.asymmetric import padding
+from cryptography.hazmat.primitives.ciphers import Cipher, modes
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM, AESGCMSIV, AESSIV
 from cryptography.hazmat.primitives.ciphers.algorithms import AES
 from cryptography.hazmat.primitives.cmac import CMAC
@@ -42,6 +45,26 @@ def aead(trial: Trial, key: Key) -> None:
         theirs.append(Decrypt(header + nonce + _seal(key, nonce, item.plaintext, aad), item.aad))
     plaintexts = [it.plaintext for it in done(trial.client.decrypt_batch(key.name, theirs))]
     trial.same(f"{key.name} decrypts", plaintexts, [item.plaintext for item in items])
+
+
+def raw_modes(trial: Trial, key: Key) -> None:
+    """Both sides make the same ciphertext in each mode, and the cluster decrypts it."""
+    plain, iv, aes = os.urandom(32), os.urandom(16), AES(key.material)
+    for mode, expected in {
+        "cbc": Cipher(aes, modes.CBC(iv)).encryptor().update(plain + bytes([16] * 16)),
+        "ctr": Cipher(aes, modes.CTR(iv)).encryptor().update(plain),
+        "gcm": AESGCM(key.material).encrypt(iv, plain, None),
+        "kw": keywrap.aes_key_wrap(key.material, plain),
+        "kwp": keywrap.aes_key_wrap_with_padding(key.material, plain),
+    }.items():
+        if mode.startswith("kw") and key.algorithm == "aes-192-raw":
+            continue  # AWS-LC has no key wrap with 192 bits.
+        body = {"mode": mode} | ({} if mode.startswith("kw") else {"iv": b64encode(iv).decode()})
+        path = f"/v1/keys/{key.name}/raw-"
+        made = trial.client.call("POST", path + "encrypt", body | {"plaintext": b64encode(plain).decode()})
+        trial.same(f"{mode} of {key.name}", b64decode(made["ciphertext"]), expected)
+        opened = trial.client.call("POST", path + "decrypt", body | {"ciphertext": made["ciphertext"]})
+        trial.same(f"{key.name} decrypts {mode}", b64decode(opened["plaintext"]), plain)
 
 
 def oaep(trial: Trial, key: Key) -> None:

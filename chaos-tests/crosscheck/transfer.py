@@ -78,7 +78,7 @@ def _material(algorithm: Algorithm) -> bytes:
     if algorithm.startswith("hmac"):
         # Longer than a block, so that HMAC hashes it first.
         return os.urandom(131)
-    bits = {"chacha20-poly1305": 256, "aes-256-siv": 512}.get(algorithm) or int(algorithm.split("-")[1])
+    bits = {"chacha20-poly1305": 256, "aes-256-siv": 512, "opaque": 40}.get(algorithm) or int(algorithm.split("-")[1])
     return os.urandom(bits // 8)
 
 

@@ -360,7 +360,7 @@ fn links_lead_to_operations_and_their_parameters() {
     let document = parsed();
     let mut operations = BTreeMap::new();
     let mut links = Vec::new();
-    visit(&document, "", &mut |_, fields| {
+    visit(&document["paths"], "", &mut |_, fields| {
         if let (Some(Value::String(id)), Some(Value::Array(parameters))) =
             (fields.get("operationId"), fields.get("parameters"))
         {

@@ -155,7 +155,12 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
         Command::Certificate(certificate) => return certificate.run(client, global).await,
     };
     match target.version {
-        None => show::key(global, &step.apply_to_key(client, &target.name).await?),
+        None => {
+            let key = step.apply_to_key(client, &target.name).await?;
+            show::key(global, &key)?;
+            attributes::warn_if_replaced(client, &key).await;
+            Ok(())
+        }
         Some(version) => {
             show::version(global, &step.apply_to_version(client, &target.name, version).await?)
         }

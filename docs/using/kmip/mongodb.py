@@ -23,6 +23,7 @@ with tempfile.NamedTemporaryFile("w") as identity:
 
 # This creates a master key in Strongroom. To use an existing one, add its "keyId".
 data_key = encryption.create_data_key("kmip", master_key={"delegated": True})
+print("master key", encryption.get_key(data_key)["masterKey"]["keyId"])
 algorithm = Algorithm.AEAD_AES_256_CBC_HMAC_SHA_512_Random
 encrypted = encryption.encrypt("4111 1111 1111 1111", algorithm, key_id=data_key)
 print(f"{len(encrypted)} encrypted bytes decrypt to {encryption.decrypt(encrypted)}")

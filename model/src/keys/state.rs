@@ -302,6 +302,8 @@ mod tests {
         }
         let read: Vec<_> =
             (0..=255_u8).filter(|it| decode::<KeyTraits>(&encode(it)).is_ok()).collect();
-        assert_eq!(read, [0, 1, 2, 3, 5, 7, 8, 9, 10, 11, 13, 15]);
+        let released = [0, 1, 2, 3, 5, 7, 8, 9, 10, 11, 13, 15];
+        let kmip_objects = released.map(|bits| bits + 16);
+        assert_eq!(read, [released, kmip_objects].concat());
     }
 }

@@ -121,7 +121,7 @@ fn from_service(error: &Error) -> Failure {
             return Reason::NotAuthenticated.because(message);
         }
         Error::Forbidden => {
-            let message = "the client's roles and policies do not allow this; by default, only an object's owner may get, revoke or destroy it";
+            let message = "a policy forbids this, or no role or policy permits it; without a policy, a client may get, revoke and destroy only its own objects";
             return Reason::PermissionDenied.because(message);
         }
         Error::ForbiddenBySetting(_)

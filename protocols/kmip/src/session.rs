@@ -110,13 +110,13 @@ impl<'a> Session<'a> {
         Ok(response.await?.is_some())
     }
 
-    /// Fails if the client lacks the permission for a change, without making the change.
+    /// Fails if the client lacks the permission for a change, without making the change. Unlike a dry
+    /// run, this is audited as a denial.
     pub(crate) async fn check_permission<A: TypedRequest<Services>>(
         &self,
         typed: &A,
     ) -> Result<(), Failure> {
-        let options = RequestOptions { dry_run: true, ..RequestOptions::default() };
-        self.dispatch(options, typed, |error| unless(&Error::DryRun, error)).await.map(drop)
+        self.change_if(Revision(u64::MAX), typed).await.map(drop)
     }
 
     /// Finds the object that the field `tag` names, or else the ID Placeholder does. The result must

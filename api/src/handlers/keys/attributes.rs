@@ -10,6 +10,20 @@ use crate::problem::ApiError;
 use crate::response::json::HandlerResult;
 use crate::response::reply::Reply;
 
+/// The KMIP attributes that restrict a key. The cluster keeps them elsewhere, so a stored value would
+/// have no effect.
+const RESERVED: [&str; 9] = [
+    "Sensitive",
+    "Extractable",
+    "State",
+    "Activation Date",
+    "Deactivation Date",
+    "Process Start Date",
+    "Protect Stop Date",
+    "Cryptographic Usage Mask",
+    "Usage Limits",
+];
+
 pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let request = ShowAttributes { name: call.key_name()? };
     Reply::from_read(dispatcher.dispatch(&call.request, &request).await?, reply)
@@ -32,6 +46,11 @@ pub(crate) async fn set(dispatcher: Dispatcher<Services>, call: RestRequest) -> 
 fn parse_attribute(
     wire::Attribute { name, value, binary }: wire::Attribute,
 ) -> Result<Attribute, ApiError> {
+    if RESERVED.iter().any(|reserved| reserved.eq_ignore_ascii_case(&name)) {
+        let message =
+            format!("the attribute {name} can be set only through KMIP or the key's own fields");
+        return Err(ApiError::invalid(message));
+    }
     match (value, binary) {
         (Some(text), None) => Ok(Attribute { name, value: AttributeValue::Text(text) }),
         (None, Some(bytes)) => Ok(Attribute { name, value: AttributeValue::Binary(bytes.0) }),

@@ -55,3 +55,16 @@ pub struct RawDecrypt {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accept_compromised: bool,
 }
+
+/// The plaintext of a raw ciphertext.
+#[derive(Debug, Deserialize, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RawPlaintext {
+    pub plaintext: SecretBase64,
+    /// The name of the key.
+    pub key: String,
+    pub version: u32,
+    /// Whether the key or version is marked as compromised.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub compromised: bool,
+}

@@ -121,7 +121,10 @@ async fn a_revoked_certificate_loses_its_connections_and_a_renewed_one_keeps_the
         assert_eq!(client.reason(get(Some(&id))).await, NOT_AUTHENTICATED);
     }
     let renewal = json!({"name": "db", "principal": registered["principal"]});
-    assert_eq!(TestClient::with(&cluster, 1, renewal).await.material(&id).await, material);
+    let mut renewed = TestClient::with(&cluster, 1, renewal).await;
+    assert_eq!(renewed.material(&id).await, material);
+    run_cli(&cluster, &format!("machine revoke {}", &renewed.principal()["machine:".len()..]), 0);
+    assert_eq!(renewed.reason(get(Some(&id))).await, NOT_AUTHENTICATED);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -169,6 +172,8 @@ async fn only_the_owner_gets_revokes_and_destroys_until_a_policy_says_otherwise(
         }
     })
     .await;
+    let denied = run_cli(&cluster, "audit search --outcome denied", 0);
+    assert!(denied.contains("schedule_key_destruction"), "{denied}");
     assert_eq!(released.len(), 4, "one record for each Get: {released:#?}");
 }
 
@@ -189,6 +194,14 @@ async fn restrictions_on_an_object_bind_its_owner() {
     client.ok(extractable(false)).await;
     assert_eq!(client.reason(wrapped_get(&id, &wrapping_key)).await, NOT_EXTRACTABLE);
     assert_eq!(client.reason(extractable(true)).await, INVALID_FIELD);
+
+    let named = client.create_active([name("k1")]).await;
+    assert!(
+        run_cli(&cluster, "key attributes k1 --set Extractable=false", 2)
+            .contains("only through KMIP")
+    );
+    let replacement = client.id(on(operation::REKEY, Some(&named), [])).await;
+    assert!(run_cli(&cluster, "key disable k1", 0).contains(&replacement));
 
     run_cli(&cluster, "cluster settings --plaintext-export forbidden", 0);
     assert_eq!(client.reason(create([])).await, PERMISSION_DENIED);

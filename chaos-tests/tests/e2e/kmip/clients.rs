@@ -7,6 +7,8 @@ use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::joining_node::output_text;
 use chaos_tests::requirements::tool;
 
+use crate::e2e::support::metrics;
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pykmip_and_pymongocrypt_pass_against_each_node() {
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
@@ -21,4 +23,8 @@ async fn pykmip_and_pymongocrypt_pass_against_each_node() {
     println!("{printed}");
     assert!(output.status.success(), "pytest ended with {}", output.status);
     assert!(printed.contains(" passed") && !printed.contains(" skipped"), "a test was left out");
+    let page = metrics(&cluster, 1).await.unwrap();
+    assert!(
+        page.contains(r#"strongroom_kmip_operations_total{operation="get",outcome="success"}"#)
+    );
 }

@@ -44,7 +44,7 @@ pub struct Create {
     /// Give the client no role, so that only policies grant it permissions
     #[arg(long)]
     no_role: bool,
-    /// Act as this existing machine (`machine:NAME` or `machine:ID`), and own its KMIP objects
+    /// Act as this existing machine (`machine:ID`, as `list` shows it), and own its KMIP objects
     #[arg(long)]
     principal: Option<String>,
     /// How long the certificate is accepted; default: 365d, or unlimited with `--certificate`
@@ -144,7 +144,7 @@ fn page(registered: &RegisteredCertificate) -> Page {
         ("id", registered.id.clone()),
         ("principal", registered.principal.clone()),
         ("in policies", or_dash(in_policies)),
-        ("not after", registered.not_after.to_string()),
+        ("X.509 not after", registered.not_after.to_string()),
     ])
 }
 

@@ -17,7 +17,7 @@ use crate::{CliError, Format, GlobalOptions};
 
 #[derive(Args, Debug)]
 pub(crate) struct OutputOptions {
-    /// Write the bytes to this file, and print nothing; `-` for stdout
+    /// Write the bytes to this file instead of printing them; `-` for stdout
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     out: Option<PathBuf>,
     /// Replace an existing file

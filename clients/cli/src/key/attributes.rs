@@ -2,9 +2,10 @@
 
 use clap::Args;
 use client::Client;
-use wire::{Attribute, KeyAttributes, Link, LinkKind, SetAttributes};
+use model_types::KeyId;
+use wire::{Attribute, Key, KeyAttributes, Link, LinkKind, Purpose, SetAttributes};
 
-use crate::display::output::{facts, rows};
+use crate::display::output::{facts, notice, rows};
 use crate::display::page::Page;
 use crate::{CliError, GlobalOptions};
 
@@ -60,6 +61,23 @@ impl Attributes {
         });
         links.extend(new_links);
         SetAttributes { attributes, links }
+    }
+}
+
+/// Warns if KMIP's Re-key has moved this key's name to another key, which the user probably meant.
+pub(super) async fn warn_if_replaced(client: &Client, key: &Key) {
+    // Clients get the material of almost all KMIP objects. Spare other keys the extra request.
+    if !key.exportable && key.purpose != Purpose::Raw {
+        return;
+    }
+    let links = client.key_attributes(&key.name).await.map(|it| it.links).unwrap_or_default();
+    let replacement = links.iter().find(|it| it.kind == LinkKind::Replacement);
+    if let Some(id) = replacement.and_then(|it| KeyId::parse_any(&it.key)) {
+        notice(format!(
+            "warning: KMIP clients have replaced {} with the key {}, which is unchanged",
+            key.name,
+            id.to_uuid()
+        ));
     }
 }
 

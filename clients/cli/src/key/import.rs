@@ -63,6 +63,12 @@ impl Import {
                     let tip = "pass --algorithm to create the key";
                     return Err(CliError::Rejected(format!("{error}\ntip: {tip}")));
                 };
+                if algorithm == Algorithm::Opaque {
+                    return Err(CliError::local(
+                        "an opaque secret is useless unless it can be exported: first run `key create NAME \
+                         --algorithm opaque --origin external --export plaintext`",
+                    ));
+                }
                 let new_key = self.new_key(algorithm, decoded.usage);
                 // Validate the material before creating the key, because a key name can never be
                 // reused.

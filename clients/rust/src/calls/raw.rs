@@ -1,6 +1,6 @@
 //! API calls that encrypt and decrypt with raw AES keys.
 
-use wire::{Plaintext, RawCiphertext, RawDecrypt, RawEncrypt};
+use wire::{RawCiphertext, RawDecrypt, RawEncrypt, RawPlaintext};
 
 use super::{Call, key_operation};
 use crate::{Answered, Client};
@@ -12,7 +12,7 @@ impl Client {
     }
 
     /// Decrypts with a raw AES key.
-    pub fn raw_decrypt(&self, key: &str, body: &RawDecrypt) -> Call<'_, Answered<Plaintext>> {
+    pub fn raw_decrypt(&self, key: &str, body: &RawDecrypt) -> Call<'_, Answered<RawPlaintext>> {
         self.value_with_head(key_operation(key, "/raw-decrypt", body))
     }
 }

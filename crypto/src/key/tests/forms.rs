@@ -30,8 +30,8 @@ fn export_and_import_round_trip() {
             forms += 1;
         }
     }
-    // Ten algorithms have no raw export format, and twelve have no PKCS#8 format.
-    assert_eq!(forms, 2 * Algorithm::ALL.len() - 10 - 12);
+    // Ten algorithms have no raw export format, and sixteen have no PKCS#8 format.
+    assert_eq!(forms, 2 * Algorithm::ALL.len() - 10 - 16);
 }
 
 #[test]
@@ -54,6 +54,8 @@ fn raw_material_has_the_length_of_its_algorithm() {
         for length in [0, 15, 16, exact - 1, exact, exact + 1, 1024, 1025] {
             let fits = if algorithm.family() == Family::Hmac {
                 (16..=1024).contains(&length)
+            } else if algorithm == Algorithm::Opaque {
+                length > 0
             } else {
                 length == exact && key.export(KeyFormat::Raw).is_some()
             };

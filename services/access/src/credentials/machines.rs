@@ -87,14 +87,15 @@ impl AccessService {
         name: &Name,
     ) -> Result<ChangeResponse<()>, Error> {
         let decide = |authz: &AuthorizationContext<'_>| {
-            let machine = view::machine_named(authz, &authz.request().namespace, name)?;
+            let machine = by_name_or_id(authz, name)?;
             if let Some(machine) = &machine {
                 manageable_bindings(authz, Principal::Machine(machine.id), Right::RevokeMachine)?;
             }
-            let expected = authz.request().precondition.expected(machine.map(|it| it.revision));
+            let expected =
+                authz.request().precondition.expected(machine.as_ref().map(|it| it.revision));
             Ok(RevokeMachine {
                 namespace: authz.request().namespace.clone(),
-                name: name.clone(),
+                name: machine.map_or_else(|| name.clone(), |it| it.name),
                 expected,
             })
         };
@@ -146,8 +147,16 @@ impl AccessService {
 }
 
 fn find_machine(authz: &AuthorizationContext<'_>, name: &Name) -> Result<Machine, Error> {
-    view::machine_named(authz, &authz.request().namespace, name)?
+    by_name_or_id(authz, name)?
         .ok_or_else(|| Error::not_found(EntityKind::Machine, format!("the machine {name}")))
+}
+
+fn by_name_or_id(authz: &AuthorizationContext<'_>, name: &Name) -> Result<Option<Machine>, Error> {
+    let namespace = &authz.request().namespace;
+    match (view::machine_named(authz, namespace, name)?, MachineId::parse(name)) {
+        (None, Some(id)) => Ok(view::machine(authz, id)?.filter(|it| it.namespace == *namespace)),
+        (named, _) => Ok(named),
+    }
 }
 
 fn render_machine(machine: &Machine, secrets: &[MachineSecret]) -> messages::Machine {

@@ -74,7 +74,7 @@ pub(super) fn export(records: &impl Records, export: Export) -> Result<(), Error
         && view::protocol_settings(records)?.plaintext_export == PlaintextExport::Forbidden
     {
         let message = "the cluster setting `plaintext_export` forbids new keys that can be exported in \
-                       plaintext: make the key non-exportable (in KMIP, set Extractable to false)";
+                       plaintext: set `export` to none or sealed (in KMIP, set Sensitive)";
         return Err(Error::ForbiddenBySetting(message.into()));
     }
     Ok(())
