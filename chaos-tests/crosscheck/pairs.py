@@ -54,7 +54,7 @@ class Pair:
 
 def is_pair(algorithm: Algorithm) -> bool:
     """Whether its keys have a public half."""
-    return not algorithm.startswith(("aes", "chacha20", "hmac"))
+    return not algorithm.startswith(("aes", "chacha20", "hmac", "opaque"))
 
 
 def generate(algorithm: Algorithm) -> bytes:
