@@ -37,6 +37,8 @@ LOAD_HINT = "names no registry"
 UNUSED = {"bootstrap.token_file", "log.file", "peers.moved"}
 # A pod has one volume, and the usual segments fit it.
 UNUSED |= {"audit.dir", "audit.segment_leaves"}
+# KMIP clients use the Service, whose names the certificate already has.
+UNUSED |= {"kmip.advertise"}
 
 
 def main() -> int:

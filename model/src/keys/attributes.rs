@@ -116,29 +116,40 @@ impl Attribute {
         self.name == Self::NAME
     }
 
-    /// Checks a key's attributes against the limits. The error is a message for the caller.
-    pub fn check_all(attributes: &[Self]) -> Result<(), String> {
-        let count = attributes.len();
-        if count > ATTRIBUTES_MAX {
-            return Err(format!(
-                "a key may have {ATTRIBUTES_MAX} attributes and links, not {count}"
-            ));
+    /// Checks a key's attributes against the limits.
+    pub fn check_all(attributes: &[Self]) -> Result<(), AttributeError> {
+        if attributes.len() > ATTRIBUTES_MAX {
+            return Err(AttributeError::TooMany(attributes.len()));
         }
         let is_valid =
             |name: &str| (1..=ATTRIBUTE_NAME_MAX).contains(&name.len()) && is_plain_line(name);
         if !attributes.iter().all(|it| is_valid(&it.name)) {
-            return Err(format!(
-                "an attribute's name must be 1 to {ATTRIBUTE_NAME_MAX} bytes without control or \
-                 invisible characters"
-            ));
+            return Err(AttributeError::InvalidName);
         }
         let bytes: usize = attributes.iter().map(|it| it.name.len() + it.value.len()).sum();
         if bytes > ATTRIBUTES_BYTES_MAX {
-            return Err(format!(
-                "the attributes and links have {bytes} bytes, at most {ATTRIBUTES_BYTES_MAX} are \
-                 allowed"
-            ));
+            return Err(AttributeError::TooLarge(bytes));
         }
         Ok(())
+    }
+}
+
+/// A limit that a key's attributes exceed.
+#[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
+pub enum AttributeError {
+    #[error("a key may have {ATTRIBUTES_MAX} attributes and links, not {0}")]
+    TooMany(usize),
+    #[error(
+        "an attribute's name must be 1 to {ATTRIBUTE_NAME_MAX} bytes without control or invisible \
+         characters"
+    )]
+    InvalidName,
+    #[error("the attributes and links have {0} bytes, at most {ATTRIBUTES_BYTES_MAX} are allowed")]
+    TooLarge(usize),
+}
+
+impl From<AttributeError> for crate::Reject {
+    fn from(error: AttributeError) -> Self {
+        Self::Invalid(error.to_string())
     }
 }

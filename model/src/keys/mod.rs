@@ -19,8 +19,8 @@ mod stored;
 pub(crate) mod view;
 
 pub use attributes::{
-    Attribute, AttributeValue, KMIP_FORMAT, KeyAttributes, KmipDescription, KmipProperties,
-    Restrictions,
+    Attribute, AttributeError, AttributeValue, KMIP_FORMAT, KeyAttributes, KmipDescription,
+    KmipProperties, Restrictions,
 };
 pub use bulk_rotation::NextVersion;
 pub use change::{

@@ -50,22 +50,26 @@ pub(crate) async fn read_message(
         if tag != tag::REQUEST_MESSAGE || total > bytes_max {
             let _ =
                 fill(stream, &mut bytes, VERSION_BYTES.end, Instant::now() + VERSION_TIMEOUT).await;
-            return Err(match tag {
+            return Err(invalid(match tag {
                 tag::REQUEST_MESSAGE => {
                     format!("the message has {total} bytes, at most {bytes_max} are allowed")
                 }
                 _ => "the message must be a Request Message".to_owned(),
-            });
+            }));
         }
         fill(stream, &mut bytes, total, deadline).await?;
-        Item::decode(&bytes).map_err(|error| error.to_string())
+        Item::decode(&bytes).map_err(|error| invalid(error.to_string()))
     };
-    read.await.map_err(|message| match version_of(&bytes) {
+    read.await.map_err(|failure| match version_of(&bytes) {
         None if !bytes.starts_with(&tag::REQUEST_MESSAGE.0.to_be_bytes()[1..]) => {
             Unreadable::Foreign
         }
-        version => Unreadable::Invalid(version, Reason::InvalidMessage.because(message)),
+        version => Unreadable::Invalid(version, failure),
     })
+}
+
+fn invalid(message: String) -> Failure {
+    Reason::InvalidMessage.because(message)
 }
 
 /// Reads until `bytes` has `length` bytes. On an error, `bytes` keeps what has arrived.
@@ -74,19 +78,21 @@ async fn fill(
     bytes: &mut Vec<u8>,
     length: usize,
     deadline: Instant,
-) -> Result<(), String> {
+) -> Result<(), Failure> {
     // Reserve everything before the body arrives: a reallocation would leave a copy of it.
     bytes.reserve_exact(length - bytes.len());
     while bytes.len() < length {
         let mut rest = (&mut *stream).take((length - bytes.len()) as u64);
         match timeout_at(deadline, rest.read_buf(bytes)).await {
             Ok(Ok(1..)) => {}
-            Ok(Ok(0) | Err(_)) => return Err("the connection ended within a message".into()),
+            Ok(Ok(0) | Err(_)) => {
+                return Err(invalid("the connection ended within a message".into()));
+            }
             Err(_) => {
-                return Err(format!(
+                return Err(invalid(format!(
                     "a message must arrive within {} seconds",
                     MESSAGE_TIMEOUT.as_secs()
-                ));
+                )));
             }
         }
     }

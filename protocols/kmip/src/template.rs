@@ -117,7 +117,7 @@ impl Template {
                     self.stored.push(new);
                     // Checked for each attribute, so that a huge list does not take quadratic time.
                     model::Attribute::check_all(&self.stored)
-                        .map_err(|it| Reason::InvalidField.because(it))?;
+                        .map_err(|it| Reason::InvalidField.because(it.to_string()))?;
                 }
             },
         }

@@ -13,7 +13,7 @@ impl<R: Records> ApplyContext<'_, R> {
     pub(crate) fn set_attributes(&mut self, it: &SetAttributes) -> Result<Receipt, ApplyError> {
         let mut key = self.load_target_for(&it.target, Operation::Update)?;
         let mut stored = view::key_attributes(&self.draft, key.id)?;
-        Attribute::check_all(&it.attributes).map_err(Reject::Invalid)?;
+        Attribute::check_all(&it.attributes).map_err(Reject::from)?;
         self.check_names(&key, &it.attributes)?;
         stored.attributes.clone_from(&it.attributes);
         if let Some(restrictions) = it.restrictions {

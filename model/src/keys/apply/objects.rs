@@ -32,12 +32,12 @@ impl<R: Records> ApplyContext<'_, R> {
             let mut stored = view::key_attributes(&self.draft, replaced.id)?;
             stored.attributes.retain(|it| !it.is_name());
             stored.attributes.push(Attribute::link(LinkKind::Replacement, new.key.id));
-            Attribute::check_all(&stored.attributes).map_err(Reject::Invalid)?;
+            Attribute::check_all(&stored.attributes).map_err(Reject::from)?;
             attributes.push(Attribute::link(LinkKind::Replaced, replaced.id));
             self.put_attributes(&replaced, &stored)?;
             self.save_key(replaced)?;
         }
-        Attribute::check_all(&attributes).map_err(Reject::Invalid)?;
+        Attribute::check_all(&attributes).map_err(Reject::from)?;
         let key = self.new_key(&new.key, &new.life)?;
         self.check_names(&key, &attributes)?;
         self.put_attributes(&key, &KeyAttributes { attributes, kmip: Some(new.properties) })?;

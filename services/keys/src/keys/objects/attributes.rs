@@ -91,7 +91,7 @@ impl KeyService {
     ) -> Result<ChangeResponse<KeyObject>, Error> {
         let AttributeUpdate { attributes, restrictions, life } = update;
         Attribute::check_all(attributes)
-            .map_err(|message| Error::invalid_field("attributes", message))?;
+            .map_err(|it| Error::invalid_field("attributes", it.to_string()))?;
         let read = |authz: &AuthorizationContext<'_>| {
             if authz.caller().kmip_certificate.is_none() {
                 return Ok(());

@@ -206,7 +206,7 @@ fn check_template(
     }
     check::export(authz, template.export())?;
     Attribute::check_all(&template.attributes)
-        .map_err(|it| Error::invalid_field("attributes", it))?;
+        .map_err(|it| Error::invalid_field("attributes", it.to_string()))?;
     if let Some(replaced) = &template.replaces {
         require_revocation(authz, replaced)?;
     }
