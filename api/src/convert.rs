@@ -139,6 +139,7 @@ convert_structs! {
     Binding { id, subject, role, scope, inherited, created_at, revision }
     Policy { id, scope, text, description, is_unreadable, revision; warnings }
     PolicyError { offset, message }
+    Permissions { principal, name, cluster, namespace, key, namespaces }
     PolicySchema { schema, roles }
     Explanation { decision, grants, missing_context, note; by, forbids }
     Reason { id, scope, effect, role, text, erred }

@@ -16,7 +16,8 @@ use crate::frontend::RestFrontend;
 use crate::handlers::audit::{audit_log, sinks, witnesses};
 use crate::handlers::cluster::{backup, kits, maintenance, members, settings, status};
 use crate::handlers::keys::{
-    agreement, attributes, encryption, lifecycle, manage, public, raw, signing, transfer, versions,
+    agreement, attributes, encryption, inventory, lifecycle, manage, public, raw, signing,
+    transfer, versions,
 };
 use crate::handlers::sys;
 use crate::parse::pagination;
@@ -49,6 +50,8 @@ fn cluster_routes() -> RouteTable<Services> {
         // Routes for cluster administration.
         .on(get("/v1/cluster", Action::ShowCluster, "Show the cluster, its nodes, and how many failures it tolerates")
             .returns::<wire::ClusterStatus>(), status::show)
+        .on(get("/v1/cluster/statistics", Action::ShowStatistics, "Show the operations, denials and latency of the last hour")
+            .returns::<wire::Statistics>(), status::statistics)
         .on(post("/v1/cluster/join-tokens", Action::CreateJoinToken, "Create a join token for new nodes")
             .takes::<wire::CreateJoinToken>().creates::<wire::JoinToken>(), members::create_join_token)
         .on(get("/v1/cluster/join-tokens", Action::ListJoinTokens, "List the join tokens without their secrets")
@@ -103,6 +106,8 @@ fn cluster_routes() -> RouteTable<Services> {
             .returns::<wire::AuditStatus>(), audit_log::show)
         .on(get("/v1/audit/entries", Action::SearchAudit, "Search the audit log")
             .query(audit_log::SEARCH).returns::<wire::AuditEntries>(), audit_log::search)
+        .on(post("/v1/audit/activity", Action::ShowActivity, "Summarize what a principal and the credentials that it created did")
+            .takes::<wire::ActivityQuery>().returns::<wire::Activity>(), audit_log::activity)
         .on(get("/v1/audit/entries/{leaf}", Action::ShowAuditEntry, "Show one audit record")
             .returns::<wire::AuditEntry>(), audit_log::entry)
         .stream(get("/v1/audit/entries/{leaf}/proof", Action::ProveAuditEntry, "Prove that a record is in the log (c2sp.org/tlog-proof)")
@@ -145,6 +150,8 @@ fn key_routes(table: RouteTable<Services>) -> RouteTable<Services> {
         .on(get("/v1/keys", Action::ListKeys, "List the keys")
             .query(manage::LIST)
             .returns::<wire::Keys>(), manage::list)
+        .on(get("/v1/inventory", Action::ListInventory, "List the keys of all namespaces that the caller may read, with findings")
+            .query(inventory::QUERY).returns::<wire::Inventory>(), inventory::list)
         .on(get("/v1/keys/{name}", Action::ShowKey, "Show a key").returns::<wire::Key>(), manage::show)
         .on(patch("/v1/keys/{name}", Action::UpdateKey, "Change the description, labels, rotation, dates or limits of a key")
             .takes::<wire::UpdateKey>().returns::<wire::Key>(), manage::update)

@@ -17,6 +17,7 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use audit_service::CountedRequest;
 use model_types::{Action, NodeId};
 use pipeline::{Error, RemoteOutcome, RequestContext, RequestProgress};
 use tokio::sync::watch;
@@ -151,7 +152,9 @@ impl<N: Node> Dispatcher<N> {
             // record, pass on that record's index, so that this read does not write a second one.
             context.progress.leaf = request.receipt();
         }
+        let started_at = Instant::now();
         let result = self.route(request, &mut context, &mut pending).await;
+        self.count(A::KIND, result.as_ref().err(), started_at);
         request.set_receipt(context.progress.leaf);
         request.set_computed_by(context.progress.computed_by);
         result?;
@@ -168,6 +171,16 @@ impl<N: Node> Dispatcher<N> {
         let mut pending = PendingRequest::new(&*self.node, typed);
         self.route(request, &mut self.new_context(request, typed), &mut pending).await?;
         Ok(pending.into_response()?)
+    }
+
+    /// Counts a request for the cluster's statistics. Reads count only if they are denied, so that
+    /// watching the statistics does not change them.
+    fn count(&self, kind: RequestKind, error: Option<&GatewayError>, started_at: Instant) {
+        if let Some(GatewayError::Service(Error::Forbidden | Error::Unauthenticated)) = error {
+            self.node.count_request(CountedRequest::Denial);
+        } else if error.is_none() && kind != RequestKind::Read {
+            self.node.count_request(CountedRequest::Operation(started_at.elapsed()));
+        }
     }
 
     fn new_context<A: TypedRequest<N>>(

@@ -37,10 +37,10 @@ pub use cluster_service::{
 pub use key_service::{
     AgreeItem, AttributeUpdate, CertificateItem, CompromiseReport, CsrItem, DecapsulateItem,
     DecryptItem, Derivation, DeriveItem, EncryptItem, ExportItem, FetchOptions, FetchedMaterial,
-    FetchedObject, ImportItem, ImportParameters, KeyDetails, KeyFilter, KeyObject, KeyWrapping,
-    MacItem, MaterialSource, NewKey, ObjectTemplate, PublicVersion, RawCiphertext, RawDecryptItem,
-    ReencryptItem, SignItem, Signable, StoredChain, UnwrapItem, VerifyItem, VerifyMacItem,
-    VersionDetails, WrapItem,
+    FetchedObject, ImportItem, ImportParameters, InventoryEntry, InventoryFilter, InventoryPage,
+    KeyCounts, KeyDetails, KeyFilter, KeyObject, KeyWrapping, MacItem, MaterialSource, NewKey,
+    ObjectTemplate, PublicVersion, RawCiphertext, RawDecryptItem, ReencryptItem, SignItem,
+    Signable, StoredChain, UnwrapItem, VerifyItem, VerifyMacItem, VersionDetails, WrapItem,
 };
 
 pub use access_service::messages as access;

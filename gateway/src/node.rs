@@ -182,6 +182,9 @@ pub trait Node: Clone + Send + Sync + 'static {
         groups: Vec<FollowerRecords>,
     ) -> impl Future<Output = Vec<RemoteVerdict>> + Send;
 
+    /// Counts a finished request for the cluster's statistics.
+    fn count_request(&self, _request: audit_service::CountedRequest) {}
+
     /// Counts a rejected unauthenticated request for the audit log.
     fn count_unauthenticated(&self, source: Option<IpAddr>);
 

@@ -136,6 +136,10 @@ impl Node for Services {
         Box::pin(self.local.wait_applied(index, until))
     }
 
+    fn count_request(&self, request: audit_service::CountedRequest) {
+        self.audit.count_request(request);
+    }
+
     fn count_unauthenticated(&self, source: Option<IpAddr>) {
         self.recorder.counts().count_unauthenticated(source);
     }

@@ -25,6 +25,7 @@ mod properties;
 mod replica;
 mod samples;
 mod serve_on;
+mod sign_in_links;
 mod sinks;
 mod succession;
 mod tokens;

@@ -3,6 +3,7 @@
 pub(crate) mod agreement;
 pub(crate) mod attributes;
 pub(crate) mod encryption;
+pub(crate) mod inventory;
 pub(crate) mod lifecycle;
 pub(crate) mod manage;
 pub(crate) mod public;

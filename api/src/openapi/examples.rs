@@ -32,6 +32,7 @@ fn for_access_field(schema: &str, field: &str) -> Option<Value> {
         ("Machine" | "ClientCertificate" | "RegisteredCertificate", "principal") => {
             json!("machine:9f86d081884c7d659a2feaa0c55ad015")
         }
+        ("ActivityQuery" | "Activity" | "Principals", "principals") => json!(["user:corp/ann"]),
         ("Session" | "Caller", "groups") => json!(["group:corp/billing"]),
         ("CreateBinding" | "Binding" | "PermittedSubject", "subject") => {
             json!("group:corp/billing")

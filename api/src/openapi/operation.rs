@@ -109,6 +109,7 @@ fn tag(path: &str) -> &'static str {
             | "principals"
             | "credentials"
             | "issuers"
+            | "permissions"
             | "machines"
             | "client-certificates"
             | "explain"

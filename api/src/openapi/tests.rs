@@ -67,7 +67,8 @@ const CONTRACT: &str = "
     DELETE /v1/cluster/policies/{policy}  GET /v1/cluster/policies  POST /v1/cluster/policies/test
     PUT /v1/keys/{name}/policies/{policy}  GET /v1/keys/{name}/policies/{policy}
     DELETE /v1/keys/{name}/policies/{policy}  GET /v1/keys/{name}/policies
-    POST /v1/explain  POST /v1/who-can
+    POST /v1/explain  POST /v1/who-can  GET /v1/permissions  POST /v1/principals/names
+    GET /v1/inventory  GET /v1/cluster/statistics  POST /v1/audit/activity  POST /v1/auth/links
     POST /v1/client-certificates  GET /v1/client-certificates  DELETE /v1/client-certificates/{id}
     GET /v1/keys/{name}/attributes  PUT /v1/keys/{name}/attributes
     POST /v1/keys/{name}/raw-encrypt  POST /v1/keys/{name}/raw-decrypt
@@ -76,7 +77,7 @@ const CONTRACT: &str = "
 
 /// The path prefixes that also exist under `/v1/namespaces/{ns}`. `SHARED` lists the exceptions.
 const NAMESPACED: &str = "keys decrypt random hash jwks backup-recipient audit/entries audit/tail
-    tokens machines client-certificates bindings policies explain who-can";
+    tokens machines client-certificates bindings policies explain who-can permissions";
 const SHARED: [&str; 2] = ["GET /v1/audit/entries/{leaf}/proof", "GET /v1/policies/schema"];
 
 fn parsed() -> Value {

@@ -29,7 +29,8 @@ const DRY_RUN: Parameter = Parameter {
 };
 
 /// The first path segments of the routes that also exist under `/v1/namespaces/{ns}`.
-const NAMESPACED: [&str; 12] = [
+const NAMESPACED: [&str; 13] = [
+    "permissions",
     "keys",
     "client-certificates",
     "decrypt",
@@ -225,7 +226,10 @@ impl Route {
         let is_namespaced = match rest.split('/').next()? {
             "audit" => matches!(
                 self.action,
-                Action::SearchAudit | Action::ShowAuditEntry | Action::TailAudit
+                Action::SearchAudit
+                    | Action::ShowAuditEntry
+                    | Action::TailAudit
+                    | Action::ShowActivity
             ),
             "policies" => self.action != Action::ShowPolicySchema,
             first => NAMESPACED.contains(&first),

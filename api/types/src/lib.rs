@@ -61,6 +61,7 @@ pub use extended::{Extended, Extension};
 pub use keys::agreement::*;
 pub use keys::attributes::*;
 pub use keys::certificate::*;
+pub use keys::inventory::*;
 pub use keys::key::{
     CreateKey, Key, KeyState, Keys, Rotation, RotationPatch, RotationRequest, ScheduleDestruction,
     UpdateKey, Version, VersionState, Versions,
@@ -79,9 +80,9 @@ pub use model_types::limits::{
     AAD_MAX, BATCH_MAX, BODY_MAX, CIPHERTEXTS_BODY_MAX, PAGE_SIZE_MAX, PLAINTEXT_MAX, RANDOM_MAX,
 };
 pub use model_types::{
-    Algorithm, AuthMethod, CipherMode, Encoding, Export, HashAlgorithm, KeyFormat, KeyOrder,
-    LinkKind, MemberRole, Minting, Origin, Padding, PlaintextExport, Protection, Purpose, Scheme,
-    ServeOn, TokenRole, UnknownWord,
+    Algorithm, AuthMethod, CipherMode, Encoding, Export, HashAlgorithm, KeyFinding, KeyFormat,
+    KeyOrder, LinkKind, MemberRole, Minting, Origin, Padding, PlaintextExport, Protection, Purpose,
+    Scheme, ServeOn, TokenRole, UnknownWord,
 };
 pub use page::{Consistency, ListKeys, PAGE_SIZE_DEFAULT, Page};
 pub use problem::{Code, Problem};
@@ -89,9 +90,10 @@ pub use system::{
     Health, HsmKind, HsmSlot, HsmState, Live, Phase, Ready, Role, Settled, Storage, StorageState,
 };
 pub use values::{
-    AuditAnchor, AuditEntry, AuditKey, Bytes64, JSON_LINES, LoginMethod, NamespaceState, NotBase64,
-    Patch, SecretBase64, SecretText, SinkKind, Span, SpanError, SyslogFraming, Time, TimeError,
-    TokenKind, TokenParent, Word,
+    AccessRecord, ActionCount, Activity, ActivityQuery, AuditAnchor, AuditEntry, AuditKey, Bytes64,
+    JSON_LINES, KeyRisk, LoginMethod, MinuteStatistics, NamespaceState, NotBase64, Patch,
+    SecretBase64, SecretText, SinkKind, Span, SpanError, Statistics, SyslogFraming, Time,
+    TimeError, TokenKind, TokenParent, Word,
 };
 
 /// Names of the headers that the API reads and writes, in lower case as HTTP/2 requires.

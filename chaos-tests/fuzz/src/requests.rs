@@ -7,6 +7,7 @@ use wire::body::{parse, parse_items};
 
 const BODIES: &[fn(&[u8]) -> bool] = &[
     parse_single::<wire::AcceptExposure>,
+    parse_single::<wire::ActivityQuery>,
     parse_single::<wire::Agree>,
     parse_single::<wire::Approve>,
     parse_single::<wire::AuditText>,
@@ -35,6 +36,7 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     parse_single::<wire::Login>,
     parse_single::<wire::MakeBackup>,
     parse_single::<wire::PinRecoveryKit>,
+    parse_single::<wire::Principals>,
     parse_single::<wire::PruneAudit>,
     parse_single::<wire::Extended<wire::PutIssuer, wire::IssuerOptions>>,
     parse_single::<wire::PutPolicy>,

@@ -1,6 +1,7 @@
 //! The `audit` commands: read, export, verify and prune the audit log, and manage its sinks and
 //! witnesses.
 
+mod activity;
 mod batch;
 mod csv;
 mod export;
@@ -44,6 +45,8 @@ pub enum Command {
     },
     /// Search audit records, newest first
     Search(Search),
+    /// Summarize what a principal and everything that it created did, and which keys are at risk
+    Activity(activity::Options),
     /// Show one record
     Show {
         /// The record's leaf index, as returned in the `X-Strongroom-Audit` header
@@ -112,23 +115,28 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
             if check { check_status(&log) } else { Ok(()) }
         }
         Command::Tail { after_leaf } => tail(&client()?, after_leaf).await,
-        Command::Search(search) => global.show(&search.run(&client()?, global).await?, |result| {
-            let row = |it: &AuditEntry| {
-                [
-                    it.leaf.to_string(),
-                    it.at.to_string(),
-                    it.action.clone(),
-                    describe_keys(&it.keys),
-                    describe_outcome(it),
-                    it.principal.clone(),
-                ]
-            };
-            rows(
-                ["LEAF", "AT", "ACTION", "KEYS", "OUTCOME", "PRINCIPAL"],
-                result.entries.iter().map(row),
-            )
-            .when_empty("no records match")
-        }),
+        Command::Activity(options) => options.run(&client()?, global).await,
+        Command::Search(search) => {
+            global
+                .show_with_names(&client()?, &search.run(&client()?, global).await?, |result| {
+                    let row = |it: &AuditEntry| {
+                        [
+                            it.leaf.to_string(),
+                            it.at.to_string(),
+                            it.action.clone(),
+                            describe_keys(&it.keys),
+                            describe_outcome(it),
+                            it.principal.clone(),
+                        ]
+                    };
+                    rows(
+                        ["LEAF", "AT", "ACTION", "KEYS", "OUTCOME", "PRINCIPAL"],
+                        result.entries.iter().map(row),
+                    )
+                    .when_empty("no records match")
+                })
+                .await
+        }
         Command::Show { leaf, proof: true } => {
             let proof =
                 read_from_any_node(&client()?, async |node| node.audit_proof(leaf).await).await?;
@@ -137,7 +145,7 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
         Command::Show { leaf, proof: false } => {
             let result =
                 read_from_any_node(&client()?, async |node| node.audit_entry(leaf).await).await?;
-            global.show(&result, entry)
+            global.show_with_names(&client()?, &result, entry).await
         }
         Command::Tag { text } => {
             global.show(&client()?.audit_tags(text).await?, |it| it.tags.join("\n"))

@@ -1,10 +1,12 @@
 //! Formats results and writes them to the terminal or a file.
 
 pub(crate) mod binary;
+pub(crate) mod csv;
 pub(crate) mod format;
 pub(crate) mod notice;
 pub(crate) mod output;
 pub(crate) mod page;
+mod principal_names;
 pub(crate) mod printable;
 pub(crate) mod progress;
 pub(crate) mod remains;

@@ -120,7 +120,9 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
             return show::key(global, &client.create_key(&create.body()).await?);
         }
         Command::List(list) => return list.run(client, global).await,
-        Command::Show { name } => return show::key(global, &client.key(&name).await?),
+        Command::Show { name } => {
+            return global.show_with_names(client, &client.key(&name).await?, show::page).await;
+        }
         Command::Versions { name } => return show::versions(global, client.versions(&name).await?),
         Command::Rotate { name, stage: true } => {
             let key = client.stage_version(&name).await?;

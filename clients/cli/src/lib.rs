@@ -16,11 +16,13 @@ pub mod backup;
 mod bench;
 mod choice;
 pub mod consent;
+mod console;
 mod display;
 mod failure;
 mod global;
 mod help;
 mod input;
+mod inventory;
 mod key;
 pub mod kit;
 mod operations;
@@ -52,6 +54,10 @@ pub enum Command {
     /// Create, show, change and destroy keys
     #[command(subcommand)]
     Key(Box<key::Command>),
+    /// List the keys of all namespaces that you may read, with what needs attention
+    Inventory(inventory::Options),
+    /// Print a one-time link that signs a browser in to the web console
+    Console,
     /// Encrypt a file or a pipe of any size
     ///
     /// Requires the policy action `make_data_key`, not `encrypt`.
@@ -178,6 +184,8 @@ pub fn run(command: Command, global: GlobalOptions) -> CommandFuture {
         let outcome = match command {
             Command::Status(status) => status::run(status, None, &global).await,
             Command::Key(command) => key::run(*command, &global).await,
+            Command::Inventory(options) => options.run(&global).await,
+            Command::Console => console::print_link(&global).await,
             Command::Encrypt(encrypt) => operations::file::encrypt(encrypt, &global).await,
             Command::Decrypt(decrypt) => operations::file::decrypt(decrypt, &global).await,
             Command::Reencrypt(reencrypt) => {

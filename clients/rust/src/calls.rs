@@ -19,6 +19,7 @@ mod keys;
 mod lifecycle;
 mod machines;
 mod namespaces;
+mod overview;
 mod policies;
 mod raw;
 mod signing;

@@ -19,12 +19,13 @@ fn is_namespaced(rest: &str) -> bool {
     let path = rest.split_once('?').map_or(rest, |(path, _)| path);
     match path.split('/').collect::<Vec<_>>()[..] {
         ["policies", "schema"] => false,
-        ["audit", "entries" | "tail"]
+        ["audit", "entries" | "tail" | "activity"]
         | ["audit", "entries", _]
         | ["keys" | "tokens" | "bindings" | "policies" | "machines" | "client-certificates", ..]
-        | ["decrypt" | "random" | "hash" | "jwks" | "backup-recipient" | "explain" | "who-can"] => {
-            true
-        }
+        | [
+            "decrypt" | "random" | "hash" | "jwks" | "backup-recipient" | "explain" | "who-can"
+            | "permissions",
+        ] => true,
         _ => false,
     }
 }

@@ -48,7 +48,9 @@ impl Client {
     pub fn with_login_file(&self, login: Login, file: &Path) -> Result<Self, Error> {
         let field: fn(&mut Login) -> &mut Option<String> = match login.method {
             LoginMethod::Jwt | LoginMethod::Kubernetes => |login| &mut login.jwt,
-            LoginMethod::Machine => |login| &mut login.secret,
+            LoginMethod::Machine | LoginMethod::Token | LoginMethod::Link => {
+                |login| &mut login.secret
+            }
             LoginMethod::Certificate => {
                 return Err(Error::Local(
                     "a certificate login takes no file: use `with_login`".to_owned(),

@@ -1,10 +1,11 @@
 //! Operations that the receiving node serves itself, whether or not it is the leader.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use access_service::messages::LoginIssuers;
 use cluster_service::{BackupStream, NodeHealth};
-use model_types::{Action, Namespace, Span, TokenId};
+use model_types::{Action, Name, Namespace, Span, TokenId};
 use pipeline::{Error, OperatorConsent, RequestAttributes, RequestContext, RequestTarget};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
@@ -63,6 +64,25 @@ impl Dispatcher<Services> {
     /// replicated state.
     pub fn login_issuers(&self) -> Result<LoginIssuers, GatewayError> {
         Ok(self.node().access.login_issuers()?)
+    }
+
+    /// The URL at which a browser signs in with this issuer. `source` is the browser's address.
+    pub async fn authorization_endpoint(
+        &self,
+        issuer: &Name,
+        source: Option<IpAddr>,
+    ) -> Result<String, Error> {
+        self.node().access.authorization_endpoint(issuer, source).await
+    }
+
+    /// Exchanges an authorization code for an ID token, which a login must then verify.
+    pub async fn redeem_code(
+        &self,
+        issuer: &Name,
+        source: Option<IpAddr>,
+        form: String,
+    ) -> Result<Zeroizing<String>, Error> {
+        self.node().access.redeem_code(issuer, source, form).await
     }
 
     /// Whether the TLS listener should request client certificates.

@@ -67,6 +67,26 @@ impl ServiceRequest for Login {
     }
 }
 
+/// Creates a sign-in link for the console. The response has its expiry and its code.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct CreateSignInLink {}
+
+impl ServiceRequest for CreateSignInLink {
+    const ACTION: Action = Action::CreateSignInLink;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = ChangeResponse<(Option<model_types::Time>, SecretOutput)>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut RequestContext,
+    ) -> Result<Self::Response, Error> {
+        let link = services.access.create_link(context).await?;
+        sealing::seal_credential(link.map(|(link, code)| (link.expires_at, code)), None, context)
+    }
+}
+
 /// Ends the caller's session.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]

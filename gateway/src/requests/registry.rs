@@ -47,7 +47,7 @@ registry! {
     ]
     local: [
         MakeBackup, ShowAudit, SearchAudit, ShowAuditEntry, ProveAuditEntry, TailAudit,
-        ShowCheckpoint, ShowTile, ProveConsistency, ShowAuditSigners, TagText,
+        ShowCheckpoint, ShowTile, ProveConsistency, ShowAuditSigners, TagText, ShowActivity,
     ]
     leader: [
         Authenticate, CreateKey, ListKeys, ShowKey, UpdateKey, RotateKey, SetPrimary, ActivateKey,
@@ -73,5 +73,6 @@ registry! {
         PruneAudit, Record, CatchUp, RecoverAccess, RegisterCertificate, ListClientCertificates,
         RevokeClientCertificate, ShowAttributes, SetAttributes, RawEncrypt, RawDecrypt, CreateObject,
         FindObjects, FetchObject, DeactivateObject, CompromiseObject, UnwrapObject, DeriveObject,
+        ListInventory, ShowStatistics, CreateSignInLink, ShowPermissions, ShowPrincipalNames,
     ]
 }

@@ -15,6 +15,7 @@ impl<R: Records> ApplyContext<'_, R> {
             AccessChange::ClaimFirstToken(_) => self.claim_first_token(),
             AccessChange::BeginAccess(it) => self.begin_access(it.minting),
             AccessChange::IssueToken(it) => self.issue_token(it),
+            AccessChange::RedeemLink(it) => self.redeem_link(it),
             AccessChange::RenewToken(it) => self.renew_token(it),
             AccessChange::RecoverAccess(it) => self.recover_access(it),
             AccessChange::CreateBinding(it) => self.create_binding(it),

@@ -1,6 +1,6 @@
 //! The audit details of access control changes: enough to reconstruct who had which permissions.
 
-use super::change::{AccessChange, CertificateHolder};
+use super::change::{AccessChange, CertificateHolder, IssueToken};
 use crate::machine::details::{Details, list, non_empty_list, span, text};
 
 impl AccessChange {
@@ -13,27 +13,8 @@ impl AccessChange {
             | Self::ClaimFirstToken(_)
             | Self::NoteGroups(_) => Vec::new(),
             Self::BeginAccess(it) => vec![("minting", text(it.minting))],
-            Self::IssueToken(it) => {
-                let session = it.details.session.as_ref();
-                let roles = it
-                    .roles
-                    .iter()
-                    .map(|(_, role)| role)
-                    .collect::<std::collections::BTreeSet<_>>();
-                vec![
-                    ("roles", list(roles).filter(|_| session.is_none())),
-                    ("ttl", span(it.details.ttl)),
-                    (
-                        "bindings",
-                        non_empty_list(it.roles.iter().map(|(at, role)| format!("{role}@{at}"))),
-                    ),
-                    ("source", non_empty_list(&it.details.source)),
-                    ("parent", it.details.parents.last().and_then(text)),
-                    ("method", session.and_then(|it| text(it.method))),
-                    ("groups", session.and_then(|it| non_empty_list(&it.groups))),
-                    ("secret_id", session.and_then(|it| it.secret).and_then(text)),
-                ]
-            }
+            Self::IssueToken(it) => it.audit_details(),
+            Self::RedeemLink(it) => it.session.audit_details(),
             Self::RenewToken(it) => vec![("token", text(it.id)), ("ttl", span(Some(it.ttl)))],
             Self::RecoverAccess(it) => {
                 vec![("number", text(it.number)), ("ttl", span(Some(it.ttl)))]
@@ -84,5 +65,26 @@ impl AccessChange {
                 vec![("machine", text(it.machine)), ("secret_id", text(it.id))]
             }
         }
+    }
+}
+
+impl IssueToken {
+    fn audit_details(&self) -> Details {
+        let session = self.details.session.as_ref();
+        let roles =
+            self.roles.iter().map(|(_, role)| role).collect::<std::collections::BTreeSet<_>>();
+        vec![
+            ("roles", list(roles).filter(|_| session.is_none())),
+            ("ttl", span(self.details.ttl)),
+            (
+                "bindings",
+                non_empty_list(self.roles.iter().map(|(at, role)| format!("{role}@{at}"))),
+            ),
+            ("source", non_empty_list(&self.details.source)),
+            ("parent", self.details.parents.last().and_then(text)),
+            ("method", session.and_then(|it| text(it.method))),
+            ("groups", session.and_then(|it| non_empty_list(&it.groups))),
+            ("secret_id", session.and_then(|it| it.secret).and_then(text)),
+        ]
     }
 }

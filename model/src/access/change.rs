@@ -35,6 +35,7 @@ changes! {
         RevokeSecret -> (),
         RegisterCertificate -> TokenId,
         RevokeCertificate -> (),
+        RedeemLink -> Token,
     }
 }
 
@@ -46,6 +47,8 @@ impl AccessChange {
             1
         } else if matches!(self, Self::RegisterCertificate(_) | Self::RevokeCertificate(_)) {
             KMIP_FORMAT
+        } else if matches!(self, Self::RedeemLink(_)) {
+            super::DERIVED_SESSION_FORMAT
         } else {
             ACCESS_FORMAT
         }
@@ -70,6 +73,7 @@ impl AccessChange {
             | Self::ReplaceFirstToken(_)
             | Self::ClaimFirstToken(_)
             | Self::IssueToken(_)
+            | Self::RedeemLink(_)
             | Self::RenewToken(_)
             | Self::CreateBinding(_)
             | Self::NoteGroups(_)
@@ -85,6 +89,7 @@ impl AccessChange {
         match self {
             Self::CreateToken(_)
             | Self::IssueToken(_)
+            | Self::RedeemLink(_)
             | Self::CreateBinding(_)
             | Self::NoteGroups(_)
             | Self::CreateMachine(_)
@@ -300,4 +305,11 @@ impl CertificateHolder {
 pub struct RevokeCertificate {
     pub namespace: Namespace,
     pub id: TokenId,
+}
+
+/// Exchanges a sign-in link for a session. Both happen in one change, so that a link works only once.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct RedeemLink {
+    pub link: TokenId,
+    pub session: IssueToken,
 }

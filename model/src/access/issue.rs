@@ -3,7 +3,7 @@
 use model_types::limits::PRINCIPAL_SESSIONS_MAX;
 use model_types::{Namespace, Scope, TokenRole};
 
-use super::change::{IssueToken, RecoverAccess, RenewToken};
+use super::change::{IssueToken, RecoverAccess, RedeemLink, RenewToken};
 use super::state::{AccessState, BindingOrigin, Session, Token, TokenDetails};
 use super::{record_keys as at, view};
 use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject};
@@ -53,6 +53,12 @@ impl<R: Records> ApplyContext<'_, R> {
         let roles = roles.into_iter().map(|(scope, role)| (scope, role, BindingOrigin::WithToken));
         self.add_details_and_bindings(&token, &details, roles.collect())?;
         Ok(Receipt::Token(Box::new(token)))
+    }
+
+    pub(super) fn redeem_link(&mut self, it: &RedeemLink) -> Result<Receipt, ApplyError> {
+        let link = view::token(&self.draft, it.link)?.ok_or(Reject::Revoked)?;
+        self.remove_token(&link)?;
+        self.issue_token(&it.session)
     }
 
     /// Extends a token's lifetime. Its expiry only moves later, so requests that were already

@@ -18,6 +18,9 @@ use crate::machine::{Principal, RoleHolder};
 /// issuers and machine identities.
 pub const ACCESS_FORMAT: u16 = 4;
 
+/// The first state format with sessions that derive from a token, and with sign-in links.
+pub const DERIVED_SESSION_FORMAT: u16 = 5;
+
 /// The stored record of a bearer token.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Token {
@@ -218,6 +221,13 @@ impl GroupObservation {
 pub struct PutOutcome {
     pub revision: Revision,
     pub is_new: bool,
+}
+
+impl TokenDetails {
+    /// Whether this is a session or a sign-in link that acts as its parent token or session.
+    pub fn is_derived_session(&self) -> bool {
+        self.session.is_some() && !self.parents.is_empty()
+    }
 }
 
 impl Token {

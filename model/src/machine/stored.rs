@@ -164,4 +164,5 @@ stored! {
     Key::KeyChange::RestoreKeyWith,
     Access::AccessChange::RegisterCertificate,
     Access::AccessChange::RevokeCertificate,
+    Access::AccessChange::RedeemLink,
 }

@@ -20,6 +20,7 @@ impl Change {
                 AccessChange::CreateToken(it) => Some(format!("{} ({})", it.id, it.name)),
                 AccessChange::RevokeToken(it) => Some(it.id.to_string()),
                 AccessChange::IssueToken(it) => Some(format!("{} ({})", it.id, it.name)),
+                AccessChange::RedeemLink(it) => Some(it.session.id.to_string()),
                 AccessChange::RenewToken(it) => Some(it.id.to_string()),
                 AccessChange::RecoverAccess(it) => Some(it.id.to_string()),
                 AccessChange::CreateBinding(it) => {

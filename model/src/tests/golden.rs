@@ -310,6 +310,12 @@ fn kmip_changes_match_golden_files() {
 }
 
 #[test]
+fn sign_in_links_match_golden_files() {
+    let files = ["commands-links.txt", "leaves-links.txt", "records-links.txt"];
+    compare_audited(super::sign_in_links::history(), files);
+}
+
+#[test]
 fn outcomes_match_golden_file() {
     compare("outcomes.txt", outcomes());
 }

@@ -412,6 +412,7 @@ fn samples_cover_every_change() {
         super::access_changes::history().1,
         super::serve_on::history().1,
         super::kmip::history().1,
+        super::sign_in_links::history().1,
     ];
     for (command, outcome) in commands.iter().flatten().zip(&outcomes) {
         assert!(outcome.is_ok(), "{outcome:?}: {command:?}");

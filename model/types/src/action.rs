@@ -169,6 +169,12 @@ words! {
         CompromiseObject = "compromise_object",
         UnwrapObject = "unwrap_object",
         DeriveObject = "derive_object",
+        ListInventory = "list_inventory",
+        ShowStatistics = "show_statistics",
+        ShowActivity = "show_activity",
+        CreateSignInLink = "create_sign_in_link",
+        ShowPermissions = "show_permissions",
+        ShowPrincipalNames = "show_principal_names",
     }
 }
 

@@ -51,3 +51,19 @@ words! {
         NextRotation = "next_rotation",
     }
 }
+
+words! {
+    /// Something about a key that a review should look at.
+    KeyFinding {
+        /// The key is enabled, and its scheduled rotation is more than an hour late.
+        RotationOverdue = "rotation_overdue",
+        /// The key is enabled and has no rotation period.
+        NoRotation = "no_rotation",
+        /// The key is enabled, and has not been used for 90 days.
+        Unused = "unused",
+        Exportable = "exportable",
+        Compromised = "compromised",
+        /// A lost HSM can unwrap a version that is still trusted.
+        Exposed = "exposed",
+    }
+}

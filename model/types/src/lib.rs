@@ -38,7 +38,7 @@ pub use ids::{
     BindingId, ClusterId, Epoch, KekId, KeyId, KitId, Lineage, MachineId, NodeId, OperationId,
     Revision, TokenId, Version,
 };
-pub use key::{Export, KeyOrder, Origin, PlaintextExport};
+pub use key::{Export, KeyFinding, KeyOrder, Origin, PlaintextExport};
 pub use label::{Label, LabelError};
 pub use lifecycle::{KeyUse, Operation, State, StateRule};
 pub use long_wait::LongWait;

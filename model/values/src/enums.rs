@@ -13,6 +13,10 @@ words! {
         Machine = "machine",
         /// The client certificate of the connection.
         Certificate = "certificate",
+        /// A token or session in the `secret` field. The new session acts as it, and ends with it.
+        Token = "token",
+        /// The code of a sign-in link in the `secret` field.
+        Link = "link",
     }
 }
 

@@ -7,18 +7,22 @@
 
 #![forbid(unsafe_code)]
 
+mod activity;
 mod audit_entry;
 mod bytes;
 mod enums;
 mod patch;
 mod secret_text;
+mod statistics;
 mod time;
 mod word;
 
+pub use activity::{AccessRecord, ActionCount, Activity, ActivityQuery, KeyRisk};
 pub use audit_entry::{AuditAnchor, AuditEntry, AuditKey, JSON_LINES};
 pub use bytes::{Bytes64, NotBase64, SecretBase64};
 pub use enums::{LoginMethod, NamespaceState, SinkKind, SyslogFraming, TokenKind, TokenParent};
 pub use patch::Patch;
 pub use secret_text::SecretText;
+pub use statistics::{MinuteStatistics, Statistics};
 pub use time::{Span, SpanError, Time, TimeError};
 pub use word::Word;

@@ -103,6 +103,14 @@ impl Authenticator<'_> {
                 None => return Ok(legacy_token_caller(token)),
             },
         };
+        if let Some(parent) = details.parents.last().filter(|_| details.is_derived_session()) {
+            let parent = self.token_caller(&require_present(view::token(self.view, *parent)?)?)?;
+            return Ok(Caller {
+                token: Some((token.id, details)),
+                expires_at: token.expires_at,
+                ..parent
+            });
+        }
         self.check_source(&details.source)?;
         let (principal, issued_at) = match &details.session {
             Some(session) => (session.principal.clone(), self.check_session(session, token)?),

@@ -58,6 +58,12 @@ impl Credential {
         Self::KmipCertificate { fingerprint: key_fingerprint(spki) }
     }
 
+    /// The digest that is stored for the code of a sign-in link. No bearer token has it, because
+    /// neither a header nor JSON can carry the prefix.
+    pub fn link_digest(code: &[u8]) -> [u8; 32] {
+        Sha256::new_with_prefix([0xff, 0]).chain_update(code).finalize().into()
+    }
+
     pub fn secret(text: &[u8]) -> Self {
         Self::Secret { digest: Sha256::digest(text).into() }
     }

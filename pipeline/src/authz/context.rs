@@ -6,6 +6,7 @@
 mod admit;
 
 use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use identity::CredentialError;
@@ -13,7 +14,7 @@ use model::{
     Issuer, IssuerBody, Key, KeyVersion, Principal, ReadSet, ReadSetEntry, Record, Records,
     StateReadError, view,
 };
-use model_types::{AuthMethod, KeyId, KeyName, Right, Roles, Scope, Time, Version};
+use model_types::{AuthMethod, KeyId, KeyName, Namespace, Right, Roles, Scope, Time, Version};
 use policy::{AttributeSet, Context, Verdict};
 
 use crate::authn::authenticator::{AuthenticationFailure, Authenticator, SourceCheck, auth_method};
@@ -158,11 +159,39 @@ impl<'a> AuthorizationContext<'a> {
     /// Whether the caller has a permission. Use this to omit parts of a response instead of denying
     /// the request.
     pub fn is_allowed(&self, right: Right, scope: &Scope) -> Result<bool, Error> {
+        Ok(!self.allowed_rights(scope, [right])?.is_empty())
+    }
+
+    /// Returns those of `rights` that the caller has on `scope`.
+    pub fn allowed_rights(
+        &self,
+        scope: &Scope,
+        rights: impl IntoIterator<Item = Right>,
+    ) -> Result<Vec<Right>, Error> {
         let resource = self.load_resource(scope)?;
-        Ok(self
-            .caller
-            .with_ancestors()
-            .all(|it| self.verdict(&resource, it, right, self.policy_context()).is_allowed))
+        let is_allowed = |right: &Right| {
+            self.caller
+                .with_ancestors()
+                .all(|it| self.verdict(&resource, it, *right, self.policy_context()).is_allowed)
+        };
+        Ok(rights.into_iter().filter(is_allowed).collect())
+    }
+
+    /// Returns the namespaces in which the caller has some of `rights`, with those rights.
+    pub fn namespaces_with(
+        &self,
+        rights: &[Right],
+    ) -> Result<BTreeMap<Namespace, Vec<Right>>, Error> {
+        let stored = view::namespaces(self, None, usize::MAX)?.into_iter().map(|it| it.name);
+        let mut found = BTreeMap::new();
+        for name in stored.chain([Namespace::default()]).collect::<BTreeSet<_>>() {
+            let scope = Scope::Namespace(name.clone());
+            let allowed = self.allowed_rights(&scope, rights.iter().copied())?;
+            if !allowed.is_empty() && self.load_resource(&scope)?.namespace_exists() {
+                found.insert(name, allowed);
+            }
+        }
+        Ok(found)
     }
 
     /// Fails unless the caller may use this key version with this AAD. Call it for every batch

@@ -1,5 +1,6 @@
 //! Read-only analysis of access: explaining decisions, listing who has access, and testing draft policies.
 
 pub(crate) mod explain;
+mod permissions;
 pub(crate) mod replay;
 pub(crate) mod who_can;

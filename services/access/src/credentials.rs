@@ -1,6 +1,7 @@
 //! Issues and revokes tokens, sessions and machine secrets.
 
 mod certificates;
+mod derived_sessions;
 pub(crate) mod login;
 pub(crate) mod machines;
 pub(crate) mod recovery;

@@ -1,5 +1,6 @@
 //! Creates, reads and deletes issuers: the identity providers and CAs that the cluster trusts.
 
+mod browser_login;
 mod check;
 mod config;
 pub(crate) mod fetch;

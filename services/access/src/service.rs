@@ -54,6 +54,8 @@ pub struct AccessService {
     /// keys cannot overwrite newer ones.
     pub(crate) fetches: Arc<std::sync::Mutex<BTreeMap<Name, Arc<Mutex<FetchTimes>>>>>,
     pub(crate) reviews: Arc<ReviewLimiter>,
+    /// The same limits, for the console's calls to identity providers.
+    pub(crate) browser_logins: Arc<ReviewLimiter>,
 }
 
 /// When this node last fetched the keys of an issuer.
@@ -86,6 +88,7 @@ impl AccessService {
             operators,
             fetches: Arc::default(),
             reviews,
+            browser_logins: Arc::default(),
         }
     }
 

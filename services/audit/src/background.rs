@@ -159,6 +159,9 @@ impl AuditService {
                     .save_reported_positions(from, moves)
                     .await
                     .map(|()| AuditPeerResponse::Done),
+                AuditPeerRequest::RecentRequests => Ok(AuditPeerResponse::RecentRequests(
+                    crate::service::lock(&self.shared.recent_requests).clone(),
+                )),
                 AuditPeerRequest::HurryWitnesses => {
                     self.request_witness_update().map(|()| AuditPeerResponse::Done)
                 }

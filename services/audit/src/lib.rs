@@ -7,6 +7,7 @@
 
 #![forbid(unsafe_code)]
 
+mod activity;
 mod background;
 mod checkpoints;
 mod keys;
@@ -22,6 +23,7 @@ mod retention;
 mod search;
 mod service;
 mod sinks;
+mod statistics;
 mod summary;
 #[cfg(test)]
 mod tests;
@@ -34,3 +36,4 @@ pub use prune::PruneRequest;
 pub use reader::AuditReader;
 pub use search::{AuditQuery, SearchPage};
 pub use service::{AuditHandles, AuditOptions, AuditPeers, AuditService};
+pub use statistics::CountedRequest;

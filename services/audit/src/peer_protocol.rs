@@ -12,6 +12,8 @@ use model_types::NodeId;
 use raft_store::LeafBatch;
 use serde::{Deserialize, Serialize};
 
+use crate::statistics::RecentRequests;
+
 /// The first byte of an audit message, which distinguishes it from other traffic on the forwarding
 /// channel between nodes.
 pub const AUDIT_MESSAGE_PREFIX: u8 = 5;
@@ -36,6 +38,7 @@ pub(crate) enum AuditPeerRequest {
     /// Asks the leader to contact the witnesses now, because a caller is waiting for their
     /// cosignatures.
     HurryWitnesses,
+    RecentRequests,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -45,6 +48,7 @@ pub(crate) enum AuditPeerResponse {
     /// Consecutive chunks of audit leaves, newest first.
     Leaves(Vec<LeafBatch>),
     Signature(Vec<u8>),
+    RecentRequests(RecentRequests),
 }
 
 /// A member's report on its copy of the audit log and its delivery failures.

@@ -9,8 +9,9 @@ use model::view;
 use model_types::{Scope, Time};
 use pipeline::{Error, Permit, ReadAccess, ReadAudit, RequestContext};
 use tokio::time::{Instant, sleep};
-use values::{AuditEntry, Bytes64};
+use values::{Activity, ActivityQuery, AuditEntry, Bytes64};
 
+use crate::activity::ActivityScan;
 use crate::messages::{
     AuditConsistency, AuditCopy, AuditSigners, AuditStatus, SignedStatement, SinkProgress,
 };
@@ -143,6 +144,14 @@ impl AuditReader {
     /// Returns one page of the matching audit records that the caller may read.
     pub async fn search(&self, search: AuditQuery) -> Result<SearchPage, Error> {
         self.service.search(search, &self.scope).await
+    }
+
+    /// Summarizes the records that the caller may read, or the next part of them.
+    pub async fn activity(&self, query: ActivityQuery) -> Result<Activity, Error> {
+        let scan = ActivityScan::new(query, self.scope.namespace().cloned())?;
+        let ((log, head), shared) = (self.service.log()?, Arc::clone(&self.service.shared));
+        let leaves = log.minimum..head.tree.size();
+        self.service.with_files(move |files| scan.run(files, &shared.newest_summary, leaves)).await
     }
 
     /// Returns one audit record. The error distinguishes a pruned record from one that never

@@ -34,6 +34,8 @@ pub struct AuditQuery {
     pub outcome: Option<String>,
     pub operation: Option<String>,
     pub request_id: Option<String>,
+    /// Leaves out the records of reads and dry runs, whose outcome is `noted`.
+    pub skips_reads: bool,
 }
 
 /// One page of audit search results.
@@ -59,6 +61,7 @@ impl AuditQuery {
             outcome: None,
             operation: None,
             request_id: None,
+            skips_reads: false,
         }
     }
 
@@ -137,6 +140,7 @@ impl AuditQuery {
         };
         self.times.contains(&leaf.stamp.at)
             && self.namespace.as_ref().is_none_or(|it| *it == leaf.namespace.as_str())
+            && !(self.skips_reads && leaf.stamp.outcome == merkle_log::Outcome::Noted)
             && self.action.as_ref().is_none_or(|it| *it == leaf.action)
             && self.outcome.as_ref().is_none_or(|it| it == leaf.stamp.outcome.as_str())
             && self.request_id.as_ref().is_none_or(|it| *it == leaf.request_id)

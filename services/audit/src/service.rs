@@ -20,6 +20,7 @@ use wrapping::Unwrapper;
 use crate::peer_protocol::{
     AUDIT_MESSAGE_PREFIX, AuditPeerRequest, AuditPeerResponse, DeliveryFailures, MemberReports,
 };
+use crate::statistics::RecentRequests;
 use crate::summary::SegmentSummary;
 
 /// The timeout for a request to another member, and for a commit.
@@ -94,6 +95,7 @@ pub(crate) struct AuditTaskState {
     pub(crate) newest_summary: Mutex<SegmentSummary>,
     /// The largest checkpoint size for which a caller has requested witness cosignatures.
     pub(crate) wants_witnessed: AtomicU64,
+    pub(crate) recent_requests: Mutex<RecentRequests>,
     pub(crate) failures: Mutex<DeliveryFailures>,
     /// The members' latest audit log reports. Only the leader collects them.
     pub(crate) reports: Mutex<MemberReports>,

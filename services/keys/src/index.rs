@@ -4,15 +4,18 @@
 //! needs it, and drops it after an hour without queries. A query scans compact, unsorted rows. That
 //! is fast enough for a million keys, and using a key never requires re-sorting.
 
-use std::collections::{BinaryHeap, HashMap};
+use std::collections::{BTreeMap, BinaryHeap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use model::{Key, KeyNotification, view};
-use model_types::{Algorithm, KeyId, KeyOrder, Namespace, State, Time};
+use model_types::{Algorithm, KeyFinding, KeyId, KeyOrder, Namespace, State, Time};
 use pipeline::{Error, LocalState, Subscriber};
 use serde::{Deserialize, Serialize};
+
+use crate::InventoryFilter;
+use crate::findings::KeyPosture;
 
 const IDLE_TIMEOUT: Duration = Duration::from_hours(1);
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
@@ -39,8 +42,27 @@ impl KeyFilter {
     }
 }
 
-/// A key's position in a sorted list: the sort value, then the key name as a tie-breaker.
-pub(crate) type ListPosition = (u64, String);
+/// A key's position in a sorted list: the sort value, then the key's name and namespace as tie-breakers.
+pub(crate) type ListPosition = (u64, String, Namespace);
+
+/// A request for the first `limit` matching keys after `after`.
+#[derive(Debug)]
+pub(crate) struct IndexQuery {
+    /// The namespaces to search, sorted.
+    pub(crate) namespaces: Vec<Namespace>,
+    pub(crate) filter: InventoryFilter,
+    pub(crate) after: Option<ListPosition>,
+    pub(crate) limit: usize,
+    pub(crate) now: Time,
+}
+
+/// How many keys match a query, regardless of its page.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct KeyCounts {
+    pub states: Vec<(State, u64)>,
+    pub algorithms: Vec<(Algorithm, u64)>,
+    pub findings: Vec<(KeyFinding, u64)>,
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct KeyIndex {
@@ -52,7 +74,7 @@ pub(crate) struct KeyIndex {
 
 #[derive(Debug)]
 enum IndexUpdate {
-    Key(KeyId, Row),
+    Key(KeyId, Namespace, Row),
     Used(KeyId, Time),
 }
 
@@ -60,35 +82,30 @@ enum IndexUpdate {
 struct Rows {
     all: Vec<Row>,
     row_by_id: HashMap<KeyId, usize>,
+    /// The number that stands for each namespace in the rows.
+    namespaces: BTreeMap<Namespace, u32>,
     last_query_at: Instant,
 }
 
-/// One key in the index. Labels, namespace and owner are stored as hashes; false matches are
-/// filtered out when the key is read from the state.
+/// One key in the index. Labels and the owner are stored as hashes; false matches are filtered out
+/// when the key is read from the state.
 #[derive(Debug)]
 struct Row {
     name: Box<str>,
     labels: Box<[u32]>,
     namespace: u32,
     owner: u32,
-    created: Time,
-    next_rotation: Time,
-    last_used: Time,
-    state: State,
+    posture: KeyPosture,
     algorithm: Algorithm,
 }
 
 impl KeyIndex {
-    /// Returns the positions of the first `limit` matching keys after `after`. This blocks, and the
-    /// first call reads every key.
+    /// Returns the positions of the matching keys. This blocks, and the first call reads every key.
     pub(crate) fn find(
         &self,
         local: &LocalState,
-        namespace: &Namespace,
-        filter: &KeyFilter,
-        after: Option<&ListPosition>,
-        limit: usize,
-    ) -> Result<Vec<ListPosition>, Error> {
+        query: &IndexQuery,
+    ) -> Result<(Vec<ListPosition>, KeyCounts), Error> {
         let mut rows = lock(&self.rows);
         self.catch_up(&mut rows);
         if rows.is_none() {
@@ -97,7 +114,7 @@ impl KeyIndex {
         }
         let rows = rows.as_mut().expect("the index was built above");
         rows.last_query_at = Instant::now();
-        Ok(rows.find(namespace, filter, after, limit))
+        Ok(rows.find(query))
     }
 
     fn catch_up(&self, rows: &mut Option<Rows>) {
@@ -148,21 +165,27 @@ impl IndexUpdate {
                 .iter()
                 .map(|(name, value)| hash((name.as_str(), value.as_str())))
                 .collect(),
-            namespace: hash(key.namespace.as_str()),
+            namespace: 0,
             owner: hash(owner_of(key)),
-            created: key.created_at,
-            next_rotation: key.rotation.map_or(Time(u64::MAX), |rotation| rotation.next_at),
-            last_used: Time(0),
-            state: key.state.kind(),
+            posture: KeyPosture::of(key, None),
             algorithm: key.algorithm,
         };
-        (key.namespace != Namespace::system()).then_some(Self::Key(key.id, row))
+        (key.namespace != Namespace::system()).then_some(Self::Key(
+            key.id,
+            key.namespace.clone(),
+            row,
+        ))
     }
 }
 
 impl Rows {
     fn new() -> Self {
-        Self { all: Vec::new(), row_by_id: HashMap::new(), last_query_at: Instant::now() }
+        Self {
+            all: Vec::new(),
+            row_by_id: HashMap::new(),
+            namespaces: BTreeMap::new(),
+            last_query_at: Instant::now(),
+        }
     }
 
     fn read(local: &LocalState) -> Result<Self, Error> {
@@ -192,49 +215,58 @@ impl Rows {
 
     fn apply(&mut self, update: IndexUpdate) {
         match update {
-            IndexUpdate::Key(id, row) => match self.row_by_id.get(&id) {
-                Some(&at) => self.all[at] = Row { last_used: self.all[at].last_used, ..row },
-                None => {
+            IndexUpdate::Key(id, namespace, mut row) => {
+                let next = u32::try_from(self.namespaces.len()).expect("there are few namespaces");
+                row.namespace = *self.namespaces.entry(namespace).or_insert(next);
+                if let Some(&at) = self.row_by_id.get(&id) {
+                    row.posture.last_used = self.all[at].posture.last_used;
+                    self.all[at] = row;
+                } else {
                     self.row_by_id.insert(id, self.all.len());
                     self.all.push(row);
                 }
-            },
+            }
             IndexUpdate::Used(id, time) => {
                 if let Some(&at) = self.row_by_id.get(&id) {
-                    self.all[at].last_used = self.all[at].last_used.max(time);
+                    let last_used = &mut self.all[at].posture.last_used;
+                    *last_used = time.max(*last_used);
                 }
             }
         }
     }
 
-    fn find(
-        &self,
-        namespace: &Namespace,
-        filter: &KeyFilter,
-        after: Option<&ListPosition>,
-        limit: usize,
-    ) -> Vec<ListPosition> {
-        let namespace = hash(namespace.as_str());
-        let owner = filter.owner.as_ref().map(|owner| hash(Some(owner)));
-        let label =
-            filter.label.as_ref().map(|(name, value)| hash((name.as_str(), value.as_str())));
-        let fits = |row: &&Row| {
-            row.namespace == namespace
-                && filter.state.is_none_or(|state| state == row.state)
-                && filter.algorithm.is_none_or(|algorithm| algorithm == row.algorithm)
-                && owner.is_none_or(|owner| owner == row.owner)
-                && label.is_none_or(|label| row.labels.contains(&label))
-        };
-        let after = after.map(|(rank, name)| (*rank, name.as_str()));
+    fn find(&self, query: &IndexQuery) -> (Vec<ListPosition>, KeyCounts) {
+        let mut wanted = vec![None; self.namespaces.len()];
+        for (name, number) in
+            query.namespaces.iter().filter_map(|it| self.namespaces.get_key_value(it))
+        {
+            wanted[*number as usize] = Some(name);
+        }
+        let (fits, limit) = (row_filter(query), query.limit);
+        let after =
+            query.after.as_ref().map(|(rank, name, namespace)| (*rank, name.as_str(), namespace));
         let mut first = BinaryHeap::with_capacity(limit + 1);
-        for row in self.all.iter().filter(fits) {
-            let rank = match filter.order {
-                KeyOrder::Name => 0,
-                KeyOrder::Created => row.created.0,
-                KeyOrder::LastUsed => u64::MAX - row.last_used.0,
-                KeyOrder::NextRotation => row.next_rotation.0,
+        let mut counts = KeyCounts {
+            states: zeros(State::ALL),
+            algorithms: zeros(Algorithm::ALL),
+            findings: zeros(KeyFinding::ALL),
+        };
+        for row in &self.all {
+            let Some(namespace) = wanted[row.namespace as usize].filter(|_| fits(row)) else {
+                continue;
             };
-            let position = (rank, &*row.name);
+            counts.states[row.posture.state as usize].1 += 1;
+            counts.algorithms[row.algorithm as usize].1 += 1;
+            for (finding, count) in &mut counts.findings {
+                *count += u64::from(row.posture.has(*finding, query.now));
+            }
+            let rank = match query.filter.keys.order {
+                KeyOrder::Name => 0,
+                KeyOrder::Created => row.posture.created.0,
+                KeyOrder::LastUsed => u64::MAX - row.posture.last_used.0,
+                KeyOrder::NextRotation => row.posture.next_rotation.0,
+            };
+            let position = (rank, &*row.name, namespace);
             if (first.len() < limit || Some(&position) < first.peek()) && Some(position) > after {
                 first.push(position);
                 if first.len() > limit {
@@ -242,7 +274,41 @@ impl Rows {
                 }
             }
         }
-        first.into_sorted_vec().into_iter().map(|(rank, name)| (rank, name.into())).collect()
+        counts.states.retain(|it| it.1 > 0);
+        counts.algorithms.retain(|it| it.1 > 0);
+        counts.findings.retain(|it| it.1 > 0);
+        let first = first.into_sorted_vec().into_iter();
+        (
+            first.map(|(rank, name, namespace)| (rank, name.into(), namespace.clone())).collect(),
+            counts,
+        )
+    }
+}
+
+/// A count of zero for each variant of an enum, at the variant's index.
+fn zeros<T: Copy>(variants: &[T]) -> Vec<(T, u64)> {
+    variants.iter().map(|it| (*it, 0)).collect()
+}
+
+fn row_filter(query: &IndexQuery) -> impl Fn(&Row) -> bool {
+    let InventoryFilter { keys, search, finding, .. } = &query.filter;
+    let owner = keys.owner.as_ref().map(|owner| hash(Some(owner)));
+    let label = keys.label.as_ref().map(|(name, value)| hash((name.as_str(), value.as_str())));
+    let search = search.as_deref().filter(|it| !it.is_empty()).map(str::as_bytes);
+    move |row| {
+        // Whether a key is exposed is known only once it is read from the state.
+        let has = |finding| {
+            row.posture.has(finding, query.now)
+                || (finding == KeyFinding::Exposed && row.posture.is_left_to_owner)
+        };
+        keys.state.is_none_or(|state| state == row.posture.state)
+            && keys.algorithm.is_none_or(|algorithm| algorithm == row.algorithm)
+            && owner.is_none_or(|owner| owner == row.owner)
+            && label.is_none_or(|label| row.labels.contains(&label))
+            && finding.is_none_or(has)
+            && search.is_none_or(|text| {
+                row.name.as_bytes().windows(text.len()).any(|it| it.eq_ignore_ascii_case(text))
+            })
     }
 }
 

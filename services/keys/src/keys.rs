@@ -23,6 +23,7 @@ use crate::index::KeyIndex;
 pub use management::change::CompromiseReport;
 pub use management::create::NewKey;
 pub use management::import::{ImportItem, ImportParameters};
+pub use management::inventory::{InventoryEntry, InventoryFilter, InventoryPage};
 pub use management::public::PublicVersion;
 pub use management::read::{KeyDetails, VersionDetails};
 pub use objects::attributes::{AttributeUpdate, KeyObject};

@@ -8,11 +8,12 @@
 
 mod cache;
 mod decrypt_failures;
+mod findings;
 mod index;
 mod keys;
 mod metrics;
 
 pub use cache::CacheOptions;
-pub use index::KeyFilter;
+pub use index::{KeyCounts, KeyFilter};
 pub use keys::*;
 pub use metrics::METRICS;

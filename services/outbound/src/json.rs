@@ -29,6 +29,16 @@ impl Url {
         self.send_json(self.post_builder(&self.path, JSON), bearer, body).await
     }
 
+    /// Posts a URL-encoded form and returns the unparsed body of a successful response.
+    pub async fn post_form(&self, form: String) -> Result<Bytes, SendError> {
+        self.send_json(
+            self.post_builder(&self.path, "application/x-www-form-urlencoded"),
+            None,
+            form,
+        )
+        .await
+    }
+
     async fn send_json(
         &self,
         mut head: http::request::Builder,

@@ -1,26 +1,39 @@
 //! `/v1/auth`: login, logout, and revocation of externally issued credentials.
 
-use gateway::requests::{Login, Logout, RefuseCredential, RevokePrincipal, ShowSelf};
+use gateway::requests::{
+    CreateSignInLink, Login, Logout, RefuseCredential, RevokePrincipal, ShowPermissions,
+    ShowPrincipalNames, ShowSelf,
+};
 use gateway::{Credential, Dispatcher, LoginRequest, Recipient, Services};
 use wire::{Code, LoginMethod};
 
 use crate::convert::Convert;
-use crate::parse::request::RestRequest;
+use crate::parse::request::{RestRequest, key_name};
 use crate::problem::{ApiError, Problem};
 use crate::response::json::HandlerResult;
 use crate::response::render;
 use crate::response::reply::Reply;
+use crate::routes::route::Parameter;
+
+pub(crate) const KEY: Parameter = Parameter {
+    name: "key",
+    values: &[],
+    description: "Also list the actions on the key with this name",
+};
 
 pub(crate) async fn log_in(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let wire::Login { method, issuer, jwt, machine, secret, ttl, recipient } = call.json()?;
     let (text, of) = match (method, jwt, secret, issuer, machine) {
         (LoginMethod::Jwt | LoginMethod::Kubernetes, Some(text), None, of, None)
         | (LoginMethod::Machine, None, Some(text), None, of) => (text.into(), of),
+        (LoginMethod::Token | LoginMethod::Link, None, Some(text), None, None) => {
+            (text.into(), None)
+        }
         (LoginMethod::Certificate, None, None, of, None) => (String::new().into(), of),
         _ => {
             return Err(ApiError::malformed(
                 "the methods `jwt` and `kubernetes` take `jwt` and may take `issuer`; `machine` takes `secret` and may \
-                 take `machine`; `certificate` may take `issuer`",
+                 take `machine`; `certificate` may take `issuer`; `token` and `link` take `secret`",
             ));
         }
     };
@@ -73,4 +86,45 @@ pub(crate) async fn refuse_credential(
     Reply::from_change(dispatcher.dispatch(&call.request, &change).await?, |()| {
         Ok(Reply::no_content())
     })
+}
+
+pub(crate) async fn create_link(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    call.no_body()?;
+    Reply::from_change(
+        dispatcher.dispatch(&call.request, &CreateSignInLink {}).await?,
+        |(end, code)| {
+            let expires_at = end.map_or(wire::Time::MAX, render::time);
+            Ok(Reply::with_text(&wire::SignInLink { code: None, expires_at }, "code", code)?
+                .status(axum::http::StatusCode::CREATED))
+        },
+    )
+}
+
+pub(crate) async fn permissions(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let key = call.parameter(KEY.name).map(key_name).transpose()?;
+    Reply::from_read(
+        dispatcher.dispatch(&call.request, &ShowPermissions { key }).await?,
+        |result| Reply::json(&result.convert()),
+    )
+}
+
+pub(crate) async fn names(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let wire::Principals { principals } = call.json()?;
+    Reply::from_read(
+        dispatcher.dispatch(&call.request, &ShowPrincipalNames { principals }).await?,
+        |found| {
+            let mut reply = wire::PrincipalNames::default();
+            for (principal, (namespace, name)) in found {
+                reply.namespaces.insert(principal.clone(), namespace.to_string());
+                reply.names.insert(principal, name);
+            }
+            Reply::json(&reply)
+        },
+    )
 }

@@ -65,6 +65,10 @@ pub(crate) const SEARCH: &[Parameter] = &[
     text_parameter("to", "Only records at or before this time"),
     AFTER,
     Parameter {
+        values: &["true", "false"],
+        ..text_parameter("reads", "`false` leaves out the records whose outcome is `noted`")
+    },
+    Parameter {
         values: &["newest", "oldest"],
         ..text_parameter("order", "Which records come first. Defaults to `newest`")
     },
@@ -106,11 +110,19 @@ pub(crate) async fn search(dispatcher: Dispatcher<Services>, call: RestRequest) 
         outcome: text("outcome"),
         operation: text("operation"),
         request_id: text("request_id"),
+        skips_reads: call.parameter("reads") == Some("false"),
     };
     let SearchPage { entries, remaining: rest } =
         open_reader(&dispatcher, &call, Action::SearchAudit).await?.search(search).await?;
     let rest = (!rest.is_empty()).then(|| format!("{}-{}", rest.start, rest.end));
     Reply::json(&wire::AuditEntries { entries, next_page_token: pagination::token(rest) })
+}
+
+pub(crate) async fn activity(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let query = call.json()?;
+    Reply::json(
+        &open_reader(&dispatcher, &call, Action::ShowActivity).await?.activity(query).await?,
+    )
 }
 
 pub(crate) async fn entry(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
@@ -234,7 +246,9 @@ async fn open_reader(
 ) -> Result<AuditReader, ApiError> {
     let scope = match action {
         _ if call.has_namespace() => RequestTarget::Namespace,
-        Action::SearchAudit | Action::ShowAuditEntry | Action::TailAudit => RequestTarget::Widest,
+        Action::SearchAudit | Action::ShowAuditEntry | Action::TailAudit | Action::ShowActivity => {
+            RequestTarget::Widest
+        }
         _ => RequestTarget::Cluster,
     };
     Ok(dispatcher.audit(&call.request, action, scope).await?)

@@ -1,6 +1,6 @@
 //! The handler for `GET /v1/cluster`: the status and fault tolerance of the cluster and its nodes.
 
-use gateway::requests::ShowCluster;
+use gateway::requests::{ShowCluster, ShowStatistics};
 use gateway::{
     AutoBootstrapStatus, BackupView, ClusterStatus, Dispatcher, ExposureView, FormatSwitch,
     KekStatus, NodeRecovery, NodeStatus, NodeView, OutgoingEpoch, RecoveryPath, Services,
@@ -22,6 +22,15 @@ pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) ->
     let age = age.map(|age| wire::Span(age.as_secs() * 1000));
     Reply::from_read(dispatcher.dispatch(&call.request, &ShowCluster {}).await?, |status| {
         Reply::json(&wire::ClusterStatus { age, ..to_response(status) })
+    })
+}
+
+pub(crate) async fn statistics(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    Reply::from_read(dispatcher.dispatch(&call.request, &ShowStatistics {}).await?, |it| {
+        Reply::json(&it)
     })
 }
 

@@ -19,7 +19,7 @@ use crate::response::render::{self, date, edit, span};
 use crate::response::reply::Reply;
 use crate::routes::route::Parameter;
 
-const STATE: Parameter = Parameter {
+pub(super) const STATE: Parameter = Parameter {
     name: "state",
     values: &[
         "enabled",
@@ -34,16 +34,16 @@ const STATE: Parameter = Parameter {
     ],
     description: "only keys in this state",
 };
-const ALGORITHM: Parameter =
+pub(super) const ALGORITHM: Parameter =
     Parameter { name: "algorithm", values: &[], description: "only keys of this algorithm" };
-const LABEL: Parameter = Parameter {
+pub(super) const LABEL: Parameter = Parameter {
     name: "label",
     values: &[],
     description: "only keys with this label, as `name:value`",
 };
-const OWNER: Parameter =
+pub(super) const OWNER: Parameter =
     Parameter { name: "owner", values: &[], description: "only keys that this principal created" };
-const ORDER: Parameter = Parameter {
+pub(super) const ORDER: Parameter = Parameter {
     name: "order_by",
     values: &["name", "created", "last_used", "next_rotation"],
     description: "The sort order; the default is `name`. The other orders start with the oldest key, the \
@@ -99,19 +99,22 @@ fn new_key(body: wire::CreateKey) -> Result<NewKey, ApiError> {
     })
 }
 
-pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+pub(super) fn key_filter(call: &RestRequest) -> Result<KeyFilter, ApiError> {
     let label = call.parameter(LABEL.name).map(|label| match label.split_once(':') {
         Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
         None => Err(ApiError::malformed("`label` must have the form `name:value`")),
     });
-    let filter = KeyFilter {
-        state: parse_enum_parameter(&call, &STATE)?,
-        algorithm: parse_enum_parameter(&call, &ALGORITHM)?,
+    Ok(KeyFilter {
+        state: parse_enum_parameter(call, &STATE)?,
+        algorithm: parse_enum_parameter(call, &ALGORITHM)?,
         label: label.transpose()?,
         owner: call.parameter(OWNER.name).map(str::to_owned),
-        order: parse_enum_parameter(&call, &ORDER)?.unwrap_or_default(),
-    };
-    let page = pagination::page(&call)?;
+        order: parse_enum_parameter(call, &ORDER)?.unwrap_or_default(),
+    })
+}
+
+pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let (filter, page) = (key_filter(&call)?, pagination::page(&call)?);
     let response = dispatcher.dispatch(&call.request, &ListKeys { filter, page }).await?;
     Reply::from_read(response, |(keys, last)| {
         let keys = keys.into_iter().map(render::key).collect();
@@ -119,7 +122,7 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
     })
 }
 
-fn parse_enum_parameter<T: FromStr<Err = UnknownWord>>(
+pub(super) fn parse_enum_parameter<T: FromStr<Err = UnknownWord>>(
     call: &RestRequest,
     parameter: &Parameter,
 ) -> Result<Option<T>, ApiError> {

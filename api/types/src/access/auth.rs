@@ -1,9 +1,11 @@
 //! `/v1/auth`: logins, the caller's identity, and revocation of externally issued credentials.
 
+use std::collections::BTreeMap;
+
 use model_types::AuthMethod;
 use serde::{Deserialize, Serialize};
 
-use crate::{Binding, Bytes64, LoginMethod, Span, Time, Word};
+use crate::{Binding, Bytes64, LoginMethod, SecretText, Span, Time, Word};
 
 /// A credential to exchange for a session.
 #[derive(Clone, Deserialize, Eq, PartialEq, Serialize)]
@@ -93,4 +95,53 @@ pub struct RefuseCredential {
     pub sha256: String,
     /// When the revoked JWT or certificate itself expires.
     pub until: Time,
+}
+
+/// A code with which a browser signs in to the console as the caller. It works once, for five minutes.
+#[derive(Debug, Deserialize, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct SignInLink {
+    /// The secret for `/ui/link?code=`, or for a login with the method `link`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
+    pub code: Option<SecretText>,
+    pub expires_at: Time,
+}
+
+/// The policy actions that the caller may perform. A policy that depends on a request's `aad` or other
+/// fields can still decide differently.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Permissions {
+    pub principal: String,
+    /// The name of the caller's token or machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The actions on the whole cluster.
+    pub cluster: Vec<String>,
+    /// The actions on the namespace of the request.
+    pub namespace: Vec<String>,
+    /// The actions on the key that the request names.
+    pub key: Vec<String>,
+    /// For each namespace, which of `list_keys`, `create_key`, `list_tokens`, `list_bindings` and
+    /// `read_audit` the caller may perform there. Namespaces with none of them are left out.
+    pub namespaces: BTreeMap<String, Vec<String>>,
+}
+
+/// Principals such as `token:<id>` or `machine:<id>`.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Principals {
+    pub principals: Vec<String>,
+}
+
+/// The names of tokens and machines, by principal. Those that were revoked, or that the caller may
+/// not see, are left out.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct PrincipalNames {
+    pub names: BTreeMap<String, String>,
+    /// The namespace of each principal in `names`.
+    pub namespaces: BTreeMap<String, String>,
 }

@@ -75,7 +75,13 @@ async fn call(command: Command, global: &GlobalOptions) -> Result<(), CliError> 
         }
         Command::List { subject, role, scope } => {
             let bindings = client.bindings(&scope.place(), subject.as_deref(), role).await?;
-            global.show(&Bindings { bindings, next_page_token: None }, |all| table(&all.bindings))
+            global
+                .show_with_names(
+                    &global.client()?,
+                    &Bindings { bindings, next_page_token: None },
+                    |all| table(&all.bindings),
+                )
+                .await
         }
         Command::Delete { id, scope } => {
             client.delete_binding(&scope.place(), &id).await?;

@@ -132,7 +132,7 @@ impl WhoCan {
         let Self { seen, call: CallOptions { action, key, context } } = self;
         let body = wire::WhoCan { action, key, context: context.into_context(), seen };
         let permitted = global.client()?.who_can(&body).await?;
-        global.show(&permitted, subjects)?;
+        global.show_with_names(&global.client()?, &permitted, subjects).await?;
         print_action_note(&body.action);
         if permitted.is_cut {
             notice(format!(

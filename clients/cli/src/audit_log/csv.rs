@@ -2,6 +2,8 @@
 
 use wire::{AuditEntry, AuditKey};
 
+use crate::display::csv::cell;
+
 pub(super) const HEADER: &str = "leaf,at,action,outcome,effective,reason,principal,keys,aad,source,request_id,operation,details,namespace,policies\r\n";
 
 pub(super) fn row(it: &AuditEntry) -> String {
@@ -40,29 +42,6 @@ fn batch_counts(keys: &[AuditKey]) -> Option<String> {
     };
     super::batch::is_batch(keys)
         .then(|| format!("items={}; failed={}", counts(|key| key.items), counts(|key| key.failed)))
-}
-
-/// Quotes a CSV cell and prevents formula injection through caller-chosen text such as request ids.
-///
-/// A spreadsheet that splits on a different separator ignores our quotes, so a formula is also
-/// escaped after any character that could be a separator.
-fn cell(text: &str) -> String {
-    let mut cell = String::from('"');
-    let mut may_begin_cell = true;
-    for character in text.chars() {
-        match character {
-            '=' | '+' | '-' | '@' | '＝' | '＋' | '－' | '＠' | '\t' | '\r' if may_begin_cell =>
-            {
-                cell.push('\'');
-            }
-            '"' => cell.push('"'),
-            _ => {}
-        }
-        cell.push(character);
-        may_begin_cell =
-            matches!(character, ',' | ';' | ':' | '|' | '"') || character.is_whitespace();
-    }
-    cell + "\""
 }
 
 #[cfg(test)]

@@ -77,6 +77,15 @@ impl Page {
         })
     }
 
+    /// The values of all facts and table cells.
+    pub(crate) fn cells(&mut self) -> impl Iterator<Item = &mut String> {
+        self.0.iter_mut().flat_map(|part| match &mut part.content {
+            Content::Text(_) => Vec::new(),
+            Content::Facts(facts) => facts.iter_mut().map(|(_, value)| value).collect(),
+            Content::Table(table) => table.rows.iter_mut().flatten().collect(),
+        })
+    }
+
     pub(crate) fn render(&self, layout: OutputLayout) -> String {
         let visible = self.0.iter().filter(|part| layout.wide || !part.detail);
         let text = |part: &PageSection| match &part.content {

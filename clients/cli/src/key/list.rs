@@ -50,7 +50,7 @@ impl List {
         let max_keys =
             limit.map_or_else(|| default_limit(global.format, stdout().is_terminal()), u32::from);
         let page = client.first_keys(&list, max_keys).await?;
-        global.show(&page, |page| table(&page.keys, order_by))?;
+        global.show_with_names(client, &page, |page| table(&page.keys, order_by)).await?;
         if limit.is_none() && page.next_page_token.is_some() {
             notice(format!(
                 "these are the first {TERMINAL_ROWS_MAX}: for more use --limit, or a pipe"

@@ -27,7 +27,7 @@ pub(super) fn labels(key: &Key) -> String {
     labels.join(" ")
 }
 
-fn page(key: &Key) -> Page {
+pub(super) fn page(key: &Key) -> Page {
     let always = [
         ("name", key.name.clone()),
         ("id", key.id.clone()),

@@ -21,7 +21,8 @@ macro_rules! needs {
 needs! {
     none:
         Live Ready Settled Health Openapi ShowJwks Authenticate Record ShowSelf Login Logout
-        ListLoginIssuers ShowPolicySchema RecoverAccess CatchUp;
+        ListLoginIssuers ShowPolicySchema RecoverAccess CatchUp ListInventory CreateSignInLink
+        ShowPermissions ShowPrincipalNames;
     same:
         ShowCluster CreateJoinToken ListJoinTokens RevokeJoinToken GrantJoins ListJoins ApproveJoin
         RemoveNode ListExposedVersions CordonNode UncordonNode TransferLeader RotateKek ShowCa
@@ -58,7 +59,8 @@ needs! {
     ListIssuers: ShowIssuer CheckIssuer;
     ListMachines: ShowMachine;
     RevokeMachine: RevokeMachineSecret;
-    ReadAudit: ShowAudit SearchAudit ShowAuditEntry TailAudit;
+    ReadAudit: ShowAudit SearchAudit ShowAuditEntry TailAudit ShowActivity;
+    ShowCluster: ShowStatistics;
     ExportAudit: ProveAuditEntry ShowCheckpoint ShowTile ProveConsistency ShowAuditSigners;
     PutAuditSink: CreateSink UpdateSink;
     DeleteAuditSink: DeleteSink;

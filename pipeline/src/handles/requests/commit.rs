@@ -3,7 +3,7 @@
 
 use model::{
     AccessChange, Attribution, Change, Command, CommandResponse, IssueToken, ReadSet, Receipt,
-    ReceiptOf, Reject, RenewToken, RevokeToken, TypedChange,
+    ReceiptOf, RedeemLink, Reject, RenewToken, RevokeToken, TypedChange,
 };
 use model_types::Revision;
 use tracing::info;
@@ -32,7 +32,7 @@ macro_rules! self_service {
     )+};
 }
 
-self_service!(IssueToken, RenewToken, RevokeToken);
+self_service!(IssueToken, RedeemLink, RenewToken, RevokeToken);
 
 impl CallerRequests {
     /// Proposes a client's change to Raft. The change must target the resource that `permit` was

@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 #[serde(deny_unknown_fields)]
 pub struct LoginRequest {
     pub method: LoginMethod,
-    /// The JWT or machine secret. Empty for a certificate login, which uses the connection's
+    /// The JWT, secret, token or code of a link. Empty for a certificate login, which uses the connection's
     /// certificate.
     pub text: Zeroizing<String>,
     /// If set, the name of the issuer or machine that the credential must belong to.
@@ -23,10 +23,13 @@ impl LoginRequest {
     /// The credential in the login request. `None` for a certificate login.
     pub fn credential(&self) -> Option<Credential> {
         match self.method {
-            LoginMethod::Jwt | LoginMethod::Kubernetes => {
+            LoginMethod::Jwt | LoginMethod::Kubernetes | LoginMethod::Token => {
                 Some(Credential::bearer(self.text.as_bytes()))
             }
             LoginMethod::Machine => Some(Credential::secret(self.text.as_bytes())),
+            LoginMethod::Link => {
+                Some(Credential::Bearer { digest: Credential::link_digest(self.text.as_bytes()) })
+            }
             LoginMethod::Certificate => None,
         }
     }

@@ -3,12 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use model::{IssueToken, Principal, RevokeToken, Session, TokenDetails, view};
+use model::{IssueToken, Principal, RevokeToken, Session, Token, TokenDetails, view};
 use model_types::{Scope, Span, TokenId};
 use pipeline::{
     AuthenticatedOnly, AuthorizationContext, Caller, ChangeResponse, Credential, Error,
     MintedToken, ReadResponse, RequestContext, mint,
 };
+use values::LoginMethod;
 use zeroize::Zeroizing;
 
 use crate::credentials::login::LoginRequest;
@@ -32,33 +33,37 @@ impl AccessService {
         };
         let mut login = RequestContext { credential, idempotency: None, ..request.clone() };
         let MintedToken { id, text, digest } = mint(self.local.environment(), "sr", "")?;
-        let mut created_session = None;
-        let decide = |authz: &AuthorizationContext<'_>| {
-            let token =
-                new_session(authz, &authz.request().credential, login_request, (id, digest))?;
-            created_session.clone_from(&token.details.session);
-            Ok(token)
+        let mut groups = Vec::new();
+        let result = if matches!(login_request.method, LoginMethod::Token | LoginMethod::Link) {
+            self.derive_session(&mut login, login_request, (id, digest)).await
+        } else {
+            let decide = |authz: &AuthorizationContext<'_>| {
+                let token =
+                    new_session(authz, &authz.request().credential, login_request, (id, digest))?;
+                groups.extend(
+                    token
+                        .details
+                        .session
+                        .iter()
+                        .flat_map(|it| render::groups(&it.principal, &it.groups)),
+                );
+                Ok(token)
+            };
+            self.requests.commit_self_service(&mut login, decide).await
         };
-        let result = self.requests.commit_self_service(&mut login, decide).await;
         // The login ran in its own request context. Copy its `progress` to the original request
         // even after a failure, because it holds the index of the login's audit record and names
         // any JWT issuer whose signing keys must be refetched.
         request.progress = login.progress;
-        let created = result?;
-        let (Some(Session { principal, groups, .. }), Some(end)) =
-            (created_session, created.value.expires_at)
-        else {
-            return Err(Error::Internal("the login did not create a session".into()));
-        };
-        let session = messages::Session {
-            id: id.to_string(),
-            token: None,
-            sealed: None,
-            expires_at: render::time(end),
-            groups: render::groups(&principal, &groups),
-            principal: principal.to_string(),
-        };
-        Ok(created.map(|_| (session, text)))
+        result?.try_map(|Token { name: principal, expires_at, .. }| {
+            let end =
+                expires_at.ok_or_else(|| Error::Internal("the session does not expire".into()))?;
+            let (id, expires_at) = (id.to_string(), render::time(end));
+            Ok((
+                messages::Session { id, token: None, sealed: None, expires_at, groups, principal },
+                text,
+            ))
+        })
     }
 
     /// Revokes the session that authenticates this request.
@@ -137,12 +142,10 @@ fn new_session(
                 (Some(secret.id), machine.namespace, secret.source);
             (machine.session_ttl, None)
         }
-        // A token cannot be exchanged for a session, because the session could outlive the token.
+        // A token needs the method `token`, whose session ends with it.
         _ => return Err(Error::Unauthenticated),
     };
-    if login_request.ttl == Some(Span(0)) {
-        return Err(Error::invalid_field("ttl", "`ttl` must be greater than zero"));
-    }
+    check_ttl(login_request)?;
     (details.ttl, details.session) =
         (Some(login_request.ttl.unwrap_or(ttl_max).min(ttl_max)), Some(session));
     Ok(IssueToken {
@@ -153,4 +156,11 @@ fn new_session(
         until,
         roles: BTreeSet::new(),
     })
+}
+
+pub(super) fn check_ttl(request: &LoginRequest) -> Result<(), Error> {
+    if request.ttl == Some(Span(0)) {
+        return Err(Error::invalid_field("ttl", "`ttl` must be greater than zero"));
+    }
+    Ok(())
 }

@@ -27,7 +27,7 @@ const RETRY_DELAY: Duration = Duration::from_mins(1);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of characters of a fetch error to store.
 const ERROR_MAX: usize = 256;
-const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
+pub(super) const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FetchError {
@@ -47,6 +47,8 @@ pub(crate) enum FetchError {
     ReviewForbidden,
     #[error("the response is not a TokenReview")]
     InvalidReview,
+    #[error("the response is not what OpenID Connect specifies for this issuer")]
+    NotOidc,
 }
 
 impl AccessService {

@@ -70,7 +70,7 @@ impl ReviewLimiter {
         })
     }
 
-    async fn acquire_for(
+    pub(super) async fn acquire_for(
         &self,
         source: Option<IpAddr>,
         deadline: Instant,

@@ -153,3 +153,14 @@ pub struct ChangedCall {
     pub after: String,
     pub by: Vec<String>,
 }
+
+/// The policy actions that the caller may perform.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Permissions {
+    pub principal: String,
+    pub name: Option<String>,
+    pub cluster: Vec<String>,
+    pub namespace: Vec<String>,
+    pub key: Vec<String>,
+    pub namespaces: std::collections::BTreeMap<String, Vec<String>>,
+}

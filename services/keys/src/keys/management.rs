@@ -4,6 +4,7 @@ pub(super) mod backup;
 pub(super) mod change;
 pub(super) mod create;
 pub(super) mod import;
+pub(super) mod inventory;
 pub(super) mod list;
 pub(super) mod maintenance;
 pub(super) mod public;

@@ -31,7 +31,7 @@ pub(super) fn explain(mut error: client::Error, login: &Login, file: Option<&Pat
             format!("{}; {check} --jwt FILE`{source}", tip::JWT)
         }
         LoginMethod::Certificate => format!("{}; {check} --certificate FILE`", tip::CERTIFICATE),
-        LoginMethod::Machine => {
+        LoginMethod::Machine | LoginMethod::Token | LoginMethod::Link => {
             "the secret may be expired, used up, revoked or bound to other networks: see `machine show`".to_owned()
         }
     });

@@ -15,7 +15,7 @@ const GAP: usize = 2;
 #[derive(Debug)]
 pub(crate) struct Table {
     header: Vec<&'static str>,
-    rows: Vec<Vec<String>>,
+    pub(super) rows: Vec<Vec<String>>,
     droppable: Vec<&'static str>,
     wide: Vec<&'static str>,
     when_empty: Option<&'static str>,

@@ -6,8 +6,8 @@ use model_types::{KeyOrder, Namespace, Time};
 use pipeline::{AuthorizationContext, Error, Page, ReadKeys, ReadResponse, RequestContext};
 
 use super::read::invalid_page_token;
-use crate::index::{KeyFilter, ListPosition};
-use crate::keys::{KeyDetails, KeyService};
+use crate::index::{IndexQuery, KeyCounts, KeyFilter, ListPosition};
+use crate::keys::{InventoryFilter, KeyDetails, KeyService};
 
 /// How many keys are scanned for one page before falling back to the in-memory index.
 const SCAN_LIMIT: usize = 2_000;
@@ -26,6 +26,7 @@ impl KeyService {
         let namespace = &request.namespace.clone();
         let after =
             page.after.as_deref().map(|token| parse_page_token(filter.order, token)).transpose()?;
+        let after = after.map(|(rank, name)| (rank, name, namespace.clone()));
         let read = |authz: &AuthorizationContext<'_>| {
             let matching = if filter.order == KeyOrder::Name {
                 scan_by_name(authz, namespace, filter, page)?
@@ -39,17 +40,28 @@ impl KeyService {
         if let Some(value) = matching {
             return Ok(ReadResponse { value, index });
         }
-        let query = (namespace.clone(), filter.clone(), after, page.size + 1);
-        let (keys, local) = (self.index.clone(), self.local.clone());
-        let matching = tokio::task::spawn_blocking(move || {
-            let (namespace, filter, after, limit) = query;
-            keys.find(&local, &namespace, &filter, after.as_ref(), limit)
-        });
-        let positions = matching.await.map_err(|error| Error::Internal(error.to_string()))??;
+        let keys = InventoryFilter { keys: filter.clone(), ..InventoryFilter::default() };
+        let query = IndexQuery {
+            namespaces: vec![namespace.clone()],
+            filter: keys,
+            after,
+            limit: page.size + 1,
+            now,
+        };
+        let (positions, _) = self.query_index(query).await?;
         let value = self
             .local
             .read(|view| load_page(view, namespace, filter, &positions, page.size, now))?;
         Ok(ReadResponse { value, index })
+    }
+
+    pub(super) async fn query_index(
+        &self,
+        query: IndexQuery,
+    ) -> Result<(Vec<ListPosition>, KeyCounts), Error> {
+        let (keys, local) = (self.index.clone(), self.local.clone());
+        let found = tokio::task::spawn_blocking(move || keys.find(&local, &query));
+        found.await.map_err(|error| Error::Internal(error.to_string()))?
     }
 }
 
@@ -93,14 +105,14 @@ fn load_page(
     now: Time,
 ) -> Result<KeyPage, Error> {
     let mut matching = Vec::new();
-    for (_, name) in positions.iter().take(size) {
+    for (_, name, _) in positions.iter().take(size) {
         let key = view::key(records, namespace, name)?.map(|key| key.as_of(now));
         if let Some(key) = key.filter(|key| filter.matches(key)) {
             matching.push(KeyDetails::load(records, key)?);
         }
     }
     let last = (positions.len() > size).then(|| &positions[size - 1]);
-    let token = |(rank, name): &ListPosition| match filter.order {
+    let token = |(rank, name, _): &ListPosition| match filter.order {
         KeyOrder::Name => name.clone(),
         order @ (KeyOrder::Created | KeyOrder::LastUsed | KeyOrder::NextRotation) => {
             format!("{order} {rank} {name}")
@@ -109,7 +121,7 @@ fn load_page(
     Ok((matching, last.map(token)))
 }
 
-fn parse_page_token(order: KeyOrder, token: &str) -> Result<ListPosition, Error> {
+fn parse_page_token(order: KeyOrder, token: &str) -> Result<(u64, String), Error> {
     match token.split(' ').collect::<Vec<_>>()[..] {
         [name] if order == KeyOrder::Name => Ok((0, name.into())),
         [token_order, rank, name] if token_order == order.as_str() => {

@@ -1,0 +1,49 @@
+//! API calls that summarize the cluster, its keys, a principal's activity and the caller's permissions.
+
+use http::Method;
+use wire::{
+    Activity, ActivityQuery, Inventory, Permissions, PrincipalNames, Principals, SignInLink,
+    Statistics,
+};
+
+use super::Call;
+use crate::{Client, Error, Request};
+
+impl Client {
+    /// Returns a page of the keys in all namespaces that the caller may read. `query` has the
+    /// parameters of `GET /v1/inventory`.
+    pub fn inventory(&self, query: &[(&str, Option<String>)]) -> Call<'_, Inventory> {
+        let given = query.iter().filter_map(|(name, value)| Some((name, value.as_ref()?)));
+        self.value(Ok(given.fold(Request::get("/v1/inventory"), |request, (name, value)| {
+            request.query(name, value)
+        })))
+    }
+
+    /// Returns the cluster's operations, denials and latency in the last hour.
+    pub fn statistics(&self) -> Call<'_, Statistics> {
+        self.value(Ok(Request::get("/v1/cluster/statistics")))
+    }
+
+    /// Summarizes the audit log. If the result has `next_leaf`, call this again and combine the
+    /// parts with [`Activity::extend`].
+    pub fn activity(&self, query: &ActivityQuery) -> Call<'_, Activity> {
+        self.value(Request::usage("/v1/audit/activity").json(query))
+    }
+
+    /// Lists the policy actions that the caller may perform, also on `key`.
+    pub fn permissions(&self, key: Option<&str>) -> Call<'_, Permissions> {
+        self.value(Ok(key
+            .into_iter()
+            .fold(Request::get("/v1/permissions"), |it, key| it.query("key", key))))
+    }
+
+    /// Looks up the names of tokens and machines.
+    pub fn principal_names(&self, principals: Vec<String>) -> Call<'_, PrincipalNames> {
+        self.value(Request::usage("/v1/principals/names").json(&Principals { principals }))
+    }
+
+    /// Creates a one-time code that signs a browser in to the console as the caller.
+    pub async fn create_sign_in_link(&self) -> Result<SignInLink, Error> {
+        self.value(self.change_request(Method::POST, "/v1/auth/links")).await
+    }
+}
