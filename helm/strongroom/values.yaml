@@ -90,6 +90,10 @@ api:
 kmip:
   enabled: false
 
+# Serves the web console at /ui/ on the API port (docs/using/console.md).
+console:
+  enabled: true
+
 # Authentication settings. Add issuers, bindings and policies to the running cluster (docs/using/access.md).
 access:
   # Identity provider hosts that nodes may contact, as `host` or `host:port`. If empty, all are allowed.

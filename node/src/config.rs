@@ -7,6 +7,7 @@ mod access_control;
 mod audit_log;
 mod backup;
 mod bootstrap;
+mod console;
 mod endpoint;
 mod home;
 mod hsm;
@@ -73,6 +74,7 @@ pub(crate) struct Config {
     pub(crate) api_proxies: ProxyConfig,
     /// The KMIP listener. If absent, the node does not serve KMIP.
     pub(crate) kmip: Option<KmipConfig>,
+    pub(crate) console: console::ConsoleConfig,
     pub(crate) access: access_control::AccessConfig,
     pub(crate) peers: Endpoint,
     /// Peer address overrides by member name, for when all members' addresses changed at once.
@@ -230,6 +232,7 @@ impl Config {
         let api_proxies = proxies::read(&mut reader, &mut section);
         let api = endpoint::read(&mut reader, section);
         let kmip = root.has("kmip").then(|| kmip::read(&mut reader, &mut root)).flatten();
+        let console = console::read(&mut reader, &mut root);
         // KMIP clients verify the same certificate as API clients do.
         api_names.extend(
             kmip.as_ref()
@@ -329,6 +332,7 @@ impl Config {
                 api_stale_max,
                 api_proxies,
                 kmip,
+                console,
                 access,
                 peers: peers?,
                 moved: moved.into_iter().collect(),

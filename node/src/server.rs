@@ -111,7 +111,7 @@ async fn serve_as_member(
     stop: &CancellationToken,
     panicked: &watch::Receiver<Option<String>>,
 ) -> Result<StopReason, ServerError> {
-    let OpenedNode { node, local, api, peers, kmip, mut requests } = opened;
+    let OpenedNode { node, local, api, peers, optional, mut requests } = opened;
     reload_on_hangup(node.config.clone(), node.certificate.clone(), node.warnings.clone())?;
     tokio::spawn(watch_log(node.warnings.clone(), stop.clone()));
     let start_mode = match local {
@@ -120,7 +120,7 @@ async fn serve_as_member(
     };
     let Some(start_mode) = start_mode else { return Ok(StopReason::Requested) };
     let member = assemble(&node, start_mode, peers).await?;
-    let running = serve(&node, &member, api, kmip)?;
+    let running = serve(&node, &member, api, optional)?;
     let stopped = {
         let future = pin!(wait_for_stop(&node, &member, requests, sysexits, stop));
         match panics::contain_future(future).await {

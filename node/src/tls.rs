@@ -111,6 +111,17 @@ impl ApiCertificate {
         Ok(builder.with_client_cert_verifier(possession).with_cert_resolver(Arc::new(self.clone())))
     }
 
+    /// Fails if the certificate expires soon after `now`, which is in Unix seconds.
+    pub(crate) fn check_expiry(&self, now: u64) -> Result<(), &'static str> {
+        let key = Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner));
+        match expiry(&key.cert) {
+            Some((end, lifetime)) if expires_soon(end.saturating_sub(now), lifetime) => Err(
+                "the API's certificate expires within 14 days, or has expired: replace the files in `[tls]`",
+            ),
+            Some(_) | None => Ok(()),
+        }
+    }
+
     /// Returns the current leaf certificate in DER.
     #[cfg(test)]
     pub(crate) fn der(&self) -> Vec<u8> {
@@ -128,6 +139,12 @@ impl ResolvesServerCert for ApiCertificate {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         Some(Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner)))
     }
+}
+
+/// Issuers renew when half or a third of the lifetime is left, so a short-lived certificate is fine
+/// until a quarter is left.
+fn expires_soon(seconds_left: u64, lifetime: u64) -> bool {
+    seconds_left < (14 * 86_400).min(lifetime / 4)
 }
 
 fn update_expiry_metrics(key: &CertifiedKey) {

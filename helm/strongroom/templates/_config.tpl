@@ -35,6 +35,11 @@ trusted_proxies = {{ toJson . }}
 {{- if (.api).proxy_protocol }}
 proxy_protocol = true
 {{- end }}
+{{- if eq (toString (.console).enabled) "false" }}
+
+[console]
+enabled = false
+{{- end }}
 {{- if (.kmip).enabled }}
 
 [kmip]

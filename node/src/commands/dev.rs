@@ -1,8 +1,10 @@
 //! `strongroom dev`: runs a whole cluster on loopback, for evaluation and tests.
 
 mod cluster;
+mod console;
 mod files;
 mod kmip;
+mod listeners;
 mod mark;
 mod members;
 mod plan;

@@ -85,9 +85,9 @@ async fn reload(
         tokio::time::sleep(RELOAD_INTERVAL).await;
         let current = file_stamps(&files);
         if current == loaded_stamps {
-            // The files on disk are the ones already loaded. Clear any warning from a failed
-            // reload, because the user may have restored the working files.
-            warnings.report(WarningKind::Tls, Ok::<_, CertificateError>(()));
+            // The files on disk are the ones already loaded. This replaces any warning from a
+            // failed reload, because the user may have restored the working files.
+            warnings.report(WarningKind::Tls, certificate.check_expiry(wire::Time::now().0 / 1000));
             continue;
         }
         let replaced = certificate.replace_from_files(&files.certificate, &files.key);

@@ -27,9 +27,15 @@ pub(super) struct OpenedNode {
     pub(super) local: Option<LocalMembership>,
     pub(super) api: TcpListener,
     pub(super) peers: TcpListener,
-    pub(super) kmip: Option<TcpListener>,
+    pub(super) optional: OptionalListeners,
     /// Incoming requests from the admin socket.
     pub(super) requests: mpsc::Receiver<AdminRequest>,
+}
+
+/// The sockets that are open only if the configuration asks for them.
+pub(super) struct OptionalListeners {
+    pub(super) kmip: Option<TcpListener>,
+    pub(super) plain_console: Option<TcpListener>,
 }
 
 /// Opens the node's resources. Returns `None` if shutdown is requested first.
@@ -44,6 +50,11 @@ pub(super) async fn open(
         Some(kmip) => Some(listeners::bind("kmip", kmip.listen).await?),
         None => None,
     };
+    let plain_console = match config.console.plain_listen {
+        Some(address) => Some(listeners::bind("console", address).await?),
+        None => None,
+    };
+    let optional = OptionalListeners { kmip, plain_console };
     metrics_listener::serve(config.admin_listen, budget.metrics).await?;
     let dir = DataDir::lock(&config.data_dir)?;
     dir.clear_unfinished()?;
@@ -126,7 +137,7 @@ pub(super) async fn open(
         expected,
         budget,
     };
-    Ok(Some(OpenedNode { node, local, api, peers, kmip, requests }))
+    Ok(Some(OpenedNode { node, local, api, peers, optional, requests }))
 }
 
 fn initial_state(

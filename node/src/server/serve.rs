@@ -19,6 +19,7 @@ use super::assemble::AssembledNode;
 use super::failure::ServerError;
 use super::listeners::ListenerTask;
 use super::node::NodeContext;
+use super::open::OptionalListeners;
 use super::{admin_requests, certificate, seeds, stage};
 use crate::admin::AdminRequest;
 use crate::commands::Sysexits;
@@ -56,7 +57,7 @@ pub(super) fn serve(
     node: &NodeContext,
     member: &AssembledNode,
     api: TcpListener,
-    kmip: Option<TcpListener>,
+    OptionalListeners { kmip, plain_console }: OptionalListeners,
 ) -> Result<RunningTasks, ServerError> {
     let AssembledNode { local_membership: local, roster, keys, cluster, gateway, router, .. } =
         member;
@@ -114,8 +115,20 @@ pub(super) fn serve(
         connections_max: node.budget.api - kmip_connections,
         ..node.config.api_proxies.serve_options()
     };
-    let protocol = RestProtocol { gateway: Some(gateway.clone()) };
-    let server = Arc::new(HttpServer::new(router.clone(), protocol, &options));
+    let protocol = web_console::WithSessionCookies(RestProtocol { gateway: Some(gateway.clone()) });
+    let console = web_console::Console::new(router.clone(), gateway.clone());
+    if let Some(listener) = plain_console {
+        let (serving, stop) = (console.clone().serve_on_loopback(listener), tasks_stop.clone());
+        tasks.spawn(async move {
+            stop.run_until_cancelled_owned(serving).await;
+        });
+    }
+    let router = if node.config.console.is_enabled {
+        router.clone().merge(console.router())
+    } else {
+        router.clone()
+    };
+    let server = Arc::new(HttpServer::new(router, protocol, &options));
     let server_task =
         gateway::listener::serve(api, tls, server, Arc::new(gateway.clone()), stopped, options);
     let api = ListenerTask { stop, task: tokio::spawn(server_task) };

@@ -96,3 +96,14 @@ async fn session_resumption_does_not_skip_the_certificate_request() {
         }
     }
 }
+
+#[test]
+fn a_certificate_expires_soon_in_its_last_two_weeks_or_its_last_quarter() {
+    const DAY: u64 = 86_400;
+    let cases =
+        [(15 * DAY, 90 * DAY), (13 * DAY, 90 * DAY), (DAY / 3, DAY), (DAY / 5, DAY), (0, DAY)];
+    assert_eq!(
+        cases.map(|(left, lifetime)| expires_soon(left, lifetime)),
+        [false, true, false, true, true]
+    );
+}

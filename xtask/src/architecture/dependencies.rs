@@ -10,8 +10,9 @@ use crate::shell::Outcome;
 
 /// The product's source folders as architectural layers, highest first. A crate may depend only on
 /// crates in its own layer or a lower one.
-const LAYERS: [&str; 11] = [
+const LAYERS: [&str; 12] = [
     "node",
+    "console",
     "clients",
     "api",
     "protocols",
@@ -34,7 +35,7 @@ const SERVICES: &[&str] =
 /// lists the dependent folders, the folders they must not use, and the reason.
 const FORBIDDEN: [(&[&str], &[&str], &str); 5] = [
     (
-        &["api", "protocols"],
+        &["api", "protocols", "console"],
         &["services", "raft-store", "crypto/hsm"],
         "a protocol only calls the gateway",
     ),

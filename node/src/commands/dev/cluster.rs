@@ -19,7 +19,7 @@ use super::mark::mark_as_development;
 use super::plan::{ClusterPlan, PlannedNode, Ports, SlotKind};
 use super::prepare::prepare;
 use super::servers::{START_TIMEOUT, Servers, start, stop, wait_for_any_exit};
-use super::{files, kmip, members};
+use super::{console, files, kmip, listeners, members};
 use crate::admin::{self, AWAITING_PIN, AdminClient, NodeView};
 use crate::commands::membership;
 
@@ -34,7 +34,7 @@ pub(super) struct DevOptions {
     data_dir: PathBuf,
     /// The API port of node n1. Each further node adds 10 (by default 8443, 8453, 8463). A node's
     /// peer port is its API port + 1, its admin port is its API port + 2, and its KMIP port is
-    /// its API port + 5
+    /// its API port + 5. The console is at the base port + 6
     #[arg(long, default_value_t = 8443)]
     base_port: u16,
     /// The type of HSM that each node uses
@@ -90,7 +90,7 @@ pub(super) async fn run(cluster: DevOptions) -> Result<(), String> {
     let _running = members::ClusterLock::acquire(&plan.dir)?;
 
     cli::warn_if_unoptimized();
-    let kmip_addresses = kmip::configure(&plan).map_err(|error| error.to_string())?;
+    let addresses = listeners::configure(&plan).map_err(|error| error.to_string())?;
 
     let mut servers = Servers(Vec::new());
     for node in &plan.nodes {
@@ -120,13 +120,24 @@ pub(super) async fn run(cluster: DevOptions) -> Result<(), String> {
             "the cluster could not be marked for development: {reason}"
         ));
     }
-    if let Err(reason) = kmip::write_client_files(&plan, &kmip_addresses).await {
+    if let Err(reason) = kmip::write_client_files(&plan, &addresses.kmip).await {
         crate::logging::print_stderr(format_args!("kmip.env could not be written: {reason}"));
     }
+    let console_url = console::start(&plan, addresses.console).await.unwrap_or_else(|reason| {
+        crate::logging::print_stderr(format_args!(
+            "the console is served only over HTTPS: {reason}"
+        ));
+        None
+    });
+    let link = match &console_url {
+        Some(url) => Some(console::sign_in_link(&plan, url).await.unwrap_or_else(|| url.clone())),
+        None => None,
+    };
     let cargo_folder = cargo_output_folder();
     files::write_path(&plan, cargo_folder.as_deref()).map_err(|error| error.to_string())?;
-    files::write_cluster(&plan, &pids, &kmip_addresses).map_err(|error| error.to_string())?;
-    print_instructions(&plan, resumed, alias_target().filter(|_| cargo_folder.is_none()));
+    files::write_cluster(&plan, &pids, &addresses.kmip, console_url.as_deref())
+        .map_err(|error| error.to_string())?;
+    print_instructions(&plan, resumed, alias_target().filter(|_| cargo_folder.is_none()), link);
     shutdown.await;
     print_step("stopping");
     tokio::join!(stop(servers), members::stop_restarted(&plan.dir, &pids));
@@ -259,7 +270,12 @@ fn print_step(step: &str) {
     let _ = writeln!(std::io::stderr(), "{step} ...");
 }
 
-fn print_instructions(plan: &ClusterPlan, resumed: bool, alias: Option<PathBuf>) {
+fn print_instructions(
+    plan: &ClusterPlan,
+    resumed: bool,
+    alias: Option<PathBuf>,
+    link: Option<String>,
+) {
     let (bold, plain) =
         if std::io::stdout().is_terminal() { ("\x1b[1m", "\x1b[0m") } else { ("", "") };
     let count = plan.nodes.len();
@@ -272,6 +288,10 @@ fn print_instructions(plan: &ClusterPlan, resumed: bool, alias: Option<PathBuf>)
     }
     if plan.hsm == SlotKind::Embedded {
         page += "The slots are embedded tokens: files, not HSMs. Do not keep real keys here.\n";
+    }
+    if let Some(link) = link {
+        let _ =
+            writeln!(page, "\nThe console (`strongroom console` prints a new link):\n\n  {link}");
     }
     page += "\nIn another terminal:\n\n";
     if let Some(program) = alias {

@@ -47,6 +47,15 @@ pub(super) fn write_path(plan: &ClusterPlan, folder: Option<&Path>) -> io::Resul
     if new == old { Ok(()) } else { secret_file::write(&file, new.as_bytes()) }
 }
 
+/// Sets a variable in the `env` file, unless the user has deleted that file.
+pub(super) fn set_variable(plan: &ClusterPlan, name: &str, value: &str) -> io::Result<()> {
+    let (env, start) = (plan.dir.join("env"), format!("export {name}="));
+    let Ok(old) = fs::read_to_string(&env) else { return Ok(()) };
+    let others: String =
+        old.lines().filter(|it| !it.starts_with(&start)).flat_map(|it| [it, "\n"]).collect();
+    secret_file::write(&env, format!("{others}{start}{value}\n").as_bytes())
+}
+
 fn with_path(env: &str, folder: Option<&Path>) -> String {
     const MARK: &str = " # the program that cargo built";
     let other_lines = env.lines().filter(|line| !line.ends_with(MARK)).map(str::to_owned);
@@ -60,6 +69,7 @@ pub(super) fn write_cluster(
     plan: &ClusterPlan,
     pids: &[u32],
     kmip_addresses: &[Option<String>],
+    console_url: Option<&str>,
 ) -> io::Result<()> {
     let token = fs::read_to_string(plan.token())?;
     let module = match plan.hsm {
@@ -98,6 +108,7 @@ pub(super) fn write_cluster(
         "ca": plan.ca(),
         "token": token,
         "operator_key": plan.operator_key(),
+        "console_url": console_url,
         "nodes": nodes,
     });
     replace_cluster(&plan.dir, &document)?;

@@ -11,9 +11,6 @@ pub(crate) enum SlotKind {
     Softhsm,
 }
 
-/// How far a node's KMIP port is from its API port.
-pub(super) const KMIP_OFFSET: u16 = 5;
-
 pub(super) struct ClusterPlan {
     pub(super) dir: PathBuf,
     pub(super) hsm: SlotKind,
@@ -71,6 +68,17 @@ impl PlannedNode {
 }
 
 impl ClusterPlan {
+    /// A client with the cluster's first token.
+    pub(super) fn client(&self) -> Result<client::Client, String> {
+        let read = |path| fs::read_to_string(path).map_err(|error| error.to_string());
+        let builder = client::Client::builder(self.nodes.iter().map(PlannedNode::address));
+        builder
+            .ca_pem(read(self.ca())?)
+            .token(read(self.token())?)
+            .build()
+            .map_err(|error| error.to_string())
+    }
+
     pub(super) fn new(
         count: u16,
         dir: &Path,
@@ -84,7 +92,7 @@ impl ClusterPlan {
         }
         let Ports { base, peers_advertised } = ports;
         for base in [Some(base), peers_advertised].into_iter().flatten() {
-            if base.checked_add(10 * (count - 1) + KMIP_OFFSET).is_none() {
+            if base.checked_add(10 * count - 1).is_none() {
                 return Err(format!("the base port {base} leaves no room for {count} nodes"));
             }
         }

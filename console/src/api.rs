@@ -1,0 +1,87 @@
+//! Calls the node's REST router in-process, on behalf of one browser.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use axum::Router;
+use axum::body::{Body, Bytes, to_bytes};
+use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};
+use axum::http::{Method, Request};
+use gateway::http::AuthenticatedMarker;
+use gateway::listener::ClientInfo;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tower::ServiceExt;
+use wire::{Code, Problem, SecretText};
+
+use crate::url::Url;
+
+pub(crate) type Result<T> = std::result::Result<T, Box<Problem>>;
+
+pub(crate) fn problem(code: Code, detail: impl Into<String>) -> Box<Problem> {
+    Box::new(Problem::new(code).detail(detail))
+}
+
+#[derive(Clone)]
+pub(crate) struct Api {
+    router: Router,
+    client: ClientInfo,
+    session: Option<Arc<SecretText>>,
+    has_authenticated: Arc<AtomicBool>,
+}
+
+impl Api {
+    pub(crate) fn new(router: Router, mut client: ClientInfo, session: Option<&str>) -> Self {
+        // A browser presents its client certificate for any site's requests, so it must not count.
+        client.certificates = Arc::default();
+        let session = session.map(|it| Arc::new(SecretText::new(it)));
+        Self { router, client, session, has_authenticated: Arc::default() }
+    }
+
+    pub(crate) fn source(&self) -> Option<std::net::IpAddr> {
+        self.client.source
+    }
+
+    /// Whether the API has accepted the session in some call.
+    pub(crate) fn has_authenticated(&self) -> bool {
+        self.has_authenticated.load(Relaxed)
+    }
+
+    pub(crate) async fn get<T: DeserializeOwned>(&self, url: Url) -> Result<T> {
+        parse(&self.send(Method::GET, url, None).await?)
+    }
+
+    pub(crate) async fn post<T: DeserializeOwned>(&self, url: Url, body: Value) -> Result<T> {
+        parse(&self.send(Method::POST, url, Some(body)).await?)
+    }
+
+    pub(crate) async fn send(
+        &self,
+        method: Method,
+        url: Url,
+        body: Option<Value>,
+    ) -> Result<Bytes> {
+        let mut request =
+            Request::builder().method(method).uri(url.to_string()).extension(self.client.clone());
+        if let Some(session) = &self.session {
+            request = request.header(AUTHORIZATION, format!("Bearer {}", session.expose()));
+        }
+        let body = body.map_or_else(Body::empty, |json| json.to_string().into());
+        let request = request.header(CONTENT_TYPE, "application/json").body(body);
+        let request = request.map_err(|error| problem(Code::Malformed, error.to_string()))?;
+        let Ok(response) = self.router.clone().oneshot(request).await;
+        let (head, body) = response.into_parts();
+        if head.extensions.get::<AuthenticatedMarker>().is_some() {
+            self.has_authenticated.store(true, Relaxed);
+        }
+        let body = to_bytes(body, usize::MAX)
+            .await
+            .map_err(|error| problem(Code::Internal, error.to_string()))?;
+        if head.status.is_success() { Ok(body) } else { Err(parse(&body)?) }
+    }
+}
+
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T> {
+    serde_json::from_slice(body)
+        .map_err(|error| problem(Code::Internal, format!("the API's response is invalid: {error}")))
+}

@@ -1,0 +1,215 @@
+//! The parts from which pages are built. `maud` escapes every value that is put into them.
+
+use std::fmt::Display;
+
+use maud::{Markup, html};
+use model_types::Right;
+use wire::{AuditEntry, PrincipalNames, Time};
+
+use crate::context::Context;
+use crate::format::{relative, timestamp, words};
+use crate::url::Url;
+
+/// The color class for a state, a finding, an outcome or a risk.
+pub(crate) fn tone(word: &str) -> &'static str {
+    match word {
+        "enabled" | "healthy" | "serving" | "released" | "done" | "allow" | "ok" => "good",
+        "compromised"
+        | "exposed"
+        | "destruction_scheduled"
+        | "denied"
+        | "deny"
+        | "unhealthy"
+        | "failing"
+        | "unreachable"
+        | "material"
+        | "forgery"
+        | "data" => "bad",
+        "disabled" | "suspended" | "rotation_overdue" | "unused" | "exportable" | "failed"
+        | "rejected" | "degraded" | "unknown" | "changed" | "expired" => "warn",
+        _ => "neutral",
+    }
+}
+
+pub(crate) fn badge(word: impl Display) -> Markup {
+    let word = word.to_string();
+    html! { span.badge.(tone(&word)) { (words(&word)) } }
+}
+
+pub(crate) fn time(context: &Context, time: Time) -> Markup {
+    html! { time datetime=(time) title={ (timestamp(time)) " UTC" } { (relative(time, context.now)) } }
+}
+
+pub(crate) fn time_or_never(context: &Context, at: Option<Time>) -> Markup {
+    at.map_or_else(|| html! { span.muted { "never" } }, |at| time(context, at))
+}
+
+/// A principal's name and the start of its id, linked to its page.
+pub(crate) fn principal(context: &Context, names: &PrincipalNames, id: &str) -> Markup {
+    let (is_generated, name) =
+        (id.starts_with("token:") || id.starts_with("machine:"), names.names.get(id));
+    let short = id.find(':').filter(|_| is_generated).and_then(|at| id.get(..at + 9)).unwrap_or(id);
+    let has_page = (is_generated || id.starts_with("user:") || id.starts_with("service:"))
+        && (context.may_somewhere(Right::ReadAudit) || context.may_somewhere(Right::ListTokens));
+    let text = html! { bdi { (name.map_or(short, String::as_str)) } };
+    html! {
+        @if has_page {
+            a href=(Url::new("/ui/access/principal").query("id", id)) title=(id) { (text) }
+        } @else {
+            span title=(id) { (text) }
+        }
+        @if name.is_some() { " " code.muted { (short) } }
+    }
+}
+
+pub(crate) fn key_link(namespace: &str, name: &str) -> Markup {
+    html! { a href=(Url::key_page(namespace, name)) { (name) } }
+}
+
+/// A table that scrolls sideways in a narrow window, or the text `empty` if there are no rows.
+pub(crate) fn table(
+    name: &str,
+    columns: &[&str],
+    rows: impl IntoIterator<Item = Markup>,
+    empty: &str,
+) -> Markup {
+    let rows: Vec<_> = rows.into_iter().collect();
+    html! {
+        @if rows.is_empty() {
+            p.empty { (with_code(empty)) }
+        } @else {
+            .scroll role="region" aria-label=(name) tabindex="0" {
+                table {
+                    thead { tr { @for column in columns { th scope="col" { (column) } } } }
+                    tbody { @for row in rows { tr { (row) } } }
+                }
+            }
+        }
+    }
+}
+
+pub(crate) fn csrf_field(context: &Context) -> Markup {
+    hidden("csrf", &context.csrf_token)
+}
+
+pub(crate) fn hidden(name: &str, value: &str) -> Markup {
+    html! { input type="hidden" name=(name) value=(value); }
+}
+
+/// A text field that shows the request's parameter.
+pub(crate) fn input(context: &Context, label: &str, name: &str, example: &str) -> Markup {
+    html! { label { (label) input name=(name) value=(context.parameter(name)) placeholder=(example); } }
+}
+
+/// A list of values and their labels, in which the request's parameter is selected.
+pub(crate) fn select<'a>(
+    context: &Context,
+    label: &str,
+    name: &str,
+    options: impl IntoIterator<Item = (&'a str, String)>,
+) -> Markup {
+    html! {
+        label {
+            (label)
+            select name=(name) {
+                @for (value, text) in options {
+                    option value=(value) selected[value == context.parameter(name)] { (text) }
+                }
+            }
+        }
+    }
+}
+
+/// The options of a filter: the empty value, and then `values`.
+pub(crate) fn any_or<'a>(
+    values: impl IntoIterator<Item = &'a str>,
+) -> impl Iterator<Item = (&'a str, String)> {
+    [("", "any".to_owned())].into_iter().chain(verbatim(values))
+}
+
+pub(crate) fn verbatim<'a>(
+    values: impl IntoIterator<Item = &'a str>,
+) -> impl Iterator<Item = (&'a str, String)> {
+    values.into_iter().map(|it| (it, it.to_owned()))
+}
+
+/// A button that opens a dialog, whose form posts to `action`.
+pub(crate) struct Dialog<'a> {
+    pub(crate) id: &'a str,
+    pub(crate) button: &'a str,
+    pub(crate) question: &'a str,
+    pub(crate) action: &'a Url,
+    pub(crate) is_dangerous: bool,
+}
+
+impl Dialog<'_> {
+    pub(crate) fn render(&self, context: &Context, content: &Markup) -> Markup {
+        html! {
+            button.danger[self.is_dangerous] type="button" popovertarget=(self.id) { (self.button) }
+            div id=(self.id) popover role="dialog" aria-label=(self.question) {
+                form method="post" action=(self.action) {
+                    h2 { (self.question) }
+                    (csrf_field(context))
+                    (content)
+                    .actions {
+                        button.primary.danger[self.is_dangerous] { (self.button) }
+                        button type="button" popovertarget=(self.id) popovertargetaction="hide" { "Close" }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Links to the first and the next page of the list at `first`.
+pub(crate) fn pager(context: &Context, first: &Url, next_token: Option<&str>) -> Markup {
+    html! {
+        p.actions {
+            @if !context.parameter("page_token").is_empty() { a.button href=(first) { "First page" } }
+            @if let Some(token) = next_token {
+                a.button href=(first.clone().query("page_token", token)) rel="next" { "Next page" }
+            }
+        }
+    }
+}
+
+/// Audit records. `scope` is the namespace through which they were read, or empty for the cluster.
+pub(crate) fn audit_table(
+    context: &Context,
+    names: &PrincipalNames,
+    scope: &str,
+    entries: &[AuditEntry],
+    empty: &str,
+) -> Markup {
+    let row = |entry: &AuditEntry| {
+        html! {
+            td.nowrap {
+                a href=(Url::new("/ui/audit").join(&entry.leaf.to_string()).query("namespace", scope)) {
+                    (timestamp(entry.at))
+                }
+            }
+            td { (principal(context, names, &entry.principal)) }
+            td { (entry.action) }
+            td {
+                @for key in &entry.keys {
+                    @if let Some(name) = &key.name { (key_link(&entry.namespace, name)) } @else { code { (key.id) } }
+                    " "
+                }
+            }
+            td { (entry.namespace) }
+            td { (badge(&entry.effective)) " " span.muted { (entry.reason.as_deref().unwrap_or_default()) } }
+            td.nowrap { (entry.source) }
+        }
+    };
+    let columns = ["Time (UTC)", "Principal", "Action", "Key", "Namespace", "Outcome", "Source"];
+    table("Audit records", &columns, entries.iter().map(row), empty)
+}
+
+/// Shows the parts of a message that are between backticks as code.
+pub(crate) fn with_code(text: &str) -> Markup {
+    html! {
+        @for (index, part) in text.split('`').enumerate() {
+            @if index % 2 == 1 { code { (part) } } @else { (part) }
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! What a page knows about the signed-in user, and the steps that all their pages share.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use axum::http::header::SET_COOKIE;
+use axum::http::uri::PathAndQuery;
+use axum::response::{IntoResponse, Redirect, Response};
+use futures_util::future::BoxFuture;
+use gateway::http::AuthenticatedMarker;
+use model_types::Right;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use wire::{Code, Permissions, PrincipalNames, Time};
+
+use crate::api::{Api, Result, problem};
+use crate::layout::{self, Page};
+use crate::request::BrowserRequest;
+use crate::session::{self, SESSION};
+use crate::url::Url;
+
+/// How long the cluster page waits for a leader before it shows what this node knows.
+pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_millis(1500);
+/// The most items that are requested from a list at once.
+pub(crate) const PAGE_SIZE_MAX: &str = "1000";
+
+pub(crate) struct Context {
+    pub(crate) request: BrowserRequest,
+    pub(crate) api: Api,
+    /// The user's permissions for the `namespace` and `key_name` parameters. They only decide what
+    /// is shown: the API checks every call.
+    pub(crate) permissions: Permissions,
+    pub(crate) csrf_token: String,
+    pub(crate) now: Time,
+}
+
+pub(crate) enum Output {
+    Page(Page),
+    Response(Response),
+}
+
+pub(crate) type Handler = for<'a> fn(&'a Context) -> BoxFuture<'a, Result<Output>>;
+
+pub(crate) fn redirect(url: &Url) -> Output {
+    Output::Response(Redirect::to(&url.to_string()).into_response())
+}
+
+/// Serves a page that needs a session.
+pub(crate) async fn serve(request: BrowserRequest, handler: Handler) -> Response {
+    let Some(session) = request.cookie(SESSION) else { return sign_in_first(&request, "") };
+    if request.is_post && !session::is_derived(request.raw("csrf"), "csrf", session) {
+        let detail = "This form belongs to another session, so nothing was changed. Go back and reload the page.";
+        return layout::public(layout::error_page(&problem(Code::Forbidden, detail)));
+    }
+    let (csrf_token, now, api) =
+        (session::derive("csrf", session), request.console.now(), request.api.clone());
+    let mut context =
+        Context { request, api, permissions: Permissions::default(), csrf_token, now };
+    let output = match context.load_permissions().await {
+        Ok(permissions) => {
+            context.permissions = permissions;
+            handler(&context).await
+        }
+        Err(error) => Err(error),
+    };
+    let mut response = match output {
+        Ok(Output::Page(page)) => layout::signed_in(&context, page),
+        Ok(Output::Response(response)) => response,
+        Err(error) if error.code == Code::Unauthenticated => {
+            sign_in_first(&context.request, "expired")
+        }
+        Err(error) => layout::signed_in(&context, layout::error_page(&error)),
+    };
+    if context.api.has_authenticated() {
+        response.extensions_mut().insert(AuthenticatedMarker);
+    }
+    response
+}
+
+fn sign_in_first(request: &BrowserRequest, reason: &str) -> Response {
+    let next = request
+        .uri
+        .path_and_query()
+        .map(PathAndQuery::as_str)
+        .filter(|it| !request.is_post && *it != "/ui/");
+    let url =
+        Url::new("/ui/sign-in").query("next", next.unwrap_or_default()).query("reason", reason);
+    let mut response = Redirect::to(&url.to_string()).into_response();
+    // A session that has ended would otherwise be presented, and denied, with every request.
+    if let (Ok(cookie), "expired") = (SESSION.set("", 0, request.console.is_https).parse(), reason)
+    {
+        response.headers_mut().insert(SET_COOKIE, cookie);
+    }
+    response
+}
+
+impl Context {
+    async fn load_permissions(&self) -> Result<Permissions> {
+        let url = Url::api(self.parameter("namespace"), "permissions")
+            .query("key", self.parameter("key_name"));
+        if self.request.uri.path() != "/ui/cluster" {
+            return self.api.get(url).await;
+        }
+        // The cluster page must work without a leader.
+        match tokio::time::timeout(LEADER_TIMEOUT, self.api.get(url)).await {
+            Ok(Err(error)) if error.code != Code::Unauthenticated => Ok(Permissions::default()),
+            Ok(result) => result,
+            Err(_) => Ok(Permissions::default()),
+        }
+    }
+
+    pub(crate) fn parameter(&self, name: &str) -> &str {
+        self.request.parameter(name)
+    }
+
+    /// Copies these parameters of the request to `url`.
+    pub(crate) fn with_parameters(&self, url: Url, names: &[&str]) -> Url {
+        names.iter().fold(url, |url, name| url.query(name, self.parameter(name)))
+    }
+
+    pub(crate) fn may_in_cluster(&self, right: Right) -> bool {
+        contains(&self.permissions.cluster, right)
+    }
+
+    pub(crate) fn may_in_namespace(&self, right: Right) -> bool {
+        contains(&self.permissions.namespace, right)
+    }
+
+    pub(crate) fn may_on_key(&self, right: Right) -> bool {
+        contains(&self.permissions.key, right)
+    }
+
+    /// The namespaces in which the user has one of the rights that [`Permissions::namespaces`] lists.
+    /// `default` comes first.
+    pub(crate) fn namespaces_with(&self, right: Right) -> Vec<&str> {
+        let all = self.permissions.namespaces.iter().filter(|(_, rights)| contains(rights, right));
+        let mut names: Vec<_> = all.map(|(name, _)| name.as_str()).collect();
+        names.sort_by_key(|it| *it != "default");
+        names
+    }
+
+    pub(crate) fn may_somewhere(&self, right: Right) -> bool {
+        self.permissions.namespaces.values().any(|rights| contains(rights, right))
+    }
+
+    /// Calls the API only if `is_allowed`, because every denial is recorded in the audit log.
+    pub(crate) async fn get_if<T: DeserializeOwned>(
+        &self,
+        is_allowed: bool,
+        url: Url,
+    ) -> Result<Option<T>> {
+        if is_allowed { self.api.get(url).await.map(Some) } else { Ok(None) }
+    }
+
+    /// Looks up the names of the tokens and machines among `principals`.
+    pub(crate) async fn names(&self, principals: BTreeSet<&str>) -> Result<PrincipalNames> {
+        let has_name = |it: &&str| it.starts_with("token:") || it.starts_with("machine:");
+        let (wanted, mut all) = (
+            principals.into_iter().filter(has_name).collect::<Vec<_>>(),
+            PrincipalNames::default(),
+        );
+        for part in wanted.chunks(wire::PAGE_SIZE_MAX as usize) {
+            let found: PrincipalNames = self
+                .api
+                .post(Url::new("/v1/principals/names"), json!({"principals": part}))
+                .await?;
+            all.names.extend(found.names);
+            all.namespaces.extend(found.namespaces);
+        }
+        Ok(all)
+    }
+}
+
+pub(crate) fn contains(rights: &[String], right: Right) -> bool {
+    rights.iter().any(|it| it == right.as_str())
+}
+
+/// The error for a page that needs a permission which the user lacks.
+pub(crate) fn needs(right: Right) -> Box<wire::Problem> {
+    let roles: Vec<_> = right.roles().map(wire::TokenRole::as_str).collect();
+    problem(
+        Code::Forbidden,
+        format!(
+            "This page needs the permission {right}, which these roles have: {}.",
+            roles.join(", ")
+        ),
+    )
+}

@@ -1,0 +1,85 @@
+//! Formats numbers, times and API words for people.
+
+use wire::{Span, Time};
+
+pub(crate) const MINUTE: u64 = 60_000;
+pub(crate) const HOUR: u64 = 60 * MINUTE;
+pub(crate) const DAY: u64 = 24 * HOUR;
+
+/// `1234567` becomes `1,234,567`.
+pub(crate) fn number(value: u64) -> String {
+    if value < 1000 {
+        value.to_string()
+    } else {
+        format!("{},{:03}", number(value / 1000), value % 1000)
+    }
+}
+
+/// A number with its noun, such as `1 key` or `2 keys`.
+pub(crate) fn count(value: u64, noun: &str) -> String {
+    format!("{} {noun}{}", number(value), if value == 1 { "" } else { "s" })
+}
+
+/// A duration in its largest unit, rounded.
+pub(crate) fn duration(Span(span): Span) -> String {
+    let units = [
+        (730 * DAY, 365 * DAY, "year"),
+        (2 * DAY, DAY, "day"),
+        (HOUR, HOUR, "hour"),
+        (MINUTE, MINUTE, "minute"),
+    ];
+    let (_, unit, noun) =
+        units.into_iter().find(|(from, ..)| span >= *from).unwrap_or((0, 1000, "second"));
+    count(span.saturating_add(unit / 2) / unit, noun)
+}
+
+/// For example `3 hours ago` or `in 2 days`.
+pub(crate) fn relative(time: Time, now: Time) -> String {
+    match time.0.abs_diff(now.0) {
+        ..MINUTE if time <= now => "just now".to_owned(),
+        distance if time < now => format!("{} ago", duration(Span(distance))),
+        distance => format!("in {}", duration(Span(distance))),
+    }
+}
+
+/// The date and time in UTC, to the second.
+pub(crate) fn timestamp(time: Time) -> String {
+    time.to_string()[..19].replace('T', " ")
+}
+
+pub(crate) fn microseconds(value: u64) -> String {
+    match value {
+        ..10_000 if !value.is_multiple_of(1000) => {
+            format!("{}.{} ms", value / 1000, value % 1000 / 100)
+        }
+        _ => format!("{} ms", number(value / 1000)),
+    }
+}
+
+/// `rotation_overdue` becomes `rotation overdue`.
+pub(crate) fn words(word: impl std::fmt::Display) -> String {
+    word.to_string().replace('_', " ")
+}
+
+/// Starts a message of the API with a capital letter, and ends it with a period.
+pub(crate) fn sentence(text: &str) -> String {
+    let mut characters = text.trim_end_matches('.').chars();
+    characters
+        .next()
+        .map(|first| format!("{}{}.", first.to_uppercase(), characters.as_str()))
+        .unwrap_or_default()
+}
+
+#[test]
+fn values_read_as_people_write_them() {
+    assert_eq!([number(999), number(1_000), number(12_034_005)], ["999", "1,000", "12,034,005"]);
+    let now = Time(1000 * DAY);
+    let times =
+        [now.0 - 5, now.0 - 61 * MINUTE, now.0 + 30 * DAY - 5, 0].map(|it| relative(Time(it), now));
+    assert_eq!(times, ["just now", "1 hour ago", "in 30 days", "3 years ago"]);
+    assert_eq!(
+        [450, 2_000, 2_560, 120_400].map(microseconds),
+        ["0.4 ms", "2 ms", "2.5 ms", "120 ms"]
+    );
+    assert_eq!(timestamp(Time(DAY + 1500)), "1970-01-02 00:00:01");
+}

@@ -1,0 +1,169 @@
+//! The frame around every page, and the error page.
+
+use axum::http::StatusCode;
+use axum::response::{Html, IntoResponse, Response};
+use maud::{DOCTYPE, Markup, html};
+use model_types::Right;
+use wire::{Code, Problem};
+
+use crate::components::{csrf_field, with_code};
+use crate::context::{Context, Output};
+use crate::format::sentence;
+use crate::url::Url;
+
+pub(crate) struct Page {
+    pub(crate) title: String,
+    pub(crate) content: Markup,
+    pub(crate) status: StatusCode,
+    /// How many seconds the browser waits between updates of the elements marked `data-live`.
+    pub(crate) refresh: Option<u8>,
+}
+
+impl Page {
+    pub(crate) fn new(title: impl Into<String>, content: Markup) -> Self {
+        Self { title: title.into(), content, status: StatusCode::OK, refresh: None }
+    }
+
+    pub(crate) fn refreshed_every(self, seconds: u8) -> Self {
+        Self { refresh: Some(seconds), ..self }
+    }
+
+    pub(crate) fn with_status_of(self, problem: Option<&Problem>) -> Self {
+        let status = problem.and_then(|it| StatusCode::from_u16(it.status).ok());
+        Self { status: status.unwrap_or(self.status), ..self }
+    }
+}
+
+impl From<Page> for Output {
+    fn from(page: Page) -> Self {
+        Self::Page(page)
+    }
+}
+
+/// Renders a page without navigation, for a browser that may have no session.
+pub(crate) fn public(Page { title, content, status, .. }: Page) -> Response {
+    let body = html! { main.standalone { (brand()) .card { (content) } } };
+    document(&title, status, &body)
+}
+
+pub(crate) fn signed_in(
+    context: &Context,
+    Page { title, content, status, refresh }: Page,
+) -> Response {
+    // The permissions are unknown while the cluster has no leader.
+    let is_unknown = context.permissions.principal.is_empty();
+    let sections = [
+        ("Overview", "/ui/", true),
+        ("Keys", "/ui/keys", context.may_somewhere(Right::ListKeys)),
+        ("Audit", "/ui/audit", context.may_somewhere(Right::ReadAudit)),
+        ("Access", "/ui/access", context.may_somewhere(Right::ListTokens)),
+        ("Cluster", "/ui/cluster", is_unknown || context.may_in_cluster(Right::ShowCluster)),
+    ];
+    let path = context.request.uri.path();
+    let current =
+        sections.iter().rev().find(|(_, start, _)| path.starts_with(start)).map(|it| it.1);
+    let user = context.permissions.name.as_ref().unwrap_or(&context.permissions.principal);
+    let body = html! {
+        a.skip href="#content" { "Skip to the content" }
+        header {
+            (brand())
+            nav aria-label="Sections" {
+                @for (name, href, is_shown) in sections {
+                    @if is_shown {
+                        a href=(href) aria-current=[(current == Some(href)).then_some("page")] { (name) }
+                    }
+                }
+            }
+            @if context.may_somewhere(Right::ListKeys) {
+                form role="search" action="/ui/keys" {
+                    input #search type="search" name="search" aria-label="Search keys"
+                        placeholder="Search keys (press /)";
+                }
+            }
+            .account {
+                span.user title=(context.permissions.principal) { (user) }
+                button #theme.quiet type="button" hidden { "Theme" }
+                form method="post" action="/ui/sign-out" {
+                    (csrf_field(context))
+                    button.quiet { "Sign out" }
+                }
+            }
+        }
+        main #content data-refresh=[refresh] {
+            p #offline.notice.bad role="alert" hidden {
+                "Updates are failing, so this page may be out of date. It keeps trying."
+            }
+            (content)
+        }
+    };
+    document(&title, status, &body)
+}
+
+fn brand() -> Markup {
+    html! { a.brand href="/ui/" { img src=(asset("icon.svg")) alt="" width="24" height="24"; "Strongroom" } }
+}
+
+fn asset(name: &str) -> Url {
+    Url::new("/ui").join(name).query("v", env!("CARGO_PKG_VERSION"))
+}
+
+fn document(title: &str, status: StatusCode, body: &Markup) -> Response {
+    let document = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { (title) " · Strongroom" }
+                link rel="icon" href=(asset("icon.svg"));
+                link rel="stylesheet" href=(asset("style.css"));
+                script src=(asset("console.js")) {}
+            }
+            body { (body) }
+        }
+    };
+    (status, Html(document.into_string())).into_response()
+}
+
+pub(crate) fn error_page(problem: &Problem) -> Page {
+    let content = html! {
+        h1 { (sentence(&problem.title).trim_end_matches('.')) }
+        (error_notice(problem))
+        p.actions {
+            button type="button" data-back hidden { "Go back" }
+            a.button href="/ui/" { "Overview" }
+            @if problem.code == Code::NoLeader { a.button href="/ui/cluster" { "Cluster" } }
+        }
+    };
+    Page::new("Error", content).with_status_of(Some(problem))
+}
+
+/// Says what went wrong and what the user can do about it.
+pub(crate) fn error_notice(problem: &Problem) -> Markup {
+    const ADVICE: [(Code, &str); 6] = [
+        (
+            Code::Forbidden,
+            "If you need this, ask an administrator for a role or a policy that allows it.",
+        ),
+        (
+            Code::NoLeader,
+            "Try again in a few seconds. If that fails, the cluster page shows which nodes are missing.",
+        ),
+        (Code::OutcomeUnknown, "The change may have been made. Check before you repeat it."),
+        (
+            Code::RevisionMismatch,
+            "It was changed after you opened the page. Go back, reload and check it.",
+        ),
+        (Code::RateLimited, "Wait a moment, and try again."),
+        (Code::Internal, "The node's log has the details under the request id."),
+    ];
+    let advice =
+        ADVICE.iter().find(|(code, _)| *code == problem.code && problem.request_id.is_some());
+    html! {
+        .notice.bad role="alert" {
+            p { (with_code(&sentence(problem.detail.as_ref().unwrap_or(&problem.title)))) }
+            @if let Some((_, advice)) = advice { p { (advice) } }
+            @if let Some(id) = &problem.request_id { p.small { "Request id: " code { (id) } } }
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! One module for each page. A page calls the API, and renders the responses.
+
+pub(crate) mod access;
+mod attention;
+pub(crate) mod audit;
+pub(crate) mod cluster;
+pub(crate) mod explain;
+pub(crate) mod key;
+pub(crate) mod key_actions;
+pub(crate) mod keys;
+pub(crate) mod new_key;
+pub(crate) mod oidc;
+pub(crate) mod overview;
+pub(crate) mod principal;
+pub(crate) mod record;
+pub(crate) mod sign_in;
+pub(crate) mod try_key;

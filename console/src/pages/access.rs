@@ -1,0 +1,295 @@
+//! The credentials, role bindings and policies of a namespace.
+
+use axum::http::Method;
+use maud::{Markup, html};
+use model_types::Right;
+use wire::{
+    Binding, Bindings, ClientCertificate, ClientCertificates, Code, Machine, Machines, Policies,
+    Token, Tokens,
+};
+
+use super::attention::end_of;
+use crate::api::{Result, problem};
+use crate::components::{
+    Dialog, badge, csrf_field, hidden, pager, principal, select, table, time, time_or_never,
+    verbatim,
+};
+use crate::context::{Context, Output, needs, redirect};
+use crate::format::count;
+use crate::layout::Page;
+use crate::url::Url;
+
+/// One tab of the page.
+struct View {
+    name: &'static str,
+    label: &'static str,
+    route: &'static str,
+    list: Right,
+    revoke: Option<Right>,
+}
+
+#[rustfmt::skip]
+const VIEWS: [View; 8] = [
+    View { name: "tokens", label: "Tokens", route: "tokens", list: Right::ListTokens, revoke: Some(Right::RevokeToken) },
+    View { name: "sessions", label: "Sessions", route: "tokens", list: Right::ListTokens, revoke: Some(Right::RevokeToken) },
+    View { name: "machines", label: "Machines", route: "machines", list: Right::ListMachines, revoke: Some(Right::RevokeMachine) },
+    View { name: "certificates", label: "Client certificates", route: "client-certificates", list: Right::ListTokens, revoke: Some(Right::RevokeToken) },
+    View { name: "bindings", label: "Bindings", route: "bindings", list: Right::ListBindings, revoke: Some(Right::DeleteBinding) },
+    View { name: "policies", label: "Policies", route: "policies", list: Right::ListPolicies, revoke: None },
+    View { name: "cluster-bindings", label: "Cluster bindings", route: "cluster/bindings", list: Right::ListBindings, revoke: Some(Right::DeleteBinding) },
+    View { name: "cluster-policies", label: "Cluster policies", route: "cluster/policies", list: Right::ListPolicies, revoke: None },
+];
+
+/// A rendered list, and the token of its next page.
+type List = (Markup, Option<String>);
+
+impl View {
+    fn selected(context: &Context) -> &'static Self {
+        VIEWS.iter().find(|it| it.name == context.parameter("view")).unwrap_or(&VIEWS[0])
+    }
+
+    fn is_for_cluster(&self) -> bool {
+        self.route.starts_with("cluster/")
+    }
+
+    fn allows(&self, context: &Context, right: Right) -> bool {
+        if self.is_for_cluster() {
+            context.may_in_cluster(right)
+        } else {
+            context.may_in_namespace(right)
+        }
+    }
+
+    fn api_url(&self, context: &Context) -> Url {
+        Url::api(
+            if self.is_for_cluster() { "" } else { context.parameter("namespace") },
+            self.route,
+        )
+    }
+
+    fn page_url(&self, context: &Context) -> Url {
+        context.with_parameters(Url::new("/ui/access"), &["namespace"]).query("view", self.name)
+    }
+
+    /// The table cell with the button that revokes one item, if the user may do that.
+    fn revoke_cell(&self, context: &Context, id: &str, what: &str, effect: &str) -> Markup {
+        let content = html! {
+            (hidden("namespace", context.parameter("namespace"))) (hidden("view", self.name)) (hidden("id", id))
+            p { (effect) " This cannot be undone." }
+        };
+        let (question, action) = (format!("Revoke {what}?"), Url::new("/ui/access"));
+        let dialog = Dialog {
+            id: &format!("revoke-{id}"),
+            button: "Revoke",
+            question: &question,
+            action: &action,
+            is_dangerous: true,
+        };
+        html! { td { @if self.revoke.is_some_and(|it| self.allows(context, it)) { (dialog.render(context, &content)) } } }
+    }
+}
+
+pub(crate) async fn list(context: &Context) -> Result<Output> {
+    let (namespaces, view) = (context.namespaces_with(Right::ListTokens), View::selected(context));
+    if context.parameter("namespace").is_empty() {
+        // The permissions are loaded for the namespace in the address.
+        let first = namespaces.first().ok_or_else(|| needs(Right::ListTokens))?;
+        return Ok(redirect(&view.page_url(context).query("namespace", first)));
+    }
+    let url =
+        context.with_parameters(view.api_url(context), &["page_token"]).query("page_size", "50");
+    let (items, next) = match view.name {
+        "tokens" => tokens(context, view, context.api.get(url).await?).await?,
+        "sessions" => {
+            tokens(context, view, context.api.get(url.query("kind", "session")).await?).await?
+        }
+        "machines" => machines(context, view, context.api.get(url).await?).await?,
+        "certificates" => certificates(context, view, context.api.get(url).await?).await?,
+        "bindings" | "cluster-bindings" => {
+            bindings(context, view, context.api.get(url).await?).await?
+        }
+        _ => policies(context.api.get(url).await?),
+    };
+    let content = html! {
+        .heading {
+            h1 { "Access" }
+            @if context.may_in_namespace(Right::Explain) {
+                a.button href=(context.with_parameters(Url::new("/ui/access/explain"), &["namespace"])) {
+                    "Explain a decision"
+                }
+            }
+        }
+        @if !context.parameter("done").is_empty() { p.notice.good role="status" { "It was revoked." } }
+        .toolbar {
+            form.filters action="/ui/access" {
+                (hidden("view", view.name))
+                (select(context, "Namespace", "namespace", verbatim(namespaces)))
+                button { "Show" }
+            }
+            // This form is posted, so that a pasted token stays out of the browser's history.
+            form.filters method="post" action="/ui/access/find" {
+                (csrf_field(context)) (hidden("namespace", context.parameter("namespace")))
+                label.long {
+                    "Find a principal"
+                    input name="text" required autocomplete="off" placeholder="a leaked token, a name or an id";
+                }
+                button { "Find" }
+            }
+        }
+        section.card {
+            nav.tabs aria-label="Kinds of access" {
+                @for tab in VIEWS.iter().filter(|it| it.allows(context, it.list)) {
+                    a href=(tab.page_url(context)) aria-current=[(tab.name == view.name).then_some("page")] { (tab.label) }
+                }
+            }
+            (items)
+            (pager(context, &view.page_url(context), next.as_deref()))
+        }
+    };
+    Ok(Page::new("Access", content).into())
+}
+
+pub(crate) async fn revoke(context: &Context) -> Result<Output> {
+    let view = View::selected(context);
+    view.revoke
+        .ok_or_else(|| problem(Code::Malformed, "The form names nothing that can be revoked."))?;
+    context
+        .api
+        .send(Method::DELETE, view.api_url(context).join(context.parameter("id")), None)
+        .await?;
+    Ok(redirect(&view.page_url(context).query("done", "revoke")))
+}
+
+async fn tokens(
+    context: &Context,
+    view: &View,
+    Tokens { tokens, next_page_token }: Tokens,
+) -> Result<List> {
+    let principal_of =
+        |token: &Token| token.principal.clone().unwrap_or_else(|| format!("token:{}", token.id));
+    let principals: Vec<_> = tokens.iter().map(principal_of).collect();
+    let names = context
+        .names(
+            principals
+                .iter()
+                .chain(tokens.iter().flat_map(|it| &it.owner))
+                .map(String::as_str)
+                .collect(),
+        )
+        .await?;
+    let row = |(token, id): (&Token, &String)| {
+        html! {
+            td { (principal(context, &names, id)) }
+            td { @for role in &token.roles { (badge(role)) " " } }
+            td { @if let Some(owner) = &token.owner { (principal(context, &names, owner)) } }
+            td { (time(context, token.created_at)) }
+            td { (time_or_never(context, token.last_used_at)) }
+            td { (time_or_never(context, token.expires_at)) }
+            @if view.name == "sessions" {
+                (view.revoke_cell(context, &token.id, "this session", "The session ends at once. Its user can sign in again."))
+            } @else {
+                (view.revoke_cell(context, &token.id, &format!("the token {}", token.name), "The token, its sessions and its child tokens stop working at once."))
+            }
+        }
+    };
+    let columns = ["Principal", "Roles", "Created by", "Created", "Last used", "Expires", "Action"];
+    Ok((
+        table(
+            view.label,
+            &columns,
+            tokens.iter().zip(&principals).map(row),
+            "This namespace has none.",
+        ),
+        next_page_token,
+    ))
+}
+
+async fn machines(
+    context: &Context,
+    view: &View,
+    Machines { machines, next_page_token }: Machines,
+) -> Result<List> {
+    let names = context.names(machines.iter().map(|it| it.principal.as_str()).collect()).await?;
+    let row = |machine: &Machine| {
+        html! {
+            td { (principal(context, &names, &machine.principal)) }
+            td { (count(machine.secrets.len() as u64, "secret")) }
+            td { @if machine.source.is_empty() { "any" } @else { (machine.source.join(", ")) } }
+            td { (time(context, machine.created_at)) }
+            (view.revoke_cell(context, &machine.id, &format!("the machine {}", machine.name), "The machine loses its secrets, sessions and roles at once."))
+        }
+    };
+    let empty = "This namespace has no machines. `strongroom machine create` adds one.";
+    Ok((
+        table(
+            view.label,
+            &["Machine", "Secrets", "Networks", "Created", "Action"],
+            machines.iter().map(row),
+            empty,
+        ),
+        next_page_token,
+    ))
+}
+
+async fn certificates(context: &Context, view: &View, listed: ClientCertificates) -> Result<List> {
+    let all = &listed.client_certificates;
+    let names = context.names(all.iter().map(|it| it.principal.as_str()).collect()).await?;
+    let row = |it: &ClientCertificate| {
+        html! {
+            td { (it.name) }
+            td { (principal(context, &names, &it.principal)) }
+            td { @for role in &it.roles { (badge(role)) " " } }
+            td { (time(context, end_of(it))) }
+            (view.revoke_cell(context, &it.id, &format!("the certificate {}", it.name), "Its client loses access at once, on open connections too."))
+        }
+    };
+    let empty =
+        "This namespace has no KMIP clients. `strongroom client-certificate create` adds one.";
+    Ok((
+        table(
+            view.label,
+            &["Name", "Principal", "Roles", "Expires", "Action"],
+            all.iter().map(row),
+            empty,
+        ),
+        listed.next_page_token,
+    ))
+}
+
+async fn bindings(
+    context: &Context,
+    view: &View,
+    Bindings { bindings, next_page_token }: Bindings,
+) -> Result<List> {
+    let names = context.names(bindings.iter().map(|it| it.subject.as_str()).collect()).await?;
+    let row = |it: &Binding| {
+        html! {
+            td { (principal(context, &names, &it.subject)) }
+            td { (badge(&it.role)) }
+            td { (time(context, it.created_at)) }
+            (view.revoke_cell(context, &it.id, &format!("the role {} from {}", it.role, names.names.get(&it.subject).unwrap_or(&it.subject)), "The role ends at once."))
+        }
+    };
+    let empty = "No roles are granted here. `strongroom binding create` grants one.";
+    Ok((
+        table(
+            view.label,
+            &["Principal or group", "Role", "Granted", "Action"],
+            bindings.iter().map(row),
+            empty,
+        ),
+        next_page_token,
+    ))
+}
+
+fn policies(Policies { policies, next_page_token }: Policies) -> List {
+    let list = html! {
+        @if policies.is_empty() { p.empty { "There are no policies here, so only roles grant access." } }
+        @for policy in &policies {
+            h2 { (policy.id) @if policy.is_unreadable { " " span.badge.bad { "unreadable" } } }
+            p.muted { (policy.description) }
+            pre { (policy.text) }
+        }
+    };
+    (list, next_page_token)
+}

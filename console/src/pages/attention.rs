@@ -1,0 +1,247 @@
+//! Decides what needs attention, from the API's responses.
+
+use wire::{
+    AuditStatus, ClientCertificate, ClusterStatus, HsmState, InventoryCounts, NodeStatus, Sink,
+    StorageState, Time,
+};
+
+use crate::format::{DAY, count, relative, sentence};
+use crate::url::Url;
+
+const BACKUP_AGE_MAX: u64 = 2 * DAY;
+const CERTIFICATE_WARNING: u64 = 30 * DAY;
+
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub(super) enum Severity {
+    Urgent,
+    Warning,
+}
+
+#[derive(Debug)]
+pub(super) struct Item {
+    pub(super) severity: Severity,
+    pub(super) problem: String,
+    pub(super) advice: String,
+    pub(super) link: Option<Url>,
+}
+
+impl Severity {
+    fn item(self, problem: impl Into<String>, advice: &str, link: Option<Url>) -> Item {
+        Item { severity: self, problem: problem.into(), advice: sentence(advice), link }
+    }
+}
+
+pub(super) fn keys(counts: &InventoryCounts) -> Vec<Item> {
+    let findings = [
+        (
+            Severity::Urgent,
+            "compromised",
+            "marked as compromised",
+            "Move the data to another key before you destroy a compromised one",
+        ),
+        (
+            Severity::Warning,
+            "rotation_overdue",
+            "overdue for rotation",
+            "The leader's log says why a scheduled rotation fails",
+        ),
+        (
+            Severity::Warning,
+            "unused",
+            "unused for 90 days",
+            "Disable any key that is no longer needed",
+        ),
+    ];
+    let item = |(severity, finding, text, advice): (Severity, &str, &str, &str)| {
+        let problem = format!("{} {text}", count(*counts.findings.get(finding)?, "key"));
+        Some(severity.item(problem, advice, Some(Url::new("/ui/keys").query("finding", finding))))
+    };
+    findings.into_iter().filter_map(item).collect()
+}
+
+pub(super) fn cluster(status: &ClusterStatus, now: Time) -> Vec<Item> {
+    let mut items: Vec<_> = status.nodes.iter().flat_map(node).collect();
+    if status.survives.nodes == 0 {
+        let severity = if status.nodes.len() > 2 { Severity::Urgent } else { Severity::Warning };
+        items.push(severity.item(
+            "The cluster would not survive the loss of a node",
+            "Repair or add nodes",
+            Some(Url::new("/ui/cluster")),
+        ));
+    }
+    if !status.exposed_keys.is_empty() {
+        let advice = "Rotate them and mark the exposed versions as compromised, or run `strongroom key accept-exposure`";
+        items.push(Severity::Urgent.item(
+            "A lost HSM can unwrap keys that are still trusted",
+            advice,
+            Some(Url::new("/ui/keys").query("finding", "exposed")),
+        ));
+    }
+    if !status.keys_to_rotate.is_empty() {
+        items.push(Severity::Warning.item(
+            "Some keys were not rotated after a recovery",
+            "`strongroom status` lists them",
+            None,
+        ));
+    }
+    let backup = match &status.backups {
+        None => Some((
+            Severity::Warning,
+            "No backups are scheduled".to_owned(),
+            "Add a `[backup]` section to the nodes' configuration",
+        )),
+        Some(backups) => match (&backups.failure, backups.last_verified_at) {
+            (Some(failure), _) => {
+                Some((Severity::Urgent, "The last backup failed".to_owned(), failure.as_str()))
+            }
+            (None, None) => Some((
+                Severity::Warning,
+                "No backup has been made yet".to_owned(),
+                "Make one with `strongroom backup create`",
+            )),
+            (None, Some(at)) if now.0.saturating_sub(at.0) > BACKUP_AGE_MAX => Some((
+                Severity::Warning,
+                format!("The last backup was made {}", relative(at, now)),
+                "Check the backup interval and the nodes' logs",
+            )),
+            (None, Some(_)) => None,
+        },
+    };
+    items.extend(backup.map(|(severity, problem, advice)| severity.item(problem, advice, None)));
+    items
+}
+
+pub(super) fn node(node: &NodeStatus) -> Vec<Item> {
+    let item = |severity: Severity, problem: &str, advice: &str| {
+        severity.item(
+            format!("Node {} {problem}", node.name),
+            advice,
+            Some(Url::new("/ui/cluster")),
+        )
+    };
+    let mut items = Vec::new();
+    if node.phase.is_none() {
+        items.push(item(
+            Severity::Urgent,
+            "does not respond",
+            node.no_answer.as_deref().unwrap_or("Check that it is running"),
+        ));
+    }
+    if let Some(hsm) = node.hsm.as_ref().filter(|it| it.state != HsmState::Healthy) {
+        items.push(item(
+            Severity::Urgent,
+            "cannot use its HSM",
+            hsm.reason.as_deref().unwrap_or("Check the node's log"),
+        ));
+    }
+    if node.storage.is_some_and(|it| it.state != StorageState::Ok) {
+        items.push(item(
+            Severity::Urgent,
+            "is running out of disk space",
+            "Enlarge its volume, or prune the audit log",
+        ));
+    }
+    items.extend(
+        node.warnings.iter().map(|warning| item(Severity::Warning, "reports a warning", warning)),
+    );
+    items
+}
+
+/// A user may be allowed to see the audit log's status, its sinks, or both.
+pub(super) fn audit(status: Option<&AuditStatus>, sinks: &[Sink]) -> Vec<Item> {
+    let mut failures: std::collections::BTreeMap<_, _> =
+        sinks.iter().map(|it| (&it.id, &it.failure)).collect();
+    failures.extend(status.iter().flat_map(|it| &it.sinks).map(|it| (&it.id, &it.failure)));
+    let sinks = failures.into_iter().filter_map(|(id, failure)| {
+        Some(Severity::Urgent.item(format!("Audit sink {id} is failing"), failure.as_ref()?, None))
+    });
+    let log = status.filter(|it| it.state != "ok").map(|it| {
+        let severity = if it.state == "failing" { Severity::Urgent } else { Severity::Warning };
+        severity.item(
+            format!("The audit log is {}", it.state),
+            it.reason.as_deref().unwrap_or_default(),
+            None,
+        )
+    });
+    sinks.chain(log).collect()
+}
+
+pub(super) fn certificates(namespace: &str, all: &[ClientCertificate], now: Time) -> Option<Item> {
+    let is_lasting = |it: &ClientCertificate| end_of(it).0 > now.0 + CERTIFICATE_WARNING;
+    let renewed: std::collections::BTreeSet<_> =
+        all.iter().filter(|it| is_lasting(it)).map(|it| &it.principal).collect();
+    let expiring: Vec<_> =
+        all.iter().filter(|it| end_of(it) > now && !renewed.contains(&it.principal)).collect();
+    let first = expiring.iter().min_by_key(|it| end_of(it))?;
+    Some(Severity::Warning.item(
+        format!(
+            "{} in {namespace} will expire within 30 days",
+            count(expiring.len() as u64, "client certificate")
+        ),
+        &format!("The first is {}, {}", first.name, relative(end_of(first), now)),
+        Some(Url::new("/ui/access").query("namespace", namespace).query("view", "certificates")),
+    ))
+}
+
+pub(super) fn end_of(certificate: &ClientCertificate) -> Time {
+    certificate.expires_at.map_or(certificate.not_after, |it| it.min(certificate.not_after))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, from_value, json};
+
+    use super::*;
+
+    const NOW: Time = Time(1000 * DAY);
+
+    fn problems(backups: &Value, node: &Value) -> Vec<(Severity, String)> {
+        let mut member =
+            json!({"id": 1, "name": "n1", "address": "", "cordoned": false, "phase": "serving"});
+        member.as_object_mut().unwrap().extend(node.as_object().unwrap().clone());
+        let status = json!({
+            "cluster_id": "", "lineage_id": "", "leader": 1, "term": 1, "commit_index": 1, "format": 5,
+            "kek": {"epoch": 1, "state": "active", "copies": 3, "sites": 3, "rewrapped": 0, "total": 0},
+            "nodes": [member], "survives": {"nodes": 1, "zones": 1}, "backups": backups,
+        });
+        cluster(&from_value(status).unwrap(), NOW)
+            .into_iter()
+            .map(|it| (it.severity, it.problem))
+            .collect()
+    }
+
+    #[test]
+    fn a_healthy_cluster_needs_nothing_and_each_fault_is_named() {
+        let made = |days: u64| json!({"last_verified_at": Time(NOW.0 - days * DAY)});
+        assert_eq!(problems(&made(1), &json!({})), []);
+        let hsm = json!({"hsm": {"kind": "pkcs11", "state": "unhealthy", "profile": ""}});
+        for (backups, node, severity, problem) in [
+            (made(9), json!({}), Severity::Warning, "The last backup was made 9 days ago"),
+            (
+                json!({"failure": "disk full"}),
+                json!({}),
+                Severity::Urgent,
+                "The last backup failed",
+            ),
+            (Value::Null, json!({}), Severity::Warning, "No backups are scheduled"),
+            (made(1), json!({"phase": null}), Severity::Urgent, "Node n1 does not respond"),
+            (made(1), hsm, Severity::Urgent, "Node n1 cannot use its HSM"),
+        ] {
+            assert_eq!(problems(&backups, &node), [(severity, problem.to_owned())]);
+        }
+    }
+
+    #[test]
+    fn a_certificate_that_was_renewed_needs_no_attention() {
+        let certificate = |principal: &str, days: u64| -> ClientCertificate {
+            let not_after = Time(NOW.0 + days * DAY);
+            from_value(json!({"id": "", "name": principal, "principal": principal, "roles": [], "fingerprint": "", "created_at": NOW, "not_after": not_after})).unwrap()
+        };
+        let all = [certificate("array", 3), certificate("array", 300), certificate("database", 10)];
+        assert!(certificates("default", &all[..2], NOW).is_none());
+        assert_eq!(
+            certificates("default", &all, NOW).unwrap().advice,
+            "The first is database, in 10 days."
+        );
+    }
+}

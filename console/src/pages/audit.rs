@@ -1,0 +1,167 @@
+//! Searching, following and exporting the audit log.
+
+use axum::body::Body;
+use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
+use axum::response::IntoResponse;
+use futures_util::{StreamExt, stream};
+use maud::html;
+use model_types::Right;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use wire::{AuditEntries, Code, Span, Time};
+
+use crate::api::{Api, Result, problem};
+use crate::components::{any_or, audit_table, input, pager, select, verbatim};
+use crate::context::{Context, Output, PAGE_SIZE_MAX, needs};
+use crate::layout::Page;
+use crate::url::Url;
+
+/// The parameters that are passed to the API unchanged, and those that the console interprets.
+const FILTERS: [&str; 5] = ["key", "principal", "action", "outcome", "request_id"];
+const OPTIONS: [&str; 4] = ["namespace", "from", "to", "reads"];
+const OUTCOMES: [&str; 8] =
+    ["released", "done", "denied", "failed", "rejected", "superseded", "replayed", "noted"];
+
+/// The namespace through which the user reads the log, or an empty string for the whole cluster.
+pub(super) fn scope(context: &Context) -> Result<&str> {
+    match context.parameter("namespace") {
+        "" if context.may_in_cluster(Right::ReadAudit) => Ok(""),
+        "" => context
+            .namespaces_with(Right::ReadAudit)
+            .first()
+            .copied()
+            .ok_or_else(|| needs(Right::ReadAudit)),
+        namespace => Ok(namespace),
+    }
+}
+
+pub(crate) async fn search(context: &Context) -> Result<Output> {
+    let (scope, is_live) = (scope(context)?, !context.parameter("live").is_empty());
+    let url =
+        context.with_parameters(search_url(context)?, &["page_token"]).query("page_size", "50");
+    let AuditEntries { entries, next_page_token } = context.api.get(url).await?;
+    let names = context.names(entries.iter().map(|it| it.principal.as_str()).collect()).await?;
+    let link =
+        |path| context.with_parameters(context.with_parameters(Url::new(path), &FILTERS), &OPTIONS);
+    let namespaces = context.namespaces_with(Right::ReadAudit);
+    let empty = if next_page_token.is_some() {
+        "No record matches in this part of the log. The next page searches older records."
+    } else {
+        "No record matches."
+    };
+    let content = html! {
+        .heading {
+            h1 { "Audit log " @if is_live { span.badge.good { "live" } } }
+            .actions {
+                @if is_live {
+                    a.button href=(link("/ui/audit")) { "Stop following" }
+                } @else {
+                    a.button href=(link("/ui/audit").query("live", "on")) { "Follow live" }
+                }
+                a.button href=(link("/ui/audit/export")) { "Export as JSON Lines" }
+            }
+        }
+        form.filters action="/ui/audit" {
+            @if context.may_in_cluster(Right::ReadAudit) {
+                (select(context, "Namespace", "namespace", any_or(namespaces)))
+            } @else {
+                (select(context, "Namespace", "namespace", verbatim(namespaces)))
+            }
+            (input(context, "Key", "key", "name or id"))
+            (input(context, "Principal", "principal", "token:<id>"))
+            (input(context, "Action", "action", "decrypt"))
+            (select(context, "Outcome", "outcome", any_or(OUTCOMES)))
+            (input(context, "Request id", "request_id", ""))
+            (input(context, "From (UTC)", "from", "2h or 2030-01-31"))
+            (input(context, "To (UTC)", "to", "2030-01-31 14:00"))
+            label.check { input type="checkbox" name="reads" checked[includes_reads(context)]; "Include reads" }
+            button { "Search" }
+        }
+        section #records.card data-live {
+            (audit_table(context, &names, scope, &entries, empty))
+            (pager(context, &link("/ui/audit"), next_page_token.as_deref()))
+        }
+    };
+    let page = Page::new("Audit log", content);
+    Ok(if is_live { page.refreshed_every(2) } else { page }.into())
+}
+
+/// Streams all matching records, oldest first. A later failure aborts the download, so that the
+/// browser does not keep a partial file.
+pub(crate) async fn export(context: &Context) -> Result<Output> {
+    let url = search_url(context)?.query("order", "oldest").query("page_size", PAGE_SIZE_MAX);
+    let (first, next) = export_page(&context.api, url.clone()).await?;
+    let rest = stream::try_unfold(
+        (context.api.clone(), url, next),
+        async |(api, url, next)| -> Result<_> {
+            let Some(token) = next else { return Ok(None) };
+            let (lines, next) = export_page(&api, url.clone().query("page_token", &token)).await?;
+            Ok(Some((lines, (api, url, next))))
+        },
+    );
+    let headers = [
+        (CONTENT_TYPE, wire::JSON_LINES),
+        (CONTENT_DISPOSITION, "attachment; filename=\"audit.jsonl\""),
+    ];
+    Ok(Output::Response(
+        (headers, Body::from_stream(stream::iter([Ok(first)]).chain(rest))).into_response(),
+    ))
+}
+
+async fn export_page(api: &Api, url: Url) -> Result<(String, Option<String>)> {
+    #[derive(Deserialize)]
+    struct RawEntries {
+        entries: Vec<Box<RawValue>>,
+        next_page_token: Option<String>,
+    }
+    let RawEntries { entries, next_page_token } = api.get(url).await?;
+    Ok((entries.iter().flat_map(|it| [it.get(), "\n"]).collect(), next_page_token))
+}
+
+/// Reads are left out by default, because the console's own reads would fill the page.
+fn includes_reads(context: &Context) -> bool {
+    !context.parameter("reads").is_empty()
+        || context.parameter("outcome") == "noted"
+        || !context.parameter("request_id").is_empty()
+}
+
+fn search_url(context: &Context) -> Result<Url> {
+    let mut url = context.with_parameters(Url::api(scope(context)?, "audit/entries"), &FILTERS);
+    for name in ["from", "to"] {
+        url = url.query(
+            name,
+            &time_parameter(context, name)?.map(|it| it.to_string()).unwrap_or_default(),
+        );
+    }
+    Ok(url.query("reads", if includes_reads(context) { "" } else { "false" }))
+}
+
+pub(super) fn time_parameter(context: &Context, name: &str) -> Result<Option<Time>> {
+    let Some(text) = Some(context.parameter(name)).filter(|it| !it.is_empty()) else {
+        return Ok(None);
+    };
+    parse_time(text, name == "to", context.now).map(Some).ok_or_else(|| {
+        problem(Code::InvalidArgument, format!("\"{name}\" must be a time in UTC such as 2030-01-31 14:00, or a duration before now such as 2h."))
+    })
+}
+
+/// If `is_end`, a date or a minute stands for its last moment, and otherwise for its first.
+fn parse_time(text: &str, is_end: bool, now: Time) -> Option<Time> {
+    if let Ok(Span(ago)) = text.parse() {
+        return Some(Time(now.0.saturating_sub(ago)));
+    }
+    let template = if is_end { "0000-00-00T23:59:59.999Z" } else { "0000-00-00T00:00:00.000Z" };
+    let text = text.replacen(' ', "T", 1);
+    let rest = if [10, 16, 19].contains(&text.len()) { &template[text.len()..] } else { "" };
+    format!("{text}{rest}").parse().ok()
+}
+
+#[test]
+fn times_are_read_as_the_console_shows_them() {
+    let parse = |text, is_end| parse_time(text, is_end, Time(7_200_000)).map(|it| it.to_string());
+    assert_eq!(parse("1h", false).unwrap(), "1970-01-01T01:00:00.000Z");
+    assert_eq!(parse("2030-01-31", true).unwrap(), "2030-01-31T23:59:59.999Z");
+    assert_eq!(parse("2030-01-31 14:00", false).unwrap(), "2030-01-31T14:00:00.000Z");
+    assert_eq!(parse("2030-01-31T14:00:05Z", true).unwrap(), "2030-01-31T14:00:05.000Z");
+    assert_eq!([parse("yesterday", false), parse("2030-01-3é", false)], [None, None]);
+}

@@ -1,0 +1,207 @@
+//! The nodes by zone, and the failures that the cluster survives. Works without a leader.
+
+use std::collections::BTreeMap;
+
+use maud::{Markup, html};
+use model_types::Right;
+use tokio::time::timeout;
+use wire::{ClusterStatus, Code, HsmState, NodeStatus};
+
+use super::{attention, overview};
+use crate::api::Result;
+use crate::components::{badge, table, time, time_or_never};
+use crate::context::{Context, LEADER_TIMEOUT, Output, needs};
+use crate::format::{count, duration, number};
+use crate::layout::Page;
+use crate::url::Url;
+
+const ZONE_WIDTH: usize = 260;
+const NODE_HEIGHT: usize = 92;
+/// The space above the zones, for the lines from the leader's zone to the others.
+const ZONES_TOP: usize = 36;
+
+pub(crate) async fn show(context: &Context) -> Result<Output> {
+    let (status, is_current) = fetch(context).await?;
+    let problems: Vec<_> = status.nodes.iter().flat_map(attention::node).collect();
+    let leader = status.nodes.iter().find(|it| is_current && Some(it.id) == status.leader);
+    let content = html! {
+        h1 { "Cluster" }
+        #cluster data-live {
+            @if let Some(leader) = leader {
+                p.notice.(if status.survives.nodes > 0 { "good" } else { "warn" }) {
+                    strong { (leader.name) " is the leader. " }
+                    (survival(status.survives.nodes, status.survives.zones))
+                    @if status.nodes.len() > 1 && status.nodes.iter().any(|it| it.zone.is_none()) {
+                        " Each node without a zone counts as a zone of its own."
+                    }
+                }
+            } @else {
+                p.notice.bad {
+                    strong { "This node got no response from a leader. " }
+                    "If this lasts, requests fail until a majority of the nodes can reach each other. "
+                    "This page shows what this node knows"
+                    @if let Some(age) = status.age { ": it last heard from a leader " (duration(age)) " ago" }
+                    "."
+                }
+            }
+            section.card { h2 { "Nodes by zone" } (picture(&status, leader)) }
+            @if !problems.is_empty() { section.card { h2 { "Problems" } (overview::attention_list(&problems)) } }
+            section.card { h2 { "Nodes" } (node_table(context, &status)) }
+            section.card { h2 { "State" } (facts(context, &status)) }
+        }
+    };
+    Ok(Page::new("Cluster", content).refreshed_every(2).into())
+}
+
+/// Returns the leader's view, or else this node's, and whether it is the leader's.
+async fn fetch(context: &Context) -> Result<(ClusterStatus, bool)> {
+    let url = Url::new("/v1/cluster");
+    // Without permissions, the leader has already failed to respond once.
+    if !context.permissions.principal.is_empty() {
+        if !context.may_in_cluster(Right::ShowCluster) {
+            return Err(needs(Right::ShowCluster));
+        }
+        match timeout(LEADER_TIMEOUT, context.api.get(url.clone())).await {
+            Ok(Ok(status)) => return Ok((status, true)),
+            Ok(Err(error)) if error.code != Code::NoLeader => return Err(error),
+            Ok(Err(_)) | Err(_) => {}
+        }
+    }
+    Ok((context.api.get(url.query("consistency", "stale")).await?, false))
+}
+
+fn survival(nodes: u32, zones: u32) -> String {
+    let any = |number: u32, noun| {
+        if number == 1 {
+            format!("any {noun}")
+        } else {
+            format!("any {}", count(number.into(), noun))
+        }
+    };
+    match (nodes, zones) {
+        (0, _) => "The cluster would not survive the loss of a node.".to_owned(),
+        (_, 0) => format!(
+            "The cluster survives the loss of {}, but not of a whole zone.",
+            any(nodes, "node")
+        ),
+        _ => format!(
+            "The cluster survives the loss of {} or {}.",
+            any(nodes, "node"),
+            any(zones, "zone")
+        ),
+    }
+}
+
+fn picture(status: &ClusterStatus, leader: Option<&NodeStatus>) -> Markup {
+    let mut zones: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for node in &status.nodes {
+        // A node without a zone counts as its own zone.
+        zones.entry(node.zone.as_deref().ok_or(node.id)).or_default().push(node);
+    }
+    let zone_height = 40 + NODE_HEIGHT * zones.values().map(Vec::len).max().unwrap_or(1);
+    let (width, height) = (ZONE_WIDTH * zones.len(), ZONES_TOP + zone_height + 2);
+    let is_leader = |node: &NodeStatus| leader.is_some_and(|it| it.id == node.id);
+    let leader_zone = zones.values().position(|nodes| nodes.iter().any(|it| is_leader(it)));
+    let middle = |zone: usize| zone * ZONE_WIDTH + ZONE_WIDTH / 2;
+    html! {
+        figure {
+            svg.topology width=(width) viewBox={ "0 0 " (width) " " (height) } role="img"
+                aria-label="The nodes by zone. The table below has the same facts." {
+                @for (index, (zone, nodes)) in zones.iter().enumerate() {
+                    @let left = index * ZONE_WIDTH + 10;
+                    @if let Some(from) = leader_zone.filter(|it| *it != index) {
+                        path.link.broken[nodes.iter().all(|it| it.phase.is_none())]
+                            d=(format!("M{} {ZONES_TOP} V12 H{} V{ZONES_TOP}", middle(from), middle(index))) {}
+                    }
+                    rect.zone x=(left) y=(ZONES_TOP) width=(ZONE_WIDTH - 20) height=(zone_height) rx="10" {}
+                    text.muted x=(left + 14) y=(ZONES_TOP + 24) { (clip(zone.unwrap_or("no zone"))) }
+                    @for (row, node) in nodes.iter().enumerate() {
+                        (node_box(node, is_leader(node), left + 12, ZONES_TOP + 36 + row * NODE_HEIGHT))
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn node_box(node: &NodeStatus, is_leader: bool, x: usize, y: usize) -> Markup {
+    let has_problem =
+        node.phase.is_none() || node.hsm.as_ref().is_some_and(|it| it.state != HsmState::Healthy);
+    html! {
+        rect.node.leader[is_leader].problem[has_problem] x=(x) y=(y) width=(ZONE_WIDTH - 44) height=(NODE_HEIGHT - 10) rx="8" {}
+        text.name x=(x + 12) y=(y + 24) { (clip(&node.name)) }
+        text x=(x + 12) y=(y + 46) {
+            @if node.phase.is_none() { "does not respond" }
+            @else if is_leader { "★ leader" }
+            @else {
+                (node.role.map_or("member", wire::Role::as_str))
+                @if let Some(lag) = node.lag { ", lag " (number(lag)) }
+            }
+        }
+        @if let Some(hsm) = &node.hsm { text x=(x + 12) y=(y + 66) { "HSM " (hsm.state) } }
+    }
+}
+
+/// SVG text does not wrap, so long names are shortened. The table has them in full.
+fn clip(text: &str) -> String {
+    if text.chars().count() > 22 {
+        text.chars().take(21).chain(['…']).collect()
+    } else {
+        text.to_owned()
+    }
+}
+
+fn node_table(context: &Context, status: &ClusterStatus) -> Markup {
+    let row = |node: &NodeStatus| {
+        html! {
+            td { strong { (node.name) } " " span.muted { "id " (node.id) } }
+            td { (node.zone.as_deref().unwrap_or_default()) }
+            td { (node.role.map_or("", wire::Role::as_str)) @if node.cordoned { " " (badge("cordoned")) } }
+            td { (badge(node.phase.map_or("unreachable", wire::Phase::as_str))) }
+            td { (node.lag.map(number).unwrap_or_default()) }
+            td { @if let Some(hsm) = &node.hsm { (badge(hsm.state)) " " (hsm.kind) } }
+            td { @if let Some(storage) = node.storage { (number(storage.free_bytes >> 20)) " MiB" } }
+            td { @if let Some(at) = node.last_contact { (time(context, at.min(context.now))) } }
+            td { code { (node.address) } }
+        }
+    };
+    let columns = [
+        "Node",
+        "Zone",
+        "Role",
+        "Phase",
+        "Lag (entries)",
+        "HSM",
+        "Free disk",
+        "Last contact",
+        "Address",
+    ];
+    table("Nodes", &columns, status.nodes.iter().map(row), "")
+}
+
+fn facts(context: &Context, status: &ClusterStatus) -> Markup {
+    let kek = &status.kek;
+    html! {
+        dl.facts {
+            div { dt { "Raft" } dd { "term " (status.term) ", index " (number(status.commit_index)) } }
+            div {
+                dt { "Key-encryption key" }
+                dd {
+                    "epoch " (kek.epoch) ", " (kek.state) ", in " (count(kek.copies.into(), "HSM"))
+                    " and " (count(kek.sites.into(), "zone"))
+                }
+            }
+            div {
+                dt { "Last backup" }
+                dd {
+                    @if let Some(backups) = &status.backups { (time_or_never(context, backups.last_verified_at)) }
+                    @else { "not scheduled" }
+                }
+            }
+            div { dt { "Recovery kits" } dd { (status.recovery_kits.len()) } }
+            @if let Some(copies) = status.audit_copies { div { dt { "Complete copies of the audit log" } dd { (copies) } } }
+            div { dt { "State format" } dd { (status.format) } }
+            div { dt { "Cluster id" } dd { code { (status.cluster_id) } } }
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! Explains why a request would be allowed or denied.
+
+use maud::{Markup, html};
+use model_types::Right;
+use serde_json::json;
+use wire::{Explanation, Reason};
+
+use crate::api::Result;
+use crate::components::{badge, input, select, table, verbatim, with_code};
+use crate::context::{Context, Output, needs};
+use crate::format::sentence;
+use crate::layout::{Page, error_notice};
+use crate::url::Url;
+
+pub(crate) async fn show(context: &Context) -> Result<Output> {
+    let namespaces = context.namespaces_with(Right::ListBindings);
+    if namespaces.is_empty() {
+        return Err(needs(Right::Explain));
+    }
+    let given = |name| Some(context.parameter(name)).filter(|it| !it.is_empty());
+    let result = match given("action") {
+        Some(action) => {
+            let body =
+                json!({"principal": given("principal"), "action": action, "key": given("key")});
+            Some(
+                context
+                    .api
+                    .post::<Explanation>(Url::api(context.parameter("namespace"), "explain"), body)
+                    .await,
+            )
+        }
+        None => None,
+    };
+    let content = html! {
+        p.breadcrumb { a href=(context.with_parameters(Url::new("/ui/access"), &["namespace"])) { "Access" } }
+        h1 { "Explain a decision" }
+        form.filters action="/ui/access/explain" {
+            (select(context, "Namespace", "namespace", verbatim(namespaces)))
+            label.long {
+                "Principal (empty for you)"
+                input name="principal" value=(context.parameter("principal"))
+                    placeholder="token:<id> or user:<issuer>/<subject>";
+            }
+            (select(context, "Action", "action", verbatim(Right::ALL.iter().map(|it| it.as_str()))))
+            (input(context, "Key", "key", "name"))
+            button.primary { "Explain" }
+        }
+        @match &result {
+            None => p.card.empty { "Choose a request to see which roles and policies decide it. Nothing is executed." },
+            Some(Ok(explanation)) => (decision(explanation)),
+            Some(Err(error)) => (error_notice(error)),
+        }
+    };
+    Ok(Page::new("Explain a decision", content).into())
+}
+
+fn decision(explanation: &Explanation) -> Markup {
+    let row = |it: &Reason| {
+        html! {
+            td { (it.effect) @if it.erred { " " span.badge.bad { "failed to evaluate" } } }
+            td { @if let Some(role) = &it.role { "role " (role) } @else { "policy " (it.id) } }
+            td { (it.scope) }
+            td { @if let Some(text) = &it.text { pre { (text) } } }
+        }
+    };
+    let others = explanation.forbids.iter().filter(|it| !explanation.by.contains(it));
+    html! {
+        section.card {
+            h2 { "Decision: " (badge(&explanation.decision)) }
+            @if let Some(note) = &explanation.note { p { (with_code(&sentence(note))) } }
+            (table("Rules that apply", &["Effect", "Rule", "Scope", "Text"], explanation.by.iter().chain(others).map(row), "No role or policy permits this request."))
+            @if !explanation.grants.is_empty() { p { "It would be granted by: " (explanation.grants.join(", ")) "." } }
+            @if !explanation.missing_context.is_empty() {
+                p { "A real request may be decided differently, depending on: " (explanation.missing_context.join(", ")) "." }
+            }
+        }
+    }
+}

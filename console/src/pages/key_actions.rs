@@ -1,0 +1,175 @@
+//! The changes that the key page offers, and the dialogs that confirm them.
+
+use axum::http::Method;
+use maud::{Markup, html};
+use model_types::Right;
+use serde_json::json;
+use wire::{Code, Key, KeyState, Span};
+
+use super::key::api_url;
+use crate::api::{Result, problem};
+use crate::components::{Dialog, hidden, time};
+use crate::context::{Context, Output, redirect};
+use crate::url::Url;
+
+struct KeyAction {
+    /// The last segment of the API route.
+    route: &'static str,
+    right: Right,
+    label: &'static str,
+    effect: &'static str,
+    done: &'static str,
+    states: &'static [KeyState],
+    /// Whether the user must type the key's name.
+    is_destructive: bool,
+}
+
+const ACTIONS: [KeyAction; 6] = {
+    use KeyState::{
+        Compromised, Deactivated, DestructionScheduled, Disabled, Enabled, PendingImport,
+        PreActive, Suspended,
+    };
+    [
+        KeyAction {
+            route: "rotate",
+            right: Right::RotateKey,
+            label: "Rotate",
+            effect: "A new version encrypts and signs from now on. Older versions still decrypt and verify.",
+            done: "The key was rotated.",
+            states: &[Enabled],
+            is_destructive: false,
+        },
+        KeyAction {
+            route: "enable",
+            right: Right::EnableKey,
+            label: "Enable",
+            effect: "Everyone who is allowed to use the key can use it again.",
+            done: "The key was enabled.",
+            states: &[Disabled, Suspended],
+            is_destructive: false,
+        },
+        KeyAction {
+            route: "disable",
+            right: Right::DisableKey,
+            label: "Disable",
+            effect: "Every operation with this key fails at once, on all nodes. You can enable it again.",
+            done: "The key was disabled.",
+            states: &[Enabled, PreActive, Suspended, Deactivated, Compromised],
+            is_destructive: false,
+        },
+        KeyAction {
+            route: "cancel-destruction",
+            right: Right::CancelKeyDestruction,
+            label: "Cancel destruction",
+            effect: "The key is kept. It stays disabled until you enable it.",
+            done: "The destruction was canceled.",
+            states: &[DestructionScheduled],
+            is_destructive: false,
+        },
+        KeyAction {
+            route: "compromise",
+            right: Right::CompromiseKey,
+            label: "Mark compromised",
+            effect: "The key never encrypts or signs again, and decrypts only for callers who accept the risk. This cannot be undone.",
+            done: "The key was marked as compromised.",
+            states: &[Enabled, Disabled, PreActive, Suspended, Deactivated],
+            is_destructive: true,
+        },
+        KeyAction {
+            route: "schedule-destruction",
+            right: Right::ScheduleKeyDestruction,
+            label: "Schedule destruction",
+            effect: "The key stops working now. After the waiting period it is destroyed, and its data can never be decrypted again.",
+            done: "The destruction was scheduled.",
+            states: &[
+                Enabled,
+                Disabled,
+                PendingImport,
+                PreActive,
+                Suspended,
+                Deactivated,
+                Compromised,
+            ],
+            is_destructive: true,
+        },
+    ]
+};
+
+/// The buttons for the actions that the user may take in the key's state.
+pub(super) fn buttons(context: &Context, key: &Key) -> Markup {
+    let applies = |action: &&KeyAction| {
+        context.may_on_key(action.right)
+            && action.states.contains(&key.state)
+            && !(action.right == Right::ScheduleKeyDestruction && key.deletion_protection)
+            && !(action.right == Right::CompromiseKey && key.compromised.is_some())
+    };
+    html! { @for action in ACTIONS.iter().filter(applies) { (dialog(context, key, action)) } }
+}
+
+fn dialog(context: &Context, key: &Key, action: &KeyAction) -> Markup {
+    let content = html! {
+        (hidden("action", action.route))
+        p { (action.effect) }
+        @if let Some(at) = key.usage.last_used_at.filter(|_| action.is_destructive || action.right == Right::DisableKey) {
+            p { "It was last used " (time(context, at)) "." }
+        }
+        @if action.right == Right::CompromiseKey { label { "Reason" input name="reason" required; } }
+        @if action.right == Right::ScheduleKeyDestruction {
+            label { "Waiting period (optional, such as 30d)" input name="after"; }
+        }
+        @if action.is_destructive {
+            label { "Type the key's name to confirm" input name="confirm" required autocomplete="off"; }
+        }
+    };
+    let (question, url) = (format!("{}: {}", action.label, key.name), page_url(context));
+    Dialog {
+        id: action.route,
+        button: action.label,
+        question: &question,
+        action: &url,
+        is_dangerous: action.is_destructive,
+    }
+    .render(context, &content)
+}
+
+fn page_url(context: &Context) -> Url {
+    Url::key_page(context.parameter("namespace"), context.parameter("key_name"))
+}
+
+pub(crate) async fn perform(context: &Context) -> Result<Output> {
+    let action = ACTIONS.iter().find(|it| it.route == context.parameter("action"));
+    let action =
+        action.ok_or_else(|| problem(Code::Malformed, "The form names an unknown action."))?;
+    let name = context.parameter("key_name");
+    if action.is_destructive && context.parameter("confirm") != name {
+        return Err(problem(
+            Code::InvalidArgument,
+            format!("Nothing was changed. To confirm, you must type the key's name: {name}"),
+        ));
+    }
+    let body = if action.right == Right::CompromiseKey {
+        Some(json!({"reason": context.parameter("reason")}))
+    } else if action.right == Right::ScheduleKeyDestruction
+        && !context.parameter("after").is_empty()
+    {
+        let after = context.parameter("after").parse::<Span>();
+        Some(
+            json!({"after": after.map_err(|reason| problem(Code::InvalidArgument, format!("The waiting period is {reason}")))?}),
+        )
+    } else {
+        None
+    };
+    context.api.send(Method::POST, api_url(context).join(action.route), body).await?;
+    Ok(redirect(&page_url(context).query("done", action.route)))
+}
+
+/// Confirms the action that redirected to the key page.
+pub(super) fn confirmation(context: &Context) -> Markup {
+    let texts =
+        ACTIONS.iter().map(|it| (it.route, it.done)).chain([("create", "The key was created.")]);
+    html! {
+        @for (_, text) in texts.filter(|it| it.0 == context.parameter("done")) {
+            p.notice.good role="status" { (text) }
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! The overview: what needs attention, the last hour's requests, and the keys by state and algorithm.
+
+use futures_util::{StreamExt, TryStreamExt, stream, try_join};
+use maud::{Markup, html};
+use model_types::Right;
+use wire::{
+    AuditStatus, ClientCertificates, ClusterStatus, Inventory, InventoryCounts, MinuteStatistics,
+    Sinks, Statistics,
+};
+
+use super::attention::{self, Item, Severity};
+use crate::api::Result;
+use crate::charts::{self, Series};
+use crate::context::{Context, Output, PAGE_SIZE_MAX};
+use crate::format::{count, microseconds, number};
+use crate::layout::Page;
+use crate::url::Url;
+
+/// Certificates are listed by namespace, so each namespace costs one call.
+const CERTIFICATE_NAMESPACES_MAX: usize = 32;
+
+pub(crate) async fn show(context: &Context) -> Result<Output> {
+    let sees_cluster = context.may_in_cluster(Right::ShowCluster);
+    let (inventory, cluster, statistics, audit, sinks, mut items) = try_join!(
+        context.get_if::<Inventory>(
+            context.may_somewhere(Right::ListKeys),
+            Url::new("/v1/inventory").query("page_size", "1")
+        ),
+        context.get_if::<ClusterStatus>(sees_cluster, Url::new("/v1/cluster")),
+        context.get_if::<Statistics>(sees_cluster, Url::new("/v1/cluster/statistics")),
+        context
+            .get_if::<AuditStatus>(context.may_in_cluster(Right::ReadAudit), Url::new("/v1/audit")),
+        context.get_if::<Sinks>(
+            context.may_in_cluster(Right::ListAuditSinks),
+            Url::new("/v1/audit/sinks")
+        ),
+        expiring_certificates(context),
+    )?;
+    let counts = inventory.and_then(|it| it.counts);
+    items.extend(counts.iter().flat_map(attention::keys));
+    items.extend(cluster.iter().flat_map(|it| attention::cluster(it, context.now)));
+    items.extend(attention::audit(audit.as_ref(), &sinks.map(|it| it.sinks).unwrap_or_default()));
+    items.sort_by_key(|it| it.severity);
+    let content = html! {
+        h1 { "Overview" }
+        #overview data-live {
+            section.card {
+                h2 { "Needs attention" }
+                @if context.permissions.namespaces.is_empty() && !sees_cluster {
+                    p.empty { "You are signed in, but have no role yet. Ask an administrator for one." }
+                } @else if items.is_empty() {
+                    p.empty { "Nothing that you may see needs attention." }
+                } @else {
+                    (attention_list(&items))
+                }
+            }
+            @if let Some(statistics) = &statistics { (request_charts(statistics)) }
+            @if let Some(counts) = &counts { (key_charts(context, counts)) }
+        }
+    };
+    Ok(Page::new("Overview", content).refreshed_every(10).into())
+}
+
+async fn expiring_certificates(context: &Context) -> Result<Vec<Item>> {
+    let namespaces =
+        context.namespaces_with(Right::ListTokens).into_iter().take(CERTIFICATE_NAMESPACES_MAX);
+    let calls: Vec<_> = namespaces.map(|namespace| expiring_in(context, namespace)).collect();
+    let found: Vec<_> = stream::iter(calls).buffered(8).try_collect().await?;
+    Ok(found.into_iter().flatten().collect())
+}
+
+async fn expiring_in(context: &Context, namespace: &str) -> Result<Option<Item>> {
+    let url = Url::api(namespace, "client-certificates").query("page_size", PAGE_SIZE_MAX);
+    let listed: ClientCertificates = context.api.get(url).await?;
+    Ok(attention::certificates(namespace, &listed.client_certificates, context.now))
+}
+
+pub(super) fn attention_list(items: &[Item]) -> Markup {
+    html! {
+        ul.attention {
+            @for item in items {
+                li {
+                    @match item.severity {
+                        Severity::Urgent => span.badge.bad { "urgent" },
+                        Severity::Warning => span.badge.warn { "warning" },
+                    }
+                    div {
+                        strong {
+                            @if let Some(link) = &item.link { a href=(link) { (item.problem) } }
+                            @else { (item.problem) }
+                        }
+                        " " span.muted { (crate::components::with_code(&item.advice)) }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn request_charts(Statistics { minutes, missing_nodes }: &Statistics) -> Markup {
+    let series = |class, name, value: fn(&MinuteStatistics) -> u64| Series {
+        class,
+        name,
+        points: minutes.iter().map(|it| (it.start, value(it))).collect(),
+    };
+    let operations = number(minutes.iter().map(|it| it.operations).sum());
+    let denials = number(minutes.iter().map(|it| it.denials).sum());
+    let latest = minutes.iter().rev().find_map(|it| it.p50_us.zip(it.p99_us));
+    let latency = [
+        series("faint", "99th percentile", |it| it.p99_us.unwrap_or(0)),
+        series("neutral", "median", |it| it.p50_us.unwrap_or(0)),
+    ];
+    html! {
+        @if !missing_nodes.is_empty() {
+            p.notice.warn {
+                "The charts lack the requests of " (count(missing_nodes.len() as u64, "node"))
+                " that did not respond."
+            }
+        }
+        .columns {
+            section.card {
+                h2 { "Operations" }
+                p.figure { (operations) span { " in the last hour" } }
+                (charts::last_hour("Operations per minute", &[series("neutral", "operations", |it| it.operations)], number))
+            }
+            section.card {
+                h2 { "Denials" }
+                p.figure { (denials) span { " in the last hour" } }
+                (charts::last_hour("Denials per minute", &[series("bad", "denials", |it| it.denials)], number))
+            }
+            section.card {
+                h2 { "Latency" }
+                p.figure {
+                    @if let Some((median, p99)) = latest {
+                        (microseconds(median)) span { " median, " (microseconds(p99)) " p99 (pale)" }
+                    } @else {
+                        "–" span { " no operations yet" }
+                    }
+                }
+                (charts::last_hour("Median and 99th percentile of latency", &latency, microseconds))
+            }
+        }
+    }
+}
+
+fn key_charts(context: &Context, counts: &InventoryCounts) -> Markup {
+    html! {
+        @if counts.total == 0 {
+            section.card { h2 { "Keys" } (super::keys::no_keys(context)) }
+        } @else {
+            .columns {
+                section.card {
+                    h2 { (count(counts.total, "key")) " by state" }
+                    (charts::distribution(&counts.states, |it| Url::new("/ui/keys").query("state", it)))
+                }
+                section.card {
+                    h2 { "By algorithm" }
+                    (charts::distribution(&counts.algorithms, |it| Url::new("/ui/keys").query("algorithm", it)))
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,372 @@
+//! A principal: what it and its credentials did, which keys are at risk, and revoking it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use axum::http::Method;
+use maud::{Markup, html};
+use model_types::{Right, TokenId};
+use serde_json::json;
+use tokio::time::Instant;
+use wire::{
+    AccessRecord, ActionCount, Activity, ActivityQuery, Code, Machines, Permissions,
+    PrincipalNames, Tokens,
+};
+
+use super::audit::{scope, time_parameter};
+use crate::api::{Result, problem};
+use crate::components::{Dialog, badge, hidden, input, key_link, principal, table, time};
+use crate::context::{Context, Output, PAGE_SIZE_MAX, contains, redirect};
+use crate::format::{count, number};
+use crate::layout::Page;
+use crate::url::Url;
+
+/// How long the page reads the audit log before it shows a partial result.
+const SCAN_TIME_MAX: Duration = Duration::from_secs(10);
+const ROWS_SHOWN: usize = 200;
+
+fn page_url(id: &str) -> Url {
+    Url::new("/ui/access/principal").query("id", id)
+}
+
+/// Finds a principal by a pasted credential, its id or its name.
+pub(crate) async fn find(context: &Context) -> Result<Output> {
+    let text = context.parameter("text");
+    let found = match candidates(text) {
+        ids if ids.len() == 1 => ids,
+        ids if ids.is_empty() => named(context, text).await?,
+        ids => {
+            let names = context.names(ids.iter().map(String::as_str).collect()).await?;
+            vec![names.names.into_keys().next().unwrap_or_else(|| ids[0].clone())]
+        }
+    };
+    match &found[..] {
+        // The text is not repeated, because it may be a secret.
+        [] => Err(problem(
+            Code::NotFound,
+            "No token or machine in this namespace has that name. Give a whole token, an id, or a principal such as user:corp/ann.",
+        )),
+        [id] => Ok(redirect(&page_url(id))),
+        several => {
+            let names = context.names(several.iter().map(String::as_str).collect()).await?;
+            let list = html! {
+                h1 { "Several principals have this name" }
+                section.card { ul { @for id in several { li { (principal(context, &names, id)) } } } }
+            };
+            Ok(Page::new("Find a principal", list).into())
+        }
+    }
+}
+
+/// The principals that a text may stand for, unless it is a name.
+fn candidates(text: &str) -> Vec<String> {
+    // A token has the form `<prefix>.<id>.<secret>`. The text may be a whole header or command line.
+    let mut words = text.split(|it: char| it.is_whitespace() || "\"'=".contains(it));
+    if let Some(id) =
+        words.find_map(|word| TokenId::parse(word.strip_prefix("sr")?.split('.').nth(1)?))
+    {
+        vec![format!("token:{id}")]
+    } else if let Some(id) = TokenId::parse(text) {
+        vec![format!("token:{id}"), format!("machine:{id}")]
+    } else if ["token:", "machine:", "user:", "service:"].iter().any(|it| text.starts_with(it)) {
+        vec![text.to_owned()]
+    } else {
+        Vec::new()
+    }
+}
+
+async fn named(context: &Context, name: &str) -> Result<Vec<String>> {
+    let list = |route, after: &str| {
+        Url::api(context.parameter("namespace"), route)
+            .query("page_size", PAGE_SIZE_MAX)
+            .query("page_token", after)
+    };
+    let (mut found, mut next) = (Vec::new(), Some(String::new()));
+    while let Some(after) = next {
+        let Tokens { tokens, next_page_token } = context.api.get(list("tokens", &after)).await?;
+        found.extend(
+            tokens.iter().filter(|it| it.name == name).map(|it| format!("token:{}", it.id)),
+        );
+        next = next_page_token;
+    }
+    next = context.may_in_namespace(Right::ListMachines).then(String::new);
+    while let Some(after) = next {
+        let Machines { machines, next_page_token } =
+            context.api.get(list("machines", &after)).await?;
+        found.extend(machines.into_iter().filter(|it| it.name == name).map(|it| it.principal));
+        next = next_page_token;
+    }
+    Ok(found)
+}
+
+pub(crate) async fn show(context: &Context) -> Result<Output> {
+    let id = context.parameter("id");
+    let activity = if context.may_somewhere(Right::ReadAudit) {
+        Some(activity(context, id).await?)
+    } else {
+        None
+    };
+    let created: Vec<_> = activity
+        .iter()
+        .flat_map(|it| &it.principals)
+        .map(String::as_str)
+        .filter(|it| *it != id)
+        .collect();
+    let names = context.names(created.iter().copied().chain([id]).collect()).await?;
+    let title = names.names.get(id).map_or(id, String::as_str);
+    let is_gone = |id: &str| {
+        (id.starts_with("token:") || id.starts_with("machine:")) && !names.names.contains_key(id)
+    };
+    let remaining: Vec<_> =
+        [id].into_iter().chain(created.iter().copied()).filter(|it| !is_gone(it)).collect();
+    let may_revoke = match remaining.first() {
+        Some(first) => may_revoke(context, &names, first).await?,
+        None => false,
+    };
+    let content = html! {
+        @if context.may_somewhere(Right::ListTokens) { p.breadcrumb { a href="/ui/access" { "Access" } } }
+        .heading {
+            h1 { bdi { (title) } }
+            @if may_revoke { .actions { (revoke_dialog(context, &names, id, &remaining)) } }
+        }
+        @if title != id { p { code { (id) } " in the namespace " (names.namespaces[id]) } }
+        @if !context.parameter("done").is_empty() {
+            p.notice.good role="status" { "Access was revoked." }
+        } @else if is_gone(id) {
+            p.notice.warn { "This principal was revoked, has expired, or is in a namespace that you may not read." }
+        }
+        @if let Some(activity) = &activity {
+            form.filters action="/ui/access/principal" {
+                (hidden("id", id))
+                @if !context.may_in_cluster(Right::ReadAudit) {
+                    (crate::components::select(context, "Namespace", "namespace",
+                        crate::components::verbatim(context.namespaces_with(Right::ReadAudit))))
+                }
+                (input(context, "From (UTC)", "from", "2h or 2030-01-31"))
+                (input(context, "To (UTC)", "to", "2030-01-31 14:00"))
+                button { "Apply" }
+                a.button href=(Url::new("/ui/audit").query("namespace", scope(context)?).query("principal", id)) {
+                    "Audit records"
+                }
+            }
+            (summary(context, activity))
+            @if !created.is_empty() {
+                section.card {
+                    h2 { "Credentials that it created" }
+                    p.muted { "Their activity is included above." }
+                    ul {
+                        @for id in created.iter().take(ROWS_SHOWN) {
+                            li { (principal(context, &names, id)) @if is_gone(id) { " " (badge("revoked or expired")) } }
+                        }
+                    }
+                    (omitted(created.len()))
+                }
+            }
+            (access_changes(context, scope(context)?, &activity.access_changes))
+        } @else {
+            p.card.empty { "Its activity is in the audit log, which needs the role auditor." }
+        }
+    };
+    Ok(Page::new(title, content).into())
+}
+
+async fn activity(context: &Context, id: &str) -> Result<Activity> {
+    let (from, to) = (time_parameter(context, "from")?, time_parameter(context, "to")?);
+    let mut query =
+        ActivityQuery { principals: vec![id.to_owned()], from, to, ..ActivityQuery::default() };
+    let (mut all, deadline) = (Activity::default(), Instant::now() + SCAN_TIME_MAX);
+    loop {
+        all.extend(
+            context.api.post(Url::api(scope(context)?, "audit/activity"), json!(query)).await?,
+        );
+        if all.next_leaf.is_none() || Instant::now() >= deadline {
+            return Ok(all);
+        }
+        (query.principals, query.next_leaf) = (all.principals.clone(), all.next_leaf);
+    }
+}
+
+fn summary(context: &Context, activity: &Activity) -> Markup {
+    let row = |it: &ActionCount| {
+        html! {
+            td { @if let Some(key) = &it.key { (key_link(&it.namespace, key)) } }
+            td { (it.namespace) }
+            td { (it.action) }
+            td { (number(it.succeeded)) }
+            td { (number(it.items)) }
+            td { (number(it.failed)) }
+            td { (time(context, it.first_at)) }
+            td { (time(context, it.last_at)) }
+            td { @if let Some(risk) = it.risk { (badge(risk)) } }
+        }
+    };
+    let columns =
+        ["Key", "Namespace", "Action", "Succeeded", "Items", "Failed", "First", "Last", "Risk"];
+    let risks: BTreeSet<_> = activity.actions.iter().filter_map(|it| it.risk).collect();
+    html! {
+        @if let Some(leaf) = activity.next_leaf {
+            p.notice.bad {
+                "This summary is incomplete: it ends before record " (leaf) ". Choose a shorter period, or run "
+                code { "strongroom audit activity" } "."
+            }
+        }
+        @if let Some(leaf) = activity.pruned_before {
+            p.notice.warn { "The log was pruned before record " (leaf) ", so earlier activity is missing." }
+        }
+        section.card {
+            h2 { "Activity" }
+            (table("Activity", &columns, activity.actions.iter().take(ROWS_SHOWN).map(row), "The audit log has no request of this principal in this period."))
+            (omitted(activity.actions.len()))
+        }
+        @if !activity.actions.is_empty() {
+            .columns {
+                section.card {
+                    h2 { "If this was an attacker" }
+                    @if risks.is_empty() { p.empty { "These requests put no key at risk." } }
+                    ul.attention { @for risk in risks.iter().rev() { li { (badge(risk)) div { (risk.advice()) } } } }
+                }
+                section.card {
+                    h2 { "Source addresses" }
+                    ul {
+                        @for (source, requests) in activity.sources.iter().take(ROWS_SHOWN) {
+                            li { code { (source) } " " span.muted { (count(*requests, "request")) } }
+                        }
+                    }
+                    (omitted(activity.sources.len()))
+                }
+            }
+        }
+    }
+}
+
+fn access_changes(context: &Context, scope: &str, changes: &[AccessRecord]) -> Markup {
+    let row = |it: &AccessRecord| {
+        html! {
+            td { a href=(Url::new("/ui/audit").join(&it.leaf.to_string()).query("namespace", scope)) { (time(context, it.at)) } }
+            td { (it.action) }
+            td { (it.namespace) }
+            td { @for (name, value) in &it.details { span.muted { (name) "=" } (value) " " } }
+        }
+    };
+    html! {
+        @if !changes.is_empty() {
+            section.card {
+                h2 { "Changes to access" }
+                p.muted { "Revoking the principal does not undo these." }
+                (table("Changes to access", &["When", "Action", "Namespace", "Details"], changes.iter().rev().take(ROWS_SHOWN).map(row), ""))
+                (omitted(changes.len()))
+            }
+        }
+    }
+}
+
+fn omitted(total: usize) -> Markup {
+    html! {
+        @if total > ROWS_SHOWN {
+            p.muted { (number((total - ROWS_SHOWN) as u64)) " more are not shown. " code { "strongroom audit activity" } " lists all." }
+        }
+    }
+}
+
+async fn may_revoke(context: &Context, names: &PrincipalNames, id: &str) -> Result<bool> {
+    let Some(namespace) = names.namespaces.get(id) else {
+        return Ok(context.may_in_cluster(Right::RevokePrincipal));
+    };
+    let permissions: Permissions = context.api.get(Url::api(namespace, "permissions")).await?;
+    Ok(contains(
+        &permissions.namespace,
+        if id.starts_with("token:") { Right::RevokeToken } else { Right::RevokeMachine },
+    ))
+}
+
+fn revoke_dialog(
+    context: &Context,
+    names: &PrincipalNames,
+    id: &str,
+    principals: &[&str],
+) -> Markup {
+    let shown = &principals[..principals.len().min(ROWS_SHOWN)];
+    let content = html! {
+        (hidden("id", id))
+        p {
+            "Tokens and machines are deleted, which cannot be undone. Users and services lose their "
+            "sessions, but can log in again unless you also block them at their identity provider."
+        }
+        @for (index, id) in shown.iter().enumerate() {
+            label.check {
+                input type="checkbox" name={ "revoke-" (index) } value=(id) checked;
+                span { (principal(context, names, id)) }
+            }
+        }
+        @if shown.len() < principals.len() { p { "More remain. Revoke them in the next step." } }
+    };
+    let action = Url::new("/ui/access/principal");
+    Dialog {
+        id: "revoke",
+        button: "Revoke",
+        question: "Revoke access?",
+        action: &action,
+        is_dangerous: true,
+    }
+    .render(context, &content)
+}
+
+/// Revokes every chosen principal that it can, and then reports those that it could not.
+pub(crate) async fn revoke(context: &Context) -> Result<Output> {
+    let chosen: Vec<_> = (0..ROWS_SHOWN)
+        .map(|it| context.parameter(&format!("revoke-{it}")))
+        .filter(|it| !it.is_empty())
+        .collect();
+    if chosen.is_empty() {
+        return Err(problem(
+            Code::InvalidArgument,
+            "Nothing was revoked. You must choose at least one principal.",
+        ));
+    }
+    let (names, mut failures) =
+        (context.names(chosen.iter().copied().collect()).await?, Vec::new());
+    for id in &chosen {
+        let result = match (id.split_once(':'), names.namespaces.get(*id)) {
+            (Some((kind, id)), Some(namespace)) => {
+                let route = if kind == "token" { "tokens" } else { "machines" };
+                context.api.send(Method::DELETE, Url::api(namespace, route).join(id), None).await
+            }
+            _ => {
+                context
+                    .api
+                    .send(
+                        Method::POST,
+                        Url::new("/v1/principals/revoke"),
+                        Some(json!({"principal": id})),
+                    )
+                    .await
+            }
+        };
+        // A child token is revoked together with its parent.
+        failures
+            .extend(result.err().filter(|it| it.code != Code::NotFound).map(|error| (id, error)));
+    }
+    if let Some((_, first)) = failures.first() {
+        let list: Vec<_> = failures.iter().map(|(id, error)| format!("{id} ({error})")).collect();
+        return Err(problem(
+            first.code,
+            format!("These principals were not revoked, but any others were: {}", list.join(", ")),
+        ));
+    }
+    Ok(redirect(&page_url(context.parameter("id")).query("done", "revoke")))
+}
+
+#[test]
+fn a_pasted_token_is_reduced_to_its_id() {
+    let id = "0123456789abcdef0123456789abcdef";
+    for text in [
+        format!("srt.{id}.c2VjcmV0"),
+        format!("Authorization: Bearer srt.{id}.c2VjcmV0"),
+        format!("TOKEN=\"srt.{id}.c2Vj\""),
+    ] {
+        assert_eq!(candidates(&text), [format!("token:{id}")]);
+    }
+    assert_eq!(candidates(id).len(), 2);
+    assert_eq!(candidates("user:corp/ann"), ["user:corp/ann"]);
+    assert!(candidates("ci-deploy").is_empty());
+}

@@ -1,0 +1,109 @@
+//! One audit record, with the proof that the log contains it.
+
+use axum::body::Bytes;
+use axum::http::Method;
+use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
+use axum::response::IntoResponse;
+use maud::{Markup, html};
+use model_types::Right;
+use wire::{AuditEntry, Code};
+
+use super::audit::scope;
+use crate::api::{Result, problem};
+use crate::components::{badge, key_link, principal};
+use crate::context::{Context, Output};
+use crate::format::count;
+use crate::layout::Page;
+use crate::url::Url;
+
+pub(crate) async fn show(context: &Context) -> Result<Output> {
+    let scope = scope(context)?;
+    let entry: AuditEntry =
+        context.api.get(Url::api(scope, "audit/entries").join(context.parameter("leaf"))).await?;
+    let names = context.names([entry.principal.as_str()].into()).await?;
+    let title = format!("Audit record {}", entry.leaf);
+    let fact = |name: &str, value: Markup| html! { div { dt { (name) } dd { (value) } } };
+    let text = |name: &str, value: &str| html! { @if !value.is_empty() { (fact(name, html! { (value) })) } };
+    let content = html! {
+        p.breadcrumb { a href=(Url::new("/ui/audit").query("namespace", scope)) { "Audit log" } }
+        h1 { (title) " " (badge(&entry.effective)) }
+        section.card {
+            h2 { "Request" }
+            dl.facts {
+                (text("Action", &entry.action))
+                (fact("Principal", principal(context, &names, &entry.principal)))
+                (text("Time", &entry.at.to_string()))
+                (text("Namespace", &entry.namespace))
+                @for key in &entry.keys {
+                    (fact("Key", html! {
+                        @if let Some(name) = &key.name { (key_link(&entry.namespace, name)) } @else { (key.id) }
+                        @if key.version > 0 { ", version " (key.version) }
+                        @if key.items > 0 { ", " (count(key.items.into(), "item")) }
+                    }))
+                }
+                (text("Reason", entry.reason.as_deref().unwrap_or_default()))
+                (text("Roles", &entry.roles.join(", ")))
+                (text("Policies", &entry.policies.join(", ")))
+                (text("Source", &entry.source))
+                @if entry.edge != 0 { (text("Received by node", &entry.edge.to_string())) }
+                (fact("Request id", html! { code { (entry.request_id) } }))
+                (fact("Operation id", html! { code { (entry.operation) } }))
+                (text("Tag of the associated data", entry.aad.as_deref().unwrap_or_default()))
+            }
+        }
+        @if !entry.details.is_empty() {
+            section.card {
+                h2 { "Details" }
+                dl.facts { @for (name, value) in &entry.details { (text(name, value)) } }
+            }
+        }
+        section.card { h2 { "Proof" } (proof_section(context).await) }
+        section.card { h2 { "The record as it is hashed, in base64" } pre { (entry.bytes) } }
+    };
+    Ok(Page::new(title, content).into())
+}
+
+async fn proof_section(context: &Context) -> Markup {
+    if !context.may_in_cluster(Right::ExportAudit) {
+        return html! { p.empty { "Proofs need the role auditor for the whole cluster." } };
+    }
+    let leaf = context.parameter("leaf");
+    html! {
+        @match proof(context).await {
+            Ok(proof) => {
+                p {
+                    "This Merkle proof ties the record to a signed checkpoint of the log. Tools that read "
+                    "the format " code { "c2sp.org/tlog-proof" } " can check it offline."
+                }
+                pre { (String::from_utf8_lossy(&proof)) }
+                a.button href=(Url::new("/ui/audit").join(leaf).join("proof")) { "Download the proof" }
+            }
+            Err(error) => p.empty {
+                "There is no proof yet: " (error.detail.unwrap_or(error.title)) ". Reload in a few seconds."
+            }
+        }
+    }
+}
+
+pub(crate) async fn download_proof(context: &Context) -> Result<Output> {
+    let leaf: u64 = context
+        .parameter("leaf")
+        .parse()
+        .map_err(|_| problem(Code::Malformed, "A record's index must be a number."))?;
+    let headers = [
+        (CONTENT_TYPE, "text/plain; charset=utf-8".to_owned()),
+        (CONTENT_DISPOSITION, format!("attachment; filename=\"record-{leaf}.tlog-proof\"")),
+    ];
+    Ok(Output::Response((headers, proof(context).await?).into_response()))
+}
+
+async fn proof(context: &Context) -> Result<Bytes> {
+    context
+        .api
+        .send(
+            Method::GET,
+            Url::new("/v1/audit/entries").join(context.parameter("leaf")).join("proof"),
+            None,
+        )
+        .await
+}

@@ -1,0 +1,81 @@
+//! The console's routes, and the headers of all its responses.
+
+use axum::Router;
+use axum::http::HeaderValue;
+use axum::http::header::{
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+};
+use axum::middleware::map_response;
+use axum::response::{Redirect, Response};
+use axum::routing::{MethodRouter, get, post};
+use wire::Code;
+
+use crate::api::problem;
+use crate::pages::{
+    access, audit, cluster, explain, key, key_actions, keys, new_key, oidc, overview, principal,
+    record, sign_in, try_key,
+};
+use crate::{Console, context, layout};
+
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+    connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+
+/// Makes an axum handler from a page that needs a session.
+macro_rules! page {
+    ($handler:path) => {
+        |request| context::serve(request, |context| Box::pin($handler(context)))
+    };
+}
+
+#[rustfmt::skip]
+pub(crate) fn all() -> Router<Console> {
+    Router::new()
+        .route("/ui", get(async || Redirect::permanent("/ui/")))
+        .route("/ui/", get(page!(overview::show)))
+        .route("/ui/keys", get(page!(keys::list)))
+        .route("/ui/keys/new", get(page!(new_key::show)).post(page!(new_key::create)))
+        .route("/ui/keys/{namespace}/{key_name}", get(page!(key::show)).post(page!(key_actions::perform)))
+        .route("/ui/keys/{namespace}/{key_name}/try", get(page!(try_key::show)).post(page!(try_key::show)))
+        .route("/ui/audit", get(page!(audit::search)))
+        .route("/ui/audit/export", get(page!(audit::export)))
+        .route("/ui/audit/{leaf}", get(page!(record::show)))
+        .route("/ui/audit/{leaf}/proof", get(page!(record::download_proof)))
+        .route("/ui/access", get(page!(access::list)).post(page!(access::revoke)))
+        .route("/ui/access/find", post(page!(principal::find)))
+        .route("/ui/access/principal", get(page!(principal::show)).post(page!(principal::revoke)))
+        .route("/ui/access/explain", get(page!(explain::show)))
+        .route("/ui/cluster", get(page!(cluster::show)))
+        .route("/ui/sign-out", post(page!(sign_in::sign_out)))
+        // These routes need no session.
+        .route("/ui/sign-in", get(sign_in::show).post(sign_in::with_token))
+        .route("/ui/link", get(sign_in::confirm_link).post(sign_in::with_link))
+        .route("/v1/auth/oidc/{issuer}/start", get(oidc::start))
+        .route("/v1/auth/oidc/{issuer}/callback", get(oidc::callback))
+        .route("/ui/style.css", asset("text/css; charset=utf-8", include_str!("../assets/style.css")))
+        .route("/ui/console.js", asset("text/javascript; charset=utf-8", include_str!("../assets/console.js")))
+        .route("/ui/icon.svg", asset("image/svg+xml", include_str!("../assets/icon.svg")))
+        .route("/ui/{*other}", get(not_found))
+        .layer(map_response(add_headers))
+}
+
+/// Pages name an asset together with the release, so browsers may cache it.
+fn asset(media_type: &'static str, text: &'static str) -> MethodRouter<Console> {
+    get(async move || ([(CONTENT_TYPE, media_type), (CACHE_CONTROL, "max-age=3600")], text))
+}
+
+async fn not_found() -> Response {
+    layout::public(layout::error_page(&problem(Code::NotFound, "The console has no such page.")))
+}
+
+async fn add_headers(mut response: Response) -> Response {
+    for (name, value) in [
+        (CONTENT_SECURITY_POLICY, POLICY),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (CACHE_CONTROL, "no-store"),
+        // With `no-referrer`, browsers would send `Origin: null` with the console's own forms.
+        (REFERRER_POLICY, "same-origin"),
+    ] {
+        response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
+    }
+    response
+}
