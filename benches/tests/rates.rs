@@ -52,6 +52,12 @@ fn access_scale_reports_its_figures() {
     assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_access-scale")), &figures);
 }
 
+#[test]
+fn console_reports_its_figures() {
+    let figures = ["overview: ms", "Encrypt/s with three live pages open, ratio"];
+    assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_console")), &figures);
+}
+
 fn assert_reports(measurement: &mut Command, figures: &[&str]) {
     let output = measurement.output().expect("startup succeeds");
     let text = String::from_utf8_lossy(&output.stdout);
