@@ -16,7 +16,7 @@ const provider = new Provider(url, {
       client_id: "strongroom-cli",
       // A native client may be redirected to any port of loopback (RFC 8252).
       application_type: "native",
-      redirect_uris: ["http://127.0.0.1/callback"],
+      redirect_uris: ["http://127.0.0.1/callback", "http://127.0.0.1/v1/auth/oidc/certified/callback"],
       token_endpoint_auth_method: "none",
       grant_types: ["authorization_code", "urn:ietf:params:oauth:grant-type:device_code"],
     },

@@ -11,6 +11,7 @@ mod e2e {
     mod access;
     mod audit;
     mod authentication;
+    mod console;
     mod deployment;
     mod faults;
     mod interfaces;

@@ -8,7 +8,7 @@ use crate::{architecture, porcupine, tools};
 
 type Step = (&'static str, fn() -> Outcome);
 
-const CHECKS: [Step; 9] = [
+const CHECKS: [Step; 10] = [
     ("fmt", || run(&mut cargo(&["fmt", "--all", "--check"]))),
     ("architecture", architecture::check),
     ("clippy", || {
@@ -52,6 +52,22 @@ const CHECKS: [Step; 9] = [
             }
         }
         Ok(())
+    }),
+    ("javascript", || {
+        let (_, modules) = tools::console_modules()?;
+        let lint =
+            ["--config", "chaos-tests/console/eslint.config.js", "console", "chaos-tests/console"];
+        run(program(modules.join(".bin/eslint"), &lint).env("NODE_PATH", &modules))?;
+        let types = [
+            "--noEmit",
+            "--checkJs",
+            "--allowJs",
+            "--strict",
+            "--target",
+            "es2022",
+            "console/assets/console.js",
+        ];
+        run(&mut program(modules.join(".bin/tsc"), &types))
     }),
     ("go", || porcupine::build().map(drop)),
 ];

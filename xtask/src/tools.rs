@@ -193,6 +193,12 @@ pub(crate) fn identity_providers() -> Outcome<(&'static str, PathBuf)> {
     Ok(("STRONGROOM_IDP_MODULES", node_modules("idp", "chaos-tests/idp")?))
 }
 
+/// Installs the tools that test and check the console. Returns the environment variable that points
+/// to them.
+pub(crate) fn console_modules() -> Outcome<(&'static str, PathBuf)> {
+    Ok(("STRONGROOM_CONSOLE_MODULES", node_modules("console", "chaos-tests/console")?))
+}
+
 /// Installs the npm packages from the `package-lock.json` in the folder `scripts` into the cache,
 /// and returns the path of the resulting `node_modules`.
 pub(crate) fn node_modules(name: &str, scripts: &str) -> Outcome<PathBuf> {

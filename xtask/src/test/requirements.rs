@@ -32,7 +32,7 @@ pub(super) struct Requirement {
 /// All test requirements, in the order in which they are processed. Those that apply only with
 /// `--full` come first, so that a default run drops their tests before installing anything else for
 /// them.
-pub(super) const REQUIREMENTS: [Requirement; 18] = [
+pub(super) const REQUIREMENTS: [Requirement; 19] = [
     // These tests need root to create loop devices, device files, or the Linux namespaces that
     // simulate hosts and Kubernetes pods.
     Requirement {
@@ -147,6 +147,14 @@ pub(super) const REQUIREMENTS: [Requirement; 18] = [
         tier: Tier::Default,
         tests: &["e2e::authentication::real_providers::"],
         provide: |_| Ok(variables([tools::identity_providers()?])),
+    },
+    Requirement {
+        tier: Tier::Default,
+        tests: &["e2e::console::browser::"],
+        provide: |_| {
+            tools::system_packages(&[("chromium", "chromium")])?;
+            Ok(variables([tools::identity_providers()?, tools::console_modules()?]))
+        },
     },
     Requirement {
         tier: Tier::Default,

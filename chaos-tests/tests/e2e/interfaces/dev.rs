@@ -19,10 +19,15 @@ const START_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// The documentation sections whose commands the test runs. Sections that install software are left
 /// out.
-const PAGES: [(&str, &[&str]); 3] = [
+const PAGES: [(&str, &[&str]); 5] = [
     ("README.md", &["## A tour", "## Use it from a program"]),
     ("docs/getting-started/developers.md", &["## The first request", "## Batches"]),
     ("docs/operating/operations.md", &["## For an auditor"]),
+    ("docs/using/console.md", &["## The inventory"]),
+    (
+        "docs/operating/incidents.md",
+        &["## A token has leaked", "## A key has leaked", "## A node is compromised"],
+    ),
 ];
 
 /// A script that extracts and runs the example commands on a node's web start page.
@@ -69,6 +74,7 @@ async fn the_pages_are_typed_word_for_word() {
         "{\"results\":[{\"problem\":",
         "\ndevelopment: true\n",
         "\n4111\n",
+        "forgery",
     ] {
         assert!(output.contains(expected), "the output lacks {expected:?}");
     }

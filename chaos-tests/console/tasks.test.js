@@ -1,0 +1,163 @@
+// What people come to the console for.
+const assert = require("node:assert/strict");
+const { createHash } = require("node:crypto");
+const { readFileSync } = require("node:fs");
+const { after, before, test } = require("node:test");
+const { api, cluster, confirm, consoleUrl, follow, launch, newPage, press, see, send, signIn } = require("./harness");
+
+let browser;
+before(async () => (browser = await launch()));
+after(() => browser.close());
+
+test("create, rotate, try and destroy a key", async (t) => {
+  const page = await signIn(await newPage(browser, t));
+  await follow(page, "Create the first one");
+  await page.getByLabel("Name", { exact: true }).fill("cards");
+  await page.getByLabel("Labels").fill("team=payments\nscope=pci");
+  await page.getByLabel("Rotation period").fill("soon");
+  await press(page, "Create the key");
+  await see(page, "The rotation period is not a duration");
+  await page.getByLabel("Rotation period").fill("90d");
+  await press(page, "Create the key");
+  await see(page, "The key was created.");
+  await confirm(page, "Rotate");
+  await see(page, "The key was rotated.");
+  const key = await api("GET /v1/keys/cards");
+  assert.deepEqual([key.primary_version, key.rotation.period, key.labels], [2, "90d", { scope: "pci", team: "payments" }]);
+
+  await follow(page, "Try");
+  await page.getByLabel("Text, or").fill("<b>Grüße</b>\nline 2");
+  await press(page, "Encrypt");
+  const { plaintext } = await api("POST /v1/keys/cards/decrypt", { ciphertext: await page.innerText("#result") });
+  assert.equal(Buffer.from(plaintext, "base64").toString(), "<b>Grüße</b>\nline 2");
+  await press(page, "Decrypt it again");
+  await see(page, "Plaintext, version 2");
+  assert.equal(await page.innerText("#result"), "<b>Grüße</b>\nline 2");
+
+  await follow(page, "cards");
+  await confirm(page, "Schedule destruction", { "Type the key's name": "card" });
+  await see(page, "Nothing was changed");
+  assert.equal((await api("GET /v1/keys/cards")).state, "enabled");
+  await page.goto(`${consoleUrl}keys/default/cards`);
+  await confirm(page, "Schedule destruction", { "Type the key's name": "cards", "Waiting period": "30d" });
+  await see(page, "This key will be destroyed in 30 days");
+  await confirm(page, "Cancel destruction");
+  await confirm(page, "Mark compromised", { Reason: "found in a log", "Type the key's name": "cards" });
+  await see(page, "The key was marked as compromised.");
+  assert.equal((await api("GET /v1/keys/cards")).compromised.reason, "found in a log");
+});
+
+test("a signature from the console verifies", async (t) => {
+  await api("POST /v1/keys", { name: "releases", algorithm: "ed25519" });
+  const page = await signIn(await newPage(browser, t), cluster.token, `${consoleUrl}keys/default/releases/try`);
+  await page.getByLabel("Text, or").fill("hi");
+  await press(page, "Sign");
+  assert.ok((await api("POST /v1/keys/releases/verify", { message: "aGk=", signature: await page.innerText("#result") })).valid);
+});
+
+test("three clicks after a search disable a key in another namespace", async (t) => {
+  await api("POST /v1/namespaces", { name: "billing" });
+  await api("POST /v1/namespaces/billing/keys", { name: "invoices" });
+  const page = await signIn(await newPage(browser, t));
+  await page.getByLabel("Search keys").fill("VOICE");
+  await page.keyboard.press("Enter");
+  await follow(page, "invoices");
+  await press(page, "Disable");
+  await press(page.getByRole("dialog"), "Disable");
+  await see(page, "The key was disabled.");
+  assert.equal((await api("GET /v1/namespaces/billing/keys/invoices")).state, "disabled");
+});
+
+test("find what a leaked token and its child did, and revoke both", async (t) => {
+  await api("POST /v1/namespaces/billing/keys", { name: "receipts", algorithm: "ed25519" });
+  const leaked = await api("POST /v1/namespaces/billing/tokens", { name: "ci", roles: ["user", "admin"] });
+  const child = await api("POST /v1/namespaces/billing/tokens", { name: "spare", roles: ["user"] }, leaked.token);
+  const sign = (token) => send("POST /v1/namespaces/billing/keys/receipts/sign", { message: "aGk=" }, token.token);
+  assert.equal((await sign(child)).status, 200);
+  const page = await signIn(await newPage(browser, t));
+  await follow(page, "Access");
+  await page.getByLabel("Find a principal").fill(leaked.token);
+  await press(page, "Find");
+  assert.match(await page.getByRole("row", { name: "receipts" }).innerText(), /billing\s+sign\s+1\b.*forgery/s);
+  assert.equal(await page.innerText("h1"), "ci");
+  assert.ok(!(page.url() + (await page.content())).includes(leaked.token));
+  await see(page, "spare");
+  await confirm(page, "Revoke");
+  await see(page, "Access was revoked.");
+  assert.deepEqual([(await sign(leaked)).status, (await sign(child)).status], [401, 401]);
+});
+
+test("follow the log, prove a record and export", async (t) => {
+  await api("POST /v1/keys", { name: "watched" });
+  const page = await signIn(await newPage(browser, t), cluster.token, `${consoleUrl}audit?key=watched`);
+  await follow(page, "Follow live");
+  await see(page, "Stop following");
+  await api("POST /v1/keys/watched/encrypt", { plaintext: "aGk=" });
+  await page.getByRole("cell", { name: "encrypt" }).waitFor();
+  const download = async (name) => (await Promise.all([page.waitForEvent("download"), follow(page, name)]))[0].path();
+  const records = readFileSync(await download("Export as JSON Lines"), "utf8").trim().split("\n").map((it) => JSON.parse(it));
+  assert.deepEqual(records.map((it) => it.action), ["create_key", "encrypt"]);
+  await page.goto(`${consoleUrl}audit/${records[1].leaf}`);
+  // RFC 9162, section 2.1.3.2.
+  const [path, checkpoint] = readFileSync(await download("Download the proof"), "utf8").split("\n\n").map((it) => it.split("\n"));
+  const hash = (prefix, ...parts) => createHash("sha256").update(Buffer.concat([Buffer.of(prefix), ...parts])).digest();
+  let [index, last, root] = [records[1].leaf, checkpoint[1] - 1, hash(0, Buffer.from(records[1].bytes, "base64"))];
+  for (const sibling of path.slice(path.indexOf(`index ${index}`) + 1).map((it) => Buffer.from(it, "base64"))) {
+    while (index === last && index % 2 === 0 && index > 0) [index, last] = [index >> 1, last >> 1];
+    [root, index, last] = [index % 2 ? hash(1, sibling, root) : hash(1, root, sibling), index >> 1, last >> 1];
+  }
+  assert.equal(root.toString("base64"), checkpoint[2]);
+});
+
+test("each role sees only what it may, and browsing causes no denial", async (t) => {
+  await api("POST /v1/keys", { name: "roles" });
+  const expectations = [
+    ["user", "/v1", ["Overview", "Keys"], ["Try"]],
+    ["officer", "/v1", ["Overview", "Keys"], ["Rotate", "Disable", "Mark compromised", "Schedule destruction"]],
+    ["auditor", "/v1", ["Overview", "Keys", "Audit", "Access", "Cluster"], []],
+    ["operator", "/v1", ["Overview", "Access", "Cluster"], null],
+    ["admin", "/v1", ["Overview", "Access"], null],
+    ["auditor", "/v1/namespaces/billing", ["Overview", "Keys", "Audit", "Access"], null],
+  ];
+  for (const [role, scope, sections, actions] of expectations) {
+    const token = await api(`POST ${scope}/tokens`, { name: role, roles: [role] });
+    const page = await signIn(await newPage(browser, t), token.token);
+    const links = page.locator("header nav a");
+    assert.deepEqual(await links.allInnerTexts(), sections, role);
+    for (const href of await links.evaluateAll((all) => all.map((it) => it.href))) {
+      assert.ok((await page.goto(href)).ok(), `${role}: ${href}`);
+      if (scope !== "/v1") assert.doesNotMatch(await page.innerText("main"), /watched|releases/, href);
+      if (role === "auditor") assert.equal(await page.getByRole("button", { name: "Revoke" }).count(), 0);
+    }
+    if (actions) {
+      await page.goto(`${consoleUrl}keys/default/roles`);
+      assert.deepEqual(await page.locator(".heading > .actions > :is(a, button)").allInnerTexts(), actions, role);
+    }
+    assert.deepEqual((await api(`GET /v1/audit/entries?principal=token:${token.id}&outcome=denied`)).entries, [], role);
+    if (!actions) assert.equal((await page.goto(`${consoleUrl}keys/default/roles`)).status(), 403, role);
+    // Hiding a button is not the protection: the API checks the user's own permissions.
+    const csrf = await page.locator("[name=csrf]").first().inputValue();
+    const rotation = await page.request.post(`${consoleUrl}keys/default/roles`, { form: { action: "rotate", csrf } });
+    assert.equal(rotation.status(), role === "officer" ? 200 : 403, role);
+  }
+});
+
+test("watch the leader change, and the cluster lose and regain its quorum", async (t) => {
+  const { nodes, leader } = await api("GET /v1/cluster");
+  const name = nodes.find((it) => it.id === leader).name;
+  const [watcher, other] = cluster.nodes.filter((it) => it.name !== name);
+  const stopped = [cluster.nodes.find((it) => it.name === name), other];
+  const resume = () => stopped.forEach((it) => process.kill(it.pid, "SIGCONT"));
+  t.after(resume);
+  const page = await signIn(await newPage(browser, t), cluster.token, `https://${watcher.address}/ui/cluster`);
+  await see(page, `${name} is the leader. The cluster survives the loss of any node or any zone.`);
+  process.kill(stopped[0].pid, "SIGSTOP");
+  await see(page, new RegExp(`(${watcher.name}|${other.name}) is the leader. The cluster would not survive`));
+  await see(page, `Node ${name} does not respond`);
+  process.kill(stopped[1].pid, "SIGSTOP");
+  await see(page, "This node got no response from a leader");
+  await page.reload();
+  assert.equal(await page.getByRole("region", { name: "Nodes", exact: true }).getByRole("row").count(), 4);
+  resume();
+  await see(page, "survives the loss of any node");
+});

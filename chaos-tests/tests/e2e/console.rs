@@ -1,0 +1,5 @@
+//! The web console, and the API routes and commands that it is built on.
+
+mod browser;
+mod overview;
+mod sessions;

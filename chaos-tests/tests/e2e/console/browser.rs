@@ -1,0 +1,40 @@
+//! Runs the browser tests in `chaos-tests/console`, each file against a new cluster.
+
+use std::path::Path;
+use std::process::Command;
+
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
+use chaos_tests::joining_node::output_text;
+use chaos_tests::requirements::tool;
+
+async fn run_in_chromium(file: &str, options: &ClusterOptions) {
+    let cluster = DevCluster::start(options).await;
+    let mut node = Command::new("node");
+    node.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("console"));
+    node.args(["--test", "--test-reporter=tap", file])
+        .env("NODE_PATH", tool("STRONGROOM_CONSOLE_MODULES"));
+    node.env("DEV_DIRECTORY", cluster.ca.parent().unwrap()).env("NODE_EXTRA_CA_CERTS", &cluster.ca);
+    let output = node.env("STRONGROOM_BIN", binary()).output().unwrap();
+    let printed = output_text(&output);
+    println!("{printed}");
+    assert!(output.status.success(), "{file} ended with {}", output.status);
+    assert!(
+        printed.contains("# skipped 0") && !printed.contains("# pass 0"),
+        "a test was left out"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_page_is_escaped_and_accessible() {
+    run_in_chromium("pages.test.js", &ClusterOptions::default()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_way_to_sign_in_works_and_other_sites_change_nothing() {
+    run_in_chromium("sign-in.test.js", &ClusterOptions::default()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_role_can_do_its_tasks() {
+    run_in_chromium("tasks.test.js", &ClusterOptions::default()).await;
+}
