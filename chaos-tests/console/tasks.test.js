@@ -36,21 +36,26 @@ test("create, rotate, try and destroy a key", async (t) => {
 
   await follow(page, "cards");
   await confirm(page, "Schedule destruction", { "Type the key's name": "card" });
-  await see(page, "Nothing was changed");
+  assert.equal(await page.locator("[role=dialog]:visible input:invalid").count(), 1);
+  const form = { action: "schedule-destruction", after: "30d", confirm: "card", csrf: await page.locator("[name=csrf]").first().inputValue() };
+  assert.match(await (await page.request.post(page.url(), { form })).text(), /Nothing was changed/);
   assert.equal((await api("GET /v1/keys/cards")).state, "enabled");
   await page.goto(`${consoleUrl}keys/default/cards`);
   await confirm(page, "Schedule destruction", { "Type the key's name": "cards", "Waiting period": "30d" });
   await see(page, "This key will be destroyed in 30 days");
   await confirm(page, "Cancel destruction");
+  await see(page, "The destruction was canceled.");
+  await confirm(page, "Mark compromised", { Reason: "an old copy", "Only this version": "1", "Type the key's name": "cards" });
+  await page.getByRole("row", { name: /^1 compromised/ }).waitFor();
   await confirm(page, "Mark compromised", { Reason: "found in a log", "Type the key's name": "cards" });
-  await see(page, "The key was marked as compromised.");
+  await see(page, "Marked as compromised just now");
   assert.equal((await api("GET /v1/keys/cards")).compromised.reason, "found in a log");
 });
 
 test("a signature from the console verifies", async (t) => {
   await api("POST /v1/keys", { name: "releases", algorithm: "ed25519" });
   const page = await signIn(await newPage(browser, t), cluster.token, `${consoleUrl}keys/default/releases/try`);
-  await page.getByLabel("Text, or").fill("hi");
+  await page.getByLabel("Text").fill("hi");
   await press(page, "Sign");
   assert.ok((await api("POST /v1/keys/releases/verify", { message: "aGk=", signature: await page.innerText("#result") })).valid);
 });
@@ -76,9 +81,21 @@ test("find what a leaked token and its child did, and revoke both", async (t) =>
   assert.equal((await sign(child)).status, 200);
   const page = await signIn(await newPage(browser, t));
   await follow(page, "Access");
+  await page.getByLabel("Namespace").selectOption("billing");
+  await press(page, "Show");
+  await page.waitForURL(/namespace=billing/);
+  assert.match(await page.getByRole("row", { name: /^ci / }).innerText(), /admin/);
+  const machine = await api("POST /v1/namespaces/billing/machines", { name: "robot" });
+  const { secret } = await api("POST /v1/namespaces/billing/machines/robot/secrets", {});
+  for (const text of [secret, "robot", machine.principal.slice(0, 16)]) {
+    await page.getByLabel("Find a principal").fill(text);
+    await press(page, "Find");
+    await page.getByRole("heading", { name: "robot" }).waitFor();
+    await page.goBack();
+  }
   await page.getByLabel("Find a principal").fill(leaked.token);
   await press(page, "Find");
-  assert.match(await page.getByRole("row", { name: "receipts" }).innerText(), /billing\s+sign\s+1\b.*forgery/s);
+  assert.match(await page.getByRole("row", { name: "receipts" }).innerText(), /billing\s+sign\s+1\s+1\b.*forgery/s);
   assert.equal(await page.innerText("h1"), "ci");
   assert.ok(!(page.url() + (await page.content())).includes(leaked.token));
   await see(page, "spare");
@@ -155,7 +172,7 @@ test("watch the leader change, and the cluster lose and regain its quorum", asyn
   await see(page, new RegExp(`(${watcher.name}|${other.name}) is the leader. The cluster would not survive`));
   await see(page, `Node ${name} does not respond`);
   process.kill(stopped[1].pid, "SIGSTOP");
-  await see(page, "This node got no response from a leader");
+  await see(page, `${watcher.name} got no response from a leader`);
   await page.reload();
   assert.equal(await page.getByRole("region", { name: "Nodes", exact: true }).getByRole("row").count(), 4);
   resume();

@@ -67,6 +67,14 @@ addEventListener("DOMContentLoaded", () => {
   enableButton("[data-back]", () => history.back());
   const seconds = document.querySelector("main")?.dataset.refresh;
   if (seconds) keepRefreshing(Number(seconds));
+  // A partial result stays visible while the complete one loads. Opening a dialog stops the loading.
+  const rest = document.getElementById("continue");
+  if (rest instanceof HTMLAnchorElement) {
+    const label = rest.textContent;
+    rest.textContent = "Reading the rest";
+    addEventListener("beforetoggle", () => (stop(), (rest.textContent = label)), { capture: true, once: true });
+    location.replace(rest.href);
+  }
 });
 
 addEventListener("keydown", (event) => {

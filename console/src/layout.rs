@@ -127,7 +127,10 @@ fn document(title: &str, status: StatusCode, body: &Markup) -> Response {
 
 pub(crate) fn error_page(problem: &Problem) -> Page {
     let content = html! {
-        h1 { (sentence(&problem.title).trim_end_matches('.')) }
+        h1 {
+            @if matches!(problem.code, Code::InvalidArgument | Code::Malformed) { "Check your input" }
+            @else { (sentence(&problem.title).trim_end_matches('.')) }
+        }
         (error_notice(problem))
         p.actions {
             button type="button" data-back hidden { "Go back" }

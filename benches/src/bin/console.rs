@@ -80,6 +80,9 @@ async fn main() -> ExitCode {
         slowest = slowest.max(times.median);
     }
 
+    let complete = load_page(&browser, &format!("{}&all=true", principal(&busy))).await;
+    println!("FIGURE activity of the busiest token, until it is complete: ms = {complete:.0}");
+
     let (duration, mut measured) =
         (Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.5)), [Vec::new(), Vec::new()]);
     for round in 0..env_or("BENCH_ROUNDS", 1) {

@@ -180,7 +180,7 @@ async fn tokens(
     let row = |(token, id): (&Token, &String)| {
         html! {
             td { (principal(context, &names, id)) }
-            td { @for role in &token.roles { (badge(role)) " " } }
+            td { @for it in &token.bindings { span title=(it.scope) { (badge(&it.role)) } " " } }
             td { @if let Some(owner) = &token.owner { (principal(context, &names, owner)) } }
             td { (time(context, token.created_at)) }
             td { (time_or_never(context, token.last_used_at)) }

@@ -43,7 +43,8 @@ pub(crate) async fn search(context: &Context) -> Result<Output> {
     let names = context.names(entries.iter().map(|it| it.principal.as_str()).collect()).await?;
     let link =
         |path| context.with_parameters(context.with_parameters(Url::new(path), &FILTERS), &OPTIONS);
-    let namespaces = context.namespaces_with(Right::ReadAudit);
+    let (namespaces, action) =
+        (context.namespaces_with(Right::ReadAudit), context.parameter("action"));
     let empty = if next_page_token.is_some() {
         "No record matches in this part of the log. The next page searches older records."
     } else {
@@ -76,6 +77,9 @@ pub(crate) async fn search(context: &Context) -> Result<Output> {
             (input(context, "To (UTC)", "to", "2030-01-31 14:00"))
             label.check { input type="checkbox" name="reads" checked[includes_reads(context)]; "Include reads" }
             button { "Search" }
+        }
+        @if !action.is_empty() && action.parse::<model_types::Action>().is_err() && entries.is_empty() {
+            p.notice.warn { "No request of the API is called " code { (action) } "." }
         }
         section #records.card data-live {
             (audit_table(context, &names, scope, &entries, empty))
@@ -126,6 +130,26 @@ fn includes_reads(context: &Context) -> bool {
 }
 
 fn search_url(context: &Context) -> Result<Url> {
+    // The API would answer these mistakes with an empty list, which looks like an all-clear.
+    let principal = context.parameter("principal");
+    let is_whole = match principal.split_once(':') {
+        Some(("token" | "machine", id)) => model_types::TokenId::parse(id).is_some(),
+        Some(_) => true,
+        None => ["", "cluster", "stranger"].contains(&principal),
+    };
+    if !is_whole {
+        let detail = "The principal must be given in full, such as `token:<id>` or `user:corp/ann`. The Access page finds one by its name.";
+        return Err(problem(Code::InvalidArgument, detail));
+    }
+    if time_parameter(context, "from")?
+        .zip(time_parameter(context, "to")?)
+        .is_some_and(|(from, to)| from > to)
+    {
+        return Err(problem(
+            Code::InvalidArgument,
+            "The start of the period must not be after its end.",
+        ));
+    }
     let mut url = context.with_parameters(Url::api(scope(context)?, "audit/entries"), &FILTERS);
     for name in ["from", "to"] {
         url = url.query(

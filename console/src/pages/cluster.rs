@@ -9,7 +9,7 @@ use wire::{ClusterStatus, Code, HsmState, NodeStatus};
 
 use super::{attention, overview};
 use crate::api::Result;
-use crate::components::{badge, table, time, time_or_never};
+use crate::components::{badge, table, time_or_never};
 use crate::context::{Context, LEADER_TIMEOUT, Output, needs};
 use crate::format::{count, duration, number};
 use crate::layout::Page;
@@ -21,7 +21,15 @@ const NODE_HEIGHT: usize = 92;
 const ZONES_TOP: usize = 36;
 
 pub(crate) async fn show(context: &Context) -> Result<Output> {
-    let (status, is_current) = fetch(context).await?;
+    let (mut status, is_current) = fetch(context).await?;
+    for node in &mut status.nodes {
+        // These would be out of date.
+        node.lag = node.lag.filter(|_| is_current && node.phase.is_some());
+        node.role = node.role.filter(|_| is_current);
+    }
+    let own_id = context.request.console.gateway.dispatcher().node_id().0;
+    let own_name =
+        status.nodes.iter().find(|it| it.id == own_id).map_or("This node", |it| &it.name);
     let problems: Vec<_> = status.nodes.iter().flat_map(attention::node).collect();
     let leader = status.nodes.iter().find(|it| is_current && Some(it.id) == status.leader);
     let content = html! {
@@ -37,9 +45,9 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
                 }
             } @else {
                 p.notice.bad {
-                    strong { "This node got no response from a leader. " }
+                    strong { (own_name) " got no response from a leader. " }
                     "If this lasts, requests fail until a majority of the nodes can reach each other. "
-                    "This page shows what this node knows"
+                    "This page shows what " (own_name) " knows"
                     @if let Some(age) = status.age { ": it last heard from a leader " (duration(age)) " ago" }
                     "."
                 }
@@ -161,7 +169,7 @@ fn node_table(context: &Context, status: &ClusterStatus) -> Markup {
             td { (node.lag.map(number).unwrap_or_default()) }
             td { @if let Some(hsm) = &node.hsm { (badge(hsm.state)) " " (hsm.kind) } }
             td { @if let Some(storage) = node.storage { (number(storage.free_bytes >> 20)) " MiB" } }
-            td { @if let Some(at) = node.last_contact { (time(context, at.min(context.now))) } }
+            td { @if let Some(at) = node.last_contact { (duration(wire::Span(context.now.0.saturating_sub(at.0)))) " ago" } }
             td { code { (node.address) } }
         }
     };

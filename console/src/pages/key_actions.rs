@@ -71,7 +71,7 @@ const ACTIONS: [KeyAction; 6] = {
             right: Right::CompromiseKey,
             label: "Mark compromised",
             effect: "The key never encrypts or signs again, and decrypts only for callers who accept the risk. This cannot be undone.",
-            done: "The key was marked as compromised.",
+            done: "The compromise was recorded.",
             states: &[Enabled, Disabled, PreActive, Suspended, Deactivated],
             is_destructive: true,
         },
@@ -113,12 +113,25 @@ fn dialog(context: &Context, key: &Key, action: &KeyAction) -> Markup {
         @if let Some(at) = key.usage.last_used_at.filter(|_| action.is_destructive || action.right == Right::DisableKey) {
             p { "It was last used " (time(context, at)) "." }
         }
-        @if action.right == Right::CompromiseKey { label { "Reason" input name="reason" required; } }
+        @if action.right == Right::CompromiseKey {
+            label { "Reason" input name="reason" required; }
+            @if context.may_on_key(Right::CompromiseVersion) {
+                label {
+                    "Only this version (leave it empty for the whole key)"
+                    input type="number" name="version" min="1" max=(key.latest_version);
+                }
+            }
+        }
         @if action.right == Right::ScheduleKeyDestruction {
-            label { "Waiting period (optional, such as 30d)" input name="after"; }
+            label { "Waiting period" input name="after" value="30d" required; }
         }
         @if action.is_destructive {
-            label { "Type the key's name to confirm" input name="confirm" required autocomplete="off"; }
+            // A period is the only character of a key's name that is special in a pattern.
+            label {
+                "Type the key's name to confirm"
+                input name="confirm" required autocomplete="off" title=(key.name)
+                    pattern=(key.name.replace('.', "\\."));
+            }
         }
     };
     let (question, url) = (format!("{}: {}", action.label, key.name), page_url(context));
@@ -149,9 +162,7 @@ pub(crate) async fn perform(context: &Context) -> Result<Output> {
     }
     let body = if action.right == Right::CompromiseKey {
         Some(json!({"reason": context.parameter("reason")}))
-    } else if action.right == Right::ScheduleKeyDestruction
-        && !context.parameter("after").is_empty()
-    {
+    } else if action.right == Right::ScheduleKeyDestruction {
         let after = context.parameter("after").parse::<Span>();
         Some(
             json!({"after": after.map_err(|reason| problem(Code::InvalidArgument, format!("The waiting period is {reason}")))?}),
@@ -159,7 +170,11 @@ pub(crate) async fn perform(context: &Context) -> Result<Output> {
     } else {
         None
     };
-    context.api.send(Method::POST, api_url(context).join(action.route), body).await?;
+    let url = match context.parameter("version") {
+        "" => api_url(context),
+        version => api_url(context).join("versions").join(version),
+    };
+    context.api.send(Method::POST, url.join(action.route), body).await?;
     Ok(redirect(&page_url(context).query("done", action.route)))
 }
 

@@ -9,7 +9,7 @@ use model_types::{Right, TokenId};
 use serde_json::json;
 use tokio::time::Instant;
 use wire::{
-    AccessRecord, ActionCount, Activity, ActivityQuery, Code, Machines, Permissions,
+    AccessRecord, ActionCount, Activity, ActivityQuery, Code, Machine, Machines, Permissions,
     PrincipalNames, Tokens,
 };
 
@@ -23,6 +23,8 @@ use crate::url::Url;
 
 /// How long the page reads the audit log before it shows a partial result.
 const SCAN_TIME_MAX: Duration = Duration::from_secs(10);
+/// How many records are read before the page first appears, so that Revoke is available at once.
+const FIRST_RECORDS: u32 = 100_000;
 const ROWS_SHOWN: usize = 200;
 
 fn page_url(id: &str) -> Url {
@@ -34,7 +36,7 @@ pub(crate) async fn find(context: &Context) -> Result<Output> {
     let text = context.parameter("text");
     let found = match candidates(text) {
         ids if ids.len() == 1 => ids,
-        ids if ids.is_empty() => named(context, text).await?,
+        ids if ids.is_empty() => search(context, text).await?,
         ids => {
             let names = context.names(ids.iter().map(String::as_str).collect()).await?;
             vec![names.names.into_keys().next().unwrap_or_else(|| ids[0].clone())]
@@ -44,13 +46,13 @@ pub(crate) async fn find(context: &Context) -> Result<Output> {
         // The text is not repeated, because it may be a secret.
         [] => Err(problem(
             Code::NotFound,
-            "No token or machine in this namespace has that name. Give a whole token, an id, or a principal such as user:corp/ann.",
+            "No token, machine or machine secret in this namespace matches. Try another namespace, or give a whole token or a principal such as user:corp/ann.",
         )),
         [id] => Ok(redirect(&page_url(id))),
         several => {
             let names = context.names(several.iter().map(String::as_str).collect()).await?;
             let list = html! {
-                h1 { "Several principals have this name" }
+                h1 { "Several principals match" }
                 section.card { ul { @for id in several { li { (principal(context, &names, id)) } } } }
             };
             Ok(Page::new("Find a principal", list).into())
@@ -58,42 +60,59 @@ pub(crate) async fn find(context: &Context) -> Result<Output> {
     }
 }
 
-/// The principals that a text may stand for, unless it is a name.
-fn candidates(text: &str) -> Vec<String> {
-    // A token has the form `<prefix>.<id>.<secret>`. The text may be a whole header or command line.
+/// Returns the id in a credential of the form `<prefix>.<id>.<secret>`. The text may be a whole header
+/// or command line.
+fn credential_id(text: &str, prefix: &str) -> Option<TokenId> {
     let mut words = text.split(|it: char| it.is_whitespace() || "\"'=".contains(it));
-    if let Some(id) =
-        words.find_map(|word| TokenId::parse(word.strip_prefix("sr")?.split('.').nth(1)?))
-    {
+    words.find_map(|word| TokenId::parse(word.strip_prefix(prefix)?.split('.').next()?))
+}
+
+/// The principals that a text may stand for. None if the namespace must be searched for it.
+fn candidates(text: &str) -> Vec<String> {
+    let (kind, id) = text.split_once(':').unwrap_or_default();
+    if let Some(id) = credential_id(text, "sr.") {
         vec![format!("token:{id}")]
     } else if let Some(id) = TokenId::parse(text) {
         vec![format!("token:{id}"), format!("machine:{id}")]
-    } else if ["token:", "machine:", "user:", "service:"].iter().any(|it| text.starts_with(it)) {
+    } else if ["user", "service"].contains(&kind)
+        || (["token", "machine"].contains(&kind) && TokenId::parse(id).is_some())
+    {
         vec![text.to_owned()]
     } else {
         Vec::new()
     }
 }
 
-async fn named(context: &Context, name: &str) -> Result<Vec<String>> {
+/// Finds tokens and machines by their name, the start of their principal, or a machine's secret.
+async fn search(context: &Context, text: &str) -> Result<Vec<String>> {
     let list = |route, after: &str| {
         Url::api(context.parameter("namespace"), route)
             .query("page_size", PAGE_SIZE_MAX)
             .query("page_token", after)
     };
+    let matches = |name: &str, principal: &str| {
+        name == text || (text.contains(':') && principal.starts_with(text))
+    };
     let (mut found, mut next) = (Vec::new(), Some(String::new()));
     while let Some(after) = next {
         let Tokens { tokens, next_page_token } = context.api.get(list("tokens", &after)).await?;
-        found.extend(
-            tokens.iter().filter(|it| it.name == name).map(|it| format!("token:{}", it.id)),
-        );
+        let principals = tokens.into_iter().map(|it| (it.name, format!("token:{}", it.id)));
+        found.extend(principals.filter(|(name, id)| matches(name, id)).map(|it| it.1));
         next = next_page_token;
     }
+    let secret = credential_id(text, "srm.").map(|it| it.to_string());
+    let has_secret =
+        |machine: &Machine| machine.secrets.iter().any(|it| Some(&it.id) == secret.as_ref());
     next = context.may_in_namespace(Right::ListMachines).then(String::new);
     while let Some(after) = next {
         let Machines { machines, next_page_token } =
             context.api.get(list("machines", &after)).await?;
-        found.extend(machines.into_iter().filter(|it| it.name == name).map(|it| it.principal));
+        found.extend(
+            machines
+                .into_iter()
+                .filter(|it| matches(&it.name, &it.principal) || has_secret(it))
+                .map(|it| it.principal),
+        );
         next = next_page_token;
     }
     Ok(found)
@@ -152,8 +171,8 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
             (summary(context, activity))
             @if !created.is_empty() {
                 section.card {
-                    h2 { "Credentials that it created" }
-                    p.muted { "Their activity is included above." }
+                    h2 { "Related principals" }
+                    p.muted { "It created these, or is a session of one of them. Their activity is included above." }
                     ul {
                         @for id in created.iter().take(ROWS_SHOWN) {
                             li { (principal(context, &names, id)) @if is_gone(id) { " " (badge("revoked or expired")) } }
@@ -172,14 +191,20 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
 
 async fn activity(context: &Context, id: &str) -> Result<Activity> {
     let (from, to) = (time_parameter(context, "from")?, time_parameter(context, "to")?);
-    let mut query =
-        ActivityQuery { principals: vec![id.to_owned()], from, to, ..ActivityQuery::default() };
+    let records_max = context.parameter("all").is_empty().then_some(FIRST_RECORDS);
+    let mut query = ActivityQuery {
+        principals: vec![id.to_owned()],
+        from,
+        to,
+        records_max,
+        ..ActivityQuery::default()
+    };
     let (mut all, deadline) = (Activity::default(), Instant::now() + SCAN_TIME_MAX);
     loop {
         all.extend(
             context.api.post(Url::api(scope(context)?, "audit/activity"), json!(query)).await?,
         );
-        if all.next_leaf.is_none() || Instant::now() >= deadline {
+        if all.next_leaf.is_none() || records_max.is_some() || Instant::now() >= deadline {
             return Ok(all);
         }
         (query.principals, query.next_leaf) = (all.principals.clone(), all.next_leaf);
@@ -200,11 +225,28 @@ fn summary(context: &Context, activity: &Activity) -> Markup {
             td { @if let Some(risk) = it.risk { (badge(risk)) } }
         }
     };
-    let columns =
-        ["Key", "Namespace", "Action", "Succeeded", "Items", "Failed", "First", "Last", "Risk"];
+    let columns = [
+        "Key",
+        "Namespace",
+        "Action",
+        "Versions",
+        "Succeeded",
+        "Items",
+        "Failed",
+        "First",
+        "Last",
+        "Risk",
+    ];
     let risks: BTreeSet<_> = activity.actions.iter().filter_map(|it| it.risk).collect();
     html! {
-        @if let Some(leaf) = activity.next_leaf {
+        @if let Some(leaf) = activity.next_leaf.filter(|_| context.parameter("all").is_empty()) {
+            @let parameters = ["id", "namespace", "from", "to", "done"];
+            @let rest = context.with_parameters(Url::new("/ui/access/principal"), &parameters).query("all", "true");
+            p.notice.warn role="status" {
+                "So far, this summary covers the first " (count(leaf, "record")) " of the log. "
+                a #continue href=(rest) { "Read the rest" } "."
+            }
+        } @else if let Some(leaf) = activity.next_leaf {
             p.notice.bad {
                 "This summary is incomplete: it ends before record " (leaf) ". Choose a shorter period, or run "
                 code { "strongroom audit activity" } "."
@@ -252,7 +294,7 @@ fn access_changes(context: &Context, scope: &str, changes: &[AccessRecord]) -> M
         @if !changes.is_empty() {
             section.card {
                 h2 { "Changes to access" }
-                p.muted { "Revoking the principal does not undo these." }
+                p.muted { "Check that you have undone each of these. Revoking one principal does not do that." }
                 (table("Changes to access", &["When", "Action", "Namespace", "Details"], changes.iter().rev().take(ROWS_SHOWN).map(row), ""))
                 (omitted(changes.len()))
             }
@@ -360,13 +402,15 @@ pub(crate) async fn revoke(context: &Context) -> Result<Output> {
 fn a_pasted_token_is_reduced_to_its_id() {
     let id = "0123456789abcdef0123456789abcdef";
     for text in [
-        format!("srt.{id}.c2VjcmV0"),
-        format!("Authorization: Bearer srt.{id}.c2VjcmV0"),
-        format!("TOKEN=\"srt.{id}.c2Vj\""),
+        format!("sr.{id}.c2VjcmV0"),
+        format!("Authorization: Bearer sr.{id}.c2VjcmV0"),
+        format!("TOKEN=\"sr.{id}.c2Vj\""),
     ] {
         assert_eq!(candidates(&text), [format!("token:{id}")]);
     }
     assert_eq!(candidates(id).len(), 2);
     assert_eq!(candidates("user:corp/ann"), ["user:corp/ann"]);
-    assert!(candidates("ci-deploy").is_empty());
+    for text in ["ci-deploy", "token:01234567", &format!("srm.{id}.c2VjcmV0")] {
+        assert!(candidates(text).is_empty(), "{text}");
+    }
 }

@@ -43,7 +43,7 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
                 (csrf_field(context))
                 // Browsers drop the first line break of a text area.
                 label {
-                    "Text, or a ciphertext in base64"
+                    "Text" @if operations.iter().any(|it| it.0 == Right::Decrypt) { ", or a ciphertext in base64" }
                     textarea name="text" rows="4" autofocus { "\n" (context.request.raw("text")) }
                 }
                 @if operations.iter().any(|it| it.0 != Right::Sign) {

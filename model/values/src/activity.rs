@@ -1,6 +1,6 @@
 //! A summary of the audit log: what a principal did, or what passed through a node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model_types::words;
 use serde::{Deserialize, Serialize};
@@ -22,6 +22,9 @@ pub struct ActivityQuery {
     pub from: Option<Time>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<Time>,
+    /// Return an incomplete summary after reading about this many records, to show progress.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub records_max: Option<u32>,
     /// To continue an incomplete summary, pass its `next_leaf` here and its `principals` above.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_leaf: Option<u64>,
@@ -31,14 +34,15 @@ pub struct ActivityQuery {
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Activity {
-    /// The principals of the query, and those for which they created a credential.
+    /// The principals of the query, and those for which they created a credential. For a session,
+    /// also the principal that logged in.
     pub principals: Vec<String>,
     /// The requests by key and action, with the highest risk first.
     pub actions: Vec<ActionCount>,
     /// The number of requests from each address.
     pub sources: BTreeMap<String, u64>,
-    /// The changes that created a credential or changed permissions. Revoking the principal does not
-    /// undo them.
+    /// The changes that created a credential or changed permissions. They may still be in
+    /// effect after the principal is revoked.
     pub access_changes: Vec<AccessRecord>,
     /// If the log was pruned, the index of the oldest record that it still has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -62,6 +66,8 @@ pub struct ActionCount {
     pub failed: u64,
     /// The values that the successful requests processed. A batch has several.
     pub items: u64,
+    /// The key versions that the successful requests used.
+    pub versions: BTreeSet<u32>,
     pub first_at: Time,
     pub last_at: Time,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -110,6 +116,7 @@ impl ActionCount {
         self.succeeded += later.succeeded;
         self.failed += later.failed;
         self.items += later.items;
+        self.versions.extend(&later.versions);
         (self.last_at, self.risk) = (later.last_at, self.risk.max(later.risk));
     }
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use merkle_log::{AuditActor, LeafOf, Outcome};
 use model::Principal;
-use model_types::{Action, Namespace};
+use model_types::{Action, Namespace, TokenId};
 use pipeline::Error;
 use raft_store::{AuditFiles, LeafError};
 use values::{AccessRecord, ActionCount, Activity, ActivityQuery, KeyRisk, Time};
@@ -45,6 +45,9 @@ pub(crate) struct ActivityScan {
     /// The only namespace whose records the caller may read.
     namespace: Option<Namespace>,
     tokens: BTreeSet<[u8; 16]>,
+    /// The tokens of the query that may be sessions. The log records a session's requests under the
+    /// principal that logged in, so the scan must find that login.
+    pub(crate) possible_sessions: BTreeSet<[u8; 16]>,
     principals: BTreeSet<String>,
     /// The counts by namespace, key and action.
     counts: BTreeMap<String, ActionCount>,
@@ -68,6 +71,7 @@ impl ActivityScan {
             query,
             namespace,
             tokens,
+            possible_sessions: BTreeSet::new(),
             principals: BTreeSet::new(),
             counts,
             count_name,
@@ -81,6 +85,7 @@ impl ActivityScan {
                     .ok_or_else(|| Error::invalid_field("principals", message))?,
             );
         }
+        scan.possible_sessions.clone_from(&scan.tokens);
         Ok(scan)
     }
 
@@ -92,6 +97,7 @@ impl ActivityScan {
     ) -> Result<Activity, LeafError> {
         let (pruned_before, started) = (Some(leaves.start).filter(|it| *it > 0), Instant::now());
         leaves.start = leaves.start.max(self.query.next_leaf.unwrap_or(0));
+        let mut records_left = self.query.records_max.unwrap_or(u32::MAX);
         'segments: while !leaves.is_empty() {
             let part = leaves.start..files.segment_of(leaves.start).end.min(leaves.end);
             let summary = SegmentSummary::load(files, part.start, newest);
@@ -107,9 +113,10 @@ impl ActivityScan {
                         &LeafOf::parse(encoded).map_err(|_| LeafError::HashMismatch(index))?,
                     );
                     leaves.start = index + 1;
+                    records_left = records_left.saturating_sub(1);
                 }
                 let rows = self.counts.len() + self.sources.len() + self.access_changes.len();
-                if rows >= ROWS_MAX || started.elapsed() >= SCAN_TIME_MAX {
+                if records_left == 0 || rows >= ROWS_MAX || started.elapsed() >= SCAN_TIME_MAX {
                     break 'segments;
                 }
             }
@@ -130,6 +137,9 @@ impl ActivityScan {
     }
 
     fn may_match(&self, summary: &SegmentSummary) -> bool {
+        if !self.possible_sessions.is_empty() && summary.may_contain(Action::Login.as_str()) {
+            return true;
+        }
         // Records before the period matter only if they create a credential.
         let creates_credential = || {
             ACCESS_CHANGES
@@ -143,7 +153,26 @@ impl ActivityScan {
                 || self.principals.iter().any(|it| summary.may_contain(it)))
     }
 
+    /// Follows the principal of a login that created one of the queried tokens as its session.
+    fn follow_session(&mut self, leaf: &LeafOf<&str>) {
+        let created = leaf
+            .details
+            .iter()
+            .find(|(name, _)| *name == "token")
+            .and_then(|it| TokenId::parse(it.1));
+        if created.is_some_and(|id| self.possible_sessions.remove(&id.0))
+            && leaf.action == Action::Login.as_str()
+            && self.namespace.as_ref().is_none_or(|it| it.as_str() == leaf.namespace)
+            && let Some(principal) = Principal::parse(&leaf.who.to_string())
+        {
+            self.follow(&principal);
+        }
+    }
+
     fn add(&mut self, index: u64, leaf: &LeafOf<&str>) {
+        if !self.possible_sessions.is_empty() && leaf.stamp.outcome == Outcome::Done {
+            self.follow_session(leaf);
+        }
         let is_selected = match (self.query.node, &leaf.who) {
             (Some(node), _) => leaf.edge == node,
             (None, AuditActor::Token(id)) => self.tokens.contains(id),
@@ -181,6 +210,8 @@ impl ActivityScan {
                 details: leaf
                     .details
                     .iter()
+                    // Keyed hashes mean nothing to a reader.
+                    .filter(|(name, _)| !["name", "idempotency_key"].contains(name))
                     .map(|(name, value)| ((*name).into(), (*value).into()))
                     .collect(),
             });
@@ -189,7 +220,7 @@ impl ActivityScan {
             *self.sources.entry(source).or_default() += 1;
         }
         if leaf.keys.is_empty() {
-            self.count(leaf, at, None, 0);
+            self.count(leaf, at, None, (0, 0));
         }
         for key in &leaf.keys {
             let id = key.id.filter(|_| key.name.is_empty()).map(hex::encode);
@@ -197,12 +228,18 @@ impl ActivityScan {
                 leaf,
                 at,
                 Some(id.as_deref().unwrap_or(key.name)),
-                key.items.saturating_sub(key.failed),
+                (key.version, key.items.saturating_sub(key.failed)),
             );
         }
     }
 
-    fn count(&mut self, leaf: &LeafOf<&str>, at: Time, key: Option<&str>, items: u16) {
+    fn count(
+        &mut self,
+        leaf: &LeafOf<&str>,
+        at: Time,
+        key: Option<&str>,
+        (version, items): (u32, u16),
+    ) {
         let has_effect = matches!(leaf.stamp.outcome, Outcome::Released | Outcome::Done);
         let has_succeeded =
             has_effect || (leaf.stamp.outcome == Outcome::Noted && leaf.reason.is_empty());
@@ -213,17 +250,21 @@ impl ActivityScan {
             succeeded: has_succeeded.into(),
             failed: (!has_succeeded).into(),
             items: if has_effect { items.into() } else { 0 },
+            versions: BTreeSet::new(),
             first_at: at,
             last_at: at,
             risk: key.filter(|_| has_effect).and_then(|_| risk(leaf)),
         };
         self.count_name.clear();
         self.count_name.extend([leaf.namespace, " ", key.unwrap_or_default(), " ", leaf.action]);
+        let version = Some(version).filter(|it| has_effect && *it > 0);
         if let Some(earlier) = self.counts.get_mut(&self.count_name) {
+            earlier.versions.extend(version);
             return earlier.add(&count);
         }
         (count.namespace, count.key, count.action) =
             (leaf.namespace.into(), key.map(Into::into), leaf.action.into());
+        count.versions.extend(version);
         self.counts.insert(self.count_name.clone(), count);
     }
 
@@ -331,6 +372,18 @@ mod tests {
             ("export_key", 0, 0, None),
         ];
         assert_eq!(rows(&activity), expected);
+    }
+
+    #[test]
+    fn a_session_leads_to_the_principal_that_logged_in() {
+        let query = ActivityQuery { principals: vec![token(9)], ..ActivityQuery::default() };
+        let mut scan = ActivityScan::new(query, None).unwrap();
+        let details = vec![("token", "09090909090909090909090909090909")];
+        scan.add(0, &LeafOf { details, ..leaf(1, 1, "login", Outcome::Done, "") });
+        scan.add(1, &leaf(2, 1, "decrypt", Outcome::Released, "cards"));
+        let activity = scan.finish();
+        assert_eq!(activity.principals, [token(1), token(9)]);
+        assert_eq!(rows(&activity)[0], ("decrypt", 1, 2, Some(KeyRisk::Data)));
     }
 
     #[test]

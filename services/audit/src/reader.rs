@@ -148,7 +148,14 @@ impl AuditReader {
 
     /// Summarizes the records that the caller may read, or the next part of them.
     pub async fn activity(&self, query: ActivityQuery) -> Result<Activity, Error> {
-        let scan = ActivityScan::new(query, self.scope.namespace().cloned())?;
+        let mut scan = ActivityScan::new(query, self.scope.namespace().cloned())?;
+        scan.possible_sessions.retain(|id| {
+            let details = self
+                .service
+                .local
+                .read(|view| view::token_details(view, model_types::TokenId(*id)));
+            details.ok().flatten().is_none_or(|it| it.session.is_some())
+        });
         let ((log, head), shared) = (self.service.log()?, Arc::clone(&self.service.shared));
         let leaves = log.minimum..head.tree.size();
         self.service.with_files(move |files| scan.run(files, &shared.newest_summary, leaves)).await

@@ -97,6 +97,16 @@ async fn statistics_and_activity_cover_all_nodes() {
         ]
     );
     assert!(activity.principals.contains(&child.principal));
+    assert_eq!(activity.actions[0].versions, [1].into());
+    let session = root.login(json!({"method": "token", "secret": cluster.token})).await.ok();
+    let printed = cli(&cluster, &["audit", "activity", text(&session["token"])]).await;
+    assert!(printed.contains(&root.principal), "{printed}");
+    let query = wire::ActivityQuery {
+        principals: vec![leaked.principal.clone()],
+        records_max: Some(1),
+        ..Default::default()
+    };
+    assert!(root.client.activity(&query).await.unwrap().next_leaf.is_some());
     let by_node = run(&mut cluster.cli_command(&["audit", "activity", "--node", "n2"])).await;
     let printed = output_text(&by_node);
     assert!(printed.contains("decrypt") && printed.contains("could unwrap every key"), "{printed}");

@@ -8,7 +8,7 @@ use wire::{AccessRecord, ActionCount, Activity, ActivityQuery, Time};
 
 use super::failover::read_from_any_node;
 use super::filter;
-use crate::display::output::{facts, notice, or_dash, rows};
+use crate::display::output::{count, facts, list, notice, or_dash, rows};
 use crate::display::page::Page;
 use crate::{CliError, GlobalOptions, input::values};
 
@@ -36,7 +36,14 @@ impl Options {
         }
         let mut query = ActivityQuery { from: self.from, to: self.to, ..ActivityQuery::default() };
         if let Some(principal) = &self.principal {
-            query.principals.push(filter::resolve_principal(client, principal).await?);
+            let principal = filter::resolve_principal(client, principal).await?;
+            if !principal.contains(':') {
+                return Err(CliError::local(
+                    "no principal with that name or id was found: add `--namespace`, or give it in full as \
+                     `token:<id>`, `machine:<id>` or `user:<issuer>/<subject>`",
+                ));
+            }
+            query.principals.push(principal);
         }
         if let Some(node) = &self.node {
             query.node = Some(node_id(client, node).await?);
@@ -74,7 +81,7 @@ async fn node_id(client: &Client, node: &str) -> Result<u64, CliError> {
 }
 
 fn page(activity: &Activity) -> Page {
-    let count = |it: &ActionCount| {
+    let row = |it: &ActionCount| {
         let [succeeded, items, failed] =
             [it.succeeded, it.items, it.failed].map(|it| it.to_string());
         let (key, last) = (or_dash(it.key.as_ref()), it.last_at.to_string());
@@ -82,6 +89,7 @@ fn page(activity: &Activity) -> Page {
             key,
             it.namespace.clone(),
             it.action.clone(),
+            list(it.versions.iter()),
             succeeded,
             items,
             failed,
@@ -90,17 +98,26 @@ fn page(activity: &Activity) -> Page {
             or_dash(it.risk),
         ]
     };
-    let header =
-        ["KEY", "NAMESPACE", "ACTION", "SUCCEEDED", "ITEMS", "FAILED", "FIRST", "LAST", "RISK"];
-    let actions = rows(header, activity.actions.iter().map(count))
+    let header = [
+        "KEY",
+        "NAMESPACE",
+        "ACTION",
+        "VERSIONS",
+        "SUCCEEDED",
+        "ITEMS",
+        "FAILED",
+        "FIRST",
+        "LAST",
+        "RISK",
+    ];
+    let actions = rows(header, activity.actions.iter().map(row))
         .droppable(["FIRST", "LAST"])
         .when_empty("the log has no such requests");
     let risks: BTreeSet<_> = activity.actions.iter().filter_map(|it| it.risk).collect();
     let principals = activity.principals.iter().map(|it| ("principal", it.clone()));
-    let sources = activity
-        .sources
-        .iter()
-        .map(|(source, requests)| ("source", format!("{source} ({requests} requests)")));
+    let sources = activity.sources.iter().map(|(source, requests)| {
+        ("source", format!("{source} ({})", count(*requests, "request")))
+    });
     let page = facts(principals.chain(sources))
         .and(actions)
         .and(facts(risks.iter().rev().map(|it| (it.as_str(), it.advice().to_owned()))));
@@ -108,12 +125,8 @@ fn page(activity: &Activity) -> Page {
         return page;
     }
     let change = |it: &AccessRecord| {
-        let details: Vec<_> = it
-            .details
-            .iter()
-            .filter(|(name, _)| *name != "name")
-            .map(|(name, value)| format!("{name}={value}"))
-            .collect();
+        let details: Vec<_> =
+            it.details.iter().map(|(name, value)| format!("{name}={value}")).collect();
         [
             it.leaf.to_string(),
             it.at.to_string(),
