@@ -101,18 +101,22 @@ async fn search(context: &Context, text: &str) -> Result<Vec<String>> {
         next = next_page_token;
     }
     let secret = credential_id(text, "srm.").map(|it| it.to_string());
-    let has_secret =
-        |machine: &Machine| machine.secrets.iter().any(|it| Some(&it.id) == secret.as_ref());
     next = context.may_in_namespace(Right::ListMachines).then(String::new);
     while let Some(after) = next {
         let Machines { machines, next_page_token } =
             context.api.get(list("machines", &after)).await?;
-        found.extend(
-            machines
-                .into_iter()
-                .filter(|it| matches(&it.name, &it.principal) || has_secret(it))
-                .map(|it| it.principal),
-        );
+        for machine in machines {
+            if let Some(id) = &secret {
+                // A list of machines omits their secrets.
+                let url = Url::api(context.parameter("namespace"), "machines").join(&machine.name);
+                let Machine { secrets, .. } = context.api.get(url).await?;
+                if secrets.iter().any(|it| it.id == *id) {
+                    return Ok(vec![machine.principal]);
+                }
+            } else if matches(&machine.name, &machine.principal) {
+                found.push(machine.principal);
+            }
+        }
         next = next_page_token;
     }
     Ok(found)
