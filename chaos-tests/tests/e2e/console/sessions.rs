@@ -22,6 +22,7 @@ async fn a_link_is_no_token_and_works_once_across_all_nodes() {
     let link = root.call("POST /v1/auth/links").await.ok();
     let end: Time = text(&link["expires_at"]).parse().unwrap();
     assert!(end.0 <= Time::now().0 + 301_000);
+    assert_eq!(root.call("GET /v1/tokens?kind=session").await.ok()["tokens"], json!([]));
     root.with_token(text(&link["code"])).call("GET /v1/keys").await.assert_code("unauthenticated");
     anonymous
         .login(json!({"method": "token", "secret": link["code"]}))

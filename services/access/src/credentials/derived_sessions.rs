@@ -19,6 +19,8 @@ use crate::credentials::login::LoginRequest;
 use crate::service::AccessService;
 use crate::validate::invalid;
 
+/// No session has this name, because a session is named after its principal.
+pub(super) const LINK_NAME: &str = "sign-in link";
 const LINK_TTL: Span = Span(5 * 60_000);
 const SESSION_TTL_MAX: Span = Span::from_hours(12);
 
@@ -43,7 +45,7 @@ impl AccessService {
                 (id, Credential::link_digest(text.as_bytes())),
                 LINK_TTL,
             )?;
-            Ok(IssueToken { name: "sign-in link".into(), ..link })
+            Ok(IssueToken { name: LINK_NAME.into(), ..link })
         };
         Ok(self.requests.commit_self_service(request, decide).await?.map(|link| (link, text)))
     }

@@ -14,6 +14,7 @@ use pipeline::{
 use values::TokenKind;
 use zeroize::Zeroizing;
 
+use crate::credentials::derived_sessions::LINK_NAME;
 use crate::escalation::EscalationCheck;
 use crate::messages;
 use crate::render;
@@ -78,7 +79,9 @@ impl AccessService {
             let (tokens, next) = paginate(tokens, page, Token::sort_key);
             let (can_list_all, mut listed) =
                 (authz.is_allowed(Right::ListTokens, &Scope::Cluster)?, Vec::new());
-            for token in &tokens {
+            // Sign-in links are stored as sessions, but are not sessions yet.
+            for token in tokens.iter().filter(|it| kind == TokenKind::Token || it.name != LINK_NAME)
+            {
                 if can_list_all
                     || view::token_details(authz, token.id)?.is_none_or(|it| !it.is_of_cluster)
                 {
