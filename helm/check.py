@@ -39,6 +39,8 @@ UNUSED = {"bootstrap.token_file", "log.file", "peers.moved"}
 UNUSED |= {"audit.dir", "audit.segment_leaves"}
 # KMIP clients use the Service, whose names the certificate already has.
 UNUSED |= {"kmip.advertise"}
+# Only `strongroom dev` serves the console without TLS.
+UNUSED |= {"console.plain_listen"}
 
 
 def main() -> int:
@@ -281,7 +283,7 @@ def of_access() -> Iterator[str]:
     """An image from before access control gets none of its keys, until a value asks for one."""
     usual = render({}).objects
     newer = ("access.", "api.trusted_proxies", "api.proxy_protocol", "bootstrap.minting")
-    newer += ("outbound.", "audit.client_", "kmip.")
+    newer += ("outbound.", "audit.client_", "kmip.", "console.")
     yield from (f"{key} is written by default" for key in laws.keys(usual) if key.startswith(newer))
     if "access.failures_max" not in laws.keys(render({"access": {"failures_max": 0}}).objects):
         yield "the limit of failed authentications can not be turned off"

@@ -200,6 +200,7 @@ INSTALLATIONS: dict[str, Installation] = {
             "networkPolicy": {"enabled": True, "kmipCallers": [{"ipBlock": {"cidr": "10.0.0.0/24"}}]},
         }
     ),
+    "without the console": Installation({"console": {"enabled": False}}),
     "behind a balancer that hides addresses": Installation({"access": {"failures_max": 0}}),
     "one person who does everything": Installation({"bootstrap": {"minting": "open"}}),
     "pods that log in with their accounts": Installation({"access": {"tokenReview": {"enabled": True}}}),

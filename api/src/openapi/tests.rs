@@ -77,7 +77,7 @@ const CONTRACT: &str = "
 
 /// The path prefixes that also exist under `/v1/namespaces/{ns}`. `SHARED` lists the exceptions.
 const NAMESPACED: &str = "keys decrypt random hash jwks backup-recipient audit/entries audit/tail
-    tokens machines client-certificates bindings policies explain who-can permissions";
+    audit/activity tokens machines client-certificates bindings policies explain who-can permissions";
 const SHARED: [&str; 2] = ["GET /v1/audit/entries/{leaf}/proof", "GET /v1/policies/schema"];
 
 fn parsed() -> Value {

@@ -40,7 +40,7 @@ pub struct InventoryCounts {
     pub total: u64,
     pub states: BTreeMap<String, u64>,
     pub algorithms: BTreeMap<String, u64>,
-    /// Exposed keys are not counted. `GET /v1/cluster` lists them.
+    /// Exposed keys are not counted. The cluster status lists them.
     pub findings: BTreeMap<String, u64>,
 }
 

@@ -269,7 +269,8 @@ impl Row<'_> {
             if is_namespace_variant && self.tenant.name == "frozen" {
                 continue;
             }
-            let is_last = (!is_namespace_variant || self.line.needs == Requirement::Nothing)
+            let is_last = (!is_namespace_variant
+                || !matches!(self.line.needs, Requirement::Rights(_)))
                 && names.last() == Some(name);
             let response = if is_last { self.line.absent } else { "not_found" };
             cases.push(Case {
