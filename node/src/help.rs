@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use clap::Command;
 
 const GROUPS: [(&str, &[&str]); 9] = [
-    ("Get started", &["dev", "login", "logout", "whoami", "status", "key"]),
+    ("Get started", &["dev", "login", "logout", "whoami", "status", "key", "console"]),
     ("Encrypt data", &["encrypt", "decrypt", "reencrypt", "data-key", "data-key-pair"]),
     ("Sign and verify", &["sign", "verify", "jwt", "mac", "verify-mac", "hash"]),
     (
@@ -40,7 +40,7 @@ const GROUPS: [(&str, &[&str]); 9] = [
         ],
     ),
     ("Run a node", &["server", "init", "join", "health", "drain", "log-level", "hsm"]),
-    ("Manage the cluster", &["cluster", "operator", "bench"]),
+    ("Manage the cluster", &["cluster", "inventory", "operator", "bench"]),
     (
         "Back up and recover",
         &["backup", "recovery-kit", "restore", "recover", "recover-access", "end-doubt"],
