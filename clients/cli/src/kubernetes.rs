@@ -8,10 +8,10 @@ use clap::{Args, ValueHint};
 use client::Client;
 use k8s_kms::{Provider, Socket};
 use tokio::net::TcpListener;
-use tokio::signal::unix::{SignalKind, signal};
 use wire::{Login, LoginMethod, Span};
 
 use crate::display::notice::notice;
+use crate::signals::StopSignals;
 use crate::{CliError, GlobalOptions};
 
 #[derive(Args, Debug)]
@@ -36,8 +36,7 @@ pub struct Options {
 impl Options {
     pub(crate) async fn run(self, global: &GlobalOptions) -> Result<(), CliError> {
         let client = self.client(global)?;
-        let mut terminate = signal(SignalKind::terminate()).map_err(CliError::local)?;
-        let mut interrupt = signal(SignalKind::interrupt()).map_err(CliError::local)?;
+        let mut signals = StopSignals::install()?;
         let monitoring = match self.listen {
             Some(address) => Some(TcpListener::bind(address).await.map_err(|error| {
                 CliError::local(format_args!("cannot listen on {address}: {error}"))
@@ -51,13 +50,7 @@ impl Options {
         notice(format!("serving Kubernetes KMS v2 at {}", path.display()));
 
         let provider = Provider::new(client, self.key, global.timeout.into(), notice);
-        let shutdown = async {
-            tokio::select! {
-                _ = terminate.recv() => {}
-                _ = interrupt.recv() => {}
-            }
-        };
-        k8s_kms::serve(provider, socket, monitoring, shutdown).await;
+        k8s_kms::serve(provider, socket, monitoring, signals.recv()).await;
         Ok(())
     }
 

@@ -29,6 +29,7 @@ mod kubernetes;
 mod migrate;
 mod operations;
 mod report;
+mod signals;
 pub mod signed_file;
 mod status;
 #[cfg(test)]

@@ -13,13 +13,13 @@ use crypto::SecretBytes;
 use crypto::stream::{self, StreamHeader};
 use indicatif::ProgressBar;
 use model_types::limits::PLAINTEXT_MAX;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 use wire::{Bytes64, DataKeyRequest, Decrypt as DecryptBody, Scheme};
 
 use crate::choice::one_of;
 use crate::display::output::warn_if_compromised;
 use crate::display::target::{OutputTarget, STDIO_PATH, descriptor};
+use crate::signals::StopSignals;
 use crate::{CliError, GlobalOptions, input::source, input::user_file};
 
 /// The input size limit: enough for the longest API ciphertext as base64 in a UTF-16 file.
@@ -182,7 +182,7 @@ pub(crate) async fn transfer(
     work: impl FnOnce(&mut OutputTarget, &ProgressBar) -> Result<(), CliError> + Send + 'static,
 ) -> Result<(), CliError> {
     let temporary = target.temporary().map(Path::to_path_buf);
-    let mut terminate = signal(SignalKind::terminate()).map_err(CliError::local)?;
+    let mut signals = StopSignals::install()?;
     let (sender, receiver) = oneshot::channel();
     #[expect(clippy::disallowed_methods, reason = "a runtime would wait for a read that hangs")]
     std::thread::spawn(move || {
@@ -194,8 +194,7 @@ pub(crate) async fn transfer(
     });
     tokio::select! {
         outcome = receiver => return outcome.map_err(CliError::local)?,
-        _ = tokio::signal::ctrl_c() => {}
-        _ = terminate.recv() => {}
+        () = signals.recv() => {}
     }
     if let Some(path) = temporary {
         let _ = fs::remove_file(path);

@@ -23,7 +23,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::runtime::Handle;
-use tokio::signal::unix::{SignalKind, signal};
 
 use self::classifier::CiphertextClassifier;
 use self::cluster::{BlockingClient, KeyApi};
@@ -32,6 +31,7 @@ use self::report::ReencryptReport;
 use self::state::ReencryptJob;
 use crate::display::output::{count, notice};
 use crate::display::target::STDIO_PATH;
+use crate::signals::StopSignals;
 use crate::{CliError, GlobalOptions};
 
 /// Returns whether `path` is a directory or an encrypted file. Never reads from a pipe.
@@ -50,8 +50,7 @@ pub(crate) async fn run(mut options: Reencrypt, global: &GlobalOptions) -> Resul
         client: global.client()?.with_context(options.context.as_bytes()),
         runtime: Handle::current(),
     };
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(CliError::local)?;
-    let mut terminate = signal(SignalKind::terminate()).map_err(CliError::local)?;
+    let mut signals = StopSignals::install()?;
     let interrupted = Arc::new(AtomicBool::new(false));
     let stop_flag = interrupted.clone();
     let mut work =
@@ -59,8 +58,7 @@ pub(crate) async fn run(mut options: Reencrypt, global: &GlobalOptions) -> Resul
     let ended = loop {
         tokio::select! {
             ended = &mut work => break ended,
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
+            () = signals.recv() => {}
         }
         // Let the worker finish up the current file, so that its progress is not lost.
         interrupted.store(true, Ordering::Relaxed);
