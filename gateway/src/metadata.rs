@@ -173,17 +173,12 @@ impl Credential {
 
     /// The credential of a KMIP client that presented this certificate chain.
     pub fn kmip(certificates: &[Vec<u8>]) -> Self {
-        let key = certificates.first().and_then(|der| identity::CertificateKey::from_der(der));
-        key.map_or(Self::None, |key| Self::KmipCertificate(key.spki))
+        leaf_public_key(certificates).map_or(Self::None, Self::KmipCertificate)
     }
 
     /// The credential of an AWS client that presented this certificate chain instead of a signature.
     pub fn registered(certificates: &[Vec<u8>]) -> Self {
-        if let Self::KmipCertificate(spki) = Self::kmip(certificates) {
-            Self::RegisteredCertificate(spki)
-        } else {
-            Self::None
-        }
+        leaf_public_key(certificates).map_or(Self::None, Self::RegisteredCertificate)
     }
 
     /// Converts the credential to the type that the request pipeline verifies. A bearer token is
@@ -203,6 +198,11 @@ impl Credential {
             Self::Digest(digest) => pipeline::Credential::Bearer { digest: *digest },
         }
     }
+}
+
+/// Returns the `SubjectPublicKeyInfo` of the first certificate in a chain.
+fn leaf_public_key(certificates: &[Vec<u8>]) -> Option<Vec<u8>> {
+    identity::CertificateKey::from_der(certificates.first()?).map(|key| key.spki)
 }
 
 impl fmt::Debug for Credential {
