@@ -8,7 +8,8 @@ use crate::node::ResponseFuture;
 use crate::services::Services;
 
 impl Services {
-    /// Replaces a valid signature in `context` with its access key. Other credentials stay.
+    /// Verifies a signed request, and replaces the signature in `context` with the access key that
+    /// made it. Other kinds of credential are left unchanged.
     pub(crate) fn verify_signature<'a>(
         &'a self,
         context: &'a mut RequestContext,
@@ -47,7 +48,8 @@ impl Services {
     }
 }
 
-/// The receiving node translates a signed request. This limits what a compromised one can turn it into.
+/// Whether the AWS API has an operation for `action`. The receiving node translates a signed
+/// request, so this check limits what a compromised node can do with a client's signature.
 fn is_in_aws_api(action: Action) -> bool {
     use Action as A;
     matches!(

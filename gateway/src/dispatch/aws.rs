@@ -1,6 +1,6 @@
 //! The lookups that the AWS protocol needs to build a request or to explain an error.
 //!
-//! As in `lookup`, the results grant nothing.
+//! As in `lookup`, the results authorize nothing: the leader still authorizes the request.
 
 use model::{Key, Principal, view};
 use model_types::{KeyId, Namespace, Version};
@@ -12,7 +12,7 @@ use crate::dispatch::Dispatcher;
 use crate::error::GatewayError;
 use crate::services::Services;
 
-/// The region and the account that stand for a namespace in ARNs.
+/// The region and the account id that represent a namespace in ARNs.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct AwsAccount {
     pub region: String,
@@ -80,7 +80,8 @@ impl Dispatcher<Services> {
         if let Some(key) = named.filter(|it| it.state.destroyed_at().is_none()) {
             return Ok(Some(key));
         }
-        // Unlike a key's name, an alias can have moved.
+        // An alias can be moved to another key, so a lagging node could resolve it to the wrong
+        // one.
         self.wait_until_current(request).await?;
         let find = |view: &View<'_>| {
             let alias = view::alias(view, namespace, name)?;
@@ -106,9 +107,10 @@ impl Dispatcher<Services> {
         Ok(self.find(request, |view| Ok(view::import_key(view, target, id, now)?)).await?.is_some())
     }
 
-    /// Explains why a signature was rejected. Anything that this node cannot see is a mismatch.
+    /// Explains why the leader rejected a signature. If the checks that need no secret all pass,
+    /// the signature itself must be wrong.
     pub async fn explain_signature(&self, signed: &SignedRequest) -> SignatureFailure {
-        // The access key may have been revoked just now.
+        // Catch up with the leader first, because the access key may have just been revoked.
         drop(self.catch_up(Instant::now(), Instant::now() + self.options.leader_wait).await);
         let Services { local, requests, .. } = self.node();
         match local.read(|view| self.node().check_signed(view, signed)) {

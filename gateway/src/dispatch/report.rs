@@ -47,7 +47,7 @@ impl Dispatcher<Services> {
         request: RequestMetadata,
         hashes: ReportHashes,
     ) -> Result<u64, Error> {
-        // Writing the report may have taken longer than the caller's request was allowed.
+        // Use a new deadline, because writing the report may have outlasted the caller's.
         let request = RequestMetadata {
             operation: self.node().environment().new_operation_id()?,
             deadline: Instant::now() + self.options.request_timeout,

@@ -116,7 +116,7 @@ impl ServiceRequest for FindGrants {
     }
 }
 
-/// Ends any grant.
+/// Revokes a grant, no matter who created it.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct RevokeGrant {
@@ -142,7 +142,7 @@ impl ServiceRequest for RevokeGrant {
     }
 }
 
-/// Ends a grant that allows the caller to do so.
+/// Retires a grant. The caller must be a party to it that may retire it.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct RetireGrant {

@@ -57,7 +57,8 @@ pub struct CreateAccessKey {
     /// The people who may know the secret: see [`crate::CreateSecret::persons`].
     pub persons: BTreeSet<Principal>,
     pub secret: CreateKey,
-    /// Becomes the cluster's region if it has none yet.
+    /// The creating node's configured region. It becomes the cluster's region if none is stored
+    /// yet.
     pub region: String,
 }
 
@@ -171,7 +172,7 @@ pub fn access_key_use(records: &impl Records, id: TokenId) -> Result<Option<Time
     read(records, &record(tables::ACCESS_KEY_USE, id.into()))
 }
 
-/// The region in ARNs and signatures. The first access key fixes it.
+/// The region in ARNs and signatures. It is stored with the first access key, and never changes.
 pub fn aws_region(records: &impl Records) -> Result<Option<String>, StateReadError> {
     read(records, &[tables::AWS_REGION])
 }

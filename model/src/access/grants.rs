@@ -16,7 +16,8 @@ use crate::machine::{
     ApplyContext, ApplyError, Principal, Receipt, Records, Reject, StateReadError,
 };
 
-/// Lets a principal perform some operations with one key, for as long as the grantor may.
+/// Lets a principal perform some operations with one key, for as long as the grantor is allowed to
+/// perform them.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Grant {
     pub revision: Revision,
@@ -28,7 +29,7 @@ pub struct Grant {
     pub grantee: Principal,
     pub retiring: Option<Principal>,
     pub grantor: Grantor,
-    /// The grant to the grantor under which this one was made.
+    /// Set if the grantor has these permissions only through another grant.
     pub parent: Option<GrantId>,
     pub operations: BTreeSet<GrantOperation>,
     pub constraints: GrantConstraints,
@@ -37,7 +38,7 @@ pub struct Grant {
     pub created_at: Time,
 }
 
-/// The creator of a grant, with what their credential said about them at that time.
+/// The creator of a grant, with the groups and login details that they had when they created it.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Grantor {
     pub principal: Principal,
@@ -56,7 +57,7 @@ pub struct GrantConstraints {
     pub is_sealed_only: bool,
 }
 
-/// How a principal is named in a grant.
+/// The field of a grant in which a principal appears.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum GrantParty {
     Grantee,
@@ -64,7 +65,7 @@ pub enum GrantParty {
     Grantor,
 }
 
-/// Stores a grant. If the key already has an unexpired one with this id, that one stays.
+/// Stores a grant. Does nothing if the key already has an unexpired grant with this id.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct PutGrant(pub Grant);
 
@@ -77,7 +78,8 @@ pub struct RevokeGrant {
 }
 
 impl GrantConstraints {
-    /// Whether AAD with these members meets the constraints on members.
+    /// Whether an AAD that is a JSON object with these members satisfies `aad_equal` and
+    /// `aad_include`.
     pub fn allows_members(&self, members: &BTreeMap<String, String>) -> bool {
         self.aad_equal.as_ref().is_none_or(|it| it == members)
             && self
@@ -110,12 +112,15 @@ impl Grant {
         self.expires_at.is_some_and(|at| at <= now)
     }
 
-    /// Whether the grant permits `operation`, by itself or as a special case of another.
+    /// Whether the grant permits `operation`. A grant to make data keys also permits making them
+    /// without the plaintext.
     pub fn includes(&self, operation: GrantOperation) -> bool {
         self.operations.contains(&operation) || self.operations.contains(&operation.unrestricted())
     }
 
-    /// Whether `parent` lets its grantee make this grant. Without an expiry, this one ends with `parent`.
+    /// Whether the grantee of `parent` may delegate this grant, which must be no broader than
+    /// `parent`. This grant needs no expiry of its own, because it is deleted together with
+    /// `parent`.
     pub fn is_within(&self, parent: &Self) -> bool {
         parent.grantee == self.grantor.principal
             && parent.includes(GrantOperation::CreateGrant)
@@ -124,7 +129,7 @@ impl Grant {
             && self.expires_at.zip(parent.expires_at).is_none_or(|(own, limit)| own <= limit)
     }
 
-    /// The grant's position in every list, after its namespace.
+    /// The value by which a namespace's grants are sorted and paged.
     pub fn sort_key(&self) -> String {
         format!("{}\0{}", self.key, self.id)
     }
@@ -151,7 +156,8 @@ fn record(namespace: &Namespace, key: &KeyName, id: GrantId) -> Vec<u8> {
     [prefix(namespace, Some(key)), id.to_string().into_bytes()].concat()
 }
 
-/// The prefix of a principal's index entries. Each ends with its grant's storage key, which is also its value.
+/// The prefix of the index entries for the grants that name `principal` as `party`. The rest of an
+/// entry's key, and its value, are the grant's storage key.
 fn index((party, principal): (GrantParty, &Principal)) -> Vec<u8> {
     record_key(tables::KEY_GRANT_OF, &[principal.to_string().as_bytes(), &[0, party as u8]])
 }

@@ -15,9 +15,10 @@ use crate::machine::records::{range, read};
 use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject};
 
 const RULES_MAX: usize = 32;
-/// The most open requests of one principal.
+/// The maximum number of open requests per principal.
 const OPEN_MAX: usize = 256;
-/// More than any quorum needs, because approvers can be revoked.
+/// The maximum number of votes per request. It exceeds the largest quorum, because the votes of
+/// revoked approvers stay stored but no longer count.
 const VOTES_MAX: u8 = 32;
 const PART_BYTES: usize = 3_500;
 /// How long a request can still be read after its expiry. The audit log has it for longer.
@@ -54,7 +55,8 @@ impl<R: Records> ApplyContext<'_, R> {
         self.close_approval(self.open_approval(id)?, outcome)
     }
 
-    /// Frees an expired request's place among the requester's open ones, and later deletes it.
+    /// Stops counting an expired request towards its requester's limit, and deletes it after
+    /// [`RETENTION`].
     pub(crate) fn expire_approval(&mut self, approval: &Approval) -> Result<(), ApplyError> {
         self.remove_from_current(approval)?;
         let (id, end) = (approval.request.id, approval.request.expires_at.plus(RETENTION));
@@ -117,7 +119,8 @@ impl<R: Records> ApplyContext<'_, R> {
             view::current_approval(&self.draft, &request.requester, &request.fingerprint)?;
         if let Some(earlier) = earlier.filter(|it| it.is_open(self.now)) {
             if earlier.request.targets == request.targets {
-                // The same request arrived twice at once. Its retry finds the first one.
+                // An equal request was stored concurrently. When the leader retries, it returns
+                // that one.
                 return Err(Reject::Superseded("approval".into()).into());
             }
             let comment = "replaced by a new request, because the target changed".into();
@@ -166,7 +169,8 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// The leader found the request open. If that has changed, a retry gives the exact error.
+    /// Loads a request that was open when the leader checked it. If it has closed since, the leader
+    /// retries and returns the exact error.
     fn open_approval(&self, id: ApprovalId) -> Result<Approval, ApplyError> {
         let approval = view::approval(&self.draft, id)?.filter(|it| it.is_open(self.now));
         Ok(approval.ok_or_else(|| Reject::Superseded("approval".into()))?)
@@ -187,7 +191,7 @@ impl<R: Records> ApplyContext<'_, R> {
         approval: Approval,
         outcome: ApprovalOutcome,
     ) -> Result<(), ApplyError> {
-        // An executed request stays current, so that a retry of its execution finds it.
+        // Keep an executed request in the index, so that a retry of its execution finds it.
         if outcome.state != ApprovalState::Executed {
             self.remove_from_current(&approval)?;
         }

@@ -36,7 +36,8 @@ pub struct DeleteApprovalRule {
     pub expected: Option<Revision>,
 }
 
-/// Stores a request. It replaces the requester's earlier equal request if that one's target has changed.
+/// Stores a request. An earlier equal request by the same requester is closed if its target has
+/// changed since.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RequestApproval {
     pub request: ApprovalRequest,

@@ -1,4 +1,4 @@
-//! Tracks which people stand behind each token and machine, because approvals count people.
+//! Tracks which people can use each token and machine, because approvals count people.
 //!
 //! A credential counts as everyone who created it or a secret for it, whatever roles they have.
 
@@ -14,12 +14,13 @@ use crate::machine::tables::{self, record_key};
 use crate::machine::{ApplyContext, ApplyError, Change, Principal, Records, StateReadError};
 use crate::{AccessChange, view};
 
-/// Someone whose approval counts once.
+/// One person, for counting approvals.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 pub enum Person {
     /// The holder of the bootstrap token, and of every credential from before state format 5.
     Bootstrap,
-    /// The holder of a token that [`Self::Bootstrap`] created. They are separate only under open minting.
+    /// The holder of a token that [`Self::Bootstrap`] created. They count as a separate person only
+    /// if `minting` is `open`.
     Delegate(TokenId),
     /// A user of an issuer, or an administrator whom the operators signed for. The bytes are a hash
     /// of their name.
@@ -70,7 +71,7 @@ fn stored_people(
             return Ok(as_user(principal).into_iter().collect());
         }
     };
-    // An older credential has no record, but may name users among its creators.
+    // A credential from before state format 5 has no record of people, so use its creators instead.
     let legacy = || creators.iter().filter_map(as_user).chain([Person::Bootstrap]).collect();
     Ok(read(records, &people_record(principal))?.unwrap_or_else(legacy))
 }

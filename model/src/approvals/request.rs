@@ -62,7 +62,7 @@ pub struct ApprovalVote {
     pub comment: String,
 }
 
-/// Something that must not change between a request and its execution.
+/// A resource that must not change between a request and its execution.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum ApprovalTarget {
     Key(Namespace, KeyName),
@@ -111,7 +111,8 @@ impl Approval {
     reason = "the permission and the scope say all about other changes"
 )]
 impl Change {
-    /// Adds what this change does beyond the permissions that were checked for it.
+    /// Adds to `subject` the effects of this change that its permissions do not reveal. For
+    /// example, setting a key's expiry also schedules its destruction.
     pub fn complete_subject(&self, subject: &mut ApprovalSubject) {
         let effects = |life: &LifecyclePatch| {
             let destroys = matches!(life.expires_at, Edit::Set(_))
@@ -143,7 +144,7 @@ impl Change {
         }
     }
 
-    /// What this change replaces or depends on.
+    /// The resource that this change modifies or depends on, if any.
     pub fn approval_target(&self) -> Option<ApprovalTarget> {
         Some(match self {
             // The key's name is random, so it differs between the request and its execution.

@@ -30,7 +30,7 @@ pub struct Quorum {
     pub expires_after: Span,
 }
 
-/// What a request does, as far as approval rules are concerned.
+/// The properties of a request that decide which approval rules apply to it.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct ApprovalSubject {
     /// The namespace whose rules apply besides those of the cluster.
@@ -94,7 +94,8 @@ impl ApprovalSubject {
             [Scope::Cluster].into_iter().chain(self.namespace.clone().map(Scope::Namespace))
         {
             let rules = view::approval_rules(records, &scope)?;
-            // Otherwise one person could remove a rule first, and then act alone.
+            // A change to the rules must satisfy the strictest rule. Otherwise one person could
+            // remove a rule first, and then act alone.
             let strictest = rules
                 .iter()
                 .map(|it| it.quorum.approvals)

@@ -21,7 +21,8 @@ pub struct KeyPosture {
     can_rotate: bool,
     is_exportable: bool,
     is_compromised: bool,
-    /// Whether the key is of a kind that stays exposed after the loss of an HSM.
+    /// Whether the owner must rotate the key after the loss of an HSM, because the cluster does
+    /// not.
     pub is_left_to_owner: bool,
 }
 

@@ -23,7 +23,7 @@ pub struct PolicyDocument {
     pub text: String,
     /// Each has the id that [`Self::policy_id`] gives to its position.
     pub policies: Vec<PutPolicy>,
-    /// Whether the document gives roles no effect on the key.
+    /// Whether the document makes the key `policy_only`, so that roles no longer apply to it.
     pub is_policy_only: bool,
 }
 
@@ -92,7 +92,8 @@ impl<R: Records> ApplyContext<'_, R> {
                 self.count(scope, QuotaResource::Policies, -1)?;
             }
         }
-        // A `policy_only` that was set directly outlasts every document.
+        // Clear `policy_only` only if the previous document set it, and not if a caller set it
+        // directly.
         let rules = &mut key.lifecycle.rules;
         rules.is_policy_only &= !before.iter().any(|(is_policy_only, _)| *is_policy_only);
         if let Some(PolicyDocument { text, policies, is_policy_only }) = new {

@@ -224,7 +224,8 @@ pub struct ReportPolicy {
     pub text: String,
 }
 
-/// Who a statement of a policy is about. The policy's text has its resources and conditions.
+/// The principals that a policy statement applies to. The policy's text has its resources and
+/// conditions.
 #[derive(Debug, Serialize)]
 pub struct ReportStatement {
     /// `permit` or `forbid`.

@@ -1,4 +1,4 @@
-//! What a request carries on its way to being approved and executed.
+//! The approval state that accompanies a request through the gateway and the pipeline.
 
 use model::{ApprovalRequest, ApprovalSubject, ApprovalTarget, Quorum};
 use model_types::{ApprovalId, Revision, Time};
@@ -23,7 +23,8 @@ impl std::fmt::Debug for OriginalRequest {
     }
 }
 
-/// What the gateway, the services and the pipeline tell each other about a request's approval.
+/// The approval data that the gateway, the services and the pipeline share while they handle a
+/// request.
 #[derive(Clone, Debug, Default)]
 pub struct ApprovalProgress {
     /// A hash of the typed request, if its action can need approval.

@@ -43,7 +43,8 @@ impl From<Option<Key>> for Target {
 }
 
 impl Target {
-    /// Returns `code` as a problem if the key exists and fails `test`.
+    /// Returns the error `code` if the key exists and fails `test`. Pass it to
+    /// [`Call::dispatch_unless`].
     pub(crate) fn require(
         &self,
         test: impl FnOnce(&Key) -> bool,
@@ -53,7 +54,7 @@ impl Target {
         self.key.as_ref().filter(|key| !test(key)).map(|_| code.with(message))
     }
 
-    /// Returns a problem unless the key is in one of the states that `allows` accepts.
+    /// Returns an error if the key exists and `allows` rejects its state.
     pub(crate) fn require_state(&self, allows: impl FnOnce(State) -> bool) -> Option<AwsError> {
         let state = self.key.as_ref()?.state.kind();
         (!allows(state)).then(|| for_state(state, true).with(state.rejection_message("the key")))

@@ -81,10 +81,12 @@ impl Code {
 #[derive(Debug, PartialEq)]
 pub(crate) enum AwsError {
     Gateway(GatewayError),
-    /// The signature's headers cannot be used.
+    /// The signature's headers are malformed or incomplete.
     Unauthenticated(Code, String),
-    /// The gateway authenticates the caller and audits this.
+    /// The request is invalid. The gateway authenticates the caller and audits the request before
+    /// it returns this error.
     Invalid(Code, String),
+    /// The leader has already authenticated the caller, so this error is returned as it is.
     Final(Code, String),
 }
 

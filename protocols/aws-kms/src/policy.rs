@@ -201,7 +201,8 @@ impl Statement {
         Ok(Self { allows, subjects, actions, conditions: tests.collect::<Result<_, _>>()? })
     }
 
-    /// When the statement applies to a request that needs `right`, whoever makes it.
+    /// The condition under which the statement applies to a request that needs `right`, ignoring
+    /// the principal.
     fn condition(&self, right: Right) -> Expression {
         let has_context = right.is_in(&[RightGroup::UseKeys]);
         let coverage = match self.actions.coverage(right) {
@@ -264,7 +265,8 @@ impl Subject {
     }
 }
 
-/// Forbids each action unless some `Allow` covers the request, for the actions that the root does not have outright.
+/// Returns `forbid` statements that deny every request that no `Allow` covers, so that roles cannot
+/// permit more than the document does.
 fn limit_roles(statements: &[Statement]) -> Vec<String> {
     let is_allowed = |right| {
         Expression::any(statements.iter().filter(|it| it.allows).map(|it| {

@@ -26,7 +26,8 @@ use crate::operations::{self, GET_CALLER_IDENTITY, Operation};
 use crate::reply::{Reply, error_response, sts_error_response};
 use crate::sigv4;
 
-/// An action of the first state format that has access keys.
+/// An action that needs the same state format as access keys, used to check that the cluster has
+/// reached that format.
 const NEWEST_ACTION: Action = Action::CreateUnnamedKey;
 
 /// Renders overload errors for the gateway's HTTP server.
@@ -34,7 +35,8 @@ const NEWEST_ACTION: Action = Action::CreateUnnamedKey;
 pub struct AwsProtocol;
 
 impl HttpProtocol for AwsProtocol {
-    /// Only the leader can verify a signature, so a connection is known once it has had a response.
+    /// Returns no credential, because only the leader can verify a signature. A connection counts
+    /// as authenticated after its first authenticated response.
     fn credential(&self, _: &HeaderMap, _: &[Vec<u8>]) -> Option<Credential> {
         None
     }

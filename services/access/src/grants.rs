@@ -130,7 +130,8 @@ impl AccessService {
         self.change(request, decide).await
     }
 
-    /// Ends a grant for its grantor, its retiring principal, or a grantee whom it allows that.
+    /// Retires a grant. The caller must be its grantor, its retiring principal, or its grantee if
+    /// it includes `retire_grant`.
     pub async fn retire_grant(
         &self,
         request: &mut RequestContext,
@@ -145,7 +146,8 @@ impl AccessService {
                     || it.retiring.as_ref() == Some(caller)
                     || (it.grantee == *caller && it.includes(GrantOperation::RetireGrant))
             };
-            // A missing grant is left to the state machine, which recognizes a retry.
+            // Propose the change even if the grant is missing, so that the state machine can
+            // recognize a retry.
             if !view::key_grant(authz, &namespace, key, id)?.is_none_or(may_retire) {
                 return Err(Error::Forbidden);
             }
@@ -335,7 +337,7 @@ fn is_within_own_rights(
     })
 }
 
-/// Finds a grant to the caller that covers `grant`, and whose chain has room for it.
+/// Finds a grant to the caller that covers `grant`, and whose chain is below the maximum length.
 fn find_parent(
     authz: &AuthorizationContext<'_>,
     grant: &Grant,

@@ -39,7 +39,7 @@ pub struct ApprovalDetails {
     pub may_approve: bool,
 }
 
-/// Somebody's decision about a request.
+/// One person's decision about a request.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct VoteDetails {
     pub principal: String,
@@ -58,7 +58,8 @@ impl ApprovalService {
         let ApprovalDemand { subject, targets, fingerprint, quorums, details } = demand;
         let description = describe(held.origin.original.as_deref(), details)?;
         let environment = self.local.environment();
-        // With the operation id of the request itself, a retry of that would look as if it had succeeded.
+        // Use a new operation id. With the original one, a retry of the original request would be
+        // treated as already applied.
         let mut request = RequestContext {
             action: Action::RequestApproval,
             operation: environment.new_operation_id()?,
@@ -157,7 +158,8 @@ impl ApprovalService {
     }
 }
 
-/// Returns one more request than a call examines, if there are that many.
+/// Returns the requests to examine, plus one more if it exists, which shows that another page
+/// follows.
 fn candidates(
     authz: &AuthorizationContext<'_>,
     state: Option<ApprovalState>,
@@ -211,7 +213,8 @@ fn details(
     let is_separate = !people.is_empty()
         && people.is_disjoint(&tally.approvers)
         && people.is_disjoint(&authz.people(&request.requester)?);
-    // What has happened to the rules and the approvers since does not change the past.
+    // A closed request shows all its votes as counted, even if the rules or the approvers have
+    // changed since.
     let votes: Vec<_> = tally
         .votes
         .into_iter()

@@ -19,8 +19,8 @@ use crate::summary::SegmentSummary;
 const SCAN_TIME_MAX: Duration = Duration::from_secs(2);
 const ROWS_MAX: usize = 10_000;
 
-/// The changes that leave access behind. Where a change gives its caller a credential for another
-/// principal, the row has the audit detail that names it, and the prefix that makes that a principal.
+/// The changes that create lasting access. If a change gives its caller a credential for another
+/// principal, its row names the audit detail with that principal's id, and the id's prefix.
 const ACCESS_CHANGES: [(Action, Option<(&str, &str)>); 16] = [
     (Action::CreateToken, Some(("token", "token:"))),
     (Action::CreateMachine, Some(("machine", "machine:"))),
@@ -212,7 +212,8 @@ impl ActivityScan {
                 details: leaf
                     .details
                     .iter()
-                    // Keyed hashes mean nothing to a reader.
+                    // Omit the details that are keyed hashes, because a reader cannot interpret
+                    // them.
                     .filter(|(name, _)| !["name", "idempotency_key"].contains(name))
                     .map(|(name, value)| ((*name).into(), (*value).into()))
                     .collect(),

@@ -149,7 +149,7 @@ impl AuditReader {
     ) -> Result<(), Error> {
         let (size, checkpoint) = self.wait_for_checkpoint(leaf + 1, true).await?;
         let record = self.entry(leaf).await?;
-        // If the leader changed at the wrong moment, its successor has recorded the request without them.
+        // After a leader change, the new leader may have recorded the request without the hashes.
         if report.hashes.details().iter().any(|(name, hash)| record.details.get(name) != Some(hash))
         {
             return Err(Error::OutcomeUnknown);

@@ -63,7 +63,8 @@ impl GrantOperation {
         self.unrestricted().as_str().parse().ok()
     }
 
-    /// The operation that also returns the plaintext, if this one does not.
+    /// For an operation that returns only a wrapped secret, the variant that also returns the
+    /// plaintext. Otherwise the operation itself.
     #[must_use]
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others have no restriction")]
     pub fn unrestricted(self) -> Self {

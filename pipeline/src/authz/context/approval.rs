@@ -36,11 +36,13 @@ impl AuthorizationContext<'_> {
         tags: &OptionalTagger,
         progress: &mut RequestProgress,
     ) -> Result<(), Error> {
-        // Changing a rule or an approval changes a record that is in the read set anyway.
+        // These reads need no tracking, because every change to a rule or an approval also changes
+        // a record that is already in the read set.
         let (records, requester) = (&self.view.untracked(), &self.caller.principal);
         let (quorums, named) =
             (subject.quorums(records, requester)?, self.request.named_approval());
-        // The operators signed for a recovery token, which is their way to remove a rule.
+        // A token from `recover-access` may delete a rule without approval, because the operators
+        // signed for that token.
         let is_recovery = self.request.action == Action::DeleteApprovalRule
             && self.caller.details().is_some_and(|it| it.is_recovery);
         if named.is_none() && (quorums.is_empty() || is_recovery) {

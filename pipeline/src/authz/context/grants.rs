@@ -13,8 +13,8 @@ use super::AuthorizationContext;
 use crate::{Caller, Error, ProtectedResource};
 
 impl AuthorizationContext<'_> {
-    /// Returns a grant that lets `caller` use `right` despite `verdict`, and the request attributes that
-    /// the answer depends on.
+    /// Finds a grant that permits `right` to a caller whose roles and policies do not. Also returns
+    /// the request attributes that the result depends on.
     pub fn find_grant(
         &self,
         resource: &ProtectedResource,
@@ -31,7 +31,8 @@ impl AuthorizationContext<'_> {
         };
         let (place, party) =
             ((&key.namespace, Some(&key.name)), (GrantParty::Grantee, &caller.principal));
-        // Only the grant that is used must still exist at commit, and `grant_permits` reads it again.
+        // Scan without tracking. Only the grant that is used belongs in the read set, and
+        // `grant_permits` reads it again with tracking.
         for grant in
             view::key_grants(&self.view.untracked(), place, Some(party), None, KEY_GRANTS_MAX)?
         {
@@ -52,8 +53,8 @@ impl AuthorizationContext<'_> {
             .all(|it| self.verdict(&self.resource, it, right, context).is_allowed)
     }
 
-    /// Whether the grantor of `grant`, or of the first grant in its chain, can still use `right`.
-    /// Conditions on a request count as met.
+    /// Whether the grantor of `grant` can still use `right`, either directly or through the parent
+    /// grant. A policy condition that depends on the request is assumed to hold.
     pub fn is_grant_backed(
         &self,
         resource: &ProtectedResource,
@@ -69,7 +70,8 @@ impl AuthorizationContext<'_> {
         }))
     }
 
-    /// Follows a grant and its parents to a grantor who has the permission.
+    /// Whether every grant in the chain from `id` covers the request, no grantor is forbidden to
+    /// make it, and the original grantor has the permission.
     fn grant_permits(
         &self,
         resource: &ProtectedResource,
@@ -133,7 +135,8 @@ fn returns_secret(right: Right) -> bool {
         Agree, Decapsulate, Decrypt, Derive, Encapsulate, MakeDataKey, MakeDataKeyPair,
         ReencryptFrom, Unwrap,
     };
-    // Re-encrypting to another key or AAD would get around the restriction.
+    // `ReencryptFrom` is listed because the caller could re-encrypt to another key or AAD, and
+    // decrypt the result.
     matches!(
         right,
         Decrypt

@@ -87,7 +87,7 @@ fn parse_name(text: &str, code: Code) -> Result<&str, AwsError> {
         .ok_or_else(|| code.invalid(message))
 }
 
-/// Tells the caller if an alias was not found because it is a key's own name.
+/// Returns `result`, with a clearer error if `alias` is a key's own name and so cannot be changed.
 async fn finish(call: &Call<'_>, alias: &str, result: Result<(), AwsError>) -> HandlerResult {
     if result.as_ref().is_err_and(|it| matches!(it.service(), Some(Error::NotFound(_)))) {
         let key = call.gateway.dispatcher().find_aliased_key(&call.request, alias).await?;

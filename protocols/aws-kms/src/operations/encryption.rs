@@ -23,7 +23,7 @@ struct EncryptInput {
     encryption_algorithm: Option<String>,
 }
 
-/// What `Decrypt` and `ReEncrypt` say about a ciphertext.
+/// The members of `Decrypt` and `ReEncrypt` that describe the source ciphertext.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct SourceInput {
@@ -104,7 +104,7 @@ pub(super) async fn reencrypt(call: &mut Call<'_>) -> HandlerResult {
         call.target(&input.key_id).await?,
         Header::parse(&item.ciphertext).map(|it| Version(it.version)),
     );
-    // A denial could be about either key.
+    // Name no key in a denial, because either key could be its cause.
     call.resource = None;
     let item = ReencryptItem {
         from: item,

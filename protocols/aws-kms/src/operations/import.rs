@@ -95,7 +95,7 @@ pub(super) async fn import(call: &mut Call<'_>) -> HandlerResult {
         Some(key) => call.gateway.dispatcher().has_import_key(&call.request, key.id, id).await?,
         None => false,
     };
-    // A used token goes to the leader too, because the request may be a retry.
+    // Dispatch the request even if its import token was already used, because it may be a retry.
     let item = ImportItem {
         id,
         sealed: input.encrypted_key_material.0,

@@ -1,4 +1,4 @@
-//! The actions of key policies, and the native permissions behind them.
+//! The actions of key policies, and the native permissions that they map to.
 
 use std::collections::BTreeSet;
 
@@ -66,7 +66,7 @@ const ACTIONS: [(Right, &[&str]); 29] = [
 /// The actions that a statement names.
 pub(super) struct ActionSet(BTreeSet<&'static str>);
 
-/// Which of the requests that need a permission a statement is about.
+/// How many of the operations that share one native permission a statement covers.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Coverage {
     None,

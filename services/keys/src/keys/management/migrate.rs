@@ -100,7 +100,7 @@ impl KeyService {
             versions.push(stored);
         }
         let change = match &existing {
-            // From then on the key's settings belong to this cluster.
+            // Once the migration is finished, the source's settings no longer overwrite the key's.
             Some(key) if !key.is_migrating() => no_change(at_revision(key), key.lifecycle.transit),
             Some(key) => {
                 source.to_change(PutTransitKey { versions, ..no_change(at_revision(key), transit) })

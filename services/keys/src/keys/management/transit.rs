@@ -1,4 +1,5 @@
-//! Creates, reads, configures and trims keys as Vault's transit API needs. Each is one step there.
+//! Creates, reads, configures and trims keys for Vault's transit API, in which each of these is a
+//! single request.
 
 use model::{
     CreateKey, Edit, Key, KeyChangeTarget, KeyPatch, KeyVersion, LifecyclePatch, PutTransitKey,

@@ -82,7 +82,8 @@ impl KeyService {
         let results =
             self.perform_if(request, name, &[&RawDecryption(item, key_use)], &condition).await;
         let result = results.and_then(|mut results| results.remove(0));
-        // A follower hands every failure to the leader, so it must count those as well.
+        // A follower forwards a failed decryption to the leader with `NotLeader`, so count that
+        // error too.
         if let (Err(Error::Cryptographic | Error::NotLeader { .. }), Some(it)) =
             (&result, caller_and_key.into_inner())
         {
