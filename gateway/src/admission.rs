@@ -215,10 +215,7 @@ where
                 Box::pin(self.authenticate(request)).await?;
             }
         }
-        if let Some(needed) = action.required_format()
-            && let current = self.dispatcher.node().state_format()?
-            && current < needed
-        {
+        if let Some(rejection) = self.dispatcher.format_rejection(action, request.deadline).await? {
             // Older leaders do not know the credentials of AWS clients.
             if !matches!(
                 request.credential,
@@ -226,7 +223,7 @@ where
             ) {
                 Box::pin(self.authenticate(request)).await?;
             }
-            return Err(Error::from(model::Reject::NeedsFormat { needed, current }).into());
+            return Err(rejection.into());
         }
         Ok(())
     }

@@ -4,6 +4,7 @@
 //! only once. [`LeaderRetry`] decides what to do after each failed attempt.
 
 pub(crate) mod aws;
+mod catch_up;
 mod erased;
 mod failed_logins;
 mod follower;
@@ -25,6 +26,7 @@ use pipeline::{Error, RemoteOutcome, RequestContext, RequestProgress};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use self::catch_up::LastCatchUp;
 use self::erased::{ErasedRequest, PendingRequest};
 use self::failed_logins::FailedLogins;
 use self::retry::{LeaderRetry, NO_LEADER, RetryStep};
@@ -85,6 +87,7 @@ pub struct Dispatcher<N> {
     /// The nodes that understand only legacy forwarding (release 0.1), and when that was detected.
     legacy: Arc<Mutex<BTreeMap<NodeId, Instant>>>,
     failures: Arc<FailedLogins>,
+    last_catch_up: Arc<LastCatchUp>,
 }
 
 impl<N> std::fmt::Debug for Dispatcher<N> {
@@ -104,7 +107,15 @@ impl<N: Node> Dispatcher<N> {
     pub fn new(node: N, forwarder: Arc<dyn Forwarder>, options: GatewayOptions) -> Self {
         let failures = Arc::new(FailedLogins::new(options.failures_max));
         let records = Arc::new(RecordSender::new(Arc::clone(&forwarder)));
-        Self { node: Arc::new(node), forwarder, records, options, legacy: Arc::default(), failures }
+        Self {
+            node: Arc::new(node),
+            forwarder,
+            records,
+            options,
+            legacy: Arc::default(),
+            failures,
+            last_catch_up: Arc::default(),
+        }
     }
 
     pub(crate) fn node(&self) -> &N {

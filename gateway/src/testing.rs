@@ -173,7 +173,8 @@ impl MockCluster {
         *self.leader_contact_age.lock().unwrap() = age;
     }
 
-    /// Makes a node reject [`TOKEN`] until it has caught up with the leader.
+    /// Makes a node reject [`TOKEN`] and report the oldest state format, as if it had just joined,
+    /// until it has caught up with the leader.
     pub fn lag(&self, node: u64) {
         self.lagging.lock().unwrap().insert(NodeId(node));
     }
@@ -268,6 +269,9 @@ impl Node for MockNode {
 
     fn state_format(&self) -> Result<u16, Error> {
         let fault = self.cluster.faults.lock().unwrap().get(&self.id).copied();
+        if self.cluster.lagging.lock().unwrap().contains(&self.id) {
+            return Ok(model::FORMAT_OLDEST);
+        }
         Ok(if fault == Some(Fault::Legacy) { 3 } else { model::FORMAT })
     }
 

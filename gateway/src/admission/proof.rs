@@ -185,15 +185,15 @@ impl AdmittedRequest {
     }
 
     /// Lets the handler dispatch `action` too, if the cluster's storage format supports it.
-    pub fn extend_to<N: Node>(
+    pub async fn extend_to<N: Node>(
         &mut self,
         gateway: &Gateway<N>,
         action: Action,
     ) -> Result<(), GatewayError> {
-        if let Some(needed) = action.required_format().filter(|_| !self.action.is_public()) {
-            let current = gateway.dispatcher.node().state_format()?;
-            if current < needed {
-                return Err(Error::from(model::Reject::NeedsFormat { needed, current }).into());
+        if action.required_format().is_some() && !self.action.is_public() {
+            let deadline = self.metadata.deadline;
+            if let Some(rejection) = gateway.dispatcher.format_rejection(action, deadline).await? {
+                return Err(rejection.into());
             }
             self.action = action;
         }

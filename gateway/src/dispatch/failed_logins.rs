@@ -22,10 +22,6 @@ pub(crate) struct FailedLogins {
     /// Whether any address has recent failures. If none has, requests skip the lock.
     has_any: AtomicBool,
     buckets: Mutex<Buckets>,
-    /// When this node last started to sync its state with the leader in order to check an unknown
-    /// credential, and whether that succeeded. Requests that arrived before that time need no sync of
-    /// their own.
-    pub(crate) caught_up: tokio::sync::Mutex<Option<(Instant, bool)>>,
 }
 
 #[derive(Debug, Default)]
@@ -37,12 +33,7 @@ struct Buckets {
 
 impl FailedLogins {
     pub(crate) fn new(burst: u32) -> Self {
-        Self {
-            burst,
-            has_any: AtomicBool::new(false),
-            buckets: Mutex::default(),
-            caught_up: tokio::sync::Mutex::default(),
-        }
+        Self { burst, has_any: AtomicBool::new(false), buckets: Mutex::default() }
     }
 
     /// Whether `source` has used up its allowance of failed logins.

@@ -8,6 +8,7 @@ use model_types::{Algorithm, KeyId, KeyName, Namespace, Purpose, Time, Version};
 use pipeline::{Credential, Error, View};
 use tokio::time::Instant;
 
+use super::catch_up::CatchUpOutcome;
 use crate::admission::AdmittedRequest;
 use crate::dispatch::Dispatcher;
 use crate::error::GatewayError;
@@ -89,7 +90,7 @@ impl Dispatcher<Services> {
         if let Some(found) = local.read(&read)? {
             return Ok(Some(found));
         }
-        if !Box::pin(self.catch_up(started_at, request.deadline)).await? {
+        if Box::pin(self.catch_up(started_at, request.deadline)).await? != CatchUpOutcome::Current {
             return Err(super::retry::NO_LEADER.into());
         }
         Ok(local.read(&read)?)

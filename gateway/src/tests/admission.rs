@@ -91,3 +91,52 @@ async fn legacy_requests_are_rejected_from_state_format_4() {
         assert_eq!(result.is_ok(), is_served);
     }
 }
+
+/// Admits a request for an action of the newest state format on node 1, both directly and by
+/// extending an older action.
+async fn admit_newest_action(prepare: impl Fn(&MockCluster)) -> [Result<(), GatewayError>; 2] {
+    const NEWEST: Action = Action::ShowTransitKey;
+    let [direct, extended] = [(); 2].map(|()| MockCluster::new(Some(2)));
+    prepare(&direct);
+    prepare(&extended);
+    let gateway = direct.gateway(1);
+    let incoming = IncomingRequest::<GatewayError> {
+        action: NEWEST,
+        ids: &gateway.request_ids(None),
+        client: &ClientInfo::default(),
+        credential: Ok(request().credential),
+    };
+    let mut admitted = AdmittedRequest::for_tests(Action::Encrypt, request());
+    [
+        gateway.serve(incoming, |_| async { Ok(()) }).await.result,
+        admitted.extend_to(&extended.gateway(1), NEWEST).await,
+    ]
+}
+
+#[tokio::test]
+async fn a_node_that_has_just_joined_catches_up_before_it_checks_the_state_format() {
+    assert_eq!(admit_newest_action(|cluster| cluster.lag(1)).await, [Ok(()), Ok(())]);
+}
+
+#[tokio::test]
+async fn a_node_without_a_leader_does_not_trust_its_old_state_format() {
+    let results = admit_newest_action(|cluster| {
+        cluster.lag(1);
+        cluster.lose_leader();
+    });
+    let no_leader = Err(Error::NotLeader { leader: None }.into());
+    assert_eq!(results.await, [no_leader.clone(), no_leader]);
+}
+
+#[tokio::test]
+async fn an_action_is_rejected_if_the_cluster_has_an_older_state_format() {
+    let rejection = Err(Error::from(model::Reject::NeedsFormat { needed: 5, current: 3 }).into());
+    for legacy_nodes in [&[1][..], &[1, 2]] {
+        let results = admit_newest_action(|cluster| {
+            for node in legacy_nodes {
+                cluster.inject_fault(*node, Fault::Legacy);
+            }
+        });
+        assert_eq!(results.await, [rejection.clone(), rejection.clone()], "{legacy_nodes:?}");
+    }
+}

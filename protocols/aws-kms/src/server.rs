@@ -119,7 +119,7 @@ async fn handle(
     operation: &'static Operation,
 ) -> Result<Reply, RequestError<AwsError>> {
     let (mut request, body) = screened.admit(gateway, HttpBody::new(head, body), BODY_MAX).await?;
-    request.extend_to(gateway, NEWEST_ACTION)?;
+    request.extend_to(gateway, NEWEST_ACTION).await?;
     let dispatcher = gateway.dispatcher();
     let (namespace, principal) = dispatcher
         .claimed_identity(&request)

@@ -189,7 +189,7 @@ impl Server {
             return Ok(sys::help(location));
         };
         // Most handlers may dispatch a request that only upgraded clusters know.
-        request.extend_to(&self.gateway, Action::ShowTransitKey)?;
+        request.extend_to(&self.gateway, Action::ShowTransitKey).await?;
         let fields = Fields::parse(&body)?;
         let call = Call {
             gateway: &self.gateway,

@@ -1,0 +1,82 @@
+//! Brings this node's state up to date before a check that is made without the leader.
+
+use model::Reject;
+use model_types::Action;
+use pipeline::Error;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout_at};
+
+use super::Dispatcher;
+use super::retry::NO_LEADER;
+use crate::error::GatewayError;
+use crate::metadata::RequestMetadata;
+use crate::node::{CatchUp, Node};
+
+/// How an attempt to catch up with the leader ended.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum CatchUpOutcome {
+    /// This node has applied every change that was acknowledged before the attempt.
+    Current,
+    NoLeader,
+    /// The leader runs release 0.1, which cannot report its read index.
+    LegacyLeader,
+}
+
+/// When the latest attempt to catch up started, and how it ended. Requests that arrived before that
+/// time need no attempt of their own.
+pub(super) type LastCatchUp = Mutex<Option<(Instant, CatchUpOutcome)>>;
+
+impl<N: Node> Dispatcher<N> {
+    /// Waits until this node has applied the changes that the leader acknowledged before `since`.
+    /// Concurrent callers share one request to the leader, so that a flood of credential guesses
+    /// cannot overload it.
+    pub(crate) async fn catch_up(
+        &self,
+        since: Instant,
+        deadline: Instant,
+    ) -> Result<CatchUpOutcome, GatewayError> {
+        let mut last =
+            timeout_at(deadline, self.last_catch_up.lock()).await.map_err(|_| NO_LEADER)?;
+        if let Some((_, outcome)) = last.filter(|(started_at, _)| *started_at >= since) {
+            return Ok(outcome);
+        }
+        let started_at = Instant::now();
+        let operation = self.node().environment().new_operation_id().map_err(Error::from)?;
+        let request = RequestMetadata::internal(operation, deadline);
+        let outcome = match self.send(&request, &CatchUp {}).await {
+            Ok(index) => {
+                self.node().wait_applied(index, deadline).await?;
+                CatchUpOutcome::Current
+            }
+            Err(GatewayError::UnsupportedByLeader) => CatchUpOutcome::LegacyLeader,
+            Err(error) => {
+                tracing::debug!(?error, "this node could not catch up");
+                CatchUpOutcome::NoLeader
+            }
+        };
+        *last = Some((started_at, outcome));
+        Ok(outcome)
+    }
+
+    /// Returns the rejection for an action that needs a newer state format than the cluster has.
+    pub(crate) async fn format_rejection(
+        &self,
+        action: Action,
+        deadline: Instant,
+    ) -> Result<Option<Error>, GatewayError> {
+        let Some(needed) = action.required_format() else { return Ok(None) };
+        if self.node().state_format()? >= needed {
+            return Ok(None);
+        }
+        // A node that has just joined reports an old format until it has the leader's state.
+        let outcome = Box::pin(self.catch_up(Instant::now(), deadline)).await?;
+        let current = self.node().state_format()?;
+        match outcome {
+            _ if current >= needed => Ok(None),
+            CatchUpOutcome::NoLeader => Err(NO_LEADER.into()),
+            CatchUpOutcome::Current | CatchUpOutcome::LegacyLeader => {
+                Ok(Some(Reject::NeedsFormat { needed, current }.into()))
+            }
+        }
+    }
+}
