@@ -18,7 +18,7 @@ use crate::joining_node::{output_text, run_within};
 
 /// The timeout for one run of a third-party `OpenAPI` tool or generated client. It is long because
 /// the Go client must be compiled first.
-const TOOL_TIMEOUT: Duration = Duration::from_mins(20);
+const TOOL_TIMEOUT: Duration = Duration::from_mins(50);
 
 /// A working directory with one third-party tool's test scripts and the cluster's `OpenAPI`
 /// document.

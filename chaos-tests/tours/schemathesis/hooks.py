@@ -53,7 +53,7 @@ REASONS = [
     ("invalid_argument", "`principal` must be a machine of this namespace"),
     ("invalid_argument", "must not be `schema`|must not be named `machine`"),
     ("invalid_argument", "this credential is not a session|`(recipient|public_key)` (is not|must be) a valid"),
-    ("invalid_argument", "takes too long with these policies"),
+    ("invalid_argument", "the policy test takes too long"),
     # A JWK may have members of any kind, but no number is larger than a double.
     ("malformed", r"`keys\[.*number out of range"),
     ("quota_exceeded", ""),
