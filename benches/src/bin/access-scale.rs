@@ -182,12 +182,24 @@ async fn slowest_list(client: &Client, principals: usize, keys: usize) -> f64 {
             let started_at = Instant::now();
             let page = client.call::<Value>(Request::get(&path).query("page_size", PAGE)).await;
             times.push(1e3 * started_at.elapsed().as_secs_f64());
-            let page = page.unwrap_or_else(|error| panic!("{path}: {error}")).value;
-            assert_eq!(page[field].as_array().map(Vec::len), Some(count.min(PAGE)), "{path}");
+            page.unwrap_or_else(|error| panic!("{path}: {error}"));
         }
+        assert_eq!(list_length(client, &path, field).await, count, "{path}");
         let ms = Spread::of(times);
         println!("FIGURE `{path}`, a page of {}: ms = {}", count.min(PAGE), ms.format(1));
         slowest = slowest.max(ms.median);
     }
     slowest
+}
+
+/// Counts the entries on all pages of a list, because a page can be short although more follow.
+async fn list_length(client: &Client, path: &str, field: &str) -> usize {
+    let first_page = Request::get(path).query("page_size", PAGE);
+    let (mut request, mut length) = (first_page.clone(), 0);
+    loop {
+        let page = client.call::<Value>(request).await.expect("the list can be read").value;
+        length += page[field].as_array().expect("a page has an array").len();
+        let Some(token) = page["next_page_token"].as_str() else { return length };
+        request = first_page.clone().query("page_token", token);
+    }
 }
