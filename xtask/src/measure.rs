@@ -98,7 +98,7 @@ pub(crate) fn measure(name: &str, overrides: &[String]) -> Outcome {
     let commit = commit()?;
     let folder = target_directory()?.join("measurements");
     fs::create_dir_all(&folder)?;
-    let (figures, took) = if let Some(scenario) = &measurement.scenario {
+    let RunResult { figures, took, outcome } = if let Some(scenario) = &measurement.scenario {
         run_scenario(scenario, measurement.sizes.get("MINUTES"), &folder.join(name))?
     } else if measurement.parts.is_empty() {
         run_command(name, measurement, &folder)?
@@ -108,11 +108,12 @@ pub(crate) fn measure(name: &str, overrides: &[String]) -> Outcome {
 
     let command = format!("cargo xtask measure {name} {}", overrides.join(" "));
     let mut report = format!(
-        "# {name}\n\n{}\n\n- command: `{}`\n- commit: {commit}\n- machine: {}\n- took: {took:.0?}\n\n\
-         | figure | value |\n|---|---|\n",
+        "# {name}\n\n{}\n\n- command: `{}`\n- commit: {commit}\n- machine: {}\n- took: {took:.0?}\n\
+         - result: {}\n\n| figure | value |\n|---|---|\n",
         measurement.description,
         command.trim_end(),
         machine()?,
+        if outcome.is_ok() { "passed" } else { "failed, or missed a target" },
     );
     for (figure, value) in figures {
         let _ = writeln!(report, "| {figure} | {value} |");
@@ -120,11 +121,16 @@ pub(crate) fn measure(name: &str, overrides: &[String]) -> Outcome {
     let path = folder.join(format!("{name}.md"));
     fs::write(&path, &report)?;
     println!("{report}\nSaved as {}", path.display());
-    Ok(())
+    outcome
 }
 
 /// The figures that a run reported, and how long it took.
-type RunResult = (Vec<(String, String)>, Duration);
+struct RunResult {
+    figures: Vec<(String, String)>,
+    took: Duration,
+    /// A benchmark that misses a target fails, but its figures still belong in a report.
+    outcome: Outcome,
+}
 
 /// Runs each of the named measurements, even if an earlier one fails.
 fn run_parts(parts: &[String]) -> Outcome<RunResult> {
@@ -136,7 +142,7 @@ fn run_parts(parts: &[String]) -> Outcome<RunResult> {
         }
     }
     if failures.is_empty() {
-        Ok((figures, start.elapsed()))
+        Ok(RunResult { figures, took: start.elapsed(), outcome: Ok(()) })
     } else {
         Err(Failure(failures.join("\n")))
     }
@@ -148,7 +154,8 @@ fn run_scenario(scenario: &str, minutes: Option<&String>, out: &Path) -> Outcome
     tool.arg("--out").arg(out).args(minutes.map(|minutes| format!("--minutes={minutes}")));
     let start = Instant::now();
     run(&mut tool)?;
-    Ok((ChaosReport::load(out)?.figures(), start.elapsed()))
+    let figures = ChaosReport::load(out)?.figures();
+    Ok(RunResult { figures, took: start.elapsed(), outcome: Ok(()) })
 }
 
 /// Runs a cargo command, which may write pictures into the folder `out`.
@@ -190,14 +197,15 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
         command.env("STRONGROOM_BIN", build_server("release")?);
     }
     let start = Instant::now();
-    run_and_inspect(&mut command, |line| {
+    let outcome = run_and_inspect(&mut command, |line| {
         counts.add(line);
         figures.extend(figure(line));
-    })?;
+    });
     if figures.is_empty() {
+        outcome?;
         return Err(Failure(format!("{name} reported no figure ({counts:?})")));
     }
-    Ok((figures, start.elapsed()))
+    Ok(RunResult { figures, took: start.elapsed(), outcome })
 }
 
 /// Reads the measurements and their names from `xtask/measurements.toml`, in file order.
