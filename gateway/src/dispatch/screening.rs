@@ -26,6 +26,8 @@ impl<N: Node> Dispatcher<N> {
         if self.node().knows_from(&credential, source) {
             return Ok(());
         }
+        // If catching up fails, use the local state anyway: without a leader, no new credentials
+        // are issued, and a leader of release 0.1 cannot be asked.
         Box::pin(self.catch_up(arrived_at, deadline)).await?;
         if self.node().knows_from(&credential, source) {
             Ok(())

@@ -169,8 +169,8 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// Loads a request that was open when the leader checked it. If it has closed since, the leader
-    /// retries and returns the exact error.
+    /// Loads a request that is still open. The leader checked this before proposing, so a closed one
+    /// means a race. The leader then runs the call again, and reports why the request is closed.
     fn open_approval(&self, id: ApprovalId) -> Result<Approval, ApplyError> {
         let approval = view::approval(&self.draft, id)?.filter(|it| it.is_open(self.now));
         Ok(approval.ok_or_else(|| Reject::Superseded("approval".into()))?)

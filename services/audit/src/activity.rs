@@ -19,8 +19,11 @@ use crate::summary::SegmentSummary;
 const SCAN_TIME_MAX: Duration = Duration::from_secs(2);
 const ROWS_MAX: usize = 10_000;
 
-/// The changes that create lasting access. If a change gives its caller a credential for another
-/// principal, its row names the audit detail with that principal's id, and the id's prefix.
+/// The actions that create access which outlasts the caller's own credential.
+///
+/// Some give the caller a credential for another principal, whose activity the scan then includes.
+/// For those, the pair is the audit record's field that identifies that principal, and the prefix
+/// that turns the field's value into a principal name.
 const ACCESS_CHANGES: [(Action, Option<(&str, &str)>); 16] = [
     (Action::CreateToken, Some(("token", "token:"))),
     (Action::CreateMachine, Some(("machine", "machine:"))),

@@ -63,8 +63,8 @@ impl GrantOperation {
         self.unrestricted().as_str().parse().ok()
     }
 
-    /// For an operation that returns only a wrapped secret, the variant that also returns the
-    /// plaintext. Otherwise the operation itself.
+    /// Maps `MakeWrappedDataKey` to `MakeDataKey`, and likewise for key pairs: the operation that
+    /// also returns the plaintext. Every other operation maps to itself.
     #[must_use]
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others have no restriction")]
     pub fn unrestricted(self) -> Self {
