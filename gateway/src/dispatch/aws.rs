@@ -7,7 +7,6 @@ use model_types::{KeyId, Namespace, Version};
 use pipeline::{Error, SignatureFailure, SignedRequest, View};
 use tokio::time::Instant;
 
-use super::catch_up::CatchUpOutcome;
 use crate::admission::AdmittedRequest;
 use crate::dispatch::Dispatcher;
 use crate::error::GatewayError;
@@ -89,16 +88,6 @@ impl Dispatcher<Services> {
             view::key(view, namespace, alias.as_ref().map_or(name, |it| &it.key))
         };
         Ok(local.read(find).map_err(Error::from)?)
-    }
-
-    /// Waits until this node has every change that was acknowledged before now.
-    pub async fn wait_until_current(&self, request: &AdmittedRequest) -> Result<(), GatewayError> {
-        let outcome = Box::pin(self.catch_up(Instant::now(), request.deadline)).await?;
-        if outcome == CatchUpOutcome::Current {
-            Ok(())
-        } else {
-            Err(super::retry::NO_LEADER.into())
-        }
     }
 
     /// Whether the import key `id` of the key `target` can still be used.

@@ -79,6 +79,16 @@ impl Dispatcher<Services> {
             .await
     }
 
+    /// Waits until this node has every change that was acknowledged before now.
+    pub async fn wait_until_current(&self, request: &AdmittedRequest) -> Result<(), GatewayError> {
+        let outcome = Box::pin(self.catch_up(Instant::now(), request.deadline)).await?;
+        if outcome == CatchUpOutcome::Current {
+            Ok(())
+        } else {
+            Err(super::retry::NO_LEADER.into())
+        }
+    }
+
     /// Reads this node's state. A record is reported as missing only after this node has caught up
     /// with the leader, because it may have just been created.
     pub(super) async fn find<T>(
@@ -86,13 +96,11 @@ impl Dispatcher<Services> {
         request: &AdmittedRequest,
         read: impl Fn(&View<'_>) -> Result<Option<T>, Error>,
     ) -> Result<Option<T>, GatewayError> {
-        let (started_at, local) = (Instant::now(), &self.node().local);
+        let local = &self.node().local;
         if let Some(found) = local.read(&read)? {
             return Ok(Some(found));
         }
-        if Box::pin(self.catch_up(started_at, request.deadline)).await? != CatchUpOutcome::Current {
-            return Err(super::retry::NO_LEADER.into());
-        }
+        self.wait_until_current(request).await?;
         Ok(local.read(&read)?)
     }
 }
