@@ -12,10 +12,11 @@ use connection_limiter::{ConnectionLimiter, ConnectionPermit};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use super::failure::ServerError;
+use super::listeners;
 use crate::metrics;
 
 /// The maximum lifetime of a connection, equal to Prometheus's default scrape timeout.
@@ -23,12 +24,8 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 const HEAD_BYTES_MAX: usize = 16 << 10;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-pub(super) async fn serve(address: SocketAddr, connections_max: usize) -> Result<(), ServerError> {
-    let listener = TcpListener::bind(address).await.map_err(|source| ServerError::Listen {
-        section: "admin",
-        address,
-        source,
-    })?;
+pub(super) fn serve(address: SocketAddr, connections_max: usize) -> Result<(), ServerError> {
+    let listener = listeners::bind("admin", address)?;
     let router =
         Router::new().route("/metrics", get(page)).route("/v1/sys/live", get(StatusCode::OK));
     let limiter = ConnectionLimiter::new(connections_max);

@@ -46,19 +46,19 @@ pub(super) async fn open(
     stop: &CancellationToken,
 ) -> Result<Option<OpenedNode>, ServerError> {
     let budget = DescriptorBudget::claim()?;
-    let api = listeners::bind("api", config.api.listen).await?;
-    let peers = listeners::bind("peers", config.peers.listen).await?;
-    let bind = async |section, address: Option<_>| match address {
-        Some(address) => listeners::bind(section, address).await.map(Some),
+    let api = listeners::bind("api", config.api.listen)?;
+    let peers = listeners::bind("peers", config.peers.listen)?;
+    let bind = |section, address: Option<_>| match address {
+        Some(address) => listeners::bind(section, address).map(Some),
         None => Ok(None),
     };
     let optional = OptionalListeners {
-        aws: bind("aws", config.aws.as_ref().map(|it| it.listen)).await?,
-        kmip: bind("kmip", config.kmip.as_ref().map(|it| it.listen)).await?,
-        vault: bind("vault", config.vault.as_ref().map(|it| it.listener.listen)).await?,
-        plain_console: bind("console", config.console.plain_listen).await?,
+        aws: bind("aws", config.aws.as_ref().map(|it| it.listen))?,
+        kmip: bind("kmip", config.kmip.as_ref().map(|it| it.listen))?,
+        vault: bind("vault", config.vault.as_ref().map(|it| it.listener.listen))?,
+        plain_console: bind("console", config.console.plain_listen)?,
     };
-    metrics_listener::serve(config.admin_listen, budget.metrics).await?;
+    metrics_listener::serve(config.admin_listen, budget.metrics)?;
     let dir = DataDir::lock(&config.data_dir)?;
     dir.clear_unfinished()?;
     let local = dir.read(&config.name)?;
