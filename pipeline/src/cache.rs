@@ -43,7 +43,7 @@ impl Default for AuthorizationCache {
 impl AuthorizationCache {
     pub(crate) fn bound_roles(
         &self,
-        records: &impl Records,
+        records: &dyn Records,
         principal: &Principal,
         Account { revision, .. }: Account,
     ) -> Result<Arc<DirectRoles>, StateReadError> {
@@ -57,7 +57,7 @@ impl AuthorizationCache {
 
     pub(crate) fn issuer(
         &self,
-        records: &impl Records,
+        records: &dyn Records,
         issuer: &Issuer,
     ) -> Result<Arc<IssuerBody>, StateReadError> {
         if let Some((_, cached)) =
@@ -73,7 +73,7 @@ impl AuthorizationCache {
     /// from the cache if it has them at `revision`. Unchanged policies are not parsed again.
     pub(crate) fn rules(
         &self,
-        records: &impl Records,
+        records: &dyn Records,
         scope: &Scope,
         revision: Revision,
     ) -> Result<Arc<Rules>, StateReadError> {

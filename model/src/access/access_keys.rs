@@ -141,7 +141,7 @@ fn of_principal(principal: &Principal) -> Vec<u8> {
 }
 
 pub fn access_key(
-    records: &impl Records,
+    records: &dyn Records,
     handle: AccessKeyHandle,
 ) -> Result<Option<AccessKey>, StateReadError> {
     read(records, &record(tables::ACCESS_KEY, handle))
@@ -149,7 +149,7 @@ pub fn access_key(
 
 /// Returns a page of a namespace's access keys, ordered by id.
 pub fn access_keys(
-    records: &impl Records,
+    records: &dyn Records,
     namespace: &Namespace,
     after: Option<AccessKeyHandle>,
     limit: usize,
@@ -158,7 +158,7 @@ pub fn access_keys(
 }
 
 fn indexed(
-    records: &impl Records,
+    records: &dyn Records,
     index: &[u8],
     after: Option<AccessKeyHandle>,
     limit: usize,
@@ -168,17 +168,17 @@ fn indexed(
 }
 
 /// When an access key last made an audited request.
-pub fn access_key_use(records: &impl Records, id: TokenId) -> Result<Option<Time>, StateReadError> {
+pub fn access_key_use(records: &dyn Records, id: TokenId) -> Result<Option<Time>, StateReadError> {
     read(records, &record(tables::ACCESS_KEY_USE, id.into()))
 }
 
 /// The region in ARNs and signatures. It is stored with the first access key, and never changes.
-pub fn aws_region(records: &impl Records) -> Result<Option<String>, StateReadError> {
+pub fn aws_region(records: &dyn Records) -> Result<Option<String>, StateReadError> {
     read(records, &[tables::AWS_REGION])
 }
 
 /// Whether the active KEK is in an HSM that the cluster has lost. This lasts until the KEK is rotated.
-pub fn is_active_kek_exposed(records: &impl Records) -> Result<bool, StateReadError> {
+pub fn is_active_kek_exposed(records: &dyn Records) -> Result<bool, StateReadError> {
     let Some(active) = crate::view::cluster(records)?.map(|it| it.active_epoch) else {
         return Ok(false);
     };
@@ -186,7 +186,7 @@ pub fn is_active_kek_exposed(records: &impl Records) -> Result<bool, StateReadEr
         || crate::view::successions(records)?.iter().any(|it| active <= it.latest_epoch))
 }
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(super) fn create_access_key(
         &mut self,
         new: &CreateAccessKey,

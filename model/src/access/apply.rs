@@ -1,9 +1,9 @@
 //! Dispatches access control changes to their handlers.
 
 use super::change::AccessChange;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records};
+use crate::machine::{ApplyContext, ApplyError, Receipt};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn change_access(&mut self, change: &AccessChange) -> Result<Receipt, ApplyError> {
         match change {
             AccessChange::CreateToken(new) => {

@@ -9,7 +9,7 @@ use super::{record_keys as at, view};
 use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject, RoleHolder};
 use crate::namespaces::QuotaResource;
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(super) fn create_binding(&mut self, new: &CreateBinding) -> Result<Receipt, ApplyError> {
         self.access()?;
         let CreateBinding { id, holder, role, scope } = new.clone();

@@ -6,9 +6,9 @@ use super::change::{RegisterCertificate, RevokeCertificate};
 use super::state::ClientCertificate;
 use super::{record_keys as at, view};
 use crate::machine::records::range;
-use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Reject};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(super) fn register_certificate(
         &mut self,
         new: &RegisterCertificate,

@@ -5,11 +5,11 @@ use super::{AccessKey, Grant};
 use crate::machine::records::parse;
 use crate::machine::{ApplyContext, ApplyError, Records, tables};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     /// Schedules the expiry of deny-listed credentials and of observed group memberships again.
     /// This is needed after a cluster restore, which keeps those records but clears the expiry
     /// queue.
-    pub(crate) fn requeue_expiries(&mut self, records: &R) -> Result<(), ApplyError> {
+    pub(crate) fn requeue_expiries(&mut self, records: &dyn Records) -> Result<(), ApplyError> {
         for table in [tables::DENIED_CREDENTIAL, tables::GROUP_OBSERVATION] {
             for (record, _) in records.scan(&[table], None, usize::MAX)? {
                 self.expire_record(record)?;

@@ -9,7 +9,7 @@ use super::state::{BootstrapRecord, Token};
 use crate::machine::records::read;
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(super) fn record_bootstrap(&mut self, first_token: TokenId) -> Result<Receipt, ApplyError> {
         if self.draft.get(&at::bootstrap_record())?.is_some() {
             return Err(Reject::AlreadyExists("the auto-bootstrap record".into()).into());

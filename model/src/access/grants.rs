@@ -163,7 +163,7 @@ fn index((party, principal): (GrantParty, &Principal)) -> Vec<u8> {
 }
 
 fn indexed(
-    records: &impl Records,
+    records: &dyn Records,
     prefix: &[u8],
     after: Option<&[u8]>,
     limit: usize,
@@ -173,7 +173,7 @@ fn indexed(
 }
 
 pub fn key_grant(
-    records: &impl Records,
+    records: &dyn Records,
     namespace: &Namespace,
     key: &KeyName,
     id: GrantId,
@@ -184,7 +184,7 @@ pub fn key_grant(
 /// Returns a page of the grants in a namespace or on one key, optionally only those that name a
 /// principal. `after` is a [`Grant::sort_key`], or just the id if `key` is given.
 pub fn key_grants(
-    records: &impl Records,
+    records: &dyn Records,
     (namespace, key): (&Namespace, Option<&KeyName>),
     party: Option<(GrantParty, &Principal)>,
     after: Option<&str>,
@@ -199,13 +199,13 @@ pub fn key_grants(
 
 /// Returns the grants in all namespaces that name a principal.
 pub fn grants_naming(
-    records: &impl Records,
+    records: &dyn Records,
     party: (GrantParty, &Principal),
 ) -> Result<Vec<Grant>, StateReadError> {
     indexed(records, &index(party), None, usize::MAX)
 }
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(super) fn put_grant(&mut self, PutGrant(new): &PutGrant) -> Result<Receipt, ApplyError> {
         let target = KeyChangeTarget {
             namespace: new.namespace.clone(),

@@ -7,7 +7,7 @@ use super::{record_keys as at, view};
 use crate::machine::records::{parse, table};
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, tables};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(super) fn begin_access(&mut self, minting: Minting) -> Result<Receipt, ApplyError> {
         if view::access(&self.draft)?.is_some() {
             return Ok(Receipt::Done);

@@ -6,14 +6,14 @@ use model_types::{Namespace, Scope, TokenId, TokenRole};
 use super::change::{CreateAdministrator, IssueToken, RecoverAccess, RedeemLink, RenewToken};
 use super::state::{AccessState, BindingOrigin, Session, Token, TokenDetails};
 use super::{record_keys as at, view};
-use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Reject};
 
 /// The maximum number of child tokens without roles that can derive from one login session of an
 /// external identity provider. The limit is low because creating them needs no permission, so any
 /// user who can log in can do it.
 const ROLELESS_CHILDREN_MAX: u32 = 16;
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(super) fn issue_token(&mut self, new: &IssueToken) -> Result<Receipt, ApplyError> {
         self.access()?;
         let IssueToken { id, name, digest, details, until, roles } = new.clone();

@@ -12,7 +12,7 @@ use crate::machine::records::read;
 use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject, RoleHolder};
 use crate::namespaces::QuotaResource;
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(super) fn create_machine(&mut self, new: &CreateMachine) -> Result<Receipt, ApplyError> {
         self.access()?;
         let CreateMachine { id, namespace, name, session_ttl, source, persons } = new.clone();

@@ -8,7 +8,7 @@ use super::state::{AccessState, Account, DeniedCredential, GroupObservation};
 use super::{record_keys as at, view};
 use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn access(&self) -> Result<AccessState, ApplyError> {
         Ok(view::access(&self.draft)?.ok_or_else(Reject::access_control_unavailable)?)
     }

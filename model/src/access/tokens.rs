@@ -17,7 +17,7 @@ use crate::namespaces::QuotaResource;
 /// is not a recognized kind of principal.
 const KNOWN_CALLERS_FORMAT: u16 = 4;
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     /// Rejects the command if its caller's token was revoked or expired between authorization and
     /// commit.
     pub(crate) fn check_caller(&self, by: &Principal) -> Result<(), ApplyError> {

@@ -15,13 +15,13 @@ use super::state::{
 use crate::machine::records::{range, read, table};
 use crate::machine::{Principal, Records, RoleHolder, StateReadError, tables};
 
-pub fn token(records: &impl Records, id: TokenId) -> Result<Option<Token>, StateReadError> {
+pub fn token(records: &dyn Records, id: TokenId) -> Result<Option<Token>, StateReadError> {
     read(records, &at::token(id))
 }
 
 /// Looks up a bearer token by the SHA-256 of its text.
 pub fn token_by_digest(
-    records: &impl Records,
+    records: &dyn Records,
     digest: &[u8; 32],
 ) -> Result<Option<Token>, StateReadError> {
     match read::<TokenId>(records, &at::token_digest(digest))? {
@@ -30,50 +30,50 @@ pub fn token_by_digest(
     }
 }
 
-pub fn tokens(records: &impl Records) -> Result<Vec<Token>, StateReadError> {
+pub fn tokens(records: &dyn Records) -> Result<Vec<Token>, StateReadError> {
     table(records, tables::TOKEN)
 }
 
 /// Returns the next page of tokens, ordered by id.
 pub fn tokens_after(
-    records: &impl Records,
+    records: &dyn Records,
     after: Option<TokenId>,
 ) -> Result<Vec<Token>, StateReadError> {
     range(records, &[tables::TOKEN], after.as_ref().map(|id| &id.0[..]), 10_000)
 }
 
 /// Returns the auto-bootstrap record, or `None` if the cluster was bootstrapped manually.
-pub fn bootstrap_record(records: &impl Records) -> Result<Option<BootstrapRecord>, StateReadError> {
+pub fn bootstrap_record(records: &dyn Records) -> Result<Option<BootstrapRecord>, StateReadError> {
     read(records, &at::bootstrap_record())
 }
 
 /// Returns the cluster-wide access state, or `None` until a leader has initialized it in state
 /// format [`super::ACCESS_FORMAT`].
-pub fn access(records: &impl Records) -> Result<Option<AccessState>, StateReadError> {
+pub fn access(records: &dyn Records) -> Result<Option<AccessState>, StateReadError> {
     read(records, &at::access())
 }
 
 /// Returns the `minting` setting, which decides whether admins may grant themselves permissions
 /// that they lack. Clusters that predate the setting use `Open`, which allows it.
-pub fn minting(records: &impl Records) -> Result<Minting, StateReadError> {
+pub fn minting(records: &dyn Records) -> Result<Minting, StateReadError> {
     Ok(access(records)?.map_or(Minting::Open, |access| access.minting))
 }
 
 pub fn token_details(
-    records: &impl Records,
+    records: &dyn Records,
     id: TokenId,
 ) -> Result<Option<TokenDetails>, StateReadError> {
     read(records, &at::token_details(id))
 }
 
 /// Whether the token may renew itself.
-pub fn is_renewable(records: &impl Records, id: TokenId) -> Result<bool, StateReadError> {
+pub fn is_renewable(records: &dyn Records, id: TokenId) -> Result<bool, StateReadError> {
     Ok(records.get(&at::renewable_token(id))?.is_some())
 }
 
 /// Returns a page of token ids, ordered by name and then id. `after` is a [`Token::sort_key`].
 pub fn token_ids(
-    records: &impl Records,
+    records: &dyn Records,
     (namespace, are_sessions): (&Namespace, bool),
     after: Option<&str>,
     limit: usize,
@@ -83,12 +83,12 @@ pub fn token_ids(
 
 /// Returns a principal's `Account` record, which holds the revision of its role bindings and the
 /// time before which its credentials are revoked. Returns the defaults if none is stored.
-pub fn account(records: &impl Records, principal: &Principal) -> Result<Account, StateReadError> {
+pub fn account(records: &dyn Records, principal: &Principal) -> Result<Account, StateReadError> {
     Ok(read(records, &at::account(principal))?.unwrap_or_default())
 }
 
 pub fn binding(
-    records: &impl Records,
+    records: &dyn Records,
     scope: &Scope,
     id: BindingId,
 ) -> Result<Option<Binding>, StateReadError> {
@@ -97,7 +97,7 @@ pub fn binding(
 
 /// Returns a page of the role bindings of the cluster or of one namespace, ordered by id.
 pub fn bindings(
-    records: &impl Records,
+    records: &dyn Records,
     scope: &Scope,
     after: Option<BindingId>,
     limit: usize,
@@ -108,7 +108,7 @@ pub fn bindings(
 /// Returns the role bindings that grant roles to groups in `scope` (the cluster or a namespace).
 /// The result can be cached until the revision of that scope's access rules changes.
 pub fn group_bindings(
-    records: &impl Records,
+    records: &dyn Records,
     scope: &Scope,
 ) -> Result<Vec<Binding>, StateReadError> {
     range(records, &at::group_bindings(scope), None, GROUP_BINDINGS_MAX as usize)
@@ -117,18 +117,18 @@ pub fn group_bindings(
 /// Returns the role bindings of a principal or group. For a principal, the result can be cached
 /// until the revision of its [`Account`] changes.
 pub fn bindings_of(
-    records: &impl Records,
+    records: &dyn Records,
     holder: &RoleHolder,
 ) -> Result<Vec<Binding>, StateReadError> {
     range(records, &at::bindings_of(holder), None, SUBJECT_BINDINGS_MAX)
 }
 
-pub fn machine(records: &impl Records, id: MachineId) -> Result<Option<Machine>, StateReadError> {
+pub fn machine(records: &dyn Records, id: MachineId) -> Result<Option<Machine>, StateReadError> {
     read(records, &at::machine(id))
 }
 
 pub fn machine_named(
-    records: &impl Records,
+    records: &dyn Records,
     namespace: &Namespace,
     name: &Name,
 ) -> Result<Option<Machine>, StateReadError> {
@@ -137,7 +137,7 @@ pub fn machine_named(
 
 /// Returns a page of a namespace's machine identities, ordered by name.
 pub fn machines(
-    records: &impl Records,
+    records: &dyn Records,
     namespace: &Namespace,
     after: Option<&str>,
     limit: usize,
@@ -147,14 +147,14 @@ pub fn machines(
 }
 
 pub fn secrets(
-    records: &impl Records,
+    records: &dyn Records,
     machine: MachineId,
 ) -> Result<Vec<MachineSecret>, StateReadError> {
     range(records, &at::secrets(machine), None, MACHINE_SECRETS_MAX)
 }
 
 pub fn secret_by_digest(
-    records: &impl Records,
+    records: &dyn Records,
     digest: &[u8; 32],
 ) -> Result<Option<MachineSecret>, StateReadError> {
     let ids = read(records, &at::secret_digest(digest))?;
@@ -163,7 +163,7 @@ pub fn secret_by_digest(
 
 /// Returns the deny-list entry for the JWT or certificate with this digest, if there is one.
 pub fn denied_credential(
-    records: &impl Records,
+    records: &dyn Records,
     digest: &[u8; 32],
 ) -> Result<Option<DeniedCredential>, StateReadError> {
     read(records, &at::denied_credential(digest))
@@ -171,14 +171,14 @@ pub fn denied_credential(
 
 /// Returns the group memberships that a principal's most recently seen credential claimed.
 pub fn group_observation(
-    records: &impl Records,
+    records: &dyn Records,
     principal: &Principal,
 ) -> Result<Option<GroupObservation>, StateReadError> {
     read(records, &at::group_observation(principal))
 }
 
 pub fn group_observations(
-    records: &impl Records,
+    records: &dyn Records,
     after: Option<&Principal>,
     limit: usize,
 ) -> Result<Vec<GroupObservation>, StateReadError> {
@@ -188,14 +188,14 @@ pub fn group_observations(
 
 /// Looks up a registered client certificate by the SHA-256 of its public key.
 pub fn client_certificate(
-    records: &impl Records,
+    records: &dyn Records,
     fingerprint: &[u8; 32],
 ) -> Result<Option<ClientCertificate>, StateReadError> {
     read(records, &at::client_certificate(fingerprint))
 }
 
 pub fn client_certificate_by_id(
-    records: &impl Records,
+    records: &dyn Records,
     namespace: &Namespace,
     id: TokenId,
 ) -> Result<Option<ClientCertificate>, StateReadError> {
@@ -205,7 +205,7 @@ pub fn client_certificate_by_id(
 
 /// Returns a page of a namespace's client certificates, ordered by id.
 pub fn client_certificates(
-    records: &impl Records,
+    records: &dyn Records,
     namespace: &Namespace,
     after: Option<TokenId>,
     limit: usize,

@@ -24,7 +24,7 @@ const PART_BYTES: usize = 3_500;
 /// How long a request can still be read after its expiry. The audit log has it for longer.
 const RETENTION: Span = Span::from_hours(90 * 24);
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn change_approvals(
         &mut self,
         change: &ApprovalChange,

@@ -39,7 +39,7 @@ pub(crate) fn people_record(principal: &Principal) -> Vec<u8> {
 
 /// The people who can act as `principal`. An issuer's workload has none.
 pub fn people(
-    records: &impl Records,
+    records: &dyn Records,
     principal: &Principal,
 ) -> Result<BTreeSet<Person>, StateReadError> {
     let is_open = view::minting(records)? == Minting::Open;
@@ -50,7 +50,7 @@ pub fn people(
 }
 
 fn stored_people(
-    records: &impl Records,
+    records: &dyn Records,
     principal: &Principal,
 ) -> Result<BTreeSet<Person>, StateReadError> {
     let as_user =
@@ -76,7 +76,7 @@ fn stored_people(
     Ok(read(records, &people_record(principal))?.unwrap_or_else(legacy))
 }
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     /// Records who can use the credential that `change` has just created, if it created one.
     #[expect(clippy::wildcard_enum_match_arm, reason = "other changes create no credential")]
     pub(crate) fn record_people(&mut self, change: &Change) -> Result<(), ApplyError> {

@@ -76,7 +76,7 @@ pub enum ApprovalTarget {
 
 impl ApprovalTarget {
     /// The target's current revision, or zero if it does not exist.
-    pub fn revision(&self, records: &impl Records) -> Result<Revision, StateReadError> {
+    pub fn revision(&self, records: &dyn Records) -> Result<Revision, StateReadError> {
         let revision = match self {
             Self::Key(namespace, name) => {
                 view::key(records, namespace, name)?.map(|it| it.revision)
@@ -96,7 +96,7 @@ impl Approval {
         self.closed.is_none() && now < self.request.expires_at
     }
 
-    pub fn has_unchanged_targets(&self, records: &impl Records) -> Result<bool, StateReadError> {
+    pub fn has_unchanged_targets(&self, records: &dyn Records) -> Result<bool, StateReadError> {
         for (target, revision) in &self.request.targets {
             if target.revision(records)? != *revision {
                 return Ok(false);

@@ -85,7 +85,7 @@ impl ApprovalSubject {
     /// The quorums that must all approve the request under the current rules.
     pub fn quorums(
         &self,
-        records: &impl Records,
+        records: &dyn Records,
         requester: &Principal,
     ) -> Result<Vec<Quorum>, StateReadError> {
         let mut quorums: Vec<_> =

@@ -10,7 +10,7 @@ use crate::machine::tables::{self, record_key, scope_part};
 use crate::machine::{Principal, Records, StateReadError};
 
 pub fn approval_rule(
-    records: &impl Records,
+    records: &dyn Records,
     scope: &Scope,
     id: &Name,
 ) -> Result<Option<ApprovalRule>, StateReadError> {
@@ -19,22 +19,19 @@ pub fn approval_rule(
 
 /// The rules of exactly this scope, ordered by id.
 pub fn approval_rules(
-    records: &impl Records,
+    records: &dyn Records,
     scope: &Scope,
 ) -> Result<Vec<ApprovalRule>, StateReadError> {
     range(records, &rule_record(scope, ""), None, usize::MAX)
 }
 
-pub fn approval(
-    records: &impl Records,
-    id: ApprovalId,
-) -> Result<Option<Approval>, StateReadError> {
+pub fn approval(records: &dyn Records, id: ApprovalId) -> Result<Option<Approval>, StateReadError> {
     read(records, &approval_record(id))
 }
 
 /// Requests in any state, ordered by id.
 pub fn approvals(
-    records: &impl Records,
+    records: &dyn Records,
     after: Option<ApprovalId>,
     limit: usize,
 ) -> Result<Vec<Approval>, StateReadError> {
@@ -42,13 +39,13 @@ pub fn approvals(
 }
 
 /// The ids of the requests that are open, or were executed and have not reached their expiry.
-pub fn current_approvals(records: &impl Records) -> Result<Vec<ApprovalId>, StateReadError> {
+pub fn current_approvals(records: &dyn Records) -> Result<Vec<ApprovalId>, StateReadError> {
     range(records, &[tables::CURRENT_APPROVAL], None, usize::MAX)
 }
 
 /// The requester's current request with this fingerprint.
 pub fn current_approval(
-    records: &impl Records,
+    records: &dyn Records,
     requester: &Principal,
     fingerprint: &[u8; 16],
 ) -> Result<Option<Approval>, StateReadError> {
@@ -58,7 +55,7 @@ pub fn current_approval(
 
 /// A request's approvals, oldest first.
 pub fn approval_votes(
-    records: &impl Records,
+    records: &dyn Records,
     id: ApprovalId,
 ) -> Result<Vec<ApprovalVote>, StateReadError> {
     range(records, &part_record(id, &[VOTE]), None, usize::MAX)
@@ -66,7 +63,7 @@ pub fn approval_votes(
 
 /// The JSON text that approvers see.
 pub fn approval_description(
-    records: &impl Records,
+    records: &dyn Records,
     id: ApprovalId,
 ) -> Result<Vec<u8>, StateReadError> {
     Ok(range::<Vec<u8>>(records, &part_record(id, &[DESCRIPTION]), None, usize::MAX)?.concat())

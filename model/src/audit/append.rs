@@ -8,7 +8,7 @@ use super::{record_keys as at, view};
 use crate::machine::{ApplyContext, Principal, Records, StateReadError};
 use crate::members;
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     /// Appends an audit leaf and returns its index, or `None` if the audit log is not initialized.
     pub(crate) fn append<'t>(&mut self, mut leaf: LeafOf<impl LeafText<'t>>) -> Option<u64> {
         let head = self.head.as_mut()?;

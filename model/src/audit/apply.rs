@@ -10,7 +10,7 @@ use super::state::{
 };
 use super::{record_keys as at, view};
 use crate::machine::records::read;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
 use crate::members;
 use crate::succession::{SuccessionCause, SuccessionPlan};
 
@@ -18,7 +18,7 @@ use crate::succession::{SuccessionCause, SuccessionPlan};
 /// the minimum interval between two such reports from one node.
 const TALLY_INTERVAL_MIN: Span = Span(10_000);
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn change_audit(&mut self, change: &AuditChange) -> Result<Receipt, ApplyError> {
         match change {
             AuditChange::BeginAudit(it) => self.begin_audit(it)?,

@@ -16,12 +16,12 @@ use crate::joins::JoinChange;
 use crate::keys::{self, CreateKey, Edit, KeyChange, KeyPatch, LifecyclePatch, LifecycleStep};
 use crate::kits::KitChange;
 use crate::machine::details::{Details, list, non_empty_list, span, text};
-use crate::machine::{ApplyContext, Change, Command, Principal, Receipt, Records, StateReadError};
+use crate::machine::{ApplyContext, Change, Command, Principal, Receipt, StateReadError};
 use crate::members::MembershipState;
 use crate::sinks::{PutSink, SinkChange};
 use crate::witnesses::WitnessChange;
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn append_change(
         &mut self,
         command: &Command,

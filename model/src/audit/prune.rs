@@ -6,9 +6,9 @@ use model_types::Retention;
 use super::change::PruneAudit;
 use super::state::{AuditLog, PruneCause, PruneRecord};
 use super::{record_keys as at, view};
-use crate::machine::{ApplyContext, ApplyError, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Reject};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(super) fn prune_audit(
         &mut self,
         mut log: AuditLog,

@@ -12,7 +12,7 @@ use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 /// The longest allowed delay between announcing a new CA and issuing certificates with it.
 const ACTIVATION_DELAY_MAX: Span = Span::from_hours(24 * 90);
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn change_authority(
         &mut self,
         change: &AuthorityChange,

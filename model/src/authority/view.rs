@@ -5,22 +5,22 @@ use super::state::{Authority, FormerAuthority, NextAuthority};
 use crate::machine::records::read;
 use crate::machine::{Records, StateReadError};
 
-pub fn authority(records: &impl Records) -> Result<Option<Authority>, StateReadError> {
+pub fn authority(records: &dyn Records) -> Result<Option<Authority>, StateReadError> {
     read(records, &at::authority())
 }
 
 /// Returns the announced CA that has not started issuing yet, if any.
-pub fn next_authority(records: &impl Records) -> Result<Option<NextAuthority>, StateReadError> {
+pub fn next_authority(records: &dyn Records) -> Result<Option<NextAuthority>, StateReadError> {
     read(records, &at::next_authority())
 }
 
 /// Returns the previous CA, if it is still trusted.
-pub fn former_authority(records: &impl Records) -> Result<Option<FormerAuthority>, StateReadError> {
+pub fn former_authority(records: &dyn Records) -> Result<Option<FormerAuthority>, StateReadError> {
     read(records, &at::former_authority())
 }
 
 /// Returns the PEM certificates of all CAs that clients must trust, the issuing CA first.
-pub fn trusted_authorities(records: &impl Records) -> Result<Vec<String>, StateReadError> {
+pub fn trusted_authorities(records: &dyn Records) -> Result<Vec<String>, StateReadError> {
     let all = [
         authority(records)?,
         next_authority(records)?.map(|next| next.authority),

@@ -16,7 +16,7 @@ use crate::machine::records::read;
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject, StateReadError};
 use crate::members::Member;
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn change_cluster(&mut self, change: &ClusterChange) -> Result<Receipt, ApplyError> {
         match change {
             ClusterChange::Initialise(initial) => self.initialise(initial),

@@ -8,41 +8,41 @@ use super::state::Cluster;
 use crate::machine::records::read;
 use crate::machine::{Records, StateReadError};
 
-pub fn cluster(records: &impl Records) -> Result<Option<Cluster>, StateReadError> {
+pub fn cluster(records: &dyn Records) -> Result<Option<Cluster>, StateReadError> {
     read(records, &at::cluster())
 }
 
-pub fn settings(records: &impl Records) -> Result<Settings, StateReadError> {
+pub fn settings(records: &dyn Records) -> Result<Settings, StateReadError> {
     Ok(read(records, &at::settings())?.unwrap_or_default())
 }
 
 /// Returns the replicated clock: the latest time of any applied command.
-pub fn now(records: &impl Records) -> Result<Time, StateReadError> {
+pub fn now(records: &dyn Records) -> Result<Time, StateReadError> {
     Ok(read(records, &at::clock())?.unwrap_or_default())
 }
 
-pub fn kek_policy(records: &impl Records) -> Result<KekPolicy, StateReadError> {
+pub fn kek_policy(records: &dyn Records) -> Result<KekPolicy, StateReadError> {
     Ok(read(records, &at::kek_policy())?.unwrap_or_default())
 }
 
 /// Returns the names allowed in node certificates, or `None` until a leader has initialized them in
 /// state format 4.
 pub fn certificate_names(
-    records: &impl Records,
+    records: &dyn Records,
 ) -> Result<Option<CertificateNames>, StateReadError> {
     read(records, &at::certificate_names())
 }
 
 /// Whether the operators declared this a development cluster, which holds no valuable keys.
-pub fn is_development(records: &impl Records) -> Result<bool, StateReadError> {
+pub fn is_development(records: &dyn Records) -> Result<bool, StateReadError> {
     Ok(read(records, &at::development())?.unwrap_or_default())
 }
 
 /// Returns which nodes compute cryptographic operations.
-pub fn serve_on(records: &impl Records) -> Result<ServeOn, StateReadError> {
+pub fn serve_on(records: &dyn Records) -> Result<ServeOn, StateReadError> {
     Ok(read(records, &at::serve_on())?.unwrap_or(ServeOn::Leader))
 }
 
-pub fn protocol_settings(records: &impl Records) -> Result<ProtocolSettings, StateReadError> {
+pub fn protocol_settings(records: &dyn Records) -> Result<ProtocolSettings, StateReadError> {
     Ok(read(records, &at::protocol_settings())?.unwrap_or_default())
 }

@@ -11,7 +11,7 @@ use crate::machine::records::read;
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 use crate::members::MembershipState;
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn change_exposures(
         &mut self,
         change: &ExposureChange,

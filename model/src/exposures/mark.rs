@@ -8,7 +8,7 @@ use super::{record_keys as at, view};
 use crate::machine::records::read;
 use crate::machine::{ApplyContext, ApplyError, Records, StateReadError};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     /// Marks a key version as exposed when it is re-wrapped and a lost HSM holds its previous KEK.
     /// The version stays at risk, because that HSM can still unwrap old copies of it.
     pub(crate) fn mark_exposed(

@@ -10,12 +10,12 @@ use crate::machine::records::{read, table};
 use crate::machine::{Records, StateReadError, tables};
 
 /// Returns all lost HSMs, ordered by node id.
-pub fn exposures(records: &impl Records) -> Result<Vec<Exposure>, StateReadError> {
+pub fn exposures(records: &dyn Records) -> Result<Vec<Exposure>, StateReadError> {
     table(records, tables::EXPOSURE)
 }
 
 /// Counts the existing key versions that a lost HSM exposes.
-pub fn count_exposed(records: &impl Records, exposure: &Exposure) -> Result<u64, StateReadError> {
+pub fn count_exposed(records: &dyn Records, exposure: &Exposure) -> Result<u64, StateReadError> {
     let marked = read::<u64>(records, &at::exposed_count(exposure.node))?.unwrap_or(0);
     let mut total = marked;
     for epoch in &exposure.epochs {
@@ -38,7 +38,7 @@ pub struct ExposureCursor {
 
 /// Returns a page of the key versions that a lost HSM exposes.
 pub fn exposed(
-    records: &impl Records,
+    records: &dyn Records,
     exposure: &Exposure,
     after: Option<ExposureCursor>,
     limit: usize,
@@ -73,7 +73,7 @@ pub fn exposed(
 /// Returns when a key version first became exposed, meaning that a lost HSM could unwrap it.
 /// Returns `None` if it is not exposed.
 pub fn exposed_at(
-    records: &impl Records,
+    records: &dyn Records,
     exposures: &[Exposure],
     key: KeyId,
     stored: &KeyVersion,

@@ -10,7 +10,7 @@ use super::{record_keys as at, view};
 use crate::access::PutOutcome;
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn change_issuers(&mut self, change: &IssuerChange) -> Result<Receipt, ApplyError> {
         self.access()?;
         let before = view::issuer(&self.draft, change.name())?;

@@ -7,22 +7,22 @@ use super::state::{Issuer, IssuerBody, JwksFetchStatus};
 use crate::machine::records::{parse, range, read, table};
 use crate::machine::{Records, StateReadError, tables};
 
-pub fn issuer(records: &impl Records, name: &Name) -> Result<Option<Issuer>, StateReadError> {
+pub fn issuer(records: &dyn Records, name: &Name) -> Result<Option<Issuer>, StateReadError> {
     read(records, &at::issuer(name))
 }
 
 /// Returns all issuers, ordered by name.
-pub fn issuers(records: &impl Records) -> Result<Vec<Issuer>, StateReadError> {
+pub fn issuers(records: &dyn Records) -> Result<Vec<Issuer>, StateReadError> {
     table(records, tables::ISSUER)
 }
 
-pub fn issuer_body(records: &impl Records, issuer: &Issuer) -> Result<IssuerBody, StateReadError> {
+pub fn issuer_body(records: &dyn Records, issuer: &Issuer) -> Result<IssuerBody, StateReadError> {
     let prefix = at::parts(&issuer.name);
     parse(&prefix, &range::<Vec<u8>>(records, &prefix, None, u8::MAX.into())?.concat())
 }
 
 pub fn jwks_fetch_status(
-    records: &impl Records,
+    records: &dyn Records,
     name: &Name,
 ) -> Result<JwksFetchStatus, StateReadError> {
     Ok(read(records, &at::fetched(name))?.unwrap_or_default())

@@ -11,7 +11,7 @@ use crate::machine::records::read;
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 use crate::members::{Member, MembershipState};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn change_joins(&mut self, change: &JoinChange) -> Result<Receipt, ApplyError> {
         match change {
             JoinChange::CreateJoinToken(new) => self.create_join_token(new),

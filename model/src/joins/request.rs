@@ -7,10 +7,10 @@ use super::change::{JoinApplication, RequestJoin};
 use super::state::{Enrolment, Join, JoinStatus, JoinToken};
 use super::{record_keys as at, view};
 use crate::machine::records::read;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
 use crate::members::{self, Member, MembershipState};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     /// Handles a join request in the legacy form used before state format 3. Such a request does
     /// not prove that the node's HSM holds its private key, and cannot replace an existing member.
     pub(super) fn request_join(&mut self, request: &RequestJoin) -> Result<Receipt, ApplyError> {

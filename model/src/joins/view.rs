@@ -8,38 +8,32 @@ use super::state::{Enrolment, Join, JoinToken};
 use crate::machine::records::{read, table};
 use crate::machine::{Records, StateReadError, tables};
 
-pub fn join_token(
-    records: &impl Records,
-    id: TokenId,
-) -> Result<Option<JoinToken>, StateReadError> {
+pub fn join_token(records: &dyn Records, id: TokenId) -> Result<Option<JoinToken>, StateReadError> {
     read(records, &at::join_token(id))
 }
 
-pub fn join_tokens(records: &impl Records) -> Result<Vec<JoinToken>, StateReadError> {
+pub fn join_tokens(records: &dyn Records) -> Result<Vec<JoinToken>, StateReadError> {
     table(records, tables::JOIN_TOKEN)
 }
 
-pub fn join(records: &impl Records, node: NodeId) -> Result<Option<Join>, StateReadError> {
+pub fn join(records: &dyn Records, node: NodeId) -> Result<Option<Join>, StateReadError> {
     read(records, &at::join_request(node))
 }
 
-pub fn joins(records: &impl Records) -> Result<Vec<Join>, StateReadError> {
+pub fn joins(records: &dyn Records) -> Result<Vec<Join>, StateReadError> {
     table(records, tables::JOIN)
 }
 
 /// Returns which member verified a joining node's HSM key, and which member the node replaces, if
 /// any. Only join requests made in state format 3 or later have this record.
-pub fn enrolment(
-    records: &impl Records,
-    node: NodeId,
-) -> Result<Option<Enrolment>, StateReadError> {
+pub fn enrolment(records: &dyn Records, node: NodeId) -> Result<Option<Enrolment>, StateReadError> {
     read(records, &at::enrolment(node))
 }
 
 /// Returns the admission grant attached to a join token, if any: the operators' signed advance
 /// approval of nodes that join with that token.
 pub fn grant(
-    records: &impl Records,
+    records: &dyn Records,
     token: TokenId,
 ) -> Result<Option<AdmissionGrant>, StateReadError> {
     read(records, &at::grant(token))

@@ -19,7 +19,7 @@ use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 /// plus a header.
 const SHARE_BYTES_MAX: usize = 1_100;
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn change_kek(&mut self, change: &KekChange) -> Result<Receipt, ApplyError> {
         match change {
             KekChange::ProposeEpoch(new) => self.propose_epoch(&new.0),

@@ -7,7 +7,7 @@ use super::state::WrapCounts;
 use super::view;
 use crate::cluster::KEK_POLICY_FORMAT;
 use crate::machine::records::read;
-use crate::machine::{ApplyContext, ApplyError, Records, StateReadError};
+use crate::machine::{ApplyContext, ApplyError, StateReadError};
 
 /// Whether to add a key version to, or remove it from, the index of key versions wrapped under a
 /// KEK epoch.
@@ -17,7 +17,7 @@ pub(crate) enum EpochIndexUpdate {
     Remove,
 }
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     /// Updates the index and the count of the key versions that a KEK epoch wraps.
     pub(crate) fn update_epoch_index(
         &mut self,

@@ -7,22 +7,22 @@ use super::state::{KekEpoch, WrapCounts};
 use crate::machine::records::{read, table};
 use crate::machine::{Records, StateReadError, tables};
 
-pub fn epoch(records: &impl Records, epoch: Epoch) -> Result<Option<KekEpoch>, StateReadError> {
+pub fn epoch(records: &dyn Records, epoch: Epoch) -> Result<Option<KekEpoch>, StateReadError> {
     read(records, &at::epoch(epoch))
 }
 
-pub fn epochs(records: &impl Records) -> Result<Vec<KekEpoch>, StateReadError> {
+pub fn epochs(records: &dyn Records) -> Result<Vec<KekEpoch>, StateReadError> {
     table(records, tables::EPOCH)
 }
 
 /// Returns the number of key versions that are wrapped under a KEK epoch.
-pub fn count_under_epoch(records: &impl Records, epoch: Epoch) -> Result<u64, StateReadError> {
+pub fn count_under_epoch(records: &dyn Records, epoch: Epoch) -> Result<u64, StateReadError> {
     Ok(read(records, &at::under_count(epoch))?.unwrap_or(0))
 }
 
 /// Returns a page of the key versions that are wrapped under a KEK epoch.
 pub fn versions_under_epoch(
-    records: &impl Records,
+    records: &dyn Records,
     epoch: Epoch,
     after: Option<(KeyId, Version)>,
     limit: usize,
@@ -33,14 +33,11 @@ pub fn versions_under_epoch(
 }
 
 /// Returns how many wrap operations were performed under a KEK epoch.
-pub fn wraps(records: &impl Records, epoch: Epoch) -> Result<WrapCounts, StateReadError> {
+pub fn wraps(records: &dyn Records, epoch: Epoch) -> Result<WrapCounts, StateReadError> {
     Ok(read(records, &at::wraps(epoch))?.unwrap_or_default())
 }
 
 /// Returns the Raft log index at which a KEK epoch was retired, if it was recorded.
-pub fn retired_at(
-    records: &impl Records,
-    epoch: Epoch,
-) -> Result<Option<Revision>, StateReadError> {
+pub fn retired_at(records: &dyn Records, epoch: Epoch) -> Result<Option<Revision>, StateReadError> {
     read(records, &at::retired(epoch))
 }

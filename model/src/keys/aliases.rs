@@ -53,7 +53,7 @@ fn index(key: KeyId, name: &str) -> Vec<u8> {
 }
 
 pub fn alias(
-    records: &impl Records,
+    records: &dyn Records,
     namespace: &Namespace,
     name: &str,
 ) -> Result<Option<Alias>, StateReadError> {
@@ -62,7 +62,7 @@ pub fn alias(
 
 /// Returns a page of a namespace's aliases, ordered by name.
 pub fn aliases(
-    records: &impl Records,
+    records: &dyn Records,
     namespace: &Namespace,
     after: Option<&str>,
     limit: usize,
@@ -71,11 +71,11 @@ pub fn aliases(
 }
 
 /// Returns the names of a key's aliases, in order.
-pub fn alias_names(records: &impl Records, key: KeyId) -> Result<Vec<String>, StateReadError> {
+pub fn alias_names(records: &dyn Records, key: KeyId) -> Result<Vec<String>, StateReadError> {
     range(records, &index(key, ""), None, KEY_ALIASES_MAX)
 }
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(super) fn put_alias(
         &mut self,
         PutAlias { target, name, previous }: &PutAlias,

@@ -22,9 +22,9 @@ use super::lifecycle::{LifecyclePatch, Staging};
 use super::state::{Key, KeyVersion};
 use super::step::LifecycleStep;
 use super::{record_keys as at, view};
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn change_keys(&mut self, change: &KeyChange) -> Result<Receipt, ApplyError> {
         let unchanged = LifecyclePatch::default();
         match change {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::progress::BulkRotationProgress;
 use super::state::{Key, WrappedMaterial};
 use super::{record_keys as at, view};
-use crate::machine::{ApplyContext, ApplyError, Records, Reject, StateReadError};
+use crate::machine::{ApplyContext, ApplyError, Reject, StateReadError};
 
 /// A new version for a key. It is added only if `from` is still the key's latest version.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
@@ -16,7 +16,7 @@ pub struct NextVersion {
     pub wrapped: WrappedMaterial,
 }
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     /// Rotates each listed key, unless it was rotated or taken out of use in the meantime.
     pub(crate) fn rotate_batch(
         &mut self,

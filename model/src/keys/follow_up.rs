@@ -39,7 +39,7 @@ pub(crate) struct Acceptance {
 /// Returns whether a key's owner still has to rotate it or mark it as compromised after a cluster
 /// restore or the loss of an HSM. The cluster's internal keys are never reported, because users
 /// cannot change them.
-pub fn key_follow_up(records: &impl Records, key: &Key) -> Result<FollowUp, StateReadError> {
+pub fn key_follow_up(records: &dyn Records, key: &Key) -> Result<FollowUp, StateReadError> {
     let is_compromised = key.lifecycle.phase.compromise().is_some();
     if key.namespace == Namespace::system() || !key.is_left_to_owner() || is_compromised {
         return Ok(FollowUp::default());
@@ -74,7 +74,7 @@ pub fn key_follow_up(records: &impl Records, key: &Key) -> Result<FollowUp, Stat
     Ok(follow_up)
 }
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(super) fn accept_exposure(
         &mut self,
         target: &KeyChangeTarget,

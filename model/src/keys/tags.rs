@@ -32,16 +32,13 @@ fn record(key: KeyId, name: &str) -> Vec<u8> {
     record_key(tables::TAG, &[&key.0, name.as_bytes()])
 }
 
-pub fn tags(
-    records: &impl Records,
-    key: KeyId,
-) -> Result<BTreeMap<String, String>, StateReadError> {
+pub fn tags(records: &dyn Records, key: KeyId) -> Result<BTreeMap<String, String>, StateReadError> {
     Ok(range::<(String, String)>(records, &record(key, ""), None, usize::MAX)?
         .into_iter()
         .collect())
 }
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(super) fn set_tags(&mut self, it: &SetTags) -> Result<Receipt, ApplyError> {
         let key = self.load_target_for(&it.target, Operation::Maintain)?;
         for name in &it.remove {

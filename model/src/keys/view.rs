@@ -15,27 +15,27 @@ use crate::machine::records::{parse, range, read};
 use crate::machine::{Records, StateReadError, tables};
 
 pub fn key(
-    records: &impl Records,
+    records: &dyn Records,
     ns: &Namespace,
     name: &str,
 ) -> Result<Option<Key>, StateReadError> {
     read(records, &at::key(ns, name))
 }
 
-pub fn key_by_id(records: &impl Records, id: KeyId) -> Result<Option<Key>, StateReadError> {
+pub fn key_by_id(records: &dyn Records, id: KeyId) -> Result<Option<Key>, StateReadError> {
     match read::<(Namespace, KeyName)>(records, &at::key_name(id))? {
         Some((namespace, name)) => key(records, &namespace, &name),
         None => Ok(None),
     }
 }
 
-pub fn key_attributes(records: &impl Records, id: KeyId) -> Result<KeyAttributes, StateReadError> {
+pub fn key_attributes(records: &dyn Records, id: KeyId) -> Result<KeyAttributes, StateReadError> {
     Ok(read(records, &at::key_attributes(id))?.unwrap_or_default())
 }
 
 /// Returns a page of the keys that have `attribute`, newest first. Destroyed keys are not listed.
 pub fn keys_with(
-    records: &impl Records,
+    records: &dyn Records,
     (namespace, attribute): (&Namespace, &Attribute),
     after: Option<&Key>,
     limit: usize,
@@ -47,7 +47,7 @@ pub fn keys_with(
 
 /// Returns a page of a namespace's keys, ordered by name.
 pub fn keys(
-    records: &impl Records,
+    records: &dyn Records,
     ns: &Namespace,
     after: Option<&str>,
     limit: usize,
@@ -62,7 +62,7 @@ pub fn keys(
 
 /// Returns a page of all keys, ordered by namespace and name.
 pub fn all_keys(
-    records: &impl Records,
+    records: &dyn Records,
     after: Option<&Key>,
     limit: usize,
 ) -> Result<Vec<Key>, StateReadError> {
@@ -73,7 +73,7 @@ pub fn all_keys(
 
 /// Returns a page of all keys, ordered by id.
 pub fn keys_by_id(
-    records: &impl Records,
+    records: &dyn Records,
     after: Option<KeyId>,
     limit: usize,
 ) -> Result<Vec<Key>, StateReadError> {
@@ -87,7 +87,7 @@ pub fn keys_by_id(
 
 /// Counts up to `limit` keys whose id follows `after`. Also returns the last id, for the next page.
 pub fn count_keys(
-    records: &impl Records,
+    records: &dyn Records,
     after: Option<KeyId>,
     limit: usize,
 ) -> Result<(usize, Option<KeyId>), StateReadError> {
@@ -98,7 +98,7 @@ pub fn count_keys(
 }
 
 pub fn version(
-    records: &impl Records,
+    records: &dyn Records,
     id: KeyId,
     v: Version,
 ) -> Result<Option<KeyVersion>, StateReadError> {
@@ -108,7 +108,7 @@ pub fn version(
 /// Returns the key's newest version if it is staged: added by the first step of a two-step
 /// rotation, and not yet made primary.
 pub fn staged_version(
-    records: &impl Records,
+    records: &dyn Records,
     key: &Key,
 ) -> Result<Option<KeyVersion>, StateReadError> {
     match read(records, &at::staged(key.id, key.latest()))? {
@@ -119,7 +119,7 @@ pub fn staged_version(
 
 /// Returns a page of a key's versions, in ascending order.
 pub fn versions(
-    records: &impl Records,
+    records: &dyn Records,
     id: KeyId,
     after: Option<Version>,
     limit: usize,
@@ -135,7 +135,7 @@ pub fn versions(
 /// Returns a key's recent lifecycle state changes, oldest first. A key whose state never changed
 /// has no stored history, so one entry for its creation is generated, provided that the key has a
 /// recorded owner.
-pub fn transitions(records: &impl Records, key: &Key) -> Result<Vec<Transition>, StateReadError> {
+pub fn transitions(records: &dyn Records, key: &Key) -> Result<Vec<Transition>, StateReadError> {
     let created = |by| {
         let (state, at) = (key.state.kind(), key.created_at);
         Transition { version: None, state, at, by, revision: Revision(0) }
@@ -144,35 +144,32 @@ pub fn transitions(records: &impl Records, key: &Key) -> Result<Vec<Transition>,
     Ok(stored.unwrap_or_else(|| key.lifecycle.owner.clone().map(created).into_iter().collect()))
 }
 
-pub fn key_settings(records: &impl Records) -> Result<KeySettings, StateReadError> {
+pub fn key_settings(records: &dyn Records) -> Result<KeySettings, StateReadError> {
     Ok(read(records, &at::key_settings())?.unwrap_or_default())
 }
 
 /// Returns the keys that are published in a namespace's JWKS.
-pub fn published(
-    records: &impl Records,
-    namespace: &Namespace,
-) -> Result<Vec<Key>, StateReadError> {
+pub fn published(records: &dyn Records, namespace: &Namespace) -> Result<Vec<Key>, StateReadError> {
     let ids = range(records, &at::all_published(namespace), None, PUBLISHED_KEYS_MAX)?;
     ids.into_iter().filter_map(|id| key_by_id(records, id).transpose()).collect()
 }
 
 /// Returns the keys that their owners must rotate manually after a restore or a lost HSM.
 #[cfg(test)]
-pub fn skipped_rotations(records: &impl Records, limit: usize) -> Result<Vec<Key>, StateReadError> {
+pub fn skipped_rotations(records: &dyn Records, limit: usize) -> Result<Vec<Key>, StateReadError> {
     let entries = records.scan(&[tables::SKIPPED_ROTATION], None, limit)?;
     let key = |record: &[u8]| key_by_id(records, at::parse_key_name(record)?);
     entries.iter().filter_map(|(record, _)| key(record).transpose()).collect()
 }
 
-pub fn last_deletion(records: &impl Records) -> Result<Option<Deletion>, StateReadError> {
+pub fn last_deletion(records: &dyn Records) -> Result<Option<Deletion>, StateReadError> {
     read(records, &at::deletion())
 }
 
 /// Returns the first version after `after` that has a certificate chain, together with the chain in
 /// DER.
 pub fn next_chain(
-    records: &impl Records,
+    records: &dyn Records,
     id: KeyId,
     after: Version,
 ) -> Result<Option<(Version, Vec<u8>)>, StateReadError> {
@@ -192,7 +189,7 @@ pub fn next_chain(
 /// Returns the temporary wrapping key that was created to import material into the key `target`, if
 /// it is unused and has not expired.
 pub fn import_key(
-    records: &impl Records,
+    records: &dyn Records,
     target: KeyId,
     id: KeyId,
     now: Time,
@@ -202,7 +199,7 @@ pub fn import_key(
 }
 
 /// Whether any scheduled key maintenance other than destruction is due at `now`.
-pub fn has_transitions_due(records: &impl Records, now: Time) -> Result<bool, StateReadError> {
+pub fn has_transitions_due(records: &dyn Records, now: Time) -> Result<bool, StateReadError> {
     for kind in [ScheduledAction::Date, ScheduledAction::Retire, ScheduledAction::Material] {
         if !due(records, kind, now, 1)?.is_empty() {
             return Ok(true);
@@ -215,7 +212,7 @@ pub fn has_transitions_due(records: &impl Records, now: Time) -> Result<bool, St
 
 /// Keys whose rotation is due at `now`.
 pub fn rotations_due(
-    records: &impl Records,
+    records: &dyn Records,
     now: Time,
     limit: usize,
 ) -> Result<Vec<KeyId>, StateReadError> {
@@ -227,7 +224,7 @@ pub fn rotations_due(
 
 /// Returns the keys and individual versions whose destruction is due at `now`.
 pub fn destructions_due(
-    records: &impl Records,
+    records: &dyn Records,
     now: Time,
     limit: usize,
 ) -> Result<Vec<(KeyId, Option<Version>)>, StateReadError> {
@@ -240,7 +237,7 @@ pub fn destructions_due(
 }
 
 pub(super) fn due(
-    records: &impl Records,
+    records: &dyn Records,
     kind: ScheduledAction,
     now: Time,
     limit: usize,
@@ -255,7 +252,7 @@ pub(super) fn due(
 
 /// Whether the cluster created a version by itself. This is known only for versions of state format 5.
 pub fn is_automatic_version(
-    records: &impl Records,
+    records: &dyn Records,
     key: KeyId,
     version: Version,
 ) -> Result<bool, StateReadError> {

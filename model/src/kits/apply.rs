@@ -8,9 +8,9 @@ use super::change::KitChange;
 use super::state::{KITS_MAX, Kit};
 use super::{record_keys as at, view};
 use crate::machine::records::read;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn change_kits(&mut self, change: &KitChange) -> Result<Receipt, ApplyError> {
         match change {
             KitChange::PinKit(new) => self.pin_kit(&new.kit),

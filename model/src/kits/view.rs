@@ -10,18 +10,18 @@ use crate::machine::records::{FULL_SCAN_LIMIT, parse, read, table};
 use crate::machine::{Records, StateReadError, tables};
 
 /// Returns all registered recovery kits.
-pub fn kits(records: &impl Records) -> Result<Vec<Kit>, StateReadError> {
+pub fn kits(records: &dyn Records) -> Result<Vec<Kit>, StateReadError> {
     table(records, tables::KIT)
 }
 
-pub fn kit(records: &impl Records, id: KitId) -> Result<Option<Kit>, StateReadError> {
+pub fn kit(records: &dyn Records, id: KitId) -> Result<Option<Kit>, StateReadError> {
     read(records, &at::kit(id))
 }
 
 /// Returns the copies of an epoch's KEK that are wrapped for recovery kits (offline keys for
 /// disaster recovery), one per kit. This includes kits that have since been removed.
 pub fn escrow(
-    records: &impl Records,
+    records: &dyn Records,
     epoch: Epoch,
 ) -> Result<BTreeMap<KitId, Vec<u8>>, StateReadError> {
     records

@@ -44,7 +44,7 @@ pub struct Effects {
 ///
 /// Returns [`StateReadError`] if a record cannot be decoded. The replica must then stop.
 pub fn apply(
-    records: &impl Records,
+    records: &dyn Records,
     (term, index): (u64, u64),
     command: &Command,
 ) -> Result<(Effects, Outcome), StateReadError> {
@@ -91,7 +91,7 @@ pub fn apply(
     Ok((Effects { recorded, ..context.finish() }, outcome))
 }
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     fn run(&mut self, command: &Command) -> Result<(CommandResponse, Option<u64>), ApplyError> {
         if let Some(response) = self.find_idempotent_result(command)? {
             return Ok((response, None));

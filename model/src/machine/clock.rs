@@ -7,7 +7,7 @@ use model_types::{NodeId, Span, Time};
 use super::change::Change;
 use super::command::Command;
 use super::context::{ApplyContext, ApplyError};
-use super::records::{Records, read};
+use super::records::read;
 use super::reject::Reject;
 use crate::at;
 use crate::cluster::ClusterChange;
@@ -17,7 +17,7 @@ use crate::kek::KekEpoch;
 /// clock readings from a majority of the voters.
 pub const CLOCK_JUMP_MAX: Span = Span(60_000);
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     /// Advances the state machine's clock to the command's timestamp. A large jump is rejected
     /// unless clock readings from a majority of the voters confirm it.
     pub(super) fn advance_clock(&mut self, command: &Command) -> Result<(), ApplyError> {

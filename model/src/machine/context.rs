@@ -31,8 +31,8 @@ impl From<StateReadError> for ApplyError {
 
 /// The working state while one command is applied: pending writes, the new revision and the
 /// replicated clock. Each entity's module adds its handlers as methods.
-pub(crate) struct ApplyContext<'a, R> {
-    pub(crate) draft: Draft<'a, R>,
+pub(crate) struct ApplyContext<'a> {
+    pub(crate) draft: Draft<'a>,
     pub(crate) revision: Revision,
     pub(crate) now: Time,
     pub(crate) term: u64,
@@ -44,8 +44,8 @@ pub(crate) struct ApplyContext<'a, R> {
     pub(crate) leaves: Vec<u8>,
 }
 
-impl<'a, R: Records> ApplyContext<'a, R> {
-    pub(crate) fn new(records: &'a R, revision: Revision, now: Time) -> Self {
+impl<'a> ApplyContext<'a> {
+    pub(crate) fn new(records: &'a dyn Records, revision: Revision, now: Time) -> Self {
         let (draft, operation) = (Draft::new(records), OperationId([0; 16]));
         let by = Principal::Cluster;
         Self { draft, revision, now, term: 0, operation, by, head: None, leaves: Vec::new() }

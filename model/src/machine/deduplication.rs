@@ -89,7 +89,7 @@ impl StoredResult {
 
 /// Returns the stored result and audit leaf index if this operation was already applied.
 pub(super) fn find_applied_operation(
-    records: &impl Records,
+    records: &dyn Records,
     operation: OperationId,
 ) -> Result<Option<(Outcome, Option<u64>)>, StateReadError> {
     Ok(read::<StoredResult>(records, &at::applied_operation(operation))?.map(|stored| {
@@ -98,7 +98,7 @@ pub(super) fn find_applied_operation(
     }))
 }
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     /// Returns the stored result of an earlier command with the same idempotency key.
     pub(super) fn find_idempotent_result(
         &self,

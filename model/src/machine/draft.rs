@@ -9,22 +9,21 @@ use trust::encode;
 use super::records::{Changes, Record, Records, StateReadError};
 
 /// An overlay of pending writes on the stored records, so that a command reads its own writes.
-#[derive(Debug)]
-pub struct Draft<'a, R> {
-    base: &'a R,
+pub(crate) struct Draft<'a> {
+    base: &'a dyn Records,
     changes: Changes,
 }
 
-impl<'a, R: Records> Draft<'a, R> {
-    pub fn new(below: &'a R) -> Self {
+impl<'a> Draft<'a> {
+    pub(crate) fn new(below: &'a dyn Records) -> Self {
         Self { base: below, changes: Changes::new() }
     }
 
-    pub fn put<T: Serialize>(&mut self, key: Vec<u8>, value: &T) {
+    pub(crate) fn put<T: Serialize>(&mut self, key: Vec<u8>, value: &T) {
         self.changes.insert(key, Some(encode(value)));
     }
 
-    pub fn remove(&mut self, key: Vec<u8>) {
+    pub(crate) fn remove(&mut self, key: Vec<u8>) {
         self.changes.insert(key, None);
     }
 
@@ -37,12 +36,12 @@ impl<'a, R: Records> Draft<'a, R> {
     }
 
     /// Returns the buffered writes, for the caller to store.
-    pub fn into_changes(self) -> Changes {
+    pub(crate) fn into_changes(self) -> Changes {
         self.changes
     }
 }
 
-impl<R: Records> Records for Draft<'_, R> {
+impl Records for Draft<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StateReadError> {
         match self.changes.get(key) {
             Some(change) => Ok(change.clone()),

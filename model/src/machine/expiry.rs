@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 use super::command::Idempotency;
 use super::context::ApplyContext;
 use super::principal::Principal;
-use super::records::Records;
 use super::tables::{self, record_key};
 
 #[derive(Deserialize, Serialize)]
@@ -21,7 +20,7 @@ pub(crate) enum ExpiryEntry {
     Record(Vec<u8>),
 }
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     /// Schedules an expiry check for `record` at time `end`.
     pub(crate) fn schedule_expiry(&mut self, end: Option<Time>, record: Vec<u8>) {
         if let Some(end) = end {

@@ -29,7 +29,7 @@ pub use clock::CLOCK_JUMP_MAX;
 pub use command::{Command, CommandResponse, Idempotency, Outcome};
 pub(crate) use context::{ApplyContext, ApplyError};
 pub use deduplication::INVOCATION_PREFIX;
-pub use draft::{Draft, scan_over};
+pub use draft::scan_over;
 pub use principal::{Principal, RoleHolder};
 pub use receipt::{Receipt, ReceiptOf};
 pub use records::{Changes, Record, Records, StateReadError};

@@ -18,6 +18,9 @@ pub type Record = (Vec<u8>, Vec<u8>);
 
 /// Read access to the replicated state as a key-value store. A running replica implements it with a
 /// snapshot file and the sled database; restores and tests use an in-memory map.
+///
+/// Functions take `&dyn Records`. If they were generic, every crate that calls them would compile
+/// its own copy of the state machine.
 pub trait Records {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StateReadError>;
 
@@ -58,7 +61,7 @@ impl Records for BTreeMap<Vec<u8>, Vec<u8>> {
 
 /// Reads one record of a known type.
 pub(crate) fn read<T: DeserializeOwned>(
-    records: &impl Records,
+    records: &dyn Records,
     key: &[u8],
 ) -> Result<Option<T>, StateReadError> {
     records.get(key)?.map(|bytes| parse(key, &bytes)).transpose()
@@ -71,7 +74,7 @@ pub(crate) fn parse<T: DeserializeOwned>(key: &[u8], bytes: &[u8]) -> Result<T, 
 
 /// Reads all records of a small table, such as members or KEK epochs.
 pub(crate) fn table<T: DeserializeOwned>(
-    records: &impl Records,
+    records: &dyn Records,
     table: u8,
 ) -> Result<Vec<T>, StateReadError> {
     records
@@ -84,7 +87,7 @@ pub(crate) fn table<T: DeserializeOwned>(
 /// Reads up to `limit` records under `prefix`. `after` is the key suffix of the previous page's
 /// last record.
 pub(crate) fn range<T: DeserializeOwned>(
-    records: &impl Records,
+    records: &dyn Records,
     prefix: &[u8],
     after: Option<&[u8]>,
     limit: usize,

@@ -8,9 +8,9 @@ use super::change::MemberChange;
 use super::state::{Member, MembershipState};
 use super::{record_keys as at, view};
 use crate::machine::records::read;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn change_members(&mut self, change: &MemberChange) -> Result<Receipt, ApplyError> {
         match change {
             MemberChange::SetStanding(it) => self.set_standing(it.node, it.standing),

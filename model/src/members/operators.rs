@@ -12,7 +12,7 @@ use super::view;
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject, tables};
 use crate::{at, kits};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn rotate_operators(&mut self, link: &OperatorsLink) -> Result<Receipt, ApplyError> {
         let mut cluster = self.cluster()?;
         let statement: OperatorsStatement = decode(&link.statement)

@@ -10,35 +10,35 @@ use super::state::{Member, MembershipState};
 use crate::machine::records::{read, table};
 use crate::machine::{Records, StateReadError, tables};
 
-pub fn member(records: &impl Records, node: NodeId) -> Result<Option<Member>, StateReadError> {
+pub fn member(records: &dyn Records, node: NodeId) -> Result<Option<Member>, StateReadError> {
     read(records, &at::member(node))
 }
 
-pub fn members(records: &impl Records) -> Result<Vec<Member>, StateReadError> {
+pub fn members(records: &dyn Records) -> Result<Vec<Member>, StateReadError> {
     table(records, tables::MEMBER)
 }
 
 /// Returns the members that have not been removed.
-pub fn present_members(records: &impl Records) -> Result<Vec<Member>, StateReadError> {
+pub fn present_members(records: &dyn Records) -> Result<Vec<Member>, StateReadError> {
     let mut members = members(records)?;
     members.retain(|member| member.standing != MembershipState::Removed);
     Ok(members)
 }
 
 /// Returns the signed history of changes to the operator set, oldest first.
-pub fn operators_links(records: &impl Records) -> Result<Vec<OperatorsLink>, StateReadError> {
+pub fn operators_links(records: &dyn Records) -> Result<Vec<OperatorsLink>, StateReadError> {
     table(records, tables::OPERATORS)
 }
 
 /// Returns the names of operator keys, which may include keys that have been replaced.
-pub fn operator_names(records: &impl Records) -> Result<BTreeMap<[u8; 32], Name>, StateReadError> {
+pub fn operator_names(records: &dyn Records) -> Result<BTreeMap<[u8; 32], Name>, StateReadError> {
     Ok(read(records, &at::operator_names())?.unwrap_or_default())
 }
 
 /// Returns the audit details that say which operators signed. One without a name is shown as the start of
 /// their key.
 pub fn signer_details(
-    records: &impl Records,
+    records: &dyn Records,
     keys: &BTreeSet<[u8; 32]>,
 ) -> Result<Vec<(String, String)>, StateReadError> {
     if keys.is_empty() {

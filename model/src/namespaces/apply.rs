@@ -10,7 +10,7 @@ use super::{record_keys as at, view};
 use crate::access;
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn change_namespaces(
         &mut self,
         change: &NamespaceChange,

@@ -7,11 +7,11 @@ use super::state::{KeyCountCursor, QuotaResource, Quotas};
 use super::{record_keys as at, view};
 use crate::keys::{self, Key};
 use crate::machine::records::read;
-use crate::machine::{ApplyContext, ApplyError, Principal, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Principal, Reject};
 
 const COUNT_BATCH_SIZE: usize = 2_000;
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     /// Adds `delta` to the number of keys, tokens or other resources in a namespace or the cluster,
     /// and rejects the command if that exceeds a quota. A policy attached to a key counts towards
     /// the key's namespace. The cluster's own background commands are exempt from quotas.

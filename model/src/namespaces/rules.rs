@@ -5,9 +5,9 @@ use model_types::{Namespace, Revision, Scope};
 use super::state::NamespaceRecord;
 use super::{record_keys as at, view};
 use crate::access;
-use crate::machine::{ApplyContext, ApplyError, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Reject};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     /// Bumps the revision of the access rules of `scope`. Requests in that scope that were
     /// authorized under the old revision, and are not committed yet, must then be authorized again.
     pub(crate) fn bump_scope_revision(&mut self, scope: &Scope) -> Result<(), ApplyError> {

@@ -9,7 +9,7 @@ use crate::machine::{Records, StateReadError, tables};
 
 /// Returns a namespace, or `None` if it does not exist or was deleted.
 pub fn namespace(
-    records: &impl Records,
+    records: &dyn Records,
     name: &Namespace,
 ) -> Result<Option<NamespaceRecord>, StateReadError> {
     let record = read::<NamespaceRecord>(records, &at::namespace(name))?;
@@ -18,19 +18,19 @@ pub fn namespace(
 
 /// Returns a page of namespaces, ordered by name and including deleted ones.
 pub fn namespaces(
-    records: &impl Records,
+    records: &dyn Records,
     after: Option<&str>,
     limit: usize,
 ) -> Result<Vec<NamespaceRecord>, StateReadError> {
     range(records, &[tables::NAMESPACE], after.map(str::as_bytes), limit)
 }
 
-pub fn counts(records: &impl Records, scope: &Scope) -> Result<ResourceCounts, StateReadError> {
+pub fn counts(records: &dyn Records, scope: &Scope) -> Result<ResourceCounts, StateReadError> {
     Ok(read(records, &at::counts(scope))?.unwrap_or_default())
 }
 
 /// Whether the `default` namespace has keys from before quotas were introduced that
 /// [`crate::CountKeys`] has not yet added to its key count.
-pub fn has_uncounted_keys(records: &impl Records) -> Result<bool, StateReadError> {
+pub fn has_uncounted_keys(records: &dyn Records) -> Result<bool, StateReadError> {
     Ok(records.get(&at::key_count())?.is_some())
 }

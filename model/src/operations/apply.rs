@@ -12,7 +12,7 @@ use super::change::{
 use super::count::BatchUsage;
 use super::read_set::ReadSet;
 use super::read_set_entry::ReadSetEntry;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject, StateReadError};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Reject, StateReadError};
 
 /// The maximum time between authorizing an operation and committing its audit record. This limits
 /// how long after the end of a policy's time window an operation can still succeed.
@@ -33,7 +33,7 @@ struct ReadSetCheck<'a> {
     versions: BTreeMap<(KeyId, Version), u64>,
 }
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn change_uses(
         &mut self,
         UseChange::Uses(batch): &UseChange,

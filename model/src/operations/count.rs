@@ -26,7 +26,7 @@ impl BatchUsage {
     /// usage limit, no part of the request is counted.
     pub(super) fn count(
         &mut self,
-        records: &impl Records,
+        records: &dyn Records,
         versions: &[VersionUse],
         now: Time,
     ) -> Result<CommitVerdict, StateReadError> {
@@ -56,7 +56,7 @@ impl BatchUsage {
     /// of operations that protect data, such as encryption, for comparison with the usage limits.
     fn add(
         &mut self,
-        records: &impl Records,
+        records: &dyn Records,
         version: Version,
         used: &VersionUse,
         now: Time,
@@ -95,7 +95,7 @@ fn check_limits(
     }
 }
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(super) fn put_counts(&mut self, counts: BatchUsage) -> Result<(), ApplyError> {
         for ((key, version), usage) in counts.usage {
             self.draft.put(view::usage_record_key(key, version), &usage);

@@ -42,7 +42,7 @@ impl ReadSet {
     /// mostly the same ones.
     pub(crate) fn find_conflict<'a>(
         &'a self,
-        records: &impl Records,
+        records: &dyn Records,
         now: Time,
         validated: &mut BTreeSet<&'a ReadSetEntry>,
     ) -> Result<Option<&'static str>, StateReadError> {

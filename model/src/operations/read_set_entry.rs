@@ -182,7 +182,7 @@ impl ReadSetEntry {
         }
     }
 
-    pub(super) fn is_current(&self, records: &impl Records) -> Result<bool, StateReadError> {
+    pub(super) fn is_current(&self, records: &dyn Records) -> Result<bool, StateReadError> {
         Ok(match self {
             Self::Token(id) => records.get(&crate::at::token(*id))?.is_some(),
             Self::Key { id, namespace, name, revision } => {

@@ -37,7 +37,7 @@ impl Usage {
 }
 
 /// Returns a key's usage, summed over all versions.
-pub fn key_usage(records: &impl Records, key: KeyId) -> Result<Usage, StateReadError> {
+pub fn key_usage(records: &dyn Records, key: KeyId) -> Result<Usage, StateReadError> {
     usage(records, key, crate::at::WHOLE_KEY)
 }
 
@@ -47,7 +47,7 @@ type UsageCursor = Option<(KeyId, Version)>;
 /// Scans the next `limit` usage records and returns each key's last-used time, with the next
 /// cursor.
 pub fn last_uses(
-    records: &impl Records,
+    records: &dyn Records,
     after: UsageCursor,
     limit: usize,
 ) -> Result<(Vec<(KeyId, Time)>, UsageCursor), StateReadError> {
@@ -62,11 +62,7 @@ pub fn last_uses(
     Ok((used, last))
 }
 
-pub fn usage(
-    records: &impl Records,
-    key: KeyId,
-    version: Version,
-) -> Result<Usage, StateReadError> {
+pub fn usage(records: &dyn Records, key: KeyId, version: Version) -> Result<Usage, StateReadError> {
     Ok(read(records, &usage_record_key(key, version))?.unwrap_or_default())
 }
 

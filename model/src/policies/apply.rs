@@ -13,7 +13,7 @@ use crate::machine::records::parse;
 use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject};
 use crate::namespaces::QuotaResource;
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn change_policies(&mut self, change: &PolicyChange) -> Result<Receipt, ApplyError> {
         self.access()?;
         let (scope, id) = change.scope_and_id();

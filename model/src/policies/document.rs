@@ -50,7 +50,7 @@ impl PolicyDocument {
     }
 }
 
-fn parts(records: &impl Records, key: KeyId) -> Result<Vec<DocumentPart>, StateReadError> {
+fn parts(records: &dyn Records, key: KeyId) -> Result<Vec<DocumentPart>, StateReadError> {
     range(records, &record_key(tables::POLICY_DOCUMENT, &[&key.0]), None, usize::MAX)
 }
 
@@ -59,14 +59,14 @@ fn part_record(key: KeyId, position: usize) -> Vec<u8> {
 }
 
 pub fn policy_document(
-    records: &impl Records,
+    records: &dyn Records,
     key: KeyId,
 ) -> Result<Option<String>, StateReadError> {
     let bytes: Vec<_> = parts(records, key)?.into_iter().flat_map(|(_, bytes)| bytes).collect();
     Ok(Some(String::from_utf8_lossy(&bytes).into_owned()).filter(|it| !it.is_empty()))
 }
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     /// Whether a policy with this id would belong to a key's document.
     pub(super) fn is_from_document(&self, scope: &Scope, id: &Name) -> Result<bool, ApplyError> {
         let (Scope::Key(namespace, name), true) = (scope, id.starts_with(POLICY_PREFIX)) else {

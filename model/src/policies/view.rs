@@ -9,7 +9,7 @@ use crate::machine::records::{FULL_SCAN_LIMIT, parse, range, read};
 use crate::machine::{Records, StateReadError, tables};
 
 pub fn policy(
-    records: &impl Records,
+    records: &dyn Records,
     scope: &Scope,
     id: &Name,
 ) -> Result<Option<Policy>, StateReadError> {
@@ -19,7 +19,7 @@ pub fn policy(
 /// Returns a page of the Cedar policies attached to the cluster, a namespace or a key, ordered by
 /// id. The result can be cached until the revision of that scope's access rules changes.
 pub fn policies(
-    records: &impl Records,
+    records: &dyn Records,
     scope: &Scope,
     after: Option<&str>,
     limit: usize,
@@ -35,7 +35,7 @@ pub fn policies(
 
 /// Whether any key in the namespace has its own policies.
 pub fn has_key_policies(
-    records: &impl Records,
+    records: &dyn Records,
     namespace: &Namespace,
 ) -> Result<bool, StateReadError> {
     let after_namespace_policies = [at::all_in(namespace), vec![0, u8::MAX]].concat();
@@ -45,7 +45,7 @@ pub fn has_key_policies(
 /// Returns the policies that mention a machine. The result can be cached until the revision of the
 /// machine's [`crate::Account`] changes.
 pub fn policies_naming(
-    records: &impl Records,
+    records: &dyn Records,
     machine: MachineId,
 ) -> Result<Vec<(Scope, Name)>, StateReadError> {
     range(records, &at::machine_policies(machine), None, FULL_SCAN_LIMIT)
@@ -55,7 +55,7 @@ pub fn policies_naming(
 /// returns where each is attached. Searches one namespace and its keys, or the whole cluster if
 /// `namespace` is `None`.
 pub fn targeted_forbid_scopes(
-    records: &impl Records,
+    records: &dyn Records,
     namespace: Option<&Namespace>,
     limit: usize,
 ) -> Result<Vec<Scope>, StateReadError> {

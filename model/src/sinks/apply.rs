@@ -7,10 +7,10 @@ use model_types::limits::SINKS_MAX;
 use super::change::{MoveSinks, PutSink, SinkChange};
 use super::state::{Destination, Sender, Sink};
 use super::view;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
 use crate::{audit, members};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn change_sinks(&mut self, change: &SinkChange) -> Result<Receipt, ApplyError> {
         match change {
             SinkChange::PutSink(it) => self.put_sink(it),

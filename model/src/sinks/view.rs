@@ -5,12 +5,12 @@ use crate::machine::records::{read, table};
 use crate::machine::tables::{self, record_key};
 use crate::machine::{Records, StateReadError};
 
-pub fn sink(records: &impl Records, id: &str) -> Result<Option<Sink>, StateReadError> {
+pub fn sink(records: &dyn Records, id: &str) -> Result<Option<Sink>, StateReadError> {
     read(records, &sink_record_key(id))
 }
 
 /// Returns all audit sinks, ordered by id.
-pub fn sinks(records: &impl Records) -> Result<Vec<Sink>, StateReadError> {
+pub fn sinks(records: &dyn Records) -> Result<Vec<Sink>, StateReadError> {
     table(records, tables::SINK)
 }
 

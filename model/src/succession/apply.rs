@@ -29,7 +29,7 @@ use crate::members::Member;
 /// Fails without changing anything if `plan` does not match the old state, or that state cannot be
 /// read.
 pub fn create_successor(
-    records: &impl Records,
+    records: &dyn Records,
     plan: &SuccessionPlan,
 ) -> Result<Changes, SuccessionError> {
     let cluster = cluster::view::cluster(records)?.ok_or(SuccessionError::Uninitialised)?;
@@ -61,7 +61,7 @@ impl From<ApplyError> for SuccessionError {
     }
 }
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn change_succession(
         &mut self,
         change: &SuccessionChange,
@@ -75,7 +75,7 @@ impl<R: Records> ApplyContext<'_, R> {
 
     fn create_successor(
         &mut self,
-        records: &R,
+        records: &dyn Records,
         cluster: Cluster,
         plan: &SuccessionPlan,
     ) -> Result<(), SuccessionError> {
@@ -115,7 +115,11 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    fn replace_members(&mut self, records: &R, plan: &SuccessionPlan) -> Result<(), ApplyError> {
+    fn replace_members(
+        &mut self,
+        records: &dyn Records,
+        plan: &SuccessionPlan,
+    ) -> Result<(), ApplyError> {
         let SuccessionPlan { member, kept_join_token: kept_token_id, .. } = plan;
         let admission = match kept_token_id {
             Some(id) => {
@@ -139,7 +143,7 @@ impl<R: Records> ApplyContext<'_, R> {
 
     fn replace_credentials(
         &mut self,
-        records: &R,
+        records: &dyn Records,
         credentials: &CredentialHandling,
     ) -> Result<(), ApplyError> {
         let CredentialHandling::Dropped { bootstrap } = credentials else { return Ok(()) };
@@ -199,7 +203,7 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    fn drop_table(&mut self, records: &R, table: u8) -> Result<(), ApplyError> {
+    fn drop_table(&mut self, records: &dyn Records, table: u8) -> Result<(), ApplyError> {
         for page in pages(records, vec![table]) {
             for (record, _) in page? {
                 self.draft.remove(record);
@@ -243,7 +247,7 @@ impl<R: Records> ApplyContext<'_, R> {
     }
 }
 
-fn count(records: &impl Records, table: u8) -> Result<u64, ApplyError> {
+fn count(records: &dyn Records, table: u8) -> Result<u64, ApplyError> {
     let mut actual = 0;
     for page in pages(records, vec![table]) {
         actual += page?.len() as u64;

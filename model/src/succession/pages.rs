@@ -6,8 +6,8 @@ use crate::machine::{Record, Records, StateReadError};
 const PAGE_SIZE: usize = 1_000;
 
 /// Iterates over all records whose storage key has the given prefix, one page at a time.
-pub(super) fn pages<R: Records>(
-    records: &R,
+pub(super) fn pages(
+    records: &dyn Records,
     prefix: Vec<u8>,
 ) -> impl Iterator<Item = Result<Vec<Record>, StateReadError>> + '_ {
     let mut after: Option<Vec<u8>> = None;

@@ -11,12 +11,12 @@ use crate::keys::record_keys::{self as at, ScheduledAction, WHOLE_KEY};
 use crate::keys::{Key, KeyState, KeyVersion, view};
 use crate::machine::{ApplyContext, ApplyError, Records};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     /// After a restore, disables or destroys the keys and key versions in `tombstones`, which lists
     /// those that the old cluster had disabled or destroyed.
     pub(super) fn apply_tombstones(
         &mut self,
-        records: &R,
+        records: &dyn Records,
         tombstones: &Tombstones,
         plan: &SuccessionPlan,
     ) -> Result<(), ApplyError> {
@@ -132,7 +132,7 @@ impl<R: Records> ApplyContext<'_, R> {
     /// were cancelled after the backup was taken.
     fn cancel_unlisted_destructions(
         &mut self,
-        records: &R,
+        records: &dyn Records,
         listed: &BTreeSet<(KeyId, Option<Version>)>,
     ) -> Result<(), ApplyError> {
         for kind in [ScheduledAction::DestroyKey, ScheduledAction::DestroyVersion] {

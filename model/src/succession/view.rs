@@ -8,7 +8,7 @@ use crate::machine::records::{parse, table};
 use crate::machine::{Records, StateReadError, tables};
 
 /// Returns the restores and recoveries that led to this cluster, oldest first.
-pub fn successions(records: &impl Records) -> Result<Vec<Succession>, StateReadError> {
+pub fn successions(records: &dyn Records) -> Result<Vec<Succession>, StateReadError> {
     table(records, tables::SUCCESSION)
 }
 
@@ -19,7 +19,7 @@ pub type KeyScanCursor = (Namespace, KeyName);
 /// destroyed or scheduled for destruction. A tombstone is a record that keeps a restore from
 /// undoing that change. Also returns the cursor of the next page.
 pub fn tombstones(
-    records: &impl Records,
+    records: &dyn Records,
     after: Option<(&Namespace, &str)>,
     limit: usize,
 ) -> Result<(Vec<Tombstone>, Option<KeyScanCursor>), StateReadError> {

@@ -4,9 +4,9 @@ use super::change::{KeepCosignature, WitnessChange};
 use super::state::{Witness, WitnessCosignature};
 use super::view;
 use crate::machine::tables::{WITNESS, WITNESSED, record_key};
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, StateReadError};
+use crate::machine::{ApplyContext, ApplyError, Receipt, StateReadError};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn change_witnesses(
         &mut self,
         change: &WitnessChange,

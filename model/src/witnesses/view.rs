@@ -6,7 +6,7 @@ use crate::machine::{Records, StateReadError, tables};
 
 /// Returns all witnesses with their latest cosignatures, ordered by name.
 pub fn witnesses(
-    records: &impl Records,
+    records: &dyn Records,
 ) -> Result<Vec<(Witness, WitnessCosignature)>, StateReadError> {
     Ok(table(records, tables::WITNESS)?
         .into_iter()

@@ -25,7 +25,7 @@ impl FirstTokenWatcher {
 
     /// If `principal` is the cluster's initial admin token and this is its first use, wakes the
     /// leader's background task that marks the token as used.
-    pub(crate) fn observe(&self, records: &impl Records, principal: &Principal) {
+    pub(crate) fn observe(&self, records: &dyn Records, principal: &Principal) {
         match view::bootstrap_record(records) {
             Ok(Some(bootstrap)) if !bootstrap.used => {
                 if *principal == Principal::Token(bootstrap.first_token) {

@@ -171,12 +171,12 @@ impl LocalState {
 }
 
 /// The version of the state format in `records`. Before bootstrap, this is the oldest format.
-pub fn state_format(records: &impl Records) -> Result<u16, model::StateReadError> {
+pub fn state_format(records: &dyn Records) -> Result<u16, model::StateReadError> {
     Ok(view::cluster(records)?.map_or(model::FORMAT_OLDEST, |cluster| cluster.format))
 }
 
 /// The KEK epoch under which new key material must be wrapped.
-pub fn active_epoch(records: &impl Records) -> Result<KekEpoch, Error> {
+pub fn active_epoch(records: &dyn Records) -> Result<KekEpoch, Error> {
     let cluster = view::cluster(records)?.ok_or(Error::NotLeader { leader: None })?;
     view::epoch(records, cluster.active_epoch)?
         .ok_or_else(|| Error::Internal("the active epoch is missing".into()))

@@ -209,7 +209,7 @@ fn patch_quotas(quotas: Quotas, patch: &Patch<messages::QuotasPatch>) -> Quotas 
 }
 
 fn render_namespace(
-    records: &impl Records,
+    records: &dyn Records,
     record: NamespaceRecord,
 ) -> Result<messages::Namespace, Error> {
     let counts = view::counts(records, &Scope::Namespace(record.name.clone()))?;

@@ -318,7 +318,7 @@ impl AuditReader {
 /// Returns the ids of the keys with this name in the scope's namespace, or in all namespaces for
 /// cluster scope.
 fn key_ids_by_name(
-    records: &impl model::Records,
+    records: &dyn model::Records,
     scope: &Scope,
     name: &str,
 ) -> Result<Vec<String>, model::StateReadError> {

@@ -262,7 +262,7 @@ impl AuditReader {
     }
 }
 
-fn name_of(records: &impl Records, principal: &str) -> Result<Option<String>, StateReadError> {
+fn name_of(records: &dyn Records, principal: &str) -> Result<Option<String>, StateReadError> {
     Ok(match Principal::parse(principal) {
         Some(Principal::Token(id)) => view::token(records, id)?.map(|it| it.name),
         Some(Principal::Machine(id)) => view::machine(records, id)?.map(|it| it.name.to_string()),

@@ -120,7 +120,7 @@ impl RecoveryKits {
 }
 
 fn escrow_of(
-    records: &impl Records,
+    records: &dyn Records,
     epochs: &[KekEpoch],
     kit: KitId,
 ) -> Result<Vec<EscrowedKek>, Error> {

@@ -209,7 +209,7 @@ impl SettingsService {
 }
 
 impl ClusterSettings {
-    fn load(records: &impl Records) -> Result<Self, Error> {
+    fn load(records: &dyn Records) -> Result<Self, Error> {
         Ok(Self {
             settings: view::settings(records)?,
             kek: view::kek_policy(records)?,

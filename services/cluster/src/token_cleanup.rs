@@ -60,7 +60,7 @@ impl TokenSweeper {
 
 /// Returns the API tokens and join tokens that have been expired for longer than the retention
 /// period.
-fn find_expired(records: &impl Records) -> Result<(Vec<TokenId>, Vec<TokenId>), StateReadError> {
+fn find_expired(records: &dyn Records) -> Result<(Vec<TokenId>, Vec<TokenId>), StateReadError> {
     // Delete nothing while the cluster can still be downgraded, so that the older release finds all
     // its records.
     if pipeline::state_format(records)? < SWEEP_FORMAT {

@@ -7,9 +7,9 @@ use crate::keys::change::SetAttributes;
 use crate::keys::state::Key;
 use crate::keys::{record_keys as at, view};
 use crate::machine::records::FULL_SCAN_LIMIT;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn set_attributes(&mut self, it: &SetAttributes) -> Result<Receipt, ApplyError> {
         let mut key = self.load_target_for(&it.target, Operation::Update)?;
         let mut stored = view::key_attributes(&self.draft, key.id)?;

@@ -8,7 +8,7 @@ use crate::keys::change::StoreChain;
 use crate::keys::record_keys as at;
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn store_chain(&mut self, it: &StoreChain) -> Result<Receipt, ApplyError> {
         let key = self.load_target_for(&it.target, Operation::Maintain)?;
         let stored = self.load_version(&key, it.version)?;

@@ -8,7 +8,7 @@ use crate::keys::record_keys::{self as at};
 use crate::keys::state::{Key, KeyState, KeyVersion, Rotation};
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn create_key(&mut self, new: &CreateKey) -> Result<Receipt, ApplyError> {
         self.create_key_with(new, &LifecyclePatch::default())
     }

@@ -8,14 +8,14 @@ use crate::keys::record_keys::{self as at, ScheduledAction, WHOLE_KEY};
 use crate::keys::state::{Key, KeyState};
 use crate::keys::step::LifecycleStep;
 use crate::keys::view;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
 
 /// The maximum number of entries that one periodic `Tick` command takes from each queue of
 /// scheduled key actions, such as destructions. Also limits how many old versions of one key it
 /// disables.
 pub(crate) const DUE_BATCH_SIZE: usize = 64;
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     /// Schedules the destruction of one version, or of the whole key if `version` is `None`.
     pub(crate) fn schedule_destruction(
         &mut self,

@@ -9,12 +9,12 @@ use crate::keys::lifecycle::{Edit, ImportMetadata, LifecyclePatch};
 use crate::keys::record_keys::WHOLE_KEY;
 use crate::keys::state::{Key, KeyState, KeyVersion};
 use crate::keys::view;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
 use crate::operations::{self, Usage};
 
 const IMPORT_KEY_TTL: Span = Span::from_hours(24);
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn begin_import(&mut self, it: &BeginImport) -> Result<Receipt, ApplyError> {
         let key = self.load_target_for(&it.target, Operation::Maintain)?;
         super::objects::check_may_add_version(&key)?;

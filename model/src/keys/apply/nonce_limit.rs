@@ -11,7 +11,7 @@ use crate::keys::record_keys as at;
 use crate::keys::state::Key;
 use crate::keys::view;
 use crate::machine::records::read;
-use crate::machine::{ApplyContext, ApplyError, Records, StateReadError};
+use crate::machine::{ApplyContext, ApplyError, StateReadError};
 use crate::operations;
 
 /// How many keys each periodic `Tick` command examines in the one-time search for keys that were
@@ -22,7 +22,7 @@ fn rotation_threshold(key: &Key, version: Version) -> Option<u64> {
     key.messages_max(version).map(|max| max / 2)
 }
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn reached_rotation_threshold(
         &self,
         key: &Key,

@@ -7,9 +7,9 @@ use crate::keys::change::{CreateObject, KeyChangeTarget, NewObject, RevokeObject
 use crate::keys::state::{Key, KeyState};
 use crate::keys::step::LifecycleStep;
 use crate::keys::view;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn create_objects(&mut self, it: &CreateObject) -> Result<Receipt, ApplyError> {
         let link = it.public.as_ref().map(|it| Attribute::link(LinkKind::PublicKey, it.key.id));
         let key = self.create_object(&it.object, link)?;

@@ -7,9 +7,9 @@ use crate::keys::record_keys::ScheduledAction;
 use crate::keys::state::{Key, KeyState};
 use crate::keys::step::LifecycleStep;
 use crate::keys::view;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records};
+use crate::machine::{ApplyContext, ApplyError, Receipt};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     /// Runs the scheduled key transitions and destructions that are due. Called for each `Tick`
     /// command.
     pub(crate) fn run_scheduled_transitions(&mut self) -> Result<Receipt, ApplyError> {

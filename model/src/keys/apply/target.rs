@@ -8,9 +8,9 @@ use crate::keys::lifecycle::Phase;
 use crate::keys::record_keys::WHOLE_KEY;
 use crate::keys::state::Key;
 use crate::keys::view;
-use crate::machine::{ApplyContext, ApplyError, Principal, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Principal, Reject};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     /// Loads the key that a command modifies, and checks that it has the revision that the caller
     /// expects. Then applies any scheduled state changes, such as an activation, whose time has
     /// come.

@@ -5,9 +5,9 @@ use model_types::{Operation, Version};
 use crate::keys::change::{KeyChangeTarget, PutTransitKey};
 use crate::keys::lifecycle::LifecyclePatch;
 use crate::keys::step::LifecycleStep;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn put_transit_key(&mut self, it: &PutTransitKey) -> Result<Receipt, ApplyError> {
         let (mut key, latest) = match &it.new {
             Some(new) => (self.register_key(new, &LifecyclePatch::default())?, 0),

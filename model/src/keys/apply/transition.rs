@@ -5,9 +5,9 @@ use model_types::{Operation, Version};
 use crate::keys::apply::write::{check_key_state, check_version_state};
 use crate::keys::change::KeyChangeTarget;
 use crate::keys::step::LifecycleStep;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn step(
         &mut self,
         target: &KeyChangeTarget,

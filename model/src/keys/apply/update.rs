@@ -5,9 +5,9 @@ use model_types::{Label, Operation, Time};
 use crate::keys::change::{KeyChangeTarget, KeyPatch};
 use crate::keys::lifecycle::{Edit, LifecyclePatch, Phase};
 use crate::keys::state::{Key, Rotation};
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn update_key(
         &mut self,
         target: &KeyChangeTarget,

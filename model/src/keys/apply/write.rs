@@ -15,7 +15,7 @@ use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject, StateRe
 
 const TRANSITIONS_MAX: usize = 16;
 
-impl<R: Records> ApplyContext<'_, R> {
+impl ApplyContext<'_> {
     pub(crate) fn supports_lifecycle(&self) -> Result<bool, ApplyError> {
         Ok(self.cluster()?.format >= LIFECYCLE_FORMAT)
     }

@@ -36,7 +36,7 @@ impl std::fmt::Debug for CreatedAccessKey {
 
 impl AccessService {
     /// The region in ARNs and signatures.
-    pub fn aws_region(&self, records: &impl Records) -> Result<String, Error> {
+    pub fn aws_region(&self, records: &dyn Records) -> Result<String, Error> {
         let configured = || self.options.aws_region.as_deref().unwrap_or(DEFAULT_REGION).to_owned();
         Ok(view::aws_region(records)?.unwrap_or_else(configured))
     }
@@ -185,7 +185,7 @@ impl AccessService {
 
     fn render_access_key(
         &self,
-        records: &impl Records,
+        records: &dyn Records,
         key: AccessKey,
     ) -> Result<values::AccessKey, Error> {
         Ok(values::AccessKey {

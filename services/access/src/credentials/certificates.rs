@@ -195,7 +195,7 @@ fn machine_name(credential: &str, id: MachineId) -> Name {
 }
 
 pub(super) fn roles_in(
-    records: &impl Records,
+    records: &dyn Records,
     principal: &Principal,
     namespace: &model_types::Namespace,
 ) -> Result<Vec<values::Word<TokenRole>>, Error> {
@@ -207,7 +207,7 @@ pub(super) fn roles_in(
 }
 
 fn render_certificate(
-    records: &impl Records,
+    records: &dyn Records,
     it: &ClientCertificate,
 ) -> Result<messages::ClientCertificate, Error> {
     Ok(messages::ClientCertificate {

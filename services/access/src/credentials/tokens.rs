@@ -355,7 +355,7 @@ pub(super) fn token_not_found(id: TokenId) -> Error {
 /// Converts a token to its response type. Unless `can_list_all` is set, bindings in other namespaces
 /// are hidden.
 pub(super) fn render_token(
-    records: &impl Records,
+    records: &dyn Records,
     token: &Token,
     can_list_all: bool,
 ) -> Result<messages::Token, Error> {

@@ -9,14 +9,14 @@ use policy::{PrincipalKind, Referent};
 /// A warning that explains why a name in a policy cannot match any caller.
 struct NoMatch(String);
 
-pub(super) struct ReferenceChecker<'a, R> {
-    records: &'a R,
+pub(super) struct ReferenceChecker<'a> {
+    records: &'a dyn Records,
     scope: &'a Scope,
     issuers: Vec<(Name, IssuerConfig)>,
 }
 
-impl<'a, R: Records> ReferenceChecker<'a, R> {
-    pub(super) fn new(records: &'a R, scope: &'a Scope) -> Result<Self, StateReadError> {
+impl<'a> ReferenceChecker<'a> {
+    pub(super) fn new(records: &'a dyn Records, scope: &'a Scope) -> Result<Self, StateReadError> {
         let mut issuers = Vec::new();
         for issuer in view::issuers(records)? {
             let config = view::issuer_body(records, &issuer)?.config;

@@ -51,7 +51,7 @@ pub(super) fn collect(
 }
 
 impl Inventory {
-    fn add(&mut self, records: &impl Records, key: &Key, now: Time) -> Result<(), StateReadError> {
+    fn add(&mut self, records: &dyn Records, key: &Key, now: Time) -> Result<(), StateReadError> {
         let last_used = view::key_usage(records, key.id)?.last;
         let findings = KeyPosture::of(key, last_used)
             .findings(view::key_follow_up(records, key)?.is_exposed, now);
@@ -100,7 +100,7 @@ fn rotation_status(key: &Key, findings: &[KeyFinding]) -> RotationStatus {
 }
 
 fn scheduled_version(
-    records: &impl Records,
+    records: &dyn Records,
     id: KeyId,
     version: Version,
 ) -> Result<Option<KeyDestruction>, StateReadError> {

@@ -10,7 +10,7 @@ use model_types::{Namespace, NodeId};
 
 /// Returns whether the state is safe to discard: it has no user data and was not bootstrapped
 /// manually.
-pub(crate) fn is_untouched(records: &impl Records) -> Result<bool, StateReadError> {
+pub(crate) fn is_untouched(records: &dyn Records) -> Result<bool, StateReadError> {
     if view::cluster(records)?.is_none() {
         return Ok(true);
     }

@@ -32,7 +32,7 @@ fn keys_per_batch(rate: u32) -> usize {
 /// Returns the next batch of keys. A batch ends at its first RSA key, which takes seconds to
 /// generate.
 pub(crate) fn next_keys(
-    records: &impl Records,
+    records: &dyn Records,
     after: Option<KeyId>,
     rate: u32,
 ) -> Result<Vec<Key>, Error> {

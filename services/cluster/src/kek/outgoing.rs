@@ -44,7 +44,7 @@ pub(crate) struct OldEpoch {
 
 /// Counts the key versions wrapped under a KEK epoch, and how many of them are damaged.
 pub(crate) fn count_versions(
-    records: &impl Records,
+    records: &dyn Records,
     epoch: Epoch,
     damaged: &BTreeSet<(KeyId, Version)>,
 ) -> Result<VersionCounts, StateReadError> {
@@ -59,7 +59,7 @@ pub(crate) fn count_versions(
 
 /// Returns the KEKs that have been replaced, whether or not all their keys have been rewrapped yet.
 pub(crate) fn old_epochs(
-    records: &impl Records,
+    records: &dyn Records,
     epochs: &[KekEpoch],
     damaged: &BTreeSet<(KeyId, Version)>,
 ) -> Result<Vec<OldEpoch>, StateReadError> {

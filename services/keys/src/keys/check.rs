@@ -34,7 +34,7 @@ pub(super) fn purpose(algorithm: Algorithm, purpose: Purpose) -> Result<(), Erro
 }
 
 pub(super) fn rotation(
-    records: &impl Records,
+    records: &dyn Records,
     period: Option<Span>,
     lifecycle: &LifecyclePatch,
 ) -> Result<(), Error> {
@@ -59,7 +59,7 @@ pub(super) fn rotation(
     Ok(())
 }
 
-pub(super) fn draft(records: &impl Records, algorithm: Algorithm) -> Result<(), Error> {
+pub(super) fn draft(records: &dyn Records, algorithm: Algorithm) -> Result<(), Error> {
     if algorithm.is_draft() && !view::key_settings(records)?.draft_algorithms {
         let message =
             "is based on a draft standard: enable the setting `draft_algorithms` to use it";
@@ -69,7 +69,7 @@ pub(super) fn draft(records: &impl Records, algorithm: Algorithm) -> Result<(), 
 }
 
 /// Checks that the cluster allows a new key with this `export` setting.
-pub(super) fn export(records: &impl Records, export: Export) -> Result<(), Error> {
+pub(super) fn export(records: &dyn Records, export: Export) -> Result<(), Error> {
     if export == Export::Plaintext
         && view::protocol_settings(records)?.plaintext_export == PlaintextExport::Forbidden
     {

@@ -51,7 +51,7 @@ impl StoredMembers {
     /// `known`.
     pub(super) fn load_if_changed(
         known: Option<Revision>,
-        records: &impl Records,
+        records: &dyn Records,
     ) -> Result<Option<Self>, StateReadError> {
         let revision = view::cluster(records)?.map(|cluster| cluster.revision);
         if revision == known {

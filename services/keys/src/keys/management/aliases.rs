@@ -141,7 +141,7 @@ impl KeyService {
 
 /// Adds the names of keys as aliases. Returns the last name that was read, if more keys may follow.
 fn add_key_names(
-    records: &impl Records,
+    records: &dyn Records,
     namespace: &Namespace,
     (after, limit): (Option<&str>, usize),
     found: &mut Vec<Alias>,

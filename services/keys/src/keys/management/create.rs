@@ -54,7 +54,7 @@ impl NewKey {
     }
 
     /// Checks the key against the cluster's settings.
-    pub(super) fn check_settings(&self, records: &impl model::Records) -> Result<(), Error> {
+    pub(super) fn check_settings(&self, records: &dyn model::Records) -> Result<(), Error> {
         check::rotation(records, self.rotation_period, &self.life)?;
         check::draft(records, self.algorithm)?;
         check::export(records, self.traits.export)

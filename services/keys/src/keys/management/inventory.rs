@@ -89,7 +89,7 @@ impl KeyService {
 
 /// Loads a key that the index matched, unless it turns out not to match.
 fn load_entry(
-    records: &impl Records,
+    records: &dyn Records,
     (_, name, namespace): &ListPosition,
     filter: &InventoryFilter,
     now: Time,

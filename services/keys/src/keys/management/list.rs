@@ -97,7 +97,7 @@ fn scan_by_name(
 /// Loads the keys that the in-memory index matched and checks them against the filter again,
 /// because the index can return false matches.
 fn load_page(
-    records: &impl Records,
+    records: &dyn Records,
     namespace: &Namespace,
     filter: &KeyFilter,
     positions: &[ListPosition],

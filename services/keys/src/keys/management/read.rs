@@ -42,7 +42,7 @@ pub struct VersionDetails {
 }
 
 impl KeyDetails {
-    pub(crate) fn load(records: &impl Records, key: Key) -> Result<Self, Error> {
+    pub(crate) fn load(records: &dyn Records, key: Key) -> Result<Self, Error> {
         let mut transitions = view::transitions(records, &key)?;
         // A retry with the same idempotency key returns the key as it was after the original
         // request. Omit any state transitions that happened since.

@@ -40,7 +40,7 @@ pub struct AttributeUpdate {
 }
 
 impl KeyObject {
-    pub(crate) fn load(records: &impl Records, key: Key) -> Result<Self, Error> {
+    pub(crate) fn load(records: &dyn Records, key: Key) -> Result<Self, Error> {
         let history = view::transitions(records, &key)?;
         let first = |state| {
             history.iter().find(|it| it.version.is_none() && it.state == state).map(|it| it.at)

@@ -4,7 +4,7 @@ use model::{Key, KmipProperties, Records, view};
 use model_types::{Export, KeyUse, Operation};
 use pipeline::{AuthorizationContext, Error, ErrorDetail};
 
-fn properties(records: &impl Records, key: &Key) -> Result<Option<KmipProperties>, Error> {
+fn properties(records: &dyn Records, key: &Key) -> Result<Option<KmipProperties>, Error> {
     Ok(if key.traits.is_kmip_object { view::key_attributes(records, key.id)?.kmip } else { None })
 }
 
@@ -32,7 +32,7 @@ pub(crate) fn check_use(
 }
 
 /// The key's `export` setting, or a stricter one that a KMIP client has set since.
-pub(crate) fn export_limit(records: &impl Records, key: &Key) -> Result<Export, Error> {
+pub(crate) fn export_limit(records: &dyn Records, key: &Key) -> Result<Export, Error> {
     let limit = properties(records, key)?.map(|it| it.restrictions.export_limit());
     Ok(limit.map_or(key.traits.export, |limit| limit.min(key.traits.export)))
 }
