@@ -63,16 +63,18 @@ pub(crate) fn build(commit: &str) -> Outcome<(String, PathBuf)> {
 /// changes cargo's artifact hashes, so that they do not overwrite the current artifacts.
 /// Dependencies keep their setting. The release's artifacts are deleted afterwards.
 fn compile(source: &Path, cached: &Path) -> Outcome {
-    copy_dev_profile(&source.join("Cargo.toml"))?;
+    copy_profiles(&source.join("Cargo.toml"))?;
     let mut made = Vec::new();
-    let arguments = ["build", "--workspace", "--bin", "strongroom", "--locked"];
+    let arguments = ["build", "--workspace", "--bin", "strongroom", "--locked", "--profile=test"];
     let mut command = cargo(&arguments);
     command.arg("--message-format=json-render-diagnostics").current_dir(source);
     command.env("CARGO_TARGET_DIR", target_directory()?);
     // Enable the same tokio feature as the current checkout's build, so that the old release can
     // reuse the compiled crates that depend on tokio.
     command.args(["--features", "tokio/test-util"]);
-    command.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_OVERFLOW_CHECKS", "false");
+    command.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_TEST_OVERFLOW_CHECKS", "false");
+    // The release's own crates run in few tests, so optimizing them would not pay for itself.
+    command.env("CARGO_PROFILE_TEST_OPT_LEVEL", "0").env("CARGO_PROFILE_TEST_CODEGEN_UNITS", "256");
     run_and_capture(&mut command, |line| {
         made.extend(
             serde_json::from_str::<Artifact>(line).ok().filter(|it| it.is_built_from(source)),
@@ -101,15 +103,15 @@ fn compile(source: &Path, cached: &Path) -> Outcome {
     Ok(())
 }
 
-/// Copies our dev profile into the release's manifest: cargo reuses compiled dependencies only
-/// under the same profile.
-fn copy_dev_profile(manifest: &Path) -> Outcome {
+/// Copies our profiles into the release's manifest: cargo reuses compiled dependencies only under
+/// the same profile.
+fn copy_profiles(manifest: &Path) -> Outcome {
     let table = |path: &Path| {
         let parsed = toml::from_str::<toml::Table>(&fs::read_to_string(path)?);
         parsed.map_err(|error| Failure(format!("{}: {error}", path.display())))
     };
     let mut released = table(manifest)?;
-    released["profile"]["dev"] = table(&root().join("Cargo.toml"))?["profile"]["dev"].clone();
+    released["profile"] = table(&root().join("Cargo.toml"))?["profile"].clone();
     Ok(fs::write(manifest, released.to_string())?)
 }
 
