@@ -1,6 +1,7 @@
 //! Implements `cargo xtask check`, which runs all static checks, and `cargo xtask fix`, which
 //! applies clippy's suggestions and formats the code.
 
+use std::thread;
 use std::time::Instant;
 
 use crate::shell::{Failure, Outcome, cargo, on_path, program, root, run};
@@ -88,38 +89,51 @@ const FIXES: [Step; 2] = [
 ];
 
 pub(crate) fn check(names: &[String]) -> Outcome {
-    let mut steps = CHECKS.to_vec();
+    let mut steps = select(&CHECKS, names)?;
     // Only `cargo xtask test --full` and `cargo xtask bugs` need Go, so contributors may lack it.
     if names.is_empty() && !on_path("go") {
         println!("check go: skipped, because Go is not on the path");
         steps.retain(|(name, _)| *name != "go");
     }
-    run_steps("check", &steps, names)
+    // The other checks mostly use one core or wait for downloads, so they run beside the compiler.
+    let (compiling, others): (Vec<_>, Vec<_>) =
+        steps.into_iter().partition(|(name, _)| matches!(*name, "clippy" | "doc"));
+    conclude(&thread::scope(|scope| {
+        let others = scope.spawn(|| run_steps("check", &others));
+        [run_steps("check", &compiling), others.join().expect("a check does not panic")].concat()
+    }))
 }
 
 pub(crate) fn fix(names: &[String]) -> Outcome {
-    run_steps("fix", &FIXES, names)
+    conclude(&run_steps("fix", &select(&FIXES, names)?))
 }
 
-/// Runs the named steps, or all. Later steps run even if one fails.
-fn run_steps(command: &str, steps: &[Step], names: &[String]) -> Outcome {
+/// Returns the named steps, or all if `names` is empty.
+fn select(steps: &[Step], names: &[String]) -> Outcome<Vec<Step>> {
     if let Some(unknown) = names.iter().find(|name| steps.iter().all(|(step, _)| step != name)) {
         let known: Vec<_> = steps.iter().map(|(step, _)| *step).collect();
         return Err(Failure(format!("no step {unknown}; there are {}", known.join(", "))));
     }
-    let mut failed = Vec::new();
+    let is_wanted = |(step, _): &Step| names.is_empty() || names.iter().any(|name| name == step);
+    Ok(steps.iter().copied().filter(is_wanted).collect())
+}
+
+/// Runs every step, even after a failure, and returns a message for each one that failed.
+fn run_steps(command: &str, steps: &[Step]) -> Vec<String> {
+    let mut failures = Vec::new();
     for (name, step) in steps {
-        if !names.is_empty() && !names.iter().any(|wanted| wanted == name) {
-            continue;
-        }
         let start = Instant::now();
         let outcome = step();
         println!("{command} {name}: {} in {:.1?}", verdict(&outcome), start.elapsed());
         if let Err(Failure(why)) = outcome {
-            failed.push(format!("{name}: {why}"));
+            failures.push(format!("{name}: {why}"));
         }
     }
-    if failed.is_empty() { Ok(()) } else { Err(Failure(failed.join("\nxtask: "))) }
+    failures
+}
+
+fn conclude(failures: &[String]) -> Outcome {
+    if failures.is_empty() { Ok(()) } else { Err(Failure(failures.join("\nxtask: "))) }
 }
 
 fn verdict(outcome: &Outcome) -> &'static str {
