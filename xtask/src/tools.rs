@@ -231,21 +231,9 @@ pub(crate) fn etcd() -> Outcome<PathBuf> {
     unpacked("etcd-server", "etcd")
 }
 
-/// Returns the path of the `vault` program. It is installed from conda-forge if `micromamba` is on
-/// the path.
+/// Returns the path of the `vault` program.
 pub(crate) fn vault() -> Outcome<PathBuf> {
-    let home = cache()?.join("tools").join(format!("vault-{VAULT_VERSION}"));
-    let vault = home.join("bin/vault");
-    if vault.is_file() {
-        Ok(vault)
-    } else if on_path("micromamba") {
-        println!("Installing Vault {VAULT_VERSION} into {}", home.display());
-        conda_environment(&home, &[&format!("vault={VAULT_VERSION}")]).map(|()| vault)
-    } else if on_path("vault") {
-        Ok("vault".into())
-    } else {
-        Err(Failure("this needs `vault` on the path, or `micromamba` to install it".into()))
-    }
+    conda_program(&("vault", VAULT_VERSION, "vault"))
 }
 
 /// Installs hvac and the packages of its tests. Returns the environment variable that names their interpreter.
@@ -278,15 +266,21 @@ pub(crate) fn s3_programs() -> Outcome<OsString> {
     path_with(&[rclone, conda_program(&("seaweedfs", "4.18", "weed"))?])
 }
 
-/// Installs a program unless it is on the path, and returns its location in the cache.
+/// Installs a program from conda-forge and returns its path. A program on the path may have any
+/// version, so it is used only if `micromamba` is missing.
 fn conda_program((package, version, name): &CondaProgram) -> Outcome<PathBuf> {
     let home = cache()?.join("tools").join(format!("{package}-{version}"));
     let program = home.join("bin").join(name);
-    if !program.is_file() && !on_path(name) {
+    if program.is_file() {
+        Ok(program)
+    } else if on_path("micromamba") {
         println!("Installing {package} {version} into {}", home.display());
-        conda_environment(&home, &[&format!("{package}={version}")])?;
+        conda_environment(&home, &[&format!("{package}={version}")]).map(|()| program)
+    } else if on_path(name) {
+        Ok(name.into())
+    } else {
+        Err(Failure(format!("this needs `{name}` on the path, or `micromamba` to install it")))
     }
-    Ok(program)
 }
 
 /// Returns a `PATH` that starts with the folders of these programs.
