@@ -67,7 +67,8 @@ install() {
 }
 
 uninstall() {
-    in_namespace helm uninstall strongroom --cascade foreground --wait >/dev/null
+    # Helm 4's default way of waiting sometimes gives up while resources are still terminating. `legacy` polls.
+    in_namespace helm uninstall strongroom --cascade foreground --wait=legacy >/dev/null
 }
 
 set_pin() {
