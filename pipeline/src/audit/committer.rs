@@ -87,9 +87,7 @@ impl AuditCommitter {
     /// Reserves memory to hold an operation's result of `bytes` bytes until its audit record is
     /// committed. Call this before running the operation on the HSM.
     pub(crate) fn reserve(&self, bytes: usize) -> Result<SemaphorePermit<'_>, Error> {
-        if !self.replica.has_space_for_operations() {
-            return Err(disk_full());
-        }
+        self.check_disk_space()?;
         let units = u32::try_from(1 + bytes / BYTES_PER_UNIT).unwrap_or(u32::MAX);
         self.capacity.try_acquire_many(units).map_err(|_| queue_full())
     }
@@ -100,9 +98,7 @@ impl AuditCommitter {
         term: u64,
         record: AuditRecord,
     ) -> Result<(), Error> {
-        if !self.replica.has_space_for_operations() {
-            return Err(disk_full());
-        }
+        self.check_disk_space()?;
         let mut queue = self.queue_for_term(term)?;
         queue.push(record, None);
         self.start_batch_if_ready(queue);
@@ -117,6 +113,7 @@ impl AuditCommitter {
         record: AuditRecord,
         deadline: Instant,
     ) -> CommitResult {
+        self.check_disk_space()?;
         let returns_result = record.entry.intent == IntendedOutcome::Release;
         let result = async {
             let result = self.enqueue(term, record, returns_result).await?;
@@ -127,6 +124,12 @@ impl AuditCommitter {
         timeout_at(deadline.min(Instant::now() + COMMIT_TIMEOUT), result)
             .await
             .unwrap_or(Err(Error::OutcomeUnknown))
+    }
+
+    /// Rejects a record before it is queued. If the disks filled up while a batch was in flight,
+    /// that batch cannot commit, and a record behind it would wait until it timed out.
+    fn check_disk_space(&self) -> Result<(), Error> {
+        if self.replica.has_space_for_operations() { Ok(()) } else { Err(disk_full()) }
     }
 
     /// Queues the audit record for one attempt of a request, keeping the attempts in order: it
