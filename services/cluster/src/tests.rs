@@ -8,6 +8,7 @@ mod expired;
 mod exposures;
 mod forged_members;
 mod formats;
+mod full_disks;
 mod kits;
 mod leadership;
 mod liveness;
@@ -34,8 +35,8 @@ use model_types::{
     Time,
 };
 use pipeline::{
-    Clock, ConflictRetry, Credential, Entropy, EntropyError, Environment, Error, NodeInfo,
-    Precondition, RequestAttributes, RequestContext, UncheckedChange,
+    AuditKind, AuditRecorder, Clock, ConflictRetry, Credential, Entropy, EntropyError, Environment,
+    Error, NodeInfo, Precondition, RequestAttributes, RequestContext, UncheckedChange,
 };
 use raft_store::{OpenError, RaftHandler, Replica};
 use tokio::net::TcpListener;
@@ -48,6 +49,7 @@ use trust::Operators;
 use trust::signature::MEMBER;
 use wrapping::Unwrapper;
 
+use self::full_disks::TestDisk;
 use self::network::{HostNameProbe, Network};
 use self::node::{RestartInfo, TestNode, assemble, joining_node, open_slot, token_path};
 use self::peer_service::{CutLinks, TestPeerService};
@@ -354,6 +356,10 @@ impl TestCluster {
     }
 
     async fn encrypt(&self, key: &str) -> Vec<u8> {
+        self.try_encrypt(key).await.unwrap()
+    }
+
+    async fn try_encrypt(&self, key: &str) -> Result<Vec<u8>, Error> {
         let plaintext = SecretBytes::from_zeroizing(b"plain".to_vec().into());
         let item = EncryptItem {
             plaintext,
@@ -369,9 +375,8 @@ impl TestCluster {
             .with_retries(context, async |it| {
                 self.keys().perform(it, &key_name(key), &[&item]).await
             })
-            .await
-            .unwrap();
-        done.into_iter().next().unwrap().unwrap().output.bytes
+            .await?;
+        Ok(done.into_iter().next().unwrap()?.output.bytes)
     }
 
     async fn decrypts(&self, key: &str, ciphertext: &[u8]) -> Result<(), Error> {

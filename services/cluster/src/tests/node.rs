@@ -10,6 +10,8 @@ pub(super) struct TestNode {
     pub(super) peers: Peers,
     pub(super) roster: Arc<Roster>,
     pub(super) keys: KeyService,
+    pub(super) recorder: AuditRecorder,
+    pub(super) disk: Arc<TestDisk>,
     pub(super) slot: Slot,
     pub(super) stop: watch::Sender<bool>,
     pub(super) stop_transport: CancellationToken,
@@ -101,7 +103,9 @@ pub(super) async fn assemble(
         std::env::var("LIVENESS_SLOWER").map_or(1, |it| it.parse().expect("a number"));
     let [heartbeat, election_min, election_max] =
         [config.heartbeat, config.election_min, config.election_max].map(|time| time * slower);
+    let disk = Arc::<TestDisk>::default();
     let config = raft_store::Config {
+        space: disk.clone(),
         heartbeat,
         election_min,
         election_max,
@@ -126,7 +130,7 @@ pub(super) async fn assemble(
     };
     let (clock, is_raft_only) = (Arc::<OffsetClock>::default(), Arc::<AtomicBool>::default());
     let environment = Environment::new(clock.clone(), clock.clone());
-    let pipeline::Pipeline { local, requests, operations, system, .. } =
+    let pipeline::Pipeline { local, requests, operations, system, recorder } =
         pipeline::Pipeline::new(replica.clone(), info, roster.lineage(), environment);
     let handles = ClusterHandles {
         local: local.clone(),
@@ -184,6 +188,8 @@ pub(super) async fn assemble(
         peers,
         roster,
         keys,
+        recorder,
+        disk,
         slot,
         stop,
         stop_transport,
