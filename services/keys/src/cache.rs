@@ -345,6 +345,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "a measurement, for a release build"]
     fn a_hit_costs_next_to_nothing() {
         const KEYS: u16 = 1_000;
         let cache = new_cache(10_000, Duration::from_mins(5));
