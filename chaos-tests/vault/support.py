@@ -58,9 +58,14 @@ class Api:
     def read(self, path):
         return self.ok("GET", f"transit/{path}")
 
+    def wrapping_key(self):
+        """Returns the key as PEM. The first call generates it, and gets 429 if that takes long."""
+        wait_until("the wrapping key exists", lambda: self.send("GET", "transit/wrapping_key")[0] != 429)
+        return self.read("wrapping_key")["public_key"].encode()
+
     def wrap(self, material, digest=hashes.SHA256):
         """Wraps key material for `import`."""
-        pem = self.read("wrapping_key")["public_key"].encode()
+        pem = self.wrapping_key()
         ephemeral = os.urandom(32)
         oaep = padding.OAEP(padding.MGF1(digest()), digest(), None)
         wrapped = serialization.load_pem_public_key(pem).encrypt(ephemeral, oaep)

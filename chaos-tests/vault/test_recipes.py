@@ -80,13 +80,14 @@ def test_auto_unseal(workspace):
             " vault token lookup $t; vault token revoke $t; vault token lookup $t || true",
             "bad token",
         ),
-        (
-            "head -c 32 /dev/urandom | base64 > k; vault transit import transit/keys/mine @k;"
-            " vault read -field=imported_key transit/keys/mine",
-            "true",
-        ),
         ("strongroom key create 7 --export plaintext; vault kv metadata get secret/7", "Version 1"),
     ],
 )
 def test_the_cli(workspace, script, expected):
     assert expected in workspace.run(script)
+
+
+def test_the_cli_imports_a_key(workspace, ours):
+    ours.wrapping_key()
+    workspace.run("head -c 32 /dev/urandom | base64 > k; vault transit import transit/keys/mine @k")
+    assert "true" in workspace.run("vault read -field=imported_key transit/keys/mine")

@@ -9,12 +9,15 @@ use crypto::key::Key;
 use model_types::{Algorithm, Family};
 use pipeline::Error;
 use tokio::sync::{Semaphore, oneshot};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::internal;
 
 /// How long RSA generation waits for a free CPU: half of the request timeout.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a request waits for its RSA key, including the time in the queue. This is less than the
+/// request timeout, which would report a missing leader or an unknown outcome instead of the cause.
+const GENERATION_TIMEOUT: Duration = Duration::from_secs(8);
 
 #[derive(Debug)]
 pub(crate) struct KeyGenerator {
@@ -34,6 +37,7 @@ impl KeyGenerator {
         if algorithm.family() != Family::Rsa {
             return Key::generate(algorithm).map_err(internal);
         }
+        let deadline = Instant::now() + GENERATION_TIMEOUT;
         let busy = || Error::RateLimited("too many RSA keys are being generated: try again".into());
         let permit = timeout(QUEUE_TIMEOUT, Arc::clone(&self.permits).acquire_owned()).await;
         let permit = permit.map_err(|_| busy())?;
@@ -47,7 +51,9 @@ impl KeyGenerator {
             }
             drop(permit);
         });
-        receiver.await.map_err(|error| Error::Internal(error.to_string()))?.map_err(internal)
+        let slow = || Error::RateLimited("the RSA key is still being generated: try again".into());
+        let generated = timeout_at(deadline, receiver).await.map_err(|_| slow())?;
+        generated.map_err(|error| Error::Internal(error.to_string()))?.map_err(internal)
     }
 
     fn spares(&self) -> MutexGuard<'_, BTreeMap<Algorithm, Key>> {
@@ -57,7 +63,7 @@ impl KeyGenerator {
 
 #[cfg(test)]
 mod tests {
-    use std::task::{Context, Waker};
+    use std::task::{Context, Poll, Waker};
 
     use super::*;
 
@@ -72,5 +78,28 @@ mod tests {
         let spare = public(&generator.spares()[&rsa]);
         assert_eq!(public(&generator.generate(rsa).await.unwrap()), spare);
         assert_ne!(public(&generator.generate(rsa).await.unwrap()), spare);
+    }
+
+    #[test]
+    fn a_slow_generation_asks_for_a_retry_and_keeps_its_key() {
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        let runtime = builder.enable_time().start_paused(true).max_blocking_threads(1).build();
+        runtime.unwrap().block_on(async {
+            // Occupy the only blocking thread, so that generation cannot finish in time.
+            let (release, released) = std::sync::mpsc::channel::<()>();
+            tokio::task::spawn_blocking(move || released.recv());
+            let (generator, rsa) = (KeyGenerator::new(1), Algorithm::Rsa2048);
+            let mut context = Context::from_waker(Waker::noop());
+            let mut request = Box::pin(generator.generate(rsa));
+            assert!(request.as_mut().poll(&mut context).is_pending());
+
+            tokio::time::advance(GENERATION_TIMEOUT + Duration::from_millis(1)).await;
+            let result = request.as_mut().poll(&mut context);
+            assert!(matches!(result, Poll::Ready(Err(Error::RateLimited(_)))), "{result:?}");
+
+            drop(release);
+            drop(generator.permits.acquire().await);
+            assert!(generator.spares().contains_key(&rsa));
+        });
     }
 }
