@@ -34,12 +34,12 @@ impl TestCluster {
                     break error;
                 }
             };
-            match error {
-                Error::OutcomeUnknown => break,
-                // The leader polled the followers before it proposed another batch.
-                Error::AuditDegraded(_) => self.set_follower_disks_full(false),
-                other => panic!("unexpected error: {other:?}"),
+            if error == Error::OutcomeUnknown {
+                break;
             }
+            // The leader polled the followers before it proposed another batch, so start again.
+            assert!(matches!(error, Error::AuditDegraded(_)), "{error:?}");
+            self.set_follower_disks_full(false);
             self.wait_until("the leader sees free space", leader_sees_space).await;
         }
         self.wait_until("the leader sees the full disks", |it| !leader_sees_space(it)).await;
