@@ -32,7 +32,14 @@ pub(crate) async fn patch(client: &Client, name: &str, body: Value) -> ApiResult
 }
 
 pub(crate) async fn create(client: &Client, body: Value) -> Value {
-    post(client, "/v1/keys", body.clone()).await.unwrap_or_else(|code| panic!("{code:?}: {body}"))
+    // A pinned client does not retry, and a large RSA key can need several attempts to finish.
+    for _ in 0..10 {
+        let result = post(client, "/v1/keys", body.clone()).await;
+        if !matches!(result, Err(Code::RateLimited)) {
+            return result.unwrap_or_else(|code| panic!("{code:?}: {body}"));
+        }
+    }
+    panic!("still rate limited: {body}")
 }
 
 pub(crate) fn bytes(value: &Value) -> Vec<u8> {
