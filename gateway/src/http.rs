@@ -4,6 +4,7 @@
 
 mod forwarded_for;
 mod guarded_body;
+mod lingering_close;
 mod request_body;
 #[cfg(test)]
 mod tests;
@@ -31,6 +32,7 @@ use tower::Service;
 use tracing::debug;
 
 use self::guarded_body::GuardedBody;
+use self::lingering_close::LingeringClose;
 pub use self::request_body::HttpBody;
 use crate::listener::{
     ClientStream, CloseReason, Connection, LAST_REQUEST_GRACE, Overload, RejectedRequest,
@@ -118,7 +120,7 @@ impl HttpServer {
         let is_http2 = connection.alpn_protocol.as_deref() == Some(ALPN_HTTP2);
         let service = service_fn(|request| self.serve_request(request, &connection, is_http2));
         let observer = Arc::clone(&connection);
-        let stream = InspectReader::new(stream, move |_| {
+        let stream = InspectReader::new(LingeringClose::new(stream, is_http2), move |_| {
             if !is_http2 {
                 observer.record_bytes();
             }
