@@ -73,6 +73,7 @@
 
 #![forbid(unsafe_code)]
 
+mod attempt_error;
 mod calls;
 mod connect;
 mod connector;
