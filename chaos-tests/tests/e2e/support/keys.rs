@@ -34,12 +34,14 @@ pub(crate) async fn patch(client: &Client, name: &str, body: Value) -> ApiResult
 pub(crate) async fn create(client: &Client, body: Value) -> Value {
     // A pinned client does not retry, and a large RSA key can need several attempts to finish.
     for _ in 0..10 {
-        let result = post(client, "/v1/keys", body.clone()).await;
-        if !matches!(result, Err(Code::RateLimited)) {
-            return result.unwrap_or_else(|code| panic!("{code:?}: {body}"));
+        let request = Request::change(Method::POST, "/v1/keys").unwrap().json(&body).unwrap();
+        match client.call::<Value>(request).await {
+            Ok(response) => return response.value,
+            Err(error) if error.to_string().contains("being generated") => {}
+            Err(error) => panic!("{error}: {body}"),
         }
     }
-    panic!("still rate limited: {body}")
+    panic!("the RSA key was not generated in ten attempts: {body}")
 }
 
 pub(crate) fn bytes(value: &Value) -> Vec<u8> {
