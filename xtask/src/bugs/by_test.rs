@@ -1,6 +1,7 @@
 //! Checks that a test fails when an injected bug is enabled.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
@@ -48,9 +49,8 @@ impl<'a> TestRunner<'a> {
         let (mut binaries, mut environment) = (BTreeMap::new(), Vec::new());
         let mut build = source.build_command("test");
         build.arg("--message-format=json-render-diagnostics").arg("--tests");
-        for package in &packages {
-            // A package id in URL form selects a package by its folder.
-            build.arg(format!("--package=path+file://{}", source.folder.join(package).display()));
+        for folder in &packages {
+            build.arg(format!("--package={}", package_name(&source.folder.join(folder))?));
         }
         let needs_server = packages.contains(E2E_PACKAGE);
         if needs_server {
@@ -89,6 +89,14 @@ impl<'a> TestRunner<'a> {
         let location = location.unwrap_or("?").trim_end_matches(':');
         Ok((!output.status.success()).then(|| location.to_owned()))
     }
+}
+
+/// Returns the name of the package in `folder`, which may differ from the folder's name.
+fn package_name(folder: &Path) -> Outcome<String> {
+    let path = folder.join("Cargo.toml");
+    let manifest: Option<toml::Table> = toml::from_str(&fs::read_to_string(&path)?).ok();
+    let name = manifest.as_ref().and_then(|it| it.get("package")?.get("name")?.as_str());
+    name.map(str::to_owned).ok_or_else(|| Failure(format!("{} names no package", path.display())))
 }
 
 /// If this line of cargo's JSON output reports a package's main test binary, returns the package's
