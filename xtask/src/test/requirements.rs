@@ -8,7 +8,7 @@ use std::ffi::OsString;
 
 use crate::engine::{self, Engine};
 use crate::released::{self, V0_1, V0_2};
-use crate::shell::{Failure, Outcome, is_root, program};
+use crate::shell::{Failure, Outcome, cargo, is_root, program, run};
 use crate::{dist, kubernetes, openapi, porcupine, tools};
 
 /// Environment variables that tell the tests where a program is.
@@ -45,7 +45,7 @@ pub(super) const SLOW_TESTS: [&str; 8] = [
 /// All test requirements, in the order in which they are processed. Those that apply only with
 /// `--full` come first, so that a default run drops their tests before installing anything else for
 /// them.
-pub(super) const REQUIREMENTS: [Requirement; 26] = [
+pub(super) const REQUIREMENTS: [Requirement; 27] = [
     // These tests need root to create loop devices, device files, or the Linux namespaces that
     // simulate hosts and Kubernetes pods.
     Requirement {
@@ -100,6 +100,13 @@ pub(super) const REQUIREMENTS: [Requirement; 26] = [
                 ("STRONGROOM_DIST", dist::dist()?),
             ]))
         },
+    },
+    // This test has no network, and `cargo vendor` needs the crates of all platforms. A build
+    // downloads only those of this platform.
+    Requirement {
+        tier: Tier::Full,
+        tests: &["cargo_install_from_git"],
+        provide: |_| run(&mut cargo(&["fetch", "--locked"])).map(|()| Vec::new()),
     },
     Requirement {
         tier: Tier::Full,
