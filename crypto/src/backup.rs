@@ -7,6 +7,8 @@
 //! Only this module uses the `age` crate. Passphrases, plugins, SSH keys and ASCII armour are
 //! deliberately unsupported.
 
+#![expect(deprecated, reason = "age prefers hybrid recipients, but operators have X25519 keys")]
+
 use std::fmt;
 use std::io::{self, BufReader, Read, Write};
 use std::str::FromStr;
@@ -117,6 +119,8 @@ impl Identities {
         for (number, line) in (1..).zip(file.lines()) {
             let line = line.trim();
             if !line.is_empty() && !line.starts_with('#') {
+                // Bech32 allows either case, but `age` accepts an identity only in upper case.
+                let line = Zeroizing::new(line.to_ascii_uppercase());
                 let identity = line.parse().map_err(|_| IdentityError::Line(number))?;
                 identities.push(identity);
             }
@@ -362,6 +366,8 @@ mod tests {
         let file = ours.to_file();
         let again = Identities::parse(&format!("# created: today\r\n\n{}", *file)).unwrap();
         assert_eq!(again.recipients(), ours.recipients());
+        let lower_case = Identities::parse(&file.to_lowercase()).unwrap();
+        assert_eq!(lower_case.recipients(), ours.recipients());
         assert!(!format!("{ours:?}").contains("SECRET"));
         let wrong = |file: &str| Identities::parse(file).unwrap_err();
         assert_eq!(wrong("# nothing\n"), IdentityError::None);

@@ -4,7 +4,8 @@
 //! performs encapsulation and decapsulation.
 
 use aws_lc_rs::kem::{self, DecapsulationKey, EncapsulationKey};
-use ml_kem::{EncodedSizeUser, KemCore, MlKem512, MlKem768, MlKem1024};
+use ml_kem::{DecapsulationKey512, DecapsulationKey768, DecapsulationKey1024};
+use ml_kem::{KeyExport, KeyInit};
 use model_types::Algorithm;
 use zeroize::Zeroize;
 
@@ -15,9 +16,9 @@ use crate::SecretBytes;
 type Expand = fn(&[u8]) -> Option<(SecretBytes, Vec<u8>)>;
 
 const PARAMETERS: [(Algorithm, (&kem::Algorithm, Expand)); 3] = [
-    (Algorithm::MlKem512, (&kem::ML_KEM_512, expand::<MlKem512>)),
-    (Algorithm::MlKem768, (&kem::ML_KEM_768, expand::<MlKem768>)),
-    (Algorithm::MlKem1024, (&kem::ML_KEM_1024, expand::<MlKem1024>)),
+    (Algorithm::MlKem512, (&kem::ML_KEM_512, expand::<DecapsulationKey512>)),
+    (Algorithm::MlKem768, (&kem::ML_KEM_768, expand::<DecapsulationKey768>)),
+    (Algorithm::MlKem1024, (&kem::ML_KEM_1024, expand::<DecapsulationKey1024>)),
 ];
 
 pub(super) struct MlKemKey {
@@ -55,11 +56,14 @@ pub(super) fn expanded(algorithm: Algorithm, seed: &[u8]) -> Option<SecretBytes>
     expand(seed).map(|(private, _)| private)
 }
 
-fn expand<K: KemCore>(seed: &[u8]) -> Option<(SecretBytes, Vec<u8>)> {
-    let (d, z) = seed.split_at_checked(32)?;
-    let (private, public) = K::generate_deterministic(d.try_into().ok()?, z.try_into().ok()?);
-    let mut encoded = private.as_bytes();
+#[expect(deprecated, reason = "AWS-LC and some export formats need the expanded encoding")]
+fn expand<K>(seed: &[u8]) -> Option<(SecretBytes, Vec<u8>)>
+where
+    K: KeyInit + ml_kem::kem::Decapsulator + ml_kem::ExpandedKeyEncoding,
+{
+    let key = K::new_from_slice(seed).ok()?;
+    let mut encoded = key.to_expanded_bytes();
     let private = secret(&encoded);
     encoded.as_mut_slice().zeroize();
-    Some((private, public.as_bytes().to_vec()))
+    Some((private, key.encapsulation_key().to_bytes().to_vec()))
 }

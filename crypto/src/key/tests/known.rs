@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use ml_kem::{EncapsulateDeterministic, EncodedSizeUser, KemCore, MlKem768};
+use ml_kem::EncapsulationKey768;
 use model_types::{Algorithm, Encoding, KeyFormat, Scheme};
 
 use super::{bytes, plain, unhex};
@@ -33,11 +33,8 @@ fn x_wing_matches_the_draft_vector() {
     let ephemeral = unhex("35b8cc873c23dc62b8d260169afa2f75ab916a58d974918835d25e6a435085b2");
     let key = import(Algorithm::XWing, &seed);
     let public = key.public().unwrap();
-    let lattice = <MlKem768 as KemCore>::EncapsulationKey::from_bytes(
-        public.raw()[..1184].try_into().unwrap(),
-    );
-    let (ciphertext, _) =
-        lattice.encapsulate_deterministic(message[..].try_into().unwrap()).unwrap();
+    let lattice = EncapsulationKey768::new(public.raw()[..1184].try_into().unwrap()).unwrap();
+    let (ciphertext, _) = lattice.encapsulate_deterministic(message[..].try_into().unwrap());
     let point = import(Algorithm::X25519, &ephemeral).public().unwrap();
     let shared = key.decapsulate(&[&ciphertext[..], point.raw()].concat()).unwrap();
     let expected = "d2df0522128f09dd8e2c92b1e905c793d8f57a54c3da25861f10bf4ca613e384";
