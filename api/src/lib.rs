@@ -7,7 +7,6 @@
 
 #![forbid(unsafe_code)]
 
-mod convert;
 mod frontend;
 mod handlers;
 mod legacy;

@@ -60,7 +60,6 @@ pub use admission::{
 pub mod approvals {
     pub use approval_service::{ApprovalDetails, Decision, RequestDescription, VoteDetails};
 }
-pub use audit_service::messages as audit;
 pub use audit_service::{AuditQuery, AuditReader, PruneRequest, ReportPart, SearchPage};
 pub use dispatch::aws::AwsAccount;
 pub use dispatch::lookup::KeyReference;

@@ -5,7 +5,6 @@ pub(crate) mod approval;
 pub(crate) mod auth;
 pub(crate) mod binding;
 pub(crate) mod client_certificate;
-pub(crate) mod explain;
 pub(crate) mod grant;
 pub(crate) mod issuer;
 pub(crate) mod machine;

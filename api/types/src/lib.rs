@@ -27,7 +27,6 @@ pub use access::approval::*;
 pub use access::auth::*;
 pub use access::binding::*;
 pub use access::client_certificate::*;
-pub use access::explain::*;
 pub use access::grant::*;
 pub use access::issuer::*;
 pub use access::machine::*;
@@ -96,6 +95,8 @@ pub use problem::{Code, Problem};
 pub use system::{
     Health, HsmKind, HsmSlot, HsmState, Live, Phase, Ready, Role, Settled, Storage, StorageState,
 };
+pub use values::access::*;
+pub use values::audit::*;
 pub use values::report::{ReportPeriod, ReportProgress};
 pub use values::{
     AccessRecord, ActionCount, Activity, ActivityQuery, ApprovalRule, Approvers, AuditAnchor,

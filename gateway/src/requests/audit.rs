@@ -2,10 +2,10 @@
 
 use access_service::ListPage;
 use audit_service::PruneRequest;
-use audit_service::messages::{self, Sink, SinkTransport, Witness, WitnessConfig};
 use model_types::Action;
 use pipeline::{ChangeResponse, Error, Page, ReadResponse, RequestContext};
 use serde::{Deserialize, Serialize};
+use values::audit::{self, Sink, SinkTransport, Witness, WitnessConfig};
 
 use super::execute::ServiceRequest;
 use crate::node::RequestKind;
@@ -15,7 +15,7 @@ use crate::services::Services;
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct CreateSink {
-    pub new: messages::CreateSink,
+    pub new: audit::CreateSink,
     #[serde(default, skip_serializing_if = "SinkTransport::is_default")]
     pub transport: SinkTransport,
 }
@@ -81,7 +81,7 @@ impl ServiceRequest for ShowSink {
 #[serde(deny_unknown_fields)]
 pub struct UpdateSink {
     pub id: String,
-    pub patch: messages::UpdateSink,
+    pub patch: audit::UpdateSink,
     #[serde(default, skip_serializing_if = "SinkTransport::is_default")]
     pub transport: SinkTransport,
 }

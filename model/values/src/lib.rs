@@ -1,5 +1,5 @@
-//! Value types that services and protocols share: times, durations, patch fields, bytes, and the
-//! audit record format.
+//! Value types that services and protocols share: times, durations, patch fields, bytes, the
+//! audit record format, and the requests and responses that are the same in the REST API and a service.
 //!
 //! These types serialize as text, unlike the stored types in `model-types`. Their encoding reaches
 //! clients, audit sinks and other nodes, so it must not change. The `wire` package re-exports them,
@@ -7,10 +7,12 @@
 
 #![forbid(unsafe_code)]
 
+pub mod access;
 mod access_key;
 mod activity;
 mod alias;
 mod approval_rule;
+pub mod audit;
 mod audit_entry;
 mod bytes;
 mod enums;

@@ -1,19 +1,78 @@
-//! The requests and responses of the access service. Each protocol converts its own types to these.
+//! The requests and responses of the access service.
 //!
-//! The serializable types travel between nodes, which may run different releases, so their field
-//! names must not change. A new field needs a default and must be omitted while it has that value.
-//! Requests reject unknown fields, so that an older leader never performs only part of a request.
+//! Most are also the REST API's, and come from `values`. The types in this file travel between nodes
+//! with other fields or another encoding than their REST counterparts. The rules for changing
+//! [`values::access`] apply to them too.
 
-mod analysis;
-mod certificates;
-mod credentials;
-mod issuers;
-mod namespaces;
-mod policies;
+use std::collections::BTreeMap;
 
-pub use analysis::*;
-pub use certificates::*;
-pub use credentials::*;
-pub use issuers::*;
-pub use namespaces::*;
-pub use policies::*;
+use model_types::TokenRole;
+use serde::{Deserialize, Serialize};
+pub use values::access::*;
+use values::{Span, Time, TokenParent, Word};
+
+/// A request to create a bearer token.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct CreateToken {
+    pub name: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<Span>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub roles: Vec<TokenRole>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub source: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<TokenParent>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub renewable: bool,
+}
+
+/// The policy actions that the caller may perform.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Permissions {
+    pub principal: String,
+    pub name: Option<String>,
+    pub cluster: Vec<String>,
+    pub namespace: Vec<String>,
+    pub key: Vec<String>,
+    pub namespaces: BTreeMap<String, Vec<String>>,
+}
+
+/// Registers a client certificate for either `roles` or `principal`. Without `certificate` and
+/// `csr`, the cluster generates the key pair.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct RegisterCertificate {
+    pub name: String,
+    pub roles: Option<Vec<TokenRole>>,
+    pub principal: Option<String>,
+    pub ttl: Option<Span>,
+    pub certificate: Option<String>,
+    pub csr: Option<String>,
+}
+
+/// The result of a registration.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct RegisteredCertificate {
+    pub id: String,
+    pub certificate: String,
+    pub principal: String,
+    pub not_after: Time,
+}
+
+/// A registered client certificate.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct ClientCertificate {
+    pub id: String,
+    pub name: String,
+    pub principal: String,
+    pub roles: Vec<Word<TokenRole>>,
+    pub fingerprint: String,
+    pub created_at: Time,
+    pub not_after: Time,
+    pub expires_at: Option<Time>,
+}
+
+/// All issuers that support interactive login.
+pub type LoginIssuers = Vec<LoginIssuer>;

@@ -11,7 +11,6 @@ mod activity;
 mod background;
 mod checkpoints;
 mod keys;
-pub mod messages;
 mod metrics;
 mod peer_protocol;
 mod proofs;

@@ -12,13 +12,13 @@ use tokio::time::{Instant, sleep};
 use values::{Activity, ActivityQuery, AuditEntry, Bytes64};
 
 use crate::activity::ActivityScan;
-use crate::messages::{
-    AuditConsistency, AuditCopy, AuditSigners, AuditStatus, SignedStatement, SinkProgress,
-};
 use crate::peer_protocol::{AuditPeerRequest, DeliveryTarget};
 use crate::proofs;
 use crate::search::{AuditQuery, SearchPage};
 use crate::service::{AuditService, lock};
+use values::audit::{
+    AuditConsistency, AuditCopy, AuditSigners, AuditStatus, SignedStatement, SinkProgress,
+};
 
 /// How long a request waits for a new checkpoint. Streaming reads also stop after this long without
 /// contact with a leader.
@@ -117,7 +117,7 @@ impl AuditReader {
         };
         let copies = reports.iter().map(|(node, report)| {
             let holes = report.iter().flat_map(|report| &report.missing);
-            let missing: Vec<_> = holes.cloned().collect();
+            let missing: Vec<_> = holes.map(Into::into).collect();
             AuditCopy { id: node.0, complete: report.is_some() && missing.is_empty(), missing }
         });
         let (nodes, degraded_reason) =

@@ -22,9 +22,9 @@ use values::report::{Report, ReportCluster, ReportCounts, ReportLog, ReportPerio
 use values::{AuditEntry, Bytes64, Time};
 
 pub use self::output::{ReportOutput, ReportPart};
-use crate::messages::AuditSigners;
 use crate::reader::AuditReader;
 use crate::service::AuditService;
+use values::audit::AuditSigners;
 
 const REPORT_VERSION: u32 = 1;
 /// The most records that are read at once, because reading blocks the state machine.

@@ -8,15 +8,15 @@ use model_types::limits::{SINK_TEXT_MAX, WITNESSES_MAX};
 use outbound::Url;
 use pipeline::{ChangeCluster, ChangeResponse, Error, ReadResponse, ReadSinks, RequestContext};
 
-use crate::messages::{self, WitnessConfig};
 use crate::peer_protocol::{DeliveryTarget, MemberReports};
 use crate::service::{AuditService, lock};
+use values::audit::{self, WitnessConfig};
 
 impl AuditService {
     pub async fn list_witnesses(
         &self,
         request: &mut RequestContext,
-    ) -> Result<ReadResponse<Vec<messages::Witness>>, Error> {
+    ) -> Result<ReadResponse<Vec<audit::Witness>>, Error> {
         let ReadResponse { index, .. } =
             self.requests.read::<ReadSinks, _>(request, |_| Ok(())).await?;
         self.log()?;
@@ -29,7 +29,7 @@ impl AuditService {
         &self,
         request: &mut RequestContext,
         new: &[WitnessConfig],
-    ) -> Result<ChangeResponse<Vec<messages::Witness>>, Error> {
+    ) -> Result<ChangeResponse<Vec<audit::Witness>>, Error> {
         let permit = self.requests.authorize::<ChangeCluster>(request).await?;
         self.log()?;
         let result = self
@@ -90,9 +90,9 @@ impl AuditService {
     pub(crate) fn render_witnesses(
         &self,
         reports: &MemberReports,
-    ) -> Result<Vec<messages::Witness>, Error> {
+    ) -> Result<Vec<audit::Witness>, Error> {
         let all = self.read(|view| view::witnesses(view))?.into_iter();
-        let rendered = all.map(|(Witness { name, url, vkey }, last)| messages::Witness {
+        let rendered = all.map(|(Witness { name, url, vkey }, last)| audit::Witness {
             failure: DeliveryTarget::Witness(name.clone()).failure(reports),
             name,
             url,

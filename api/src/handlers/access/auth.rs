@@ -7,7 +7,6 @@ use gateway::requests::{
 use gateway::{Credential, Dispatcher, LoginRequest, Recipient, Services};
 use wire::{Code, LoginMethod};
 
-use crate::convert::Convert;
 use crate::parse::request::{RestRequest, key_name};
 use crate::problem::{ApiError, Problem};
 use crate::response::json::HandlerResult;
@@ -49,7 +48,7 @@ pub(crate) async fn log_in(dispatcher: Dispatcher<Services>, call: RestRequest) 
     let recipient = recipient.map(|public| Recipient::new(public.0, &[]));
     Reply::from_change(
         dispatcher.dispatch(request, &Login { shown: login, recipient }).await?,
-        |(session, token)| Reply::with_text(&session.convert(), "token", token),
+        |(session, token)| Reply::with_text(&session, "token", token),
     )
 }
 
@@ -62,19 +61,19 @@ pub(crate) async fn log_out(dispatcher: Dispatcher<Services>, call: RestRequest)
 
 pub(crate) async fn caller(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     Reply::from_read(dispatcher.dispatch(&call.request, &ShowSelf {}).await?, |result| {
-        Reply::json(&result.convert())
+        Reply::json(&result)
     })
 }
 
 pub(crate) async fn issuers(dispatcher: Dispatcher<Services>, _: RestRequest) -> HandlerResult {
-    Reply::json(&wire::LoginIssuers(dispatcher.login_issuers()?.convert()))
+    Reply::json(&wire::LoginIssuers(dispatcher.login_issuers()?))
 }
 
 pub(crate) async fn revoke_principal(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    let change = RevokePrincipal { asked: call.json::<wire::RevokePrincipal>()?.convert() };
+    let change = RevokePrincipal { asked: call.json()? };
     Reply::from_change(dispatcher.dispatch(&call.request, &change).await?, |()| {
         Ok(Reply::no_content())
     })
@@ -84,7 +83,7 @@ pub(crate) async fn refuse_credential(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    let change = RefuseCredential { asked: call.json::<wire::RefuseCredential>()?.convert() };
+    let change = RefuseCredential { asked: call.json()? };
     Reply::from_change(dispatcher.dispatch(&call.request, &change).await?, |()| {
         Ok(Reply::no_content())
     })
@@ -112,7 +111,9 @@ pub(crate) async fn permissions(
     let key = call.parameter(KEY.name).map(key_name).transpose()?;
     Reply::from_read(
         dispatcher.dispatch(&call.request, &ShowPermissions { key }).await?,
-        |result| Reply::json(&result.convert()),
+        |gateway::access::Permissions { principal, name, cluster, namespace, key, namespaces }| {
+            Reply::json(&wire::Permissions { principal, name, cluster, namespace, key, namespaces })
+        },
     )
 }
 

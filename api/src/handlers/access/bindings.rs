@@ -5,7 +5,6 @@ use gateway::requests::{CreateBinding, DeleteBinding, ListBindings};
 use gateway::{Dispatcher, Services};
 use model_types::BindingId;
 
-use crate::convert::Convert;
 use crate::parse::pagination;
 use crate::parse::request::RestRequest;
 use crate::problem::ApiError;
@@ -29,10 +28,9 @@ pub(crate) const LIST: &[Parameter] = &[
 ];
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let change =
-        CreateBinding { place: call.scope()?, new: call.json::<wire::CreateBinding>()?.convert() };
+    let change = CreateBinding { place: call.scope()?, new: call.json()? };
     Reply::from_change(dispatcher.dispatch(&call.request, &change).await?, |created| {
-        Ok(Reply::json(&created.convert())?.status(StatusCode::CREATED))
+        Ok(Reply::json(&created)?.status(StatusCode::CREATED))
     })
 }
 
@@ -45,10 +43,7 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
         ListBindings { place: call.scope()?, subject, role, page: pagination::page(&call)? };
     let response = dispatcher.dispatch(&call.request, &request).await?;
     Reply::from_read(response, |(bindings, last)| {
-        Reply::json(&wire::Bindings {
-            bindings: bindings.convert(),
-            next_page_token: pagination::token(last),
-        })
+        Reply::json(&wire::Bindings { bindings, next_page_token: pagination::token(last) })
     })
 }
 

@@ -7,7 +7,6 @@ use gateway::requests::{
 use gateway::{Dispatcher, Services, access};
 use model_types::TokenId;
 
-use crate::convert::Convert;
 use crate::parse::pagination;
 use crate::parse::request::RestRequest;
 use crate::problem::ApiError;
@@ -15,7 +14,10 @@ use crate::response::json::{self, HandlerResult};
 use crate::response::reply::Reply;
 
 pub(crate) async fn register(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let request = RegisterCertificate { new: call.json::<wire::RegisterCertificate>()?.convert() };
+    let wire::RegisterCertificate { name, roles, principal, ttl, certificate, csr } =
+        call.json()?;
+    let new = access::RegisterCertificate { name, roles, principal, ttl, certificate, csr };
+    let request = RegisterCertificate { new };
     Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, |bundle| {
         let CertificateBundle { registered, private_key, ca } = bundle;
         let access::RegisteredCertificate { id, certificate, principal, not_after } = registered;
@@ -30,7 +32,7 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
     let request = ListClientCertificates { page: pagination::page(&call)? };
     Reply::from_read(dispatcher.dispatch(&call.request, &request).await?, |(found, last)| {
         Reply::json(&wire::ClientCertificates {
-            client_certificates: found.convert(),
+            client_certificates: found.into_iter().map(to_response).collect(),
             next_page_token: pagination::token(last),
         })
     })
@@ -41,4 +43,27 @@ pub(crate) async fn revoke(dispatcher: Dispatcher<Services>, call: RestRequest) 
         .ok_or_else(|| ApiError::not_found("no such client certificate"))?;
     let revoked = dispatcher.dispatch(&call.request, &RevokeClientCertificate { id }).await?;
     Reply::from_change(revoked, |()| Ok(Reply::no_content()))
+}
+
+fn to_response(certificate: access::ClientCertificate) -> wire::ClientCertificate {
+    let access::ClientCertificate {
+        id,
+        name,
+        principal,
+        roles,
+        fingerprint,
+        created_at,
+        not_after,
+        expires_at,
+    } = certificate;
+    wire::ClientCertificate {
+        id,
+        name,
+        principal,
+        roles,
+        fingerprint,
+        created_at,
+        not_after,
+        expires_at,
+    }
 }

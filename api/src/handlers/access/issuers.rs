@@ -5,7 +5,6 @@ use gateway::requests::{
 };
 use gateway::{Dispatcher, Services};
 
-use crate::convert::Convert;
 use crate::parse::pagination;
 use crate::parse::request::RestRequest;
 use crate::response::json::HandlerResult;
@@ -14,10 +13,9 @@ use crate::response::reply::Reply;
 pub(crate) async fn put(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.path_name("issuer")?;
     let body: wire::Extended<wire::PutIssuer, wire::IssuerOptions> = call.json()?;
-    let request =
-        PutIssuer { name, asked: Box::new(body.base.convert()), options: body.extension.convert() };
+    let request = PutIssuer { name, asked: Box::new(body.base), options: body.extension };
     Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, |(put, is_new)| {
-        Reply::put(&put.convert(), is_new)
+        Reply::put(&put, is_new)
     })
 }
 
@@ -25,10 +23,7 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
     let response =
         dispatcher.dispatch(&call.request, &ListIssuers { page: pagination::page(&call)? }).await?;
     Reply::from_read(response, |(issuers, last)| {
-        Reply::json(&wire::Issuers {
-            issuers: issuers.convert(),
-            next_page_token: pagination::token(last),
-        })
+        Reply::json(&wire::Issuers { issuers, next_page_token: pagination::token(last) })
     })
 }
 
@@ -40,12 +35,9 @@ pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 }
 
 pub(crate) async fn check(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let request = CheckIssuer {
-        name: call.path_name("issuer")?,
-        credential: call.json::<wire::CheckCredential>()?.convert(),
-    };
+    let request = CheckIssuer { name: call.path_name("issuer")?, credential: call.json()? };
     Reply::from_read(dispatcher.dispatch(&call.request, &request).await?, |result| {
-        Reply::json(&result.convert())
+        Reply::json(&result)
     })
 }
 
@@ -68,7 +60,7 @@ pub(crate) async fn delete(dispatcher: Dispatcher<Services>, call: RestRequest) 
     )
 }
 
-fn reply_with_revision(issuer: gateway::access::Issuer) -> HandlerResult {
-    let issuer = issuer.convert();
+#[expect(clippy::needless_pass_by_value, reason = "`Reply` passes the response by value")]
+fn reply_with_revision(issuer: wire::Issuer) -> HandlerResult {
     Ok(Reply::json(&issuer)?.with_revision(issuer.revision))
 }

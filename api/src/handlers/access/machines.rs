@@ -8,7 +8,6 @@ use gateway::requests::{
 use gateway::{Dispatcher, Recipient, Services};
 use model_types::TokenId;
 
-use crate::convert::Convert;
 use crate::parse::pagination;
 use crate::parse::request::RestRequest;
 use crate::problem::ApiError;
@@ -16,9 +15,9 @@ use crate::response::json::HandlerResult;
 use crate::response::reply::Reply;
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let change = CreateMachine { new: call.json::<wire::CreateMachine>()?.convert() };
+    let change = CreateMachine { new: call.json()? };
     Reply::from_change(dispatcher.dispatch(&call.request, &change).await?, |created| {
-        Ok(Reply::json(&created.convert())?.status(StatusCode::CREATED))
+        Ok(Reply::json(&created)?.status(StatusCode::CREATED))
     })
 }
 
@@ -27,10 +26,7 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
         .dispatch(&call.request, &ListMachines { page: pagination::page(&call)? })
         .await?;
     Reply::from_read(response, |(machines, last)| {
-        Reply::json(&wire::Machines {
-            machines: machines.convert(),
-            next_page_token: pagination::token(last),
-        })
+        Reply::json(&wire::Machines { machines, next_page_token: pagination::token(last) })
     })
 }
 
@@ -58,8 +54,7 @@ pub(crate) async fn create_secret(
 ) -> HandlerResult {
     let mut new: wire::CreateMachineSecret = call.json_or_default()?;
     let recipient = new.recipient.take().map(|public| Recipient::new(public.0, &[]));
-    let request =
-        CreateMachineSecret { name: call.path_name("machine")?, new: new.convert(), recipient };
+    let request = CreateMachineSecret { name: call.path_name("machine")?, new, recipient };
     Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, |(id, secret)| {
         let created = wire::CreatedMachineSecret { id: id.to_string(), secret: None, sealed: None };
         Ok(Reply::with_text(&created, "secret", secret)?.status(StatusCode::CREATED))
@@ -78,7 +73,7 @@ pub(crate) async fn revoke_secret(
     })
 }
 
-fn reply_with_revision(machine: gateway::access::Machine) -> HandlerResult {
-    let machine = machine.convert();
+#[expect(clippy::needless_pass_by_value, reason = "`Reply` passes the response by value")]
+fn reply_with_revision(machine: wire::Machine) -> HandlerResult {
     Ok(Reply::json(&machine)?.with_revision(machine.revision))
 }

@@ -7,16 +7,15 @@ use gateway::requests::{
 };
 use gateway::{Dispatcher, Services};
 
-use crate::convert::Convert;
 use crate::parse::pagination;
 use crate::parse::request::RestRequest;
 use crate::response::json::HandlerResult;
 use crate::response::reply::Reply;
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let change = CreateNamespace { new: call.json::<wire::CreateNamespace>()?.convert() };
+    let change = CreateNamespace { new: call.json()? };
     Reply::from_change(dispatcher.dispatch(&call.request, &change).await?, |created| {
-        Ok(Reply::json(&created.convert())?.status(StatusCode::CREATED))
+        Ok(Reply::json(&created)?.status(StatusCode::CREATED))
     })
 }
 
@@ -25,10 +24,7 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
         .dispatch(&call.request, &ListNamespaces { page: pagination::page(&call)? })
         .await?;
     Reply::from_read(response, |(namespaces, last)| {
-        Reply::json(&wire::Namespaces {
-            namespaces: namespaces.convert(),
-            next_page_token: pagination::token(last),
-        })
+        Reply::json(&wire::Namespaces { namespaces, next_page_token: pagination::token(last) })
     })
 }
 
@@ -40,7 +36,7 @@ pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 }
 
 pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let change = UpdateNamespace { patch: call.json::<wire::UpdateNamespace>()?.convert() };
+    let change = UpdateNamespace { patch: call.json()? };
     Reply::from_change(dispatcher.dispatch(&call.request, &change).await?, reply_with_revision)
 }
 
@@ -66,7 +62,7 @@ pub(crate) async fn delete(dispatcher: Dispatcher<Services>, call: RestRequest) 
     })
 }
 
-fn reply_with_revision(namespace: gateway::access::Namespace) -> HandlerResult {
-    let namespace = namespace.convert();
+#[expect(clippy::needless_pass_by_value, reason = "`Reply` passes the response by value")]
+fn reply_with_revision(namespace: wire::Namespace) -> HandlerResult {
     Ok(Reply::json(&namespace)?.with_revision(namespace.revision))
 }

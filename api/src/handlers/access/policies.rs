@@ -8,7 +8,6 @@ use gateway::{Dispatcher, Services};
 use model_types::KeyName;
 use pipeline::RequestTarget;
 
-use crate::convert::Convert;
 use crate::parse::pagination;
 use crate::parse::request::RestRequest;
 use crate::problem::ApiError;
@@ -16,13 +15,10 @@ use crate::response::json::HandlerResult;
 use crate::response::reply::Reply;
 
 pub(crate) async fn put(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let request = PutPolicy {
-        place: call.scope()?,
-        id: call.path_name("policy")?,
-        new: call.json::<wire::PutPolicy>()?.convert(),
-    };
+    let request =
+        PutPolicy { place: call.scope()?, id: call.path_name("policy")?, new: call.json()? };
     Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, |(put, is_new)| {
-        Reply::put(&put.convert(), is_new)
+        Reply::put(&put, is_new)
     })
 }
 
@@ -34,10 +30,7 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
         )
         .await?;
     Reply::from_read(response, |(policies, last)| {
-        Reply::json(&wire::Policies {
-            policies: policies.convert(),
-            next_page_token: pagination::token(last),
-        })
+        Reply::json(&wire::Policies { policies, next_page_token: pagination::token(last) })
     })
 }
 
@@ -54,30 +47,29 @@ pub(crate) async fn delete(dispatcher: Dispatcher<Services>, call: RestRequest) 
 }
 
 pub(crate) async fn schema(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::json(&dispatcher.dispatch(&call.request, &ShowPolicySchema {}).await?.convert())
+    Reply::json(&dispatcher.dispatch(&call.request, &ShowPolicySchema {}).await?)
 }
 
 pub(crate) async fn test(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let request =
-        TestPolicy { place: call.scope()?, asked: call.json::<wire::TestPolicy>()?.convert() };
+    let request = TestPolicy { place: call.scope()?, asked: call.json()? };
     Reply::from_read(dispatcher.dispatch(&call.request, &request).await?, |result| {
-        Reply::json(&result.convert())
+        Reply::json(&result)
     })
 }
 
 pub(crate) async fn explain(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let query = Box::new(call.json::<wire::Explain>()?.convert());
+    let query = Box::new(call.json::<wire::Explain>()?);
     let request = Explain { place: target_scope(query.key.as_deref())?, asked: query };
     Reply::from_read(dispatcher.dispatch(&call.request, &request).await?, |result| {
-        Reply::json(&result.convert())
+        Reply::json(&result)
     })
 }
 
 pub(crate) async fn who_can(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let query = Box::new(call.json::<wire::WhoCan>()?.convert());
+    let query = Box::new(call.json::<wire::WhoCan>()?);
     let request = WhoCan { place: target_scope(query.key.as_deref())?, asked: query };
     Reply::from_read(dispatcher.dispatch(&call.request, &request).await?, |result| {
-        Reply::json(&result.convert())
+        Reply::json(&result)
     })
 }
 
@@ -89,7 +81,7 @@ fn target_scope(key: Option<&str>) -> Result<RequestTarget, ApiError> {
     Ok(name.map_or(RequestTarget::Namespace, RequestTarget::Key))
 }
 
-fn reply_with_revision(policy: gateway::access::Policy) -> HandlerResult {
-    let policy = policy.convert();
+#[expect(clippy::needless_pass_by_value, reason = "`Reply` passes the response by value")]
+fn reply_with_revision(policy: wire::Policy) -> HandlerResult {
     Ok(Reply::json(&policy)?.with_revision(policy.revision))
 }

@@ -5,7 +5,6 @@ use gateway::requests::{CreateToken, ListSeenTokens, ListTokens, RenewToken, Rev
 use gateway::{Dispatcher, Services};
 use wire::{Extended, TokenKind};
 
-use crate::convert::Convert;
 use crate::parse::pagination;
 use crate::parse::request::RestRequest;
 use crate::problem::ApiError;
@@ -51,10 +50,7 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
         .dispatch(&call.request, &ListTokens { kind, page: pagination::page(&call)? })
         .await?;
     Reply::from_read(response, |(tokens, last)| {
-        Reply::json(&wire::Tokens {
-            tokens: tokens.convert(),
-            next_page_token: pagination::token(last),
-        })
+        Reply::json(&wire::Tokens { tokens, next_page_token: pagination::token(last) })
     })
 }
 
@@ -65,7 +61,7 @@ pub(crate) async fn list_seen_by_node(
     let response =
         dispatcher.dispatch(&call.request, &ListSeenTokens { node: call.node_id()? }).await?;
     Reply::from_read(response, |tokens| {
-        Reply::json(&wire::Tokens { tokens: tokens.convert(), next_page_token: None })
+        Reply::json(&wire::Tokens { tokens, next_page_token: None })
     })
 }
 
@@ -73,7 +69,7 @@ pub(crate) async fn renew(dispatcher: Dispatcher<Services>, call: RestRequest) -
     let wire::RenewToken { ttl } = call.json_or_default()?;
     let renewed =
         dispatcher.dispatch(&call.request, &RenewToken { id: call.token_id()?, ttl }).await?;
-    Reply::from_change(renewed, |token| Reply::json(&token.convert()))
+    Reply::from_change(renewed, |token| Reply::json(&token))
 }
 
 pub(crate) async fn revoke(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {

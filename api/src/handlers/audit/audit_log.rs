@@ -11,7 +11,6 @@ use model_types::Action;
 use pipeline::{Error, RequestTarget};
 use tokio::time::{Instant, sleep};
 
-use crate::convert::Convert;
 use crate::handlers::cluster::settings::consent;
 use crate::parse::pagination;
 use crate::parse::request::{RestRequest, number};
@@ -75,9 +74,7 @@ pub(crate) const SEARCH: &[Parameter] = &[
 ];
 
 pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::json(
-        &open_reader(&dispatcher, &call, Action::ShowAudit).await?.status().await?.convert(),
-    )
+    Reply::json(&open_reader(&dispatcher, &call, Action::ShowAudit).await?.status().await?)
 }
 
 pub(crate) async fn search(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
@@ -178,15 +175,11 @@ pub(crate) async fn consistency(
 ) -> HandlerResult {
     let (from, to) = (optional(&call, "from")?, optional(&call, "to")?);
     let reader = open_reader(&dispatcher, &call, Action::ProveConsistency).await?;
-    Reply::json(
-        &reader.consistency(from.unwrap_or(0), to.unwrap_or(reader.size()?)).await?.convert(),
-    )
+    Reply::json(&reader.consistency(from.unwrap_or(0), to.unwrap_or(reader.size()?)).await?)
 }
 
 pub(crate) async fn signers(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::json(
-        &open_reader(&dispatcher, &call, Action::ShowAuditSigners).await?.signers()?.convert(),
-    )
+    Reply::json(&open_reader(&dispatcher, &call, Action::ShowAuditSigners).await?.signers()?)
 }
 
 pub(crate) async fn tag(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {

@@ -5,45 +5,36 @@ use gateway::requests::{CreateSink, DeleteSink, ListSinks, ShowSink, UpdateSink}
 use gateway::{Dispatcher, Services};
 use wire::Extended;
 
-use crate::convert::Convert;
 use crate::parse::pagination;
 use crate::parse::request::RestRequest;
 use crate::response::json::HandlerResult;
 use crate::response::reply::Reply;
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let body: Extended<wire::CreateSink, wire::SinkTransport> = call.json()?;
-    let (new, transport) = (body.base.convert(), body.extension.convert());
+    let Extended { base: new, extension: transport } = call.json()?;
     let created = dispatcher.dispatch(&call.request, &CreateSink { new, transport }).await?;
-    Reply::from_change(
-        created,
-        |sink| Ok(Reply::json(&sink.convert())?.status(StatusCode::CREATED)),
-    )
+    Reply::from_change(created, |sink| Ok(Reply::json(&sink)?.status(StatusCode::CREATED)))
 }
 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let response =
         dispatcher.dispatch(&call.request, &ListSinks { page: pagination::page(&call)? }).await?;
     Reply::from_read(response, |(sinks, last)| {
-        Reply::json(&wire::Sinks {
-            sinks: sinks.convert(),
-            next_page_token: pagination::token(last),
-        })
+        Reply::json(&wire::Sinks { sinks, next_page_token: pagination::token(last) })
     })
 }
 
 pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let response =
         dispatcher.dispatch(&call.request, &ShowSink { id: call.segment("id").into() }).await?;
-    Reply::from_read(response, |sink| Reply::json(&sink.convert()))
+    Reply::from_read(response, |sink| Reply::json(&sink))
 }
 
 pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let body: Extended<wire::UpdateSink, wire::SinkTransport> = call.json()?;
-    let (patch, transport) = (body.base.convert(), body.extension.convert());
+    let Extended { base: patch, extension: transport } = call.json()?;
     let update = UpdateSink { id: call.segment("id").into(), patch, transport };
     Reply::from_change(dispatcher.dispatch(&call.request, &update).await?, |sink| {
-        Reply::json(&sink.convert())
+        Reply::json(&sink)
     })
 }
 

@@ -3,7 +3,6 @@
 use gateway::requests::{ListWitnesses, UpdateWitnesses};
 use gateway::{Dispatcher, Services};
 
-use crate::convert::Convert;
 use crate::parse::request::RestRequest;
 use crate::response::json::HandlerResult;
 use crate::response::reply::Reply;
@@ -14,10 +13,10 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 
 pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let wire::UpdateWitnesses { witnesses } = call.json()?;
-    let change = UpdateWitnesses { witnesses: witnesses.convert() };
+    let change = UpdateWitnesses { witnesses };
     Reply::from_change(dispatcher.dispatch(&call.request, &change).await?, to_response)
 }
 
-fn to_response(witnesses: Vec<gateway::audit::Witness>) -> HandlerResult {
-    Reply::json(&wire::Witnesses { witnesses: witnesses.convert() })
+fn to_response(witnesses: Vec<wire::Witness>) -> HandlerResult {
+    Reply::json(&wire::Witnesses { witnesses })
 }

@@ -115,6 +115,8 @@ fn forwarded_messages_match_the_golden_file() {
     add_json(&mut suite);
     suite.untagged::<Option<values::GrantConstraints>>();
     suite.message::<values::GrantConstraints>("grant_constraints");
+    suite.untagged::<Option<values::access::CallContext>>();
+    suite.message::<values::access::CallContext>("call_context");
     add_word::<model_types::GrantOperation>(&mut suite, "grant_operation");
     add_word::<model_types::AuthMethod>(&mut suite, "auth_method");
     add_word::<model_types::issuer::IssuerKind>(&mut suite, "issuer_kind");

@@ -7,7 +7,7 @@ use model_types::text::is_plain_line;
 use pipeline::Error;
 use values::Patch;
 
-use crate::messages;
+use values::audit;
 
 pub(super) fn passes(filter: &SinkFilter, leaf: &Leaf) -> bool {
     let has = |terms: &[String], term: &str| terms.is_empty() || terms.iter().any(|it| it == term);
@@ -28,7 +28,7 @@ pub(super) fn passes(filter: &SinkFilter, leaf: &Leaf) -> bool {
 
 pub(super) fn apply_patch(
     old: SinkFilter,
-    patch: &Patch<messages::SinkFilter>,
+    patch: &Patch<audit::SinkFilter>,
 ) -> Result<SinkFilter, Error> {
     let patch = match patch {
         Patch::Keep => return Ok(old),
@@ -106,9 +106,9 @@ pub(super) fn join_principals<'a>(pieces: impl Iterator<Item = &'a str>) -> Vec<
     all.iter().map(|principal| principal.trim_end().to_owned()).collect()
 }
 
-pub(super) fn render(filter: &SinkFilter) -> Option<messages::SinkFilter> {
+pub(super) fn render(filter: &SinkFilter) -> Option<audit::SinkFilter> {
     let text = |terms: &[String]| (!terms.is_empty()).then(|| terms.join(",")).into();
-    (*filter != SinkFilter::default()).then(|| messages::SinkFilter {
+    (*filter != SinkFilter::default()).then(|| audit::SinkFilter {
         key: text(&filter.keys),
         principal: text(&filter.principals),
         action: text(&filter.actions),

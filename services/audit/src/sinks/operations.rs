@@ -10,13 +10,13 @@ use transport::BoxFuture;
 use values::SinkKind;
 
 use super::{filter, options};
-use crate::messages::{self, CreateSink, SinkOptionsPatch, SinkTransport, UpdateSink};
 use crate::peer_protocol::DeliveryTarget;
 use crate::service::{AuditService, lock};
+use values::audit::{self, CreateSink, SinkOptionsPatch, SinkTransport, UpdateSink};
 
 const ID_MAX: usize = 63;
 
-type PutSinkFuture<'a> = BoxFuture<'a, Result<ChangeResponse<messages::Sink>, Error>>;
+type PutSinkFuture<'a> = BoxFuture<'a, Result<ChangeResponse<audit::Sink>, Error>>;
 
 impl AuditService {
     pub async fn create_sink(
@@ -24,7 +24,7 @@ impl AuditService {
         request: &mut RequestContext,
         new: &CreateSink,
         transport: &SinkTransport,
-    ) -> Result<ChangeResponse<messages::Sink>, Error> {
+    ) -> Result<ChangeResponse<audit::Sink>, Error> {
         let permit = self.requests.authorize::<ChangeCluster>(request).await?;
         self.log()?;
         let put = PutSink {
@@ -48,7 +48,7 @@ impl AuditService {
         id: &str,
         patch: &UpdateSink,
         transport: &SinkTransport,
-    ) -> Result<ChangeResponse<messages::Sink>, Error> {
+    ) -> Result<ChangeResponse<audit::Sink>, Error> {
         let (permit, ReadResponse { value: old, .. }) =
             self.requests.decide(request, |view| find(view, id)).await?;
         let (kind, _) = options::render(old.destination.clone());
@@ -86,8 +86,7 @@ impl AuditService {
                 Err(Reject::StaleEpoch { .. }) => Err(request.stale_input()),
                 // Report no delivery failure, because the new configuration has not been tried yet.
                 result => {
-                    Ok(result?
-                        .map(|sink| messages::Sink { failure: None, ..self.render_sink(sink) }))
+                    Ok(result?.map(|sink| audit::Sink { failure: None, ..self.render_sink(sink) }))
                 }
             }
         })
@@ -108,7 +107,7 @@ impl AuditService {
         &self,
         request: &mut RequestContext,
         id: &str,
-    ) -> Result<ReadResponse<messages::Sink>, Error> {
+    ) -> Result<ReadResponse<audit::Sink>, Error> {
         let ReadResponse { value, index } = self
             .requests
             .read::<ReadSinks, _>(request, |view| redact(view, find(view, id)?))
@@ -120,7 +119,7 @@ impl AuditService {
         &self,
         request: &mut RequestContext,
         page: &Page,
-    ) -> Result<ReadResponse<(Vec<messages::Sink>, Option<String>)>, Error> {
+    ) -> Result<ReadResponse<(Vec<audit::Sink>, Option<String>)>, Error> {
         let ReadResponse { value, index } = self
             .requests
             .read::<ReadSinks, _>(request, |view| {
@@ -138,12 +137,12 @@ impl AuditService {
         Ok(ReadResponse { value: (sinks, last), index })
     }
 
-    fn render_sink(&self, sink: Sink) -> messages::Sink {
+    fn render_sink(&self, sink: Sink) -> audit::Sink {
         let transport = options::render_transport(&sink.destination);
         let (position, (kind, options)) = (sink.position(), options::render(sink.destination));
         let lag = self.log().map_or(0, |(_, head)| head.tree.size().saturating_sub(position));
         let failure = DeliveryTarget::Sink(sink.id.clone()).failure(&lock(&self.shared.reports));
-        messages::Sink {
+        audit::Sink {
             id: sink.id,
             kind,
             options,

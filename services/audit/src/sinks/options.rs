@@ -8,8 +8,8 @@ use outbound::{DestinationError, LogFile, RemoteEndpoint, SinkClient, Url};
 use pipeline::Error;
 use values::{Patch, SinkKind, SyslogFraming};
 
-use crate::messages::{SinkOptions, SinkOptionsPatch, SinkTransport};
 use crate::service::AuditOptions;
+use values::audit::{SinkOptions, SinkOptionsPatch, SinkTransport};
 
 const ROTATE_BYTES_DEFAULT: u64 = 100 << 20;
 const ROTATED_FILES_DEFAULT: u32 = 5;

@@ -10,8 +10,8 @@ use pipeline::Error;
 use values::{Patch, SecretText, SinkKind};
 
 use super::options::{check_length, header_name, invalid};
-use crate::messages::SinkOptionsPatch;
 use crate::service::AuditService;
+use values::audit::SinkOptionsPatch;
 
 impl AuditService {
     pub(crate) async fn sink_secrets(&self, sink: &Sink) -> Result<SinkSecrets, Error> {

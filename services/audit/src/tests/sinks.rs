@@ -9,17 +9,17 @@ use serde_json::{Value, json};
 use service_fixture::Outcome;
 
 use super::{Fixture, SEGMENT_LEAVES};
-use crate::messages;
 use crate::sinks::SinkPositions;
+use values::audit;
 
 /// Splits a JSON body into a sink request and its optional `transport` member.
-fn parse_request<T: serde::de::DeserializeOwned>(mut body: Value) -> (T, messages::SinkTransport) {
+fn parse_request<T: serde::de::DeserializeOwned>(mut body: Value) -> (T, audit::SinkTransport) {
     let transport = body.as_object_mut().unwrap().remove("transport").unwrap_or_else(|| json!({}));
     (serde_json::from_value(body).unwrap(), serde_json::from_value(transport).unwrap())
 }
 
 impl Fixture {
-    fn create_sink(&self, body: Value) -> Result<messages::Sink, Error> {
+    fn create_sink(&self, body: Value) -> Result<audit::Sink, Error> {
         let mut context =
             self.node.root().request_context(Action::CreateSink, RequestAttributes::default());
         let (request, transport) = parse_request(body);
@@ -29,14 +29,14 @@ impl Fixture {
     }
 
     /// Creates the sink `s`, which writes to the file `s`.
-    fn create_file_sink(&self, position: Option<u64>, filter: &Value) -> messages::Sink {
+    fn create_file_sink(&self, position: Option<u64>, filter: &Value) -> audit::Sink {
         self.create_sink(json!({
             "id": "s", "kind": "file", "options": {"path": "s"}, "position": position, "filter": filter,
         }))
         .unwrap()
     }
 
-    fn update_sink(&self, body: Value) -> Result<messages::Sink, Error> {
+    fn update_sink(&self, body: Value) -> Result<audit::Sink, Error> {
         let mut context =
             self.node.root().request_context(Action::UpdateSink, RequestAttributes::default());
         let (request, transport) = parse_request(body);

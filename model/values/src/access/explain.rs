@@ -2,9 +2,8 @@
 
 use model_types::{Algorithm, AuthMethod, Export, Purpose, TokenRole};
 use serde::{Deserialize, Serialize};
-use values::optional_object;
 
-use crate::Time;
+use crate::{Time, optional_object};
 
 /// A hypothetical request whose authorization is evaluated without performing it.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
