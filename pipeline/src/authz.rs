@@ -7,6 +7,7 @@ pub(crate) mod permit_kinds;
 #[cfg(test)]
 mod property_tests;
 pub(crate) mod rate_limits;
+pub(crate) mod reader;
 pub(crate) mod resource;
 pub(crate) mod system_change;
 pub(crate) mod tracking_view;

@@ -85,6 +85,14 @@ use crate::authz::permit_kinds::PermitKind;
 #[derive(Debug)]
 #[must_use = "a permit must be passed to the operation that it authorizes"]
 pub struct Permit<V> {
+    pub(crate) authorization: Authorization,
+    kind: PhantomData<V>,
+}
+
+/// The content of a [`Permit`] of any kind. The pipeline works on this, so that it is compiled once
+/// instead of once for each kind.
+#[derive(Debug)]
+pub(crate) struct Authorization {
     pub(crate) caller: Arc<Caller>,
     pub(crate) scope: Scope,
     /// If the permit is for a state change, the records that were read to authorize it. The state
@@ -97,32 +105,27 @@ pub struct Permit<V> {
     pub(crate) term: Option<u64>,
     /// What the authorized request does, for the approval rules.
     pub(crate) subject: model::ApprovalSubject,
-    kind: PhantomData<V>,
+}
+
+impl Authorization {
+    pub(crate) fn new(caller: Arc<Caller>, scope: Scope, read_set: Option<Box<ReadSet>>) -> Self {
+        Self { caller, scope, read_set, term: None, subject: model::ApprovalSubject::default() }
+    }
 }
 
 impl<V: PermitKind> Permit<V> {
-    pub(crate) fn new(caller: Arc<Caller>, scope: Scope, read_set: Option<Box<ReadSet>>) -> Self {
-        Self {
-            caller,
-            scope,
-            read_set,
-            term: None,
-            subject: model::ApprovalSubject::default(),
-            kind: PhantomData,
-        }
-    }
-
-    pub(crate) fn restrict_to_term(self, term: u64) -> Self {
-        Self { term: Some(term), ..self }
+    /// `authorization` must have been decided with `V::RULES`.
+    pub(crate) fn new(authorization: Authorization) -> Self {
+        Self { authorization, kind: PhantomData }
     }
 
     pub fn scope(&self) -> &Scope {
-        &self.scope
+        &self.authorization.scope
     }
 
     /// Consumes this proof of authorization without committing a state change, and returns the
     /// authorized caller.
     pub fn spend(self) -> Arc<Caller> {
-        self.caller
+        self.authorization.caller
     }
 }

@@ -10,15 +10,23 @@ mod sealed {
 /// A marker type that says what a `Permit` (a proof of authorization) allows. The trait is sealed,
 /// so this file lists all such types.
 pub trait PermitKind: sealed::Sealed {
-    /// The permission groups for which this kind of permit is issued.
-    const GROUPS: &'static [RightGroup];
-    /// Whether a `Permit` of this kind authorizes changes to the replicated state.
-    const CHANGES: bool;
+    const RULES: PermitRules;
+}
 
+/// What a kind of permit is issued for.
+#[derive(Clone, Copy, Debug)]
+pub struct PermitRules {
+    /// The permission groups for which this kind of permit is issued.
+    groups: &'static [RightGroup],
+    /// Whether a `Permit` of this kind authorizes changes to the replicated state.
+    pub(crate) changes: bool,
+}
+
+impl PermitRules {
     /// Whether a `Permit` of this kind may be issued for a request that requires the permission
     /// `right`. If not, the request handler asked for the wrong kind, which is a bug.
-    fn covers(right: Option<Right>) -> bool {
-        right.map_or(Self::GROUPS.is_empty(), |right| right.is_in(Self::GROUPS))
+    pub(crate) fn covers(self, right: Option<Right>) -> bool {
+        right.map_or(self.groups.is_empty(), |right| right.is_in(self.groups))
     }
 }
 
@@ -32,8 +40,8 @@ macro_rules! permit_kinds {
             impl sealed::Sealed for $kind {}
 
             impl PermitKind for $kind {
-                const GROUPS: &'static [RightGroup] = &[$(RightGroup::$group),*];
-                const CHANGES: bool = $changes;
+                const RULES: PermitRules =
+                    PermitRules { groups: &[$(RightGroup::$group),*], changes: $changes };
             }
         )*
     };
@@ -121,14 +129,15 @@ mod tests {
             let duties = || Right::ALL.iter().filter(|it| covers(Some(**it)) && !is_shared(**it));
             TokenRole::ALL.iter().copied().filter(|role| duties().any(|it| role.has(*it))).collect()
         };
-        assert_eq!(roles(ChangeKeys::covers), [TokenRole::Officer]);
-        assert_eq!(roles(UseKeys::covers), [TokenRole::User]);
-        assert_eq!(roles(ExportKeys::covers), []);
-        assert_eq!(roles(ChangeCluster::covers), [TokenRole::Operator]);
+        assert_eq!(roles(|right| ChangeKeys::RULES.covers(right)), [TokenRole::Officer]);
+        assert_eq!(roles(|right| UseKeys::RULES.covers(right)), [TokenRole::User]);
+        assert_eq!(roles(|right| ExportKeys::RULES.covers(right)), []);
+        assert_eq!(roles(|right| ChangeCluster::RULES.covers(right)), [TokenRole::Operator]);
         // A grant passes on only the use of a key, so it is a duty of those who use keys.
         let is_grant = |right| right == Some(Right::CreateGrant);
         assert_eq!(roles(is_grant), [TokenRole::User]);
-        let is_other = |right| ChangeAccess::covers(right) && right != Some(Right::CreateGrant);
+        let is_other =
+            |right| ChangeAccess::RULES.covers(right) && right != Some(Right::CreateGrant);
         assert_eq!(roles(is_other), [TokenRole::Operator, TokenRole::Admin]);
     }
 }

@@ -229,11 +229,11 @@ fn decide(world: &World, cache: &AuthorizationCache, case: TestRequest) -> Optio
     let authenticator = Authenticator { cache, view, source: SourceCheck::At(None) };
     let caller = Arc::new(authenticator.authenticate(&request.credential).ok()?);
     let mut authz = AuthorizationContext::new(cache, view, &request, caller).unwrap();
-    let read = |authz: &AuthorizationContext<'_>| {
+    let mut read = |authz: &AuthorizationContext<'_>| {
         let key = authz.key(&target("k").name)?.expect("the test key exists");
-        authz.version(key.id, Version::FIRST)
+        authz.version(key.id, Version::FIRST).map(drop)
     };
-    authz.authorize_request(&[], read).ok()?;
+    authz.authorize_request(&[], &mut read).ok()?;
     Some(authz.take_read_set().unwrap())
 }
 

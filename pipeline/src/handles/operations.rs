@@ -11,6 +11,9 @@ use raft_store::View;
 use super::recorder::new_record;
 use crate::audit::batch::AuditRecord;
 use crate::audit::committer::NOT_LEADER;
+use crate::authz::permit::Authorization;
+use crate::authz::permit_kinds::PermitRules;
+use crate::authz::reader::{ReadResult, Reader};
 use crate::authz::tracking_view::{TrackingMode, TrackingView};
 use crate::request::progress::Conflict;
 use crate::{
@@ -33,12 +36,12 @@ pub struct OperationInput<'a> {
 }
 
 /// An authorization decision on this node's state, which no quorum has confirmed yet.
-struct TentativeDecision<F> {
+struct TentativeDecision {
     caller: Arc<Caller>,
     scope: Scope,
     read_set: ReadSet,
     at: Time,
-    data: Result<F, Error>,
+    outcome: Result<(), Error>,
 }
 
 /// How an operation's audit record reaches the Raft log.
@@ -72,20 +75,22 @@ impl CryptoOperations {
     /// [`Error::NotLeader`], so that the leader decides and audits the request.
     pub async fn perform<
         V: PermitKind,
-        F,
+        F: Send,
         T,
         C: Future<Output = Result<PendingResult<T>, Error>>,
     >(
         &self,
         request: &mut RequestContext,
         input: OperationInput<'_>,
-        read: impl Fn(&AuthorizationContext<'_>) -> Result<F, Error>,
+        read: impl Fn(&AuthorizationContext<'_>) -> Result<F, Error> + Sync,
         compute: impl FnOnce(Permit<V>, F) -> C,
     ) -> Result<Vec<Result<T, Error>>, Error> {
         let AuditRecorder { requests, committer, .. } = &self.recorder;
+        let mut data = ReadResult::new();
+        let read: Reader<'_> = &mut |authz| data.store(read(authz));
         if request.dry_run || !requests.system.ensure_audit_log(request.deadline).await? {
-            let (permit, response) =
-                requests.decide_after_barrier(request, &input.aad, &read).await?;
+            let (authorization, _) =
+                requests.decide_after_barrier(V::RULES, request, &input.aad, read).await?;
             if request.dry_run {
                 return Err(Error::DryRun);
             }
@@ -93,29 +98,29 @@ impl CryptoOperations {
             // An upgrade may have enabled the log while this request waited for the Raft read
             // barrier.
             if !requests.system.ensure_audit_log(request.deadline).await? {
-                return Ok(compute(permit, response.value).await?.items);
+                return Ok(compute(Permit::new(authorization), data.into_value()).await?.items);
             }
         }
-        let (route, TentativeDecision { caller, scope, read_set, at, data }) =
+        let (route, TentativeDecision { caller, scope, read_set, at, outcome }) =
             match request.progress.remote_committer.clone() {
                 None => {
                     let (term, decision) =
-                        self.decide_as_leader::<V, F>(request, &input.aad, &read).await?;
+                        self.decide_as_leader(V::RULES, request, &input.aad, read).await?;
                     (CommitRoute::Local(term), decision)
                 }
                 Some(leader) => {
-                    let decide =
-                        |view: &View<'_>| self.decide::<V, F>(view, request, &input.aad, &read);
-                    let decision =
-                        self.recorder.local.read(decide).ok().filter(|it| it.data.is_ok());
-                    (CommitRoute::Remote(leader), decision.ok_or(NOT_LEADER)?)
+                    let decision = self.decide_as_follower(V::RULES, request, &input.aad, read)?;
+                    (CommitRoute::Remote(leader), decision)
                 }
             };
         let _reservation = committer.reserve(input.bytes)?;
         let mut record = new_record(request, &caller, read_set, IntendedOutcome::Release);
         record.entry.decided_at = Some(at);
-        let mut pending = match data {
-            Ok(data) => compute(Permit::new(caller, scope, None), data).await,
+        let mut pending = match outcome {
+            Ok(()) => {
+                let permit = Permit::new(Authorization::new(caller, scope, None));
+                compute(permit, data.into_value()).await
+            }
             Err(error) => Err(error),
         };
         record_outcome(&mut record, &mut pending)?;
@@ -146,14 +151,15 @@ impl CryptoOperations {
     }
 
     /// Authorizes an operation on the leader's state, and returns the decision with the Raft term.
-    async fn decide_as_leader<V: PermitKind, F>(
+    async fn decide_as_leader(
         &self,
+        rules: PermitRules,
         request: &mut RequestContext,
         aad: &[&[u8]],
-        read: &impl Fn(&AuthorizationContext<'_>) -> Result<F, Error>,
-    ) -> Result<(u64, TentativeDecision<F>), Error> {
+        read: Reader<'_>,
+    ) -> Result<(u64, TentativeDecision), Error> {
         let AuditRecorder { local, requests, .. } = &self.recorder;
-        let mut decide = |view: &View<'_>| self.decide::<V, F>(view, request, aad, read);
+        let mut decide = |view: &View<'_>| self.decide(rules, view, request, aad, read);
         let (term, decision) = match local.replica().read_as_leader(&mut decide) {
             Some((term, Ok(decision))) => (term, decision),
             // Before rejecting the caller, confirm leadership with a read barrier and try again.
@@ -164,13 +170,13 @@ impl CryptoOperations {
                 (term, decision?)
             }
         };
-        if decision.data.as_ref().is_err_and(Error::is_denial)
+        if decision.outcome.as_ref().is_err_and(Error::is_denial)
             && self.recorder.count_excess_denial(request, &decision.caller)
         {
             // This caller is denied so often that the denial is only counted, not committed as an
             // audit record. That commit would have proved that the local state is current, so
             // authorize again after a Raft read barrier instead.
-            requests.decide_after_barrier::<V, F>(request, aad, read).await.map(drop)?;
+            requests.decide_after_barrier(rules, request, aad, read).await?;
             request.progress.conflict = Some(Conflict::DenialOverturned);
             return Err(Error::Superseded);
         }
@@ -180,29 +186,43 @@ impl CryptoOperations {
         Ok((term, decision))
     }
 
-    fn decide<V: PermitKind, F>(
+    /// Authorizes an operation on a follower's state. Anything but a success is left to the leader.
+    fn decide_as_follower(
         &self,
+        rules: PermitRules,
+        request: &mut RequestContext,
+        aad: &[&[u8]],
+        read: Reader<'_>,
+    ) -> Result<TentativeDecision, Error> {
+        let decision =
+            self.recorder.local.read(|view| self.decide(rules, view, request, aad, read));
+        decision.ok().filter(|decision| decision.outcome.is_ok()).ok_or(NOT_LEADER)
+    }
+
+    fn decide(
+        &self,
+        rules: PermitRules,
         view: &View<'_>,
         request: &mut RequestContext,
         aad: &[&[u8]],
-        read: impl Fn(&AuthorizationContext<'_>) -> Result<F, Error>,
-    ) -> Result<TentativeDecision<F>, Error> {
+        read: Reader<'_>,
+    ) -> Result<TentativeDecision, Error> {
         let requests = &self.recorder.requests;
         let tracking =
             TrackingView::new(view, TrackingMode::Operation, requests.decision_time(view)?);
         request.with_progress(|request, progress| {
             let mut authz = requests.authenticate(&tracking, request, progress)?;
-            let data = requests.authorize_and_read::<V, F>(&mut authz, progress, aad, read);
+            let outcome = requests.authorize_and_read(rules, &mut authz, progress, aad, read);
             progress.approval.audit_details.clear();
-            let data = data.and_then(|data| {
+            let outcome = outcome.and_then(|()| {
                 let subject = authz.take_approval_subject();
                 if !subject.uses.is_empty() || request.named_approval().is_some() {
                     authz.require_approval(subject, None, &requests.shared.tags, progress)?;
                 }
-                Ok(data)
+                Ok(())
             });
             let (caller, scope) = (Arc::clone(authz.caller()), authz.resource().scope.clone());
-            if data.is_ok() {
+            if outcome.is_ok() {
                 requests.notice_first_token(view, &caller);
             }
             Ok(TentativeDecision {
@@ -210,7 +230,7 @@ impl CryptoOperations {
                 scope,
                 read_set: authz.take_read_set()?,
                 at: tracking.now,
-                data,
+                outcome,
             })
         })
     }

@@ -12,8 +12,8 @@ use crate::audit::batch::AuditRecord;
 use crate::audit::committer::{AuditCommitter, NOT_LEADER};
 use crate::audit::plan::{AuditFallback, AuditPlan, ResponseSummary};
 use crate::{
-    AuditKind, AuthenticatedOnly, Caller, CallerRequests, Error, LocalState, RequestContext,
-    RequestCounters, Tagger,
+    AuditKind, AuthenticatedOnly, Caller, CallerRequests, Error, LocalState, PermitKind,
+    RequestContext, RequestCounters, Tagger,
 };
 
 /// The outcome of a request that a node serves or rejects locally instead of forwarding it to the
@@ -142,9 +142,12 @@ impl AuditRecorder {
             }
             RemoteOutcome::Served => {
                 let allowed = self.local.read(|view| {
-                    self.requests.decide_with::<AuthenticatedOnly, ()>(view, request, |authz, _| {
-                        authz.authorize_request(&[], |_| Ok(()))
-                    })
+                    self.requests.decide_with(
+                        AuthenticatedOnly::RULES,
+                        view,
+                        request,
+                        &mut |authz, _| authz.authorize_request(&[], &mut |_| Ok(())),
+                    )
                 });
                 let allowed = allowed.map(drop);
                 self.record_response(request, kind, allowed.as_ref().err()).await?;

@@ -14,7 +14,10 @@ use tokio::time::Instant;
 use super::local::BARRIER_TIMEOUT;
 use crate::audit::tagger::OptionalTagger;
 use crate::authn::authenticator::{AuthenticationFailure, Authenticator, SourceCheck};
+use crate::authz::permit::Authorization;
+use crate::authz::permit_kinds::PermitRules;
 use crate::authz::rate_limits::RateLimiter;
+use crate::authz::reader::{ReadResult, Reader};
 use crate::authz::tracking_view::{TrackingMode, TrackingView};
 use crate::cache::AuthorizationCache;
 use crate::retry::RulesLock;
@@ -70,12 +73,15 @@ impl CallerRequests {
     ///
     /// The barrier starts after the request arrived, so the view contains every revocation that was
     /// acknowledged before the request.
-    pub async fn decide<V: DirectPermitKind, T>(
+    pub async fn decide<V: DirectPermitKind, T: Send>(
         &self,
         request: &mut RequestContext,
-        read: impl FnOnce(&AuthorizationContext<'_>) -> Result<T, Error>,
+        read: impl FnOnce(&AuthorizationContext<'_>) -> Result<T, Error> + Send,
     ) -> Result<(Permit<V>, ReadResponse<T>), Error> {
-        self.decide_after_barrier(request, &[], read).await
+        let mut result = ReadResult::new();
+        let (authorization, index) =
+            self.decide_after_barrier(V::RULES, request, &[], &mut result.reader(read)).await?;
+        Ok((Permit::new(authorization), ReadResponse { value: result.into_value(), index }))
     }
 
     /// Authorizes a state change like [`Self::decide`], but without a Raft read barrier. Instead,
@@ -84,29 +90,52 @@ impl CallerRequests {
     ///
     /// A rejected request or a dry run commits nothing and so lacks that proof. It is authorized
     /// again after a barrier, which runs `read` a second time.
-    pub async fn decide_change<V: DirectPermitKind, T>(
+    pub async fn decide_change<V: DirectPermitKind, T: Send>(
         &self,
         request: &mut RequestContext,
-        read: impl Fn(&AuthorizationContext<'_>) -> Result<T, Error>,
+        read: impl Fn(&AuthorizationContext<'_>) -> Result<T, Error> + Sync,
     ) -> Result<(Permit<V>, T), Error> {
-        let decide = |view: &View<'_>| self.decide_on::<V, T>(view, request, &[], &read);
-        if let Some((term, Ok((permit, value)))) = self.local.replica().read_as_leader(decide)
+        let mut result = ReadResult::new();
+        let authorization = self
+            .authorize_change(V::RULES, request, &mut |authz| result.store(read(authz)))
+            .await?;
+        Ok((Permit::new(authorization), result.into_value()))
+    }
+
+    async fn authorize_change(
+        &self,
+        rules: PermitRules,
+        request: &mut RequestContext,
+        read: Reader<'_>,
+    ) -> Result<Authorization, Error> {
+        let decide = |view: &View<'_>| self.decide_on(rules, view, request, &[], read);
+        if let Some((term, Ok(authorization))) = self.local.replica().read_as_leader(decide)
             && !request.dry_run
         {
-            return Ok((permit.restrict_to_term(term), value));
+            return Ok(Authorization { term: Some(term), ..authorization });
         }
-        let (permit, response) = self.decide(request, read).await?;
-        Ok((permit, response.value))
+        Ok(self.decide_after_barrier(rules, request, &[], read).await?.0)
     }
 
     /// Authorizes a read-only request and returns the result of `read`.
-    pub async fn read<V: DirectPermitKind, T>(
+    pub async fn read<V: DirectPermitKind, T: Send>(
         &self,
         request: &mut RequestContext,
-        read: impl FnOnce(&AuthorizationContext<'_>) -> Result<T, Error>,
+        read: impl FnOnce(&AuthorizationContext<'_>) -> Result<T, Error> + Send,
     ) -> Result<ReadResponse<T>, Error> {
-        let (_, response) = self.decide::<V, T>(request, read).await?;
-        if request.dry_run { Err(Error::DryRun) } else { Ok(response) }
+        let mut result = ReadResult::new();
+        let index = self.authorize_read(V::RULES, request, &mut result.reader(read)).await?;
+        Ok(ReadResponse { value: result.into_value(), index })
+    }
+
+    async fn authorize_read(
+        &self,
+        rules: PermitRules,
+        request: &mut RequestContext,
+        read: Reader<'_>,
+    ) -> Result<u64, Error> {
+        let (_, index) = self.decide_after_barrier(rules, request, &[], read).await?;
+        if request.dry_run { Err(Error::DryRun) } else { Ok(index) }
     }
 
     /// Authorizes a request that needs no other data from the state.
@@ -114,7 +143,7 @@ impl CallerRequests {
         &self,
         request: &mut RequestContext,
     ) -> Result<Permit<V>, Error> {
-        Ok(self.decide::<V, ()>(request, |_| Ok(())).await?.0)
+        Ok(Permit::new(self.decide_after_barrier(V::RULES, request, &[], &mut |_| Ok(())).await?.0))
     }
 
     /// Authorizes a request on this node's state, without a Raft read barrier. Use this only after
@@ -124,16 +153,18 @@ impl CallerRequests {
         &self,
         request: &RequestContext,
     ) -> Result<Permit<V>, Error> {
-        let decide = |view: &View<'_>| self.decide_on(view, &mut request.clone(), &[], |_| Ok(()));
-        self.local.read(decide).map(|(permit, ())| permit)
+        let decide = |view: &View<'_>| {
+            self.decide_on(V::RULES, view, &mut request.clone(), &[], &mut |_| Ok(()))
+        };
+        self.local.read(decide).map(Permit::new)
     }
 
     /// Authenticates the caller but checks no permission. `read` must return only what the caller
     /// may see.
-    pub async fn read_authenticated<T>(
+    pub async fn read_authenticated<T: Send>(
         &self,
         request: &mut RequestContext,
-        read: impl FnOnce(&AuthorizationContext<'_>) -> Result<T, Error>,
+        read: impl FnOnce(&AuthorizationContext<'_>) -> Result<T, Error> + Send,
     ) -> Result<ReadResponse<T>, Error> {
         if !request.stale {
             self.local.barrier().await?;
@@ -144,15 +175,24 @@ impl CallerRequests {
 
     /// Like [`Self::read_authenticated`], but without a Raft read barrier. Use this for further
     /// reads by a request that has already waited for a barrier.
-    pub fn read_authenticated_locally<T>(
+    pub fn read_authenticated_locally<T: Send>(
         &self,
         request: &mut RequestContext,
-        read: impl FnOnce(&AuthorizationContext<'_>) -> Result<T, Error>,
+        read: impl FnOnce(&AuthorizationContext<'_>) -> Result<T, Error> + Send,
     ) -> Result<T, Error> {
-        let decide = |view: &View<'_>| {
-            self.decide_with::<AuthenticatedOnly, T>(view, request, |authz, _| read(authz))
-        };
-        self.local.read(decide).map(|(_, value)| value)
+        let mut result = ReadResult::new();
+        self.authenticate_and_read(AuthenticatedOnly::RULES, request, &mut result.reader(read))?;
+        Ok(result.into_value())
+    }
+
+    /// Authenticates the caller on this node's state and runs `read`. Checks no permission.
+    fn authenticate_and_read(
+        &self,
+        rules: PermitRules,
+        request: &mut RequestContext,
+        read: Reader<'_>,
+    ) -> Result<Authorization, Error> {
+        self.local.read(|view| self.decide_with(rules, view, request, &mut |authz, _| read(authz)))
     }
 
     /// Takes the lock that serializes changes to policies and role bindings. Hold it from
@@ -164,79 +204,80 @@ impl CallerRequests {
         self.shared.rules_lock.exclusive(request.deadline).await
     }
 
-    pub(super) async fn decide_after_barrier<V: PermitKind, T>(
+    /// Also returns the Raft log index of the view on which the request was authorized.
+    pub(super) async fn decide_after_barrier(
         &self,
+        rules: PermitRules,
         request: &mut RequestContext,
         aad: &[&[u8]],
-        read: impl FnOnce(&AuthorizationContext<'_>) -> Result<T, Error>,
-    ) -> Result<(Permit<V>, ReadResponse<T>), Error> {
+        read: Reader<'_>,
+    ) -> Result<(Authorization, u64), Error> {
         if !request.stale {
             // Limit the wait for the read barrier. If this leader has lost its quorum, the node
             // that forwarded the request needs time left to try another leader.
             let deadline = request.deadline.min(Instant::now() + BARRIER_TIMEOUT);
             self.local.replica().barrier(deadline).await?;
         }
-        self.local.read(|view| {
-            let (permit, value) = self.decide_on(view, request, aad, read)?;
-            Ok((permit, ReadResponse { value, index: view.index() }))
-        })
+        self.local.read(|view| Ok((self.decide_on(rules, view, request, aad, read)?, view.index())))
     }
 
-    fn decide_on<V: PermitKind, T>(
+    fn decide_on(
         &self,
+        rules: PermitRules,
         view: &View<'_>,
         request: &mut RequestContext,
         aad: &[&[u8]],
-        read: impl FnOnce(&AuthorizationContext<'_>) -> Result<T, Error>,
-    ) -> Result<(Permit<V>, T), Error> {
-        self.decide_with(view, request, |authz, progress| {
-            self.authorize_and_read::<V, T>(authz, progress, aad, read)
+        read: Reader<'_>,
+    ) -> Result<Authorization, Error> {
+        self.decide_with(rules, view, request, &mut |authz, progress| {
+            self.authorize_and_read(rules, authz, progress, aad, read)
         })
     }
 
-    /// Authenticates the caller, runs the authorization callback `decide`, and returns a `Permit`
-    /// if it succeeds. The caller's roles and the deciding policies are saved for the audit log
-    /// even if it fails.
-    pub(super) fn decide_with<V: PermitKind, T>(
+    /// Authenticates the caller, runs the authorization callback `decide`, and returns the content
+    /// of a `Permit` if it succeeds. The caller's roles and the deciding policies are saved for the
+    /// audit log even if it fails.
+    pub(super) fn decide_with(
         &self,
+        rules: PermitRules,
         view: &View<'_>,
         request: &mut RequestContext,
-        decide: impl FnOnce(&mut AuthorizationContext<'_>, &mut RequestProgress) -> Result<T, Error>,
-    ) -> Result<(Permit<V>, T), Error> {
-        let mode = if V::CHANGES { TrackingMode::Change } else { TrackingMode::Off };
+        decide: &mut dyn FnMut(
+            &mut AuthorizationContext<'_>,
+            &mut RequestProgress,
+        ) -> Result<(), Error>,
+    ) -> Result<Authorization, Error> {
+        let mode = if rules.changes { TrackingMode::Change } else { TrackingMode::Off };
         let tracking = TrackingView::new(view, mode, self.decision_time(view)?);
         request.with_progress(|request, progress| {
             let mut authz = self.authenticate(&tracking, request, progress)?;
-            let value = decide(&mut authz, progress);
+            let decision = decide(&mut authz, progress);
             let subject = authz.take_approval_subject();
             let read_set = authz.take_read_set()?;
-            let to_validate = V::CHANGES.then(|| Box::new(read_set.clone()));
+            let to_validate = rules.changes.then(|| Box::new(read_set.clone()));
             progress.read_set = Some(Box::new(read_set));
-            let value = value?;
+            decision?;
             self.notice_first_token(view, authz.caller());
-            let mut permit = Permit::new(
-                Arc::clone(authz.caller()),
-                authz.resource().scope.clone(),
-                to_validate,
-            );
-            permit.subject = subject;
-            Ok((permit, value))
+            let caller = Arc::clone(authz.caller());
+            let scope = authz.resource().scope.clone();
+            Ok(Authorization { subject, ..Authorization::new(caller, scope, to_validate) })
         })
     }
 
     /// Checks the request's permission, runs `read`, and then applies the namespace's rate limits.
-    pub(super) fn authorize_and_read<V: PermitKind, T>(
+    pub(super) fn authorize_and_read(
         &self,
+        rules: PermitRules,
         authz: &mut AuthorizationContext<'_>,
         progress: &mut RequestProgress,
         aad: &[&[u8]],
-        read: impl FnOnce(&AuthorizationContext<'_>) -> Result<T, Error>,
-    ) -> Result<T, Error> {
+        read: Reader<'_>,
+    ) -> Result<(), Error> {
         let RequestContext { action, dry_run, .. } = *authz.request();
-        if !V::covers(action.right()) {
+        if !rules.covers(action.right()) {
             return Err(Error::Internal(format!("{action} requested the wrong kind of permit")));
         }
-        let value = authz.authorize_request(aad, |authz| read(authz))?;
+        authz.authorize_request(aad, &mut |authz| read(authz))?;
         let resource = authz.resource();
         if let Some((namespace, right)) = resource.scope.namespace().zip(action.right())
             && !dry_run
@@ -245,7 +286,7 @@ impl CallerRequests {
             self.shared.rates.charge(namespace, resource.quotas(), right, authz.now())?;
             progress.passed_rate_limit = true;
         }
-        Ok(value)
+        Ok(())
     }
 
     /// Returns the time at which a request counts as authorized: the later of this node's clock and

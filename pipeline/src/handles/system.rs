@@ -95,7 +95,7 @@ impl SystemChanges {
         change: C,
         deadline: Instant,
     ) -> Result<C::Receipt, Error> {
-        Ok(self.propose(change, deadline).await??)
+        typed_receipt(self.propose_attributed(change.into(), None, deadline).await??)
     }
 
     /// Commits a change that has no caller, because the operators' signatures authorize it. Its audit record
@@ -120,7 +120,9 @@ impl SystemChanges {
             basis: None,
         };
         let attribution = self.ensure_audit_log(deadline).await?.then_some(attribution);
-        Ok(self.propose_attributed(change, attribution.as_ref(), deadline).await??)
+        typed_receipt(
+            self.propose_attributed(change.into(), attribution.as_ref(), deadline).await??,
+        )
     }
 
     pub(super) fn signer_details(
@@ -138,15 +140,15 @@ impl SystemChanges {
         change: C,
         deadline: Instant,
     ) -> Result<Result<C::Receipt, Reject>, Error> {
-        self.propose_attributed(change, None, deadline).await
+        typed_outcome(self.propose_attributed(change.into(), None, deadline).await?)
     }
 
-    async fn propose_attributed<C: SystemChange>(
+    async fn propose_attributed(
         &self,
-        change: C,
+        change: Change,
         attribution: Option<&Attribution>,
         deadline: Instant,
-    ) -> Result<Result<C::Receipt, Reject>, Error> {
+    ) -> Result<Result<Receipt, Reject>, Error> {
         let (mut at, mut has_synced) = (self.local.now(), false);
         loop {
             match self.propose_at(at, change.clone(), attribution, deadline).await? {
@@ -165,17 +167,16 @@ impl SystemChanges {
         change: C,
         deadline: Instant,
     ) -> Result<Result<C::Receipt, Reject>, Error> {
-        self.propose_at(self.local.now(), change, None, deadline).await
+        typed_outcome(self.propose_at(self.local.now(), change.into(), None, deadline).await?)
     }
 
-    async fn propose_at<C: SystemChange>(
+    async fn propose_at(
         &self,
         at: Time,
-        change: C,
+        change: Change,
         attribution: Option<&Attribution>,
         deadline: Instant,
-    ) -> Result<Result<C::Receipt, Reject>, Error> {
-        let change = change.into();
+    ) -> Result<Result<Receipt, Reject>, Error> {
         if let Err(reject) = self.check_format(&change)? {
             return Ok(Err(reject));
         }
@@ -194,7 +195,7 @@ impl SystemChanges {
                 } else {
                     info!(change = change_name, subject, %by, %operation, index, leaf = committed.leaf, "changed");
                 }
-                Ok(Ok(typed_receipt(response.receipt)?))
+                Ok(Ok(response.receipt))
             }
             Err(reject) => Ok(Err(reject)),
         }
@@ -225,6 +226,15 @@ impl SystemChanges {
         }
         let cluster = self.local.read(|view| view::cluster(view))?;
         Ok(cluster.map_or(Ok(()), |cluster| change.check_format(cluster.format)))
+    }
+}
+
+fn typed_outcome<T: ReceiptOf>(
+    outcome: Result<Receipt, Reject>,
+) -> Result<Result<T, Reject>, Error> {
+    match outcome {
+        Ok(receipt) => typed_receipt(receipt).map(Ok),
+        Err(reject) => Ok(Err(reject)),
     }
 }
 

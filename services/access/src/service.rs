@@ -96,10 +96,10 @@ impl AccessService {
 
     /// Authorizes the request and reads access control data. Fails if the replicated state has not
     /// yet been upgraded to a format that supports access control.
-    pub(crate) async fn read<T>(
+    pub(crate) async fn read<T: Send>(
         &self,
         request: &mut RequestContext,
-        read: impl FnOnce(&AuthorizationContext<'_>) -> Result<T, Error>,
+        read: impl FnOnce(&AuthorizationContext<'_>) -> Result<T, Error> + Send,
     ) -> Result<ReadResponse<T>, Error> {
         self.system.ensure_access_control(request.deadline).await?;
         self.requests
@@ -114,10 +114,10 @@ impl AccessService {
     pub(crate) async fn change<C>(
         &self,
         request: &mut RequestContext,
-        decide: impl FnOnce(&AuthorizationContext<'_>) -> Result<C, Error>,
+        decide: impl FnOnce(&AuthorizationContext<'_>) -> Result<C, Error> + Send,
     ) -> Result<ChangeResponse<C::Receipt>, Error>
     where
-        C: TypedChange<Receipt: ReceiptOf> + Into<Change>,
+        C: TypedChange<Receipt: ReceiptOf> + Into<Change> + Send,
         ChangeAccess: Permits<C::Group>,
     {
         self.system.ensure_access_control(request.deadline).await?;
@@ -134,10 +134,10 @@ impl AccessService {
     pub(crate) async fn change_rules<C>(
         &self,
         request: &mut RequestContext,
-        decide: impl FnOnce(&AuthorizationContext<'_>) -> Result<C, Error>,
+        decide: impl FnOnce(&AuthorizationContext<'_>) -> Result<C, Error> + Send,
     ) -> Result<ChangeResponse<C::Receipt>, Error>
     where
-        C: TypedChange<Receipt: ReceiptOf> + Into<Change>,
+        C: TypedChange<Receipt: ReceiptOf> + Into<Change> + Send,
         ChangeAccess: Permits<C::Group>,
     {
         let _lock = self.requests.lock_rules(request).await?;

@@ -14,11 +14,11 @@ impl AuthorizationContext<'_> {
     ///
     /// If permission depends on which key or key version each item uses, `read` runs first and must
     /// check the items itself. If no item passes, the request fails with `Forbidden`.
-    pub(crate) fn authorize_request<T>(
+    pub(crate) fn authorize_request(
         &mut self,
         aad: &[&[u8]],
-        read: impl FnOnce(&Self) -> Result<T, Error>,
-    ) -> Result<T, Error> {
+        read: &mut dyn FnMut(&Self) -> Result<(), Error>,
+    ) -> Result<(), Error> {
         let Some(right) = self.request.action.right() else { return read(self) };
         if self.request.attributes.place == RequestTarget::Widest
             && !self.is_allowed(right, &Scope::Cluster)?

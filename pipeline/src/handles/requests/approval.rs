@@ -4,7 +4,7 @@
 use model::{ApprovalSubject, Command, Outcome, ReadSet, view};
 use model_types::Right;
 
-use crate::{CallerRequests, ChangeAccess, Error, RequestContext};
+use crate::{CallerRequests, ChangeAccess, Error, PermitKind, RequestContext};
 
 impl CallerRequests {
     /// Fails if the command lacks an approval, and otherwise adds the approval to `read_set`. Returns an
@@ -44,14 +44,19 @@ impl CallerRequests {
             let (target, decision) =
                 (command.change.approval_target(), request.progress.read_set.take());
             let checked =
-                self.decide_with::<ChangeAccess, ()>(state, request, |authz, progress| {
-                    authz.require_approval(subject, target, &self.shared.tags, progress)
+                self.decide_with(ChangeAccess::RULES, state, request, &mut |authz, progress| {
+                    authz.require_approval(
+                        subject.clone(),
+                        target.clone(),
+                        &self.shared.tags,
+                        progress,
+                    )
                 });
             request.progress.read_set = decision;
             if let Some(demand) = &mut request.progress.approval.demand {
                 demand.details = command.change.audit_details();
             }
-            if let (Some(all), Some(more)) = (read_set, checked?.0.read_set) {
+            if let (Some(all), Some(more)) = (read_set, checked?.read_set) {
                 all.anchors.extend(more.anchors);
                 all.valid_until = all.valid_until.into_iter().chain(more.valid_until).min();
             }

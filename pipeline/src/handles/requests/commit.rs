@@ -9,10 +9,12 @@ use model::{
 use model_types::Revision;
 use tracing::info;
 
+use crate::authz::permit::Authorization;
+use crate::authz::reader::ReadResult;
 use crate::handles::system::typed_receipt;
 use crate::{
     AuthorizationContext, Caller, CallerRequests, ChangeAccess, ChangeResponse, Error, Permit,
-    Permits, RequestContext,
+    PermitKind, Permits, RequestContext,
 };
 
 /// A change that needs no permission, because it grants nothing that the caller does not already
@@ -50,18 +52,66 @@ impl CallerRequests {
     /// Proposes a client's change to Raft. The change must target the resource that `permit` was
     /// issued for, or one inside it, such as a key in a namespace. A rejection by the state machine
     /// is returned as `Ok(Err(..))`, so that the request handler can decide whether to retry.
-    pub async fn propose<V, C>(
+    pub fn propose<V, C>(
         &self,
         request: &mut RequestContext,
         permit: Permit<V>,
         change: C,
-    ) -> Result<Result<ChangeResponse<C::Receipt>, Reject>, Error>
+    ) -> impl Future<Output = Result<Result<ChangeResponse<C::Receipt>, Reject>, Error>>
     where
         V: Permits<C::Group>,
         C: TypedChange<Receipt: ReceiptOf> + Into<Change>,
     {
-        let Permit { caller, scope, mut read_set, term, subject: approval_subject, .. } = permit;
-        let (by, change): (_, Change) = (caller.principal.clone(), change.into());
+        self.propose_for_receipt(request, permit.authorization, change.into())
+    }
+
+    /// Like [`Self::propose`], but turns a rejection by the state machine into an error.
+    pub fn commit<V, C>(
+        &self,
+        request: &mut RequestContext,
+        permit: Permit<V>,
+        change: C,
+    ) -> impl Future<Output = Result<ChangeResponse<C::Receipt>, Error>>
+    where
+        V: Permits<C::Group>,
+        C: TypedChange<Receipt: ReceiptOf> + Into<Change>,
+    {
+        self.commit_for_receipt(request, permit.authorization, change.into())
+    }
+
+    // These two are generic only in the receipt, of which there are few types.
+    async fn commit_for_receipt<R: ReceiptOf>(
+        &self,
+        request: &mut RequestContext,
+        authorization: Authorization,
+        change: Change,
+    ) -> Result<ChangeResponse<R>, Error> {
+        Ok(self.propose_for_receipt(request, authorization, change).await??)
+    }
+
+    async fn propose_for_receipt<R: ReceiptOf>(
+        &self,
+        request: &mut RequestContext,
+        authorization: Authorization,
+        change: Change,
+    ) -> Result<Result<ChangeResponse<R>, Reject>, Error> {
+        match Box::pin(self.propose_change(request, authorization, change)).await? {
+            Ok(ChangeResponse { value, revision, replayed, index }) => {
+                Ok(Ok(ChangeResponse { value: typed_receipt(value)?, revision, replayed, index }))
+            }
+            Err(reject) => Ok(Err(reject)),
+        }
+    }
+
+    async fn propose_change(
+        &self,
+        request: &mut RequestContext,
+        authorization: Authorization,
+        change: Change,
+    ) -> Result<Result<ChangeResponse<Receipt>, Reject>, Error> {
+        let Authorization { caller, scope, mut read_set, term, subject: approval_subject } =
+            authorization;
+        let by = caller.principal.clone();
         if change.scope().is_some_and(|changed| !scope.contains(&changed)) {
             return Err(Error::Internal("the change is outside the scope of its permit".into()));
         }
@@ -82,46 +132,30 @@ impl CallerRequests {
                 Some((outcome, index)) => outcome.map(|it| to_response(it, index)),
                 None => self.submit(request, (&caller, read_set, term), command).await?,
             };
-        match submitted {
-            Ok(ChangeResponse { value, revision, replayed, index }) => {
-                let leaf = request.progress.leaf;
-                let (request_id, operation) = (&*request.request_id, request.operation);
-                info!(change = change_name, subject, %by, request_id, %operation, index, leaf, replayed, "changed");
-                Ok(Ok(ChangeResponse { value: typed_receipt(value)?, revision, replayed, index }))
-            }
-            Err(reject) => Ok(Err(reject)),
+        if let Ok(ChangeResponse { replayed, index, .. }) = submitted {
+            let leaf = request.progress.leaf;
+            let (request_id, operation) = (&*request.request_id, request.operation);
+            info!(change = change_name, subject, %by, request_id, %operation, index, leaf, replayed, "changed");
         }
-    }
-
-    /// Like [`Self::propose`], but turns a rejection by the state machine into an error.
-    pub async fn commit<V, C>(
-        &self,
-        request: &mut RequestContext,
-        permit: Permit<V>,
-        change: C,
-    ) -> Result<ChangeResponse<C::Receipt>, Error>
-    where
-        V: Permits<C::Group>,
-        C: TypedChange<Receipt: ReceiptOf> + Into<Change>,
-    {
-        Ok(self.propose(request, permit, change).await??)
+        Ok(submitted)
     }
 
     /// Authenticates the caller and commits the change that `build` returns, without requiring any
     /// permission. `build` must check that the change affects only the caller's own tokens. The
     /// `Permit` created for this is not returned, so it cannot authorize anything else.
-    pub async fn commit_self_service<C: SelfServiceChange>(
+    pub async fn commit_self_service<C: SelfServiceChange + Send>(
         &self,
         request: &mut RequestContext,
-        build: impl FnOnce(&AuthorizationContext<'_>) -> Result<C, Error>,
+        build: impl FnOnce(&AuthorizationContext<'_>) -> Result<C, Error> + Send,
     ) -> Result<ChangeResponse<C::Receipt>, Error>
     where
         ChangeAccess: Permits<C::Group>,
     {
         self.local.barrier().await?;
-        let (permit, change): (Permit<ChangeAccess>, C) =
-            self.local.read(|view| self.decide_with(view, request, |authz, _| build(authz)))?;
-        self.commit(request, permit, change).await
+        let mut change = ReadResult::new();
+        let authorization =
+            self.authenticate_and_read(ChangeAccess::RULES, request, &mut change.reader(build))?;
+        self.commit(request, Permit::<ChangeAccess>::new(authorization), change.into_value()).await
     }
 
     /// Adds the audit details to the command and appends it to the Raft log. If its timestamp is too

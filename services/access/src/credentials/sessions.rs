@@ -74,7 +74,7 @@ impl AccessService {
         &self,
         login: &mut RequestContext,
         is_renewable: bool,
-        decide: impl FnOnce(&AuthorizationContext<'_>) -> Result<IssueToken, Error>,
+        decide: impl FnOnce(&AuthorizationContext<'_>) -> Result<IssueToken, Error> + Send,
     ) -> Result<ChangeResponse<Token>, Error> {
         if is_renewable {
             self.requests

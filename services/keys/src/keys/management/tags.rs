@@ -52,7 +52,7 @@ impl KeyService {
         &self,
         request: &mut RequestContext,
         ((id, name), unnamed): ((KeyId, KeyName), &UnnamedKey),
-        policy: impl Fn(&AuthorizationContext<'_>) -> Result<Option<PolicyDocument>, Error>,
+        policy: impl Fn(&AuthorizationContext<'_>) -> Result<Option<PolicyDocument>, Error> + Sync,
     ) -> Result<ChangeResponse<KeyDetails>, Error> {
         let mut new = NewKey {
             description: unnamed.description.clone(),
