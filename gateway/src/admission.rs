@@ -20,10 +20,11 @@ use self::proof::ReceiptCell;
 pub use self::proof::{AdmittedRequest, BodySource, Receipt, RequestOptions, ScreenedRequest};
 use crate::dispatch::Dispatcher;
 use crate::dispatch::retry::NO_LEADER;
+use crate::erased::TypedRequest;
 use crate::error::{BodyError, GatewayError};
 use crate::listener::{ClientInfo, KnownCallers};
 use crate::metadata::{Credential, RequestMetadata, Routing};
-use crate::node::{Node, Record, TypedRequest};
+use crate::node::{Node, Record};
 use crate::requests::Authenticate;
 
 /// The total bytes of large request bodies that a node buffers for unauthenticated clients.

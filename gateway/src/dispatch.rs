@@ -5,7 +5,6 @@
 
 pub(crate) mod aws;
 mod catch_up;
-mod erased;
 mod failed_logins;
 mod follower;
 mod local;
@@ -21,16 +20,17 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use audit_service::CountedRequest;
+use futures_util::future::BoxFuture;
 use model_types::{Action, NodeId};
 use pipeline::{Error, RemoteOutcome, RequestContext, RequestProgress};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use self::catch_up::LastCatchUp;
-use self::erased::{ErasedRequest, PendingRequest};
 use self::failed_logins::FailedLogins;
 use self::retry::{LeaderRetry, NO_LEADER, RetryStep};
 use crate::admission::AdmittedRequest;
+use crate::erased::{DynRequest, ErasedRequest, ErasedResponse, TypedFuture, TypedRequest};
 use crate::error::GatewayError;
 use crate::forwarding::audit_records::RecordSender;
 use crate::forwarding::envelope;
@@ -38,7 +38,7 @@ use crate::forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
 use crate::forwarding::legacy::{AttemptError, LegacyResponse};
 use crate::metadata::{RequestMetadata, Routing};
 use crate::metrics::{Attempt, FORWARDED};
-use crate::node::{Node, Record, RequestKind, TypedRequest};
+use crate::node::{Node, Record, RequestKind};
 
 /// How long to keep forwarding to a node with the protocol of release 0.1 before trying the current
 /// protocol again, in case the node was upgraded.
@@ -98,7 +98,7 @@ impl<N> std::fmt::Debug for Dispatcher<N> {
 
 /// The result of one attempt to have the leader serve a request.
 enum AttemptOutcome {
-    Completed(Result<(), GatewayError>),
+    Completed(Result<ErasedResponse, GatewayError>),
     Retry(AttemptError),
 }
 
@@ -149,29 +149,38 @@ impl<N: Node> Dispatcher<N> {
     ///     let _ = dispatcher.dispatch(request, &ShowSelf {}).await;
     /// }
     /// ```
-    pub async fn dispatch<A: TypedRequest<N>>(
-        &self,
-        request: &AdmittedRequest,
-        typed: &A,
-    ) -> Result<A::Response, GatewayError> {
-        request.check_action(A::ACTION)?;
-        if let Some(credential) = typed.login_credential(&request.credential) {
-            self.screen(request.source, || credential, request.deadline).await?;
-        }
-        let mut pending = PendingRequest::new(&*self.node, typed);
-        let mut context = self.new_context(request, typed);
-        if A::KIND == RequestKind::Read {
-            // One client request may dispatch several operations. If it already has an audit
-            // record, pass on that record's index, so that this read does not write a second one.
-            context.progress.leaf = request.receipt();
-        }
-        let started_at = Instant::now();
-        let result = self.route(request, &mut context, &mut pending).await;
-        self.count(A::KIND, result.as_ref().err(), started_at);
-        request.set_receipt(context.progress.leaf);
-        request.set_computed_by(context.progress.computed_by);
-        result?;
-        Ok(pending.into_response()?)
+    pub fn dispatch<'a, A: TypedRequest<N>>(
+        &'a self,
+        request: &'a AdmittedRequest,
+        typed: &'a A,
+    ) -> TypedFuture<'a, A::Response, GatewayError> {
+        TypedFuture::new(self.dispatch_erased(request, typed.erase()))
+    }
+
+    /// Like [`Self::dispatch`], for code that should be compiled once for all types of request.
+    pub fn dispatch_erased<'a>(
+        &'a self,
+        request: &'a AdmittedRequest,
+        ErasedRequest(body): ErasedRequest<'a, N>,
+    ) -> BoxFuture<'a, Result<ErasedResponse, GatewayError>> {
+        Box::pin(async move {
+            request.check_action(body.action())?;
+            if let Some(credential) = body.login_credential(&request.credential) {
+                self.screen(request.source, || credential, request.deadline).await?;
+            }
+            let mut context = self.new_context(request, body);
+            if body.kind() == RequestKind::Read {
+                // One client request may dispatch several operations. If it already has an audit
+                // record, pass on that record's index, so that this read does not write a second one.
+                context.progress.leaf = request.receipt();
+            }
+            let started_at = Instant::now();
+            let result = self.route(request, &mut context, body).await;
+            self.count(body.kind(), result.as_ref().err(), started_at);
+            request.set_receipt(context.progress.leaf);
+            request.set_computed_by(context.progress.computed_by);
+            result
+        })
     }
 
     /// Sends the leader a request that the gateway itself created, bypassing the checks for client
@@ -181,9 +190,15 @@ impl<N: Node> Dispatcher<N> {
         request: &RequestMetadata,
         typed: &A,
     ) -> Result<A::Response, GatewayError> {
-        let mut pending = PendingRequest::new(&*self.node, typed);
-        self.route(request, &mut self.new_context(request, typed), &mut pending).await?;
-        Ok(pending.into_response()?)
+        Ok(self.send_erased(request, typed.erase().0).await?.downcast())
+    }
+
+    async fn send_erased(
+        &self,
+        request: &RequestMetadata,
+        body: &dyn DynRequest<N>,
+    ) -> Result<ErasedResponse, GatewayError> {
+        self.route(request, &mut self.new_context(request, body), body).await
     }
 
     /// Counts a request for the cluster's statistics. Reads count only if they are denied, so that
@@ -196,14 +211,10 @@ impl<N: Node> Dispatcher<N> {
         }
     }
 
-    fn new_context<A: TypedRequest<N>>(
-        &self,
-        request: &RequestMetadata,
-        typed: &A,
-    ) -> RequestContext {
+    fn new_context(&self, request: &RequestMetadata, body: &dyn DynRequest<N>) -> RequestContext {
         RequestContext {
-            attributes: typed.attributes(),
-            ..request.context(A::ACTION, self.node.id())
+            attributes: body.attributes(),
+            ..request.context(body.action(), self.node.id())
         }
     }
 
@@ -211,16 +222,16 @@ impl<N: Node> Dispatcher<N> {
         &self,
         request: &RequestMetadata,
         context: &mut RequestContext,
-        typed: &mut dyn ErasedRequest,
-    ) -> Result<(), GatewayError> {
+        body: &dyn DynRequest<N>,
+    ) -> Result<ErasedResponse, GatewayError> {
         if request.stale && !self.may_serve_stale(context.action) {
             return Err(NO_LEADER.into());
         }
         if request.stale || request.routing == Routing::LocalOnly {
-            return Ok(typed.serve(context).await?);
+            return Ok(envelope::execute_locally(self.node(), body, context).await?);
         }
-        self.send_to_leader(request, context, typed).await?;
-        if matches!(typed.kind(), RequestKind::Change | RequestKind::NonIdempotent)
+        let response = self.send_to_leader(request, context, body).await?;
+        if matches!(body.kind(), RequestKind::Change | RequestKind::NonIdempotent)
             && context.progress.leaf.is_none()
             && self.node.is_audited()
             && context.action.right().is_some()
@@ -229,7 +240,7 @@ impl<N: Node> Dispatcher<N> {
             // new leader to write it, but report success either way, because the change took effect.
             drop(Box::pin(self.record_served(request, context)).await);
         }
-        Ok(())
+        Ok(response)
     }
 
     /// Asks the leader to authorize and audit the request that `context` describes.
@@ -255,15 +266,13 @@ impl<N: Node> Dispatcher<N> {
         progress: &mut RequestProgress,
     ) -> Result<u64, GatewayError> {
         let request = RequestMetadata { routing: Routing::Leader, legacy: None, ..request.clone() };
-        let mut pending = PendingRequest::new(&*self.node, record);
         let mut context = RequestContext {
             progress: std::mem::take(progress),
             ..self.new_context(&request, record)
         };
-        let result = self.send_to_leader(&request, &mut context, &mut pending).await;
+        let result = self.send_to_leader(&request, &mut context, record).await;
         *progress = context.progress;
-        result?;
-        Ok(pending.into_response()?)
+        Ok(result?.downcast())
     }
 
     /// Whether this node may serve a read from its possibly stale state. It must still be a member
@@ -275,20 +284,19 @@ impl<N: Node> Dispatcher<N> {
         !self.node.was_removed() && (action == Action::ShowCluster || is_current())
     }
 
-    /// Tries to reach the leader until it responds or time runs out, and stores the response in
-    /// `typed`. This is the only loop that retries after "no leader".
+    /// Tries to reach the leader until it responds or time runs out. This is the only loop that retries after "no leader".
     async fn send_to_leader(
         &self,
         request: &RequestMetadata,
         context: &mut RequestContext,
-        typed: &mut dyn ErasedRequest,
-    ) -> Result<(), GatewayError> {
+        body: &dyn DynRequest<N>,
+    ) -> Result<ErasedResponse, GatewayError> {
         let local_id = self.node.id();
         let redirect = request.routing == Routing::Redirect;
         let mut watch = self.node.watch_leader();
-        let mut retry = LeaderRetry::new(typed.kind(), request.dry_run, self.options.leader_wait);
+        let mut retry = LeaderRetry::new(body.kind(), request.dry_run, self.options.leader_wait);
         let mut target = leader(&mut watch);
-        let is_operation = typed.kind() == RequestKind::CryptoOperation && !request.dry_run;
+        let is_operation = body.kind() == RequestKind::CryptoOperation && !request.dry_run;
         // Only the leader uses the secrets of access keys.
         let mut may_compute =
             is_operation && !matches!(request.credential, crate::Credential::Signed(_));
@@ -300,7 +308,7 @@ impl<N: Node> Dispatcher<N> {
                     if to != local_id && may_compute && self.node.may_compute_as_follower() =>
                 {
                     let attempt =
-                        Box::pin(self.compute_as_follower(to, request, context, typed, &watch));
+                        Box::pin(self.compute_as_follower(to, request, context, body, &watch));
                     let Some(outcome) = attempt.await else {
                         may_compute = false;
                         continue;
@@ -309,9 +317,8 @@ impl<N: Node> Dispatcher<N> {
                     outcome
                 }
                 Some(to) if to == local_id => {
-                    let kind = typed.kind();
-                    let response =
-                        unless_leader_changes(typed.serve(context), &watch, to, kind).await;
+                    let attempt = pin!(envelope::execute_locally(self.node(), body, context));
+                    let response = unless_leader_changes(attempt, &watch, to, body.kind()).await;
                     response.map_or(AttemptOutcome::Retry(AttemptError::Unknown), classify)
                 }
                 // Do not redirect the client if an earlier attempt may have taken effect. The
@@ -325,7 +332,7 @@ impl<N: Node> Dispatcher<N> {
                     return Err(address
                         .map_or(NO_LEADER.into(), |address| GatewayError::Redirect { address }));
                 }
-                Some(to) => Box::pin(self.forward(to, request, context, typed, &watch)).await,
+                Some(to) => Box::pin(self.forward(to, request, context, body, &watch)).await,
             };
             let failure = match outcome {
                 // Report an unknown outcome: this attempt was rejected, but an earlier attempt that
@@ -344,7 +351,7 @@ impl<N: Node> Dispatcher<N> {
             context.progress.leaf = None;
             context.attempt =
                 context.attempt.saturating_add((failure == AttemptError::Unknown).into());
-            let was_partitioned = typed.kind() == RequestKind::CryptoOperation
+            let was_partitioned = body.kind() == RequestKind::CryptoOperation
                 && watch.borrow().is_none()
                 && started_at.elapsed() > self.options.leader_wait;
             if was_partitioned
@@ -382,11 +389,11 @@ impl<N: Node> Dispatcher<N> {
         to: NodeId,
         request: &RequestMetadata,
         context: &mut RequestContext,
-        typed: &mut dyn ErasedRequest,
+        body: &dyn DynRequest<N>,
         watch: &watch::Receiver<Option<(u64, NodeId)>>,
     ) -> AttemptOutcome {
-        let kind = typed.kind();
-        let attempt = pin!(timeout_at(request.deadline, self.attempt(to, request, context, typed)));
+        let kind = body.kind();
+        let attempt = pin!(timeout_at(request.deadline, self.attempt(to, request, context, body)));
         let outcome = match unless_leader_changes(attempt, watch, to, kind).await {
             Some(Ok(outcome)) => outcome,
             Some(Err(_)) | None => AttemptOutcome::Retry(AttemptError::Unknown),
@@ -408,14 +415,18 @@ impl<N: Node> Dispatcher<N> {
         to: NodeId,
         request: &RequestMetadata,
         context: &mut RequestContext,
-        typed: &mut dyn ErasedRequest,
+        body: &dyn DynRequest<N>,
     ) -> AttemptOutcome {
         if !self.is_legacy(to) {
-            let payload = typed.encode(request, context.attempt, Instant::now());
+            let payload = envelope::encode_request(request, body, context.attempt, Instant::now());
             match self.forwarder.forward(to, ForwardFormat::Typed, payload, request.deadline).await
             {
                 Ok(response) => {
-                    return match typed.read(&response, &mut context.progress.leaf) {
+                    return match envelope::decode_response(
+                        body,
+                        &response,
+                        &mut context.progress.leaf,
+                    ) {
                         Ok(Some(response)) => classify(response),
                         Ok(None) => {
                             AttemptOutcome::Completed(Err(GatewayError::UnsupportedByLeader))
@@ -481,7 +492,7 @@ impl GatewayError {
     }
 }
 
-fn classify(response: Result<(), Error>) -> AttemptOutcome {
+fn classify(response: Result<ErasedResponse, Error>) -> AttemptOutcome {
     match response {
         Err(Error::NotLeader { leader }) => {
             AttemptOutcome::Retry(AttemptError::NotLeader { leader })

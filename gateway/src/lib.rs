@@ -14,6 +14,7 @@
 
 mod admission;
 mod dispatch;
+mod erased;
 mod error;
 mod forwarding;
 pub mod http;
@@ -64,15 +65,17 @@ pub use audit_service::{AuditQuery, AuditReader, PruneRequest, ReportPart, Searc
 pub use dispatch::aws::AwsAccount;
 pub use dispatch::lookup::KeyReference;
 pub use dispatch::{Dispatcher, GatewayOptions};
+pub use erased::{
+    DecodedRequest, EncodedRequest, ErasedRequest, ErasedResponse, TypedFuture, TypedRequest,
+};
 pub use error::{BodyError, GatewayError};
 pub use forwarding::audit_records::{AUDIT_RECORDS_PREFIX, serve_audit_records};
-pub use forwarding::encoding::{Decoder, Encoded};
 pub use forwarding::envelope::{REQUEST_PREFIX, serve_forwarded};
 pub use forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
 pub use forwarding::legacy::{AttemptError, LegacyResponse};
 pub use metadata::{Credential, LegacyEncoder, RequestMetadata, Routing, idempotency_fingerprint};
 pub use metrics::{METRICS, Protocol};
-pub use node::{EncodedFuture, Node, Record, RequestKind, ResponseFuture, TypedRequest};
+pub use node::{Node, Record, RequestKind, ResponseFuture};
 pub use pipeline::OperatorConsent;
 pub use requests::defaults::default_key;
 pub use requests::registry::kind;

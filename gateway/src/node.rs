@@ -1,4 +1,4 @@
-//! The gateway's interface to the local node, and the trait that all typed requests implement.
+//! The gateway's interface to the local node, and the requests that every node serves.
 
 use std::future::Future;
 use std::net::IpAddr;
@@ -10,13 +10,12 @@ use pipeline::{
     AuditKind, Environment, Error, FollowerRecords, RemoteOutcome, RemoteVerdict,
     RequestAttributes, RequestContext,
 };
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::forwarding::encoding::{Decoder, Encoded};
-use crate::metadata::Credential;
+use crate::erased::{DecodedRequest, EncodedRequest, ErasedRequest, ErasedResponse};
+use crate::requests::execute::ServiceRequest;
 
 /// Where a request is served, and whether it may be retried.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -60,17 +59,13 @@ pub struct Record {
     pub ending: RemoteOutcome,
 }
 
-impl<N: Node> TypedRequest<N> for Record {
+impl<N: Node> ServiceRequest<N> for Record {
     const ACTION: Action = Action::Record;
     const KIND: RequestKind = RequestKind::Read;
     type Response = u64;
 
-    fn serve<'a>(
-        &'a self,
-        node: &'a N,
-        context: &'a mut RequestContext,
-    ) -> ResponseFuture<'a, u64> {
-        node.record(self, context)
+    async fn handle(&self, node: &N, context: &mut RequestContext) -> Result<u64, Error> {
+        node.record(self, context).await
     }
 }
 
@@ -80,54 +75,19 @@ impl<N: Node> TypedRequest<N> for Record {
 #[serde(deny_unknown_fields)]
 pub(crate) struct CatchUp {}
 
-impl<N: Node> TypedRequest<N> for CatchUp {
+impl<N: Node> ServiceRequest<N> for CatchUp {
     const ACTION: Action = Action::CatchUp;
     const KIND: RequestKind = RequestKind::Read;
     type Response = u64;
 
-    fn serve<'a>(&'a self, node: &'a N, _: &'a mut RequestContext) -> ResponseFuture<'a, u64> {
-        node.barrier()
+    async fn handle(&self, node: &N, _: &mut RequestContext) -> Result<u64, Error> {
+        node.barrier().await
     }
-}
-
-/// A request that the leader can execute. `N` is the node implementation: the real services or a
-/// test mock. Executing a request only borrows it, so that it can be retried.
-pub trait TypedRequest<N>: DeserializeOwned + Serialize + Send + Sync {
-    const ACTION: Action;
-    const KIND: RequestKind;
-    type Response: DeserializeOwned + Serialize + Send;
-
-    /// The request's resource, and the other attributes that access policies evaluate.
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::default()
-    }
-
-    /// If this is a login request, returns its credential, which is usually in the body. The
-    /// gateway checks it locally when the client's address has too many failed logins.
-    fn login_credential(&self, _connection: &Credential) -> Option<pipeline::Credential> {
-        None
-    }
-
-    /// The errors of the failed items in a batch response, in order.
-    fn item_errors(_response: &mut Self::Response) -> Vec<&mut Error> {
-        Vec::new()
-    }
-
-    /// Executes the request on the local node, without forwarding it.
-    fn serve<'a>(
-        &'a self,
-        node: &'a N,
-        context: &'a mut RequestContext,
-    ) -> ResponseFuture<'a, Self::Response>;
 }
 
 /// A future that yields a request's response. It is boxed so that the service code behind it is not
 /// compiled again in each calling crate.
 pub type ResponseFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
-
-/// A future that yields the encoded response to a forwarded request, or `None` if this node does
-/// not support the request.
-pub type EncodedFuture<'a> = Pin<Box<dyn Future<Output = Option<Encoded>> + Send + 'a>>;
 
 /// What the gateway needs from the local node. Tests implement this with a mock.
 pub trait Node: Clone + Send + Sync + 'static {
@@ -195,6 +155,13 @@ pub trait Node: Clone + Send + Sync + 'static {
     /// The time since this node last had contact with a leader, or `None` if it never had any.
     fn leader_contact_age(&self) -> Option<Duration>;
 
-    /// Decodes and serves a request that another node forwarded.
-    fn serve<'a>(&'a self, body: Decoder<'a>, context: RequestContext) -> EncodedFuture<'a>;
+    /// Decodes a request that another node forwarded. Returns `None` if this node does not support it.
+    fn decode(action: Action, body: EncodedRequest<'_>) -> Option<DecodedRequest<Self>>;
+
+    /// Executes a request on this node, without forwarding it.
+    fn execute<'a>(
+        &'a self,
+        request: ErasedRequest<'a, Self>,
+        context: &'a mut RequestContext,
+    ) -> ResponseFuture<'a, ErasedResponse>;
 }

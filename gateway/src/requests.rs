@@ -16,7 +16,7 @@ mod client_certificates;
 mod cluster;
 pub(crate) mod defaults;
 mod encryption;
-mod execute;
+pub(crate) mod execute;
 mod grants;
 mod issuers;
 mod key_transfer;

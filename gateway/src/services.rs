@@ -7,7 +7,7 @@ use access_service::AccessService;
 use audit_service::AuditService;
 use cluster_service::ClusterServices;
 use key_service::KeyService;
-use model_types::NodeId;
+use model_types::{Action, NodeId};
 use pipeline::{
     AuditRecorder, CallerRequests, Credential, Environment, Error, FollowerRecords, LocalState,
     Pipeline, RemoteVerdict, RequestContext,
@@ -15,9 +15,9 @@ use pipeline::{
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::forwarding::encoding::Decoder;
-use crate::node::{EncodedFuture, Node, Record, ResponseFuture};
-use crate::requests::registry;
+use crate::erased::{DecodedRequest, EncodedRequest, ErasedRequest, ErasedResponse};
+use crate::node::{Node, Record, ResponseFuture};
+use crate::requests::{execute, registry};
 
 /// The services that handle requests on this node. Clones share them.
 #[derive(Clone, Debug)]
@@ -160,7 +160,15 @@ impl Node for Services {
         self.local.time_since_leader_contact()
     }
 
-    fn serve<'a>(&'a self, body: Decoder<'a>, context: RequestContext) -> EncodedFuture<'a> {
-        registry::serve(self, body, context)
+    fn decode(action: Action, body: EncodedRequest<'_>) -> Option<DecodedRequest<Self>> {
+        registry::decode(action, body)
+    }
+
+    fn execute<'a>(
+        &'a self,
+        request: ErasedRequest<'a, Self>,
+        context: &'a mut RequestContext,
+    ) -> ResponseFuture<'a, ErasedResponse> {
+        execute::execute(self, request.0, context)
     }
 }

@@ -17,13 +17,14 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::forwarding::audit_records::serve_audit_records;
-use crate::forwarding::encoding::Decoder;
-use crate::forwarding::envelope::{serve, serve_forwarded};
-use crate::forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
-use crate::node::{
-    CatchUp, EncodedFuture, Node, Record, RequestKind, ResponseFuture, TypedRequest,
+use crate::erased::{
+    DecodedRequest, EncodedRequest, ErasedRequest, ErasedResponse, typed_requests,
 };
+use crate::forwarding::audit_records::serve_audit_records;
+use crate::forwarding::envelope::serve_forwarded;
+use crate::forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
+use crate::node::{CatchUp, Node, Record, RequestKind, ResponseFuture};
+use crate::requests::execute::ServiceRequest;
 use crate::requests::sealing::{BatchResults, OperationResult};
 use crate::requests::{Authenticate, Encrypt};
 use crate::{AdmittedRequest, Credential, Dispatcher, Gateway, GatewayOptions, RequestMetadata};
@@ -335,23 +336,30 @@ impl Node for MockNode {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the mock supports only these actions")]
-    fn serve<'a>(&'a self, body: Decoder<'a>, context: RequestContext) -> EncodedFuture<'a> {
-        let action = context.action;
+    fn decode(action: Action, mut body: EncodedRequest<'_>) -> Option<DecodedRequest<Self>> {
         match action {
-            Action::RotateKey => Box::pin(serve::<_, Change>(self, body, context)),
-            Action::Encrypt => Box::pin(serve::<_, Encrypt>(self, body, context)),
-            Action::Sign => Box::pin(serve::<_, Use>(self, body, context)),
-            Action::ListKeys => Box::pin(serve::<_, Read>(self, body, context)),
-            Action::TransferLeader => Box::pin(serve::<_, Once>(self, body, context)),
-            Action::RevokeToken => Box::pin(serve::<_, RevokeOwnToken>(self, body, context)),
-            Action::CreateToken => Box::pin(serve::<_, MakeSecret>(self, body, context)),
-            Action::ShowKey => Box::pin(serve::<_, CutOff>(self, body, context)),
-            Action::DisableKey => Box::pin(serve::<_, Panics>(self, body, context)),
-            Action::Authenticate => Box::pin(serve::<_, Authenticate>(self, body, context)),
-            Action::Record => Box::pin(serve::<_, Record>(self, body, context)),
-            Action::CatchUp => Box::pin(serve::<_, CatchUp>(self, body, context)),
-            _ => Box::pin(async { None }),
+            Action::RotateKey => body.decode::<_, Change>(),
+            Action::Encrypt => body.decode::<_, Encrypt>(),
+            Action::Sign => body.decode::<_, Use>(),
+            Action::ListKeys => body.decode::<_, Read>(),
+            Action::TransferLeader => body.decode::<_, Once>(),
+            Action::RevokeToken => body.decode::<_, RevokeOwnToken>(),
+            Action::CreateToken => body.decode::<_, MakeSecret>(),
+            Action::ShowKey => body.decode::<_, CutOff>(),
+            Action::DisableKey => body.decode::<_, Panics>(),
+            Action::Authenticate => body.decode::<_, Authenticate>(),
+            Action::Record => body.decode::<_, Record>(),
+            Action::CatchUp => body.decode::<_, CatchUp>(),
+            _ => None,
         }
+    }
+
+    fn execute<'a>(
+        &'a self,
+        request: ErasedRequest<'a, Self>,
+        context: &'a mut RequestContext,
+    ) -> ResponseFuture<'a, ErasedResponse> {
+        request.0.handle(self, context)
     }
 }
 
@@ -404,20 +412,22 @@ macro_rules! mock_requests {
         #[serde(deny_unknown_fields)]
         pub struct $name {}
 
-        impl TypedRequest<MockNode> for $name {
+        impl ServiceRequest<MockNode> for $name {
             const ACTION: Action = Action::$action;
             const KIND: RequestKind = RequestKind::$kind;
             /// The id of the node that executed the request.
             type Response = NodeId;
 
-            fn serve<'a>(
-                &'a self,
-                $node: &'a MockNode,
-                $context: &'a mut RequestContext,
-            ) -> ResponseFuture<'a, NodeId> {
-                Box::pin(async move { $serve.await })
+            async fn handle(
+                &self,
+                $node: &MockNode,
+                $context: &mut RequestContext,
+            ) -> Result<NodeId, Error> {
+                $serve.await
             }
         }
+
+        typed_requests!(MockNode: $name);
     )*};
 }
 
@@ -434,49 +444,44 @@ mock_requests! {
     UnknownToLeader: MakeSnapshot Read = |node, context| ready(act(node, context));
 }
 
-impl TypedRequest<MockNode> for Authenticate {
+impl ServiceRequest<MockNode> for Authenticate {
     const ACTION: Action = Action::Authenticate;
     const KIND: RequestKind = RequestKind::Read;
     type Response = ();
 
-    fn serve<'a>(
-        &'a self,
-        node: &'a MockNode,
-        context: &'a mut RequestContext,
-    ) -> ResponseFuture<'a, ()> {
-        let known = node.knows(&context.credential);
-        Box::pin(ready(if known { Ok(()) } else { Err(Error::Unauthenticated) }))
+    async fn handle(&self, node: &MockNode, context: &mut RequestContext) -> Result<(), Error> {
+        if node.knows(&context.credential) { Ok(()) } else { Err(Error::Unauthenticated) }
     }
 }
 
 /// The mock's encryption returns the bytes `ciphertext` for every item.
-impl TypedRequest<MockNode> for Encrypt {
+impl ServiceRequest<MockNode> for Encrypt {
     const ACTION: Action = Action::Encrypt;
     const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
-    fn serve<'a>(
-        &'a self,
-        node: &'a MockNode,
-        context: &'a mut RequestContext,
-    ) -> ResponseFuture<'a, BatchResults> {
-        Box::pin(async move {
-            act(node, context)?;
-            node.audit(Action::Encrypt, context);
-            let result = || OperationResult {
-                secret: None,
-                bytes: b"ciphertext".to_vec(),
-                public_key: Vec::new(),
-                scheme: None,
-                is_invalid: false,
-                is_compromised: false,
-                key: self.name.to_string(),
-                version: Version(1),
-            };
-            Ok(self.items.iter().map(|_| Ok(result())).collect())
-        })
+    async fn handle(
+        &self,
+        node: &MockNode,
+        context: &mut RequestContext,
+    ) -> Result<BatchResults, Error> {
+        act(node, context)?;
+        node.audit(Action::Encrypt, context);
+        let result = || OperationResult {
+            secret: None,
+            bytes: b"ciphertext".to_vec(),
+            public_key: Vec::new(),
+            scheme: None,
+            is_invalid: false,
+            is_compromised: false,
+            key: self.name.to_string(),
+            version: Version(1),
+        };
+        Ok(self.items.iter().map(|_| Ok(result())).collect())
     }
 }
+
+typed_requests!(MockNode: Authenticate, Encrypt);
 
 /// Records the request as executed if the node is the leader and the credential is valid.
 fn act(node: &MockNode, context: &RequestContext) -> Result<NodeId, Error> {

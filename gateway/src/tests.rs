@@ -15,8 +15,8 @@ use model_types::{Namespace, NodeId, OperationId};
 use pipeline::{Error, Precondition, RequestOrigin};
 use tokio::time::Instant;
 
+use crate::erased::TypedRequest;
 use crate::forwarding::envelope;
-use crate::node::TypedRequest;
 use crate::testing::{
     Change, CutOff, Fault, LEADER_WAIT, MakeSecret, MockCluster, MockNode, Once, Panics, Read,
     RevokeOwnToken, Status, TOKEN, UnknownToLeader, Use,

@@ -43,9 +43,9 @@ impl<N: Node> Dispatcher<N> {
         let started_at = Instant::now();
         let operation = self.node().environment().new_operation_id().map_err(Error::from)?;
         let request = RequestMetadata::internal(operation, deadline);
-        let outcome = match self.send(&request, &CatchUp {}).await {
+        let outcome = match self.send_erased(&request, &CatchUp {}).await {
             Ok(index) => {
-                self.node().wait_applied(index, deadline).await?;
+                self.node().wait_applied(index.downcast(), deadline).await?;
                 CatchUpOutcome::Current
             }
             Err(GatewayError::UnsupportedByLeader) => CatchUpOutcome::LegacyLeader,

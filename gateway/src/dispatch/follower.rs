@@ -8,8 +8,9 @@ use pipeline::{Error, RequestContext, RequestProgress};
 use tokio::sync::watch;
 use tokio::time::timeout_at;
 
-use super::erased::ErasedRequest;
 use super::{AttemptOutcome, Dispatcher, unless_leader_changes};
+use crate::erased::DynRequest;
+use crate::forwarding::envelope;
 use crate::forwarding::legacy::AttemptError;
 use crate::metadata::RequestMetadata;
 use crate::metrics::{FOLLOWER_OPERATIONS, FollowerOutcome};
@@ -23,14 +24,17 @@ impl<N: Node> Dispatcher<N> {
         leader: NodeId,
         request: &RequestMetadata,
         context: &mut RequestContext,
-        typed: &mut dyn ErasedRequest,
+        body: &dyn DynRequest<N>,
         watch: &watch::Receiver<Option<(u64, NodeId)>>,
     ) -> Option<AttemptOutcome> {
-        let kind = typed.kind();
+        let kind = body.kind();
         let on_follower = RequestProgress::on_follower(self.records.committer(leader, request));
         let before = std::mem::replace(&mut context.progress, on_follower);
         let result = {
-            let attempt = pin!(timeout_at(request.deadline, typed.serve(context)));
+            let attempt = pin!(timeout_at(
+                request.deadline,
+                envelope::execute_locally(self.node(), body, context)
+            ));
             unless_leader_changes(attempt, watch, leader, kind).await
         };
         let leaf = std::mem::replace(&mut context.progress, before).leaf;

@@ -8,8 +8,8 @@ use tokio::time::Instant;
 use values::report::{ReportCluster, ReportPeriod};
 
 use super::Dispatcher;
-use super::erased::PendingRequest;
 use crate::admission::AdmittedRequest;
+use crate::erased::TypedRequest;
 use crate::error::GatewayError;
 use crate::metadata::{RequestMetadata, Routing};
 use crate::node::Node;
@@ -55,12 +55,10 @@ impl Dispatcher<Services> {
             ..request
         };
         let typed = RecordReport { hashes };
-        let mut context = self.new_context(&request, &typed);
-        match self
-            .send_to_leader(&request, &mut context, &mut PendingRequest::new(self.node(), &typed))
-            .await
-        {
-            Ok(()) => context.progress.leaf.ok_or(Error::OutcomeUnknown),
+        let body = typed.erase().0;
+        let mut context = self.new_context(&request, body);
+        match self.send_to_leader(&request, &mut context, body).await {
+            Ok(_) => context.progress.leaf.ok_or(Error::OutcomeUnknown),
             Err(GatewayError::Service(error)) => Err(error),
             Err(_) => Err(Error::OutcomeUnknown),
         }

@@ -4,90 +4,95 @@
 //! its default. An unknown field is ignored in a response but rejected in a request, so that a
 //! leader never executes only part of a request.
 
+mod decoder;
 #[cfg(test)]
 mod decoder_tests;
 
 use std::io::{self, Write};
 
-use rmp_serde::config::BytesMode;
-use rmp_serde::decode::ReadRefReader;
-use rmp_serde::{Deserializer, Serializer};
+use rmp_serde::Serializer;
+use rmp_serde::config::{BytesMode, DefaultConfig, StructMapConfig};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use zeroize::Zeroizing;
 
-pub(crate) type DecodeError = rmp_serde::decode::Error;
+pub(crate) use self::decoder::{DecodeError, Decoder, expected};
 
-/// The deepest nesting of arrays and maps that is decoded. Without a limit the stack could overflow.
-const DEPTH_MAX: usize = 64;
+const INFALLIBLE: &str = "serializing a message to memory cannot fail";
 
 /// An encoded message. It may contain a plaintext or a credential, so it is zeroized on drop.
-pub type Encoded = Zeroizing<Vec<u8>>;
+pub(crate) type Encoded = Zeroizing<Vec<u8>>;
 
 pub(crate) fn encode(value: &impl Serialize) -> Encoded {
-    let mut size = ByteCounter(0);
-    write(value, &mut size);
-    // Allocate the exact size, because a growing buffer would leave copies of secrets in memory.
-    let mut bytes = Zeroizing::new(Vec::with_capacity(size.0));
-    write(value, &mut *bytes);
-    bytes
+    encode_with(&|encoder| encoder.write(value))
 }
 
-/// Encodes two values, one after the other, into one buffer.
-pub(crate) fn encode_pair(head: &impl Serialize, value: &impl Serialize) -> Encoded {
-    let mut size = ByteCounter(0);
-    write(head, &mut size);
-    write(value, &mut size);
-    let mut bytes = Zeroizing::new(Vec::with_capacity(size.0));
-    write(head, &mut *bytes);
-    write(value, &mut *bytes);
-    bytes
+/// Encodes what `write` writes. It is called twice, first to measure the message, because a growing
+/// buffer would leave copies of secrets in memory.
+pub(crate) fn encode_with(write: &dyn Fn(&mut Encoder)) -> Encoded {
+    let run = |bytes: Option<Encoded>| {
+        let serializer = Serializer::new(Output { length: 0, bytes });
+        let mut encoder = Encoder(serializer.with_struct_map().with_bytes(BytesMode::ForceAll));
+        write(&mut encoder);
+        encoder.0.into_inner()
+    };
+    let buffer = Zeroizing::new(Vec::with_capacity(run(None).length));
+    run(Some(buffer)).bytes.unwrap_or_default()
 }
 
-/// Reads consecutive values from a slice. It has no buffer, so it leaves no copies of secrets.
-pub struct Decoder<'a>(Deserializer<ReadRefReader<'a, [u8]>>);
+/// Writes consecutive values.
+pub(crate) struct Encoder(Serializer<Output, StructMapConfig<DefaultConfig>>);
 
-impl<'a> Decoder<'a> {
-    pub(crate) fn new(bytes: &'a [u8]) -> Self {
-        let mut deserializer = Deserializer::from_read_ref(bytes);
-        // Add one, because `rmp-serde` rejects nesting that reaches its depth limit.
-        deserializer.set_max_depth(DEPTH_MAX + 1);
-        Self(deserializer)
+impl Encoder {
+    pub(crate) fn write(&mut self, value: &impl Serialize) {
+        value.serialize(&mut self.0).expect(INFALLIBLE);
     }
 
-    pub(crate) fn read<T: DeserializeOwned>(&mut self) -> Result<T, DecodeError> {
-        T::deserialize(&mut self.0)
+    /// Writes the name of an enum's variant. Its content must follow.
+    pub(crate) fn variant(&mut self, name: &str) {
+        rmp::encode::write_map_len(self.0.get_mut(), 1).expect(INFALLIBLE);
+        self.write(&name);
     }
-}
 
-impl std::fmt::Debug for Decoder<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Decoder").finish_non_exhaustive()
+    /// Writes the header of an array. Its elements must follow.
+    pub(crate) fn array(&mut self, length: u32) {
+        rmp::encode::write_array_len(self.0.get_mut(), length).expect(INFALLIBLE);
     }
 }
 
-#[cfg(test)]
-pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
-    Decoder::new(bytes).read()
+/// Counts bytes, and keeps them if it has a buffer. One type does both, so that the serializer of
+/// each message is compiled only once.
+struct Output {
+    length: usize,
+    bytes: Option<Encoded>,
 }
 
-fn write(value: &impl Serialize, to: &mut impl Write) {
-    let mut serializer = Serializer::new(to).with_struct_map().with_bytes(BytesMode::ForceAll);
-    value.serialize(&mut serializer).expect("serializing a message to memory cannot fail");
-}
-
-/// A writer that only counts bytes.
-struct ByteCounter(usize);
-
-impl Write for ByteCounter {
+impl Write for Output {
+    #[inline]
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0 += bytes.len();
+        self.length += bytes.len();
+        if let Some(buffer) = &mut self.bytes {
+            buffer.extend_from_slice(bytes);
+        }
         Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// Encodes two values, one after the other, into one buffer.
+#[cfg(test)]
+pub(crate) fn encode_pair(head: &impl Serialize, value: &impl Serialize) -> Encoded {
+    encode_with(&|encoder| {
+        encoder.write(head);
+        encoder.write(value);
+    })
+}
+
+#[cfg(test)]
+pub(crate) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+    Decoder::new(bytes).read()
 }
 
 #[cfg(test)]

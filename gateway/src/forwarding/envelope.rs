@@ -13,9 +13,10 @@ use pipeline::{Error, ErrorDetail, IdempotencyKey, Precondition, RequestContext}
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::forwarding::encoding::{DecodeError, Decoder, Encoded, encode, encode_pair};
+use crate::erased::{DynRequest, EncodedRequest, ErasedRequest, ErasedResponse};
+use crate::forwarding::encoding::{DecodeError, Decoder, Encoded, encode, encode_with, expected};
 use crate::metadata::{Credential, RequestMetadata, Routing};
-use crate::node::{Node, ResponseFuture, TypedRequest};
+use crate::node::Node;
 
 /// The first byte of a typed request on the forwarding channel between nodes.
 pub const REQUEST_PREFIX: u8 = 4;
@@ -63,7 +64,9 @@ struct RequestHead {
     reason: Option<String>,
 }
 
-/// The leader's response to a forwarded request.
+/// The format of the leader's response to a forwarded request. [`encode_response`] and
+/// [`decode_response`] handle it without knowing `T`, and the tests compare them with this type.
+#[cfg(test)]
 #[derive(Deserialize, Serialize)]
 enum ResponseEnvelope<T> {
     Answered(Result<T, Error>),
@@ -80,13 +83,17 @@ pub(crate) fn remaining(deadline: Instant, now: Instant) -> Duration {
     remaining.saturating_sub((remaining / 10).min(RETURN_TRIP_MARGIN))
 }
 
-pub(crate) fn encode_request<N, A: TypedRequest<N>>(
+pub(crate) fn encode_request<N>(
     request: &RequestMetadata,
-    typed: &A,
+    body: &dyn DynRequest<N>,
     attempt: u16,
     now: Instant,
 ) -> Bytes {
-    Bytes::from_owner(encode_pair(&request_head(request, A::ACTION, attempt, now), typed))
+    let head = request_head(request, body.action(), attempt, now);
+    Bytes::from_owner(encode_with(&|encoder| {
+        encoder.write(&head);
+        body.encode(encoder);
+    }))
 }
 
 fn request_head(
@@ -161,53 +168,54 @@ pub(crate) fn decode_request(
 /// should be zeroized on drop. Protocol crates cannot use this function to bypass the gateway's
 /// checks, because they have no access to a `Node`.
 pub async fn serve_forwarded<N: Node>(node: &N, from: NodeId, payload: Bytes) -> Bytes {
-    let response = match decode_request(from, &payload, Instant::now()) {
-        Some((body, context)) => node.serve(body, context).await,
-        None => None,
-    };
-    Bytes::from_owner(response.unwrap_or_else(|| {
+    let decoded = decode_request(from, &payload, Instant::now()).and_then(|(body, context)| {
+        Some((N::decode(context.action, EncodedRequest(body))?, context))
+    });
+    let Some((request, mut context)) = decoded else {
         tracing::warn!("cannot decode a forwarded request: its sender may run a newer version");
-        not_served()
-    }))
-}
-
-/// Decodes a forwarded request of type `A`, serves it and encodes the response.
-pub(crate) async fn serve<N, A: TypedRequest<N>>(
-    node: &N,
-    mut body: Decoder<'_>,
-    mut context: RequestContext,
-) -> Option<Encoded> {
-    let typed: A = body.read().ok()?;
-    context.attributes = typed.attributes();
-    let result = catch_panic(typed.serve(node, &mut context)).await;
-    Some(encode_response(result, context.progress.leaf, A::item_errors))
+        return Bytes::from_owner(not_served());
+    };
+    context.attributes = request.0.attributes();
+    let result = execute_locally(node, &*request.0, &mut context).await;
+    Bytes::from_owner(encode_response(result, context.progress.leaf))
 }
 
 /// Encodes the leader's response to a forwarded request. If any error in it has an [`ErrorDetail`],
 /// the details are appended after the main message, one list entry per error. This is compatible
 /// with release 0.2.0, which ignores trailing data.
-fn encode_response<T: Serialize>(
-    mut result: Result<T, Error>,
-    leaf: Option<u64>,
-    item_errors: ItemErrors<T>,
-) -> Encoded {
-    let details = collect_details(&errors(&mut result, item_errors));
-    let envelope = match leaf {
-        Some(leaf) => ResponseEnvelope::Recorded(result, leaf),
-        None => ResponseEnvelope::Answered(result),
-    };
-    match details {
-        Some(details) => encode_pair(&envelope, &details),
-        None => encode(&envelope),
-    }
+fn encode_response(mut result: Result<ErasedResponse, Error>, leaf: Option<u64>) -> Encoded {
+    let details = collect_details(&errors(&mut result));
+    encode_with(&|encoder| {
+        if leaf.is_some() {
+            encoder.variant("Recorded");
+            encoder.array(2);
+        } else {
+            encoder.variant("Answered");
+        }
+        match &result {
+            Ok(response) => {
+                encoder.variant("Ok");
+                response.encode(encoder);
+            }
+            Err(error) => {
+                encoder.variant("Err");
+                encoder.write(error);
+            }
+        }
+        if let Some(leaf) = &leaf {
+            encoder.write(leaf);
+        }
+        if let Some(details) = &details {
+            encoder.write(details);
+        }
+    })
 }
 
-type ItemErrors<T> = fn(&mut T) -> Vec<&mut Error>;
 type ErrorDetails = Vec<Option<ErrorDetail>>;
 
-fn errors<T>(result: &mut Result<T, Error>, item_errors: ItemErrors<T>) -> Vec<&mut Error> {
+fn errors(result: &mut Result<ErasedResponse, Error>) -> Vec<&mut Error> {
     match result {
-        Ok(response) => item_errors(response),
+        Ok(response) => response.item_errors(),
         Err(error) => vec![error],
     }
 }
@@ -232,59 +240,96 @@ fn restore_details(errors: Vec<&mut Error>, trailer: &mut Decoder<'_>) {
     }
 }
 
-/// Turns a panic while serving a request into an internal error. Without a response, the request
-/// would be retried and could cause the same panic on another node.
-pub(crate) async fn catch_panic<T>(future: ResponseFuture<'_, T>) -> Result<T, Error> {
-    let response = panics::contain_future(pin!(future)).await;
+/// Executes a request on this node, and turns a panic into an internal error. Without a response,
+/// the request would be retried and could cause the same panic on another node.
+pub(crate) async fn execute_locally<N: Node>(
+    node: &N,
+    request: &dyn DynRequest<N>,
+    context: &mut RequestContext,
+) -> Result<ErasedResponse, Error> {
+    let response =
+        panics::contain_future(pin!(node.execute(ErasedRequest(request), context))).await;
     response.unwrap_or_else(|panicked| Err(Error::Internal(panicked.to_string())))
 }
 
 pub(crate) fn not_served() -> Encoded {
-    encode(&ResponseEnvelope::<()>::NotServed)
+    encode(&"NotServed")
 }
 
 /// Decodes the leader's response, and stores the index of the request's audit record in `leaf`.
 /// `Ok(None)` means that the leader does not support the request. If decoding fails, the request
 /// may or may not have taken effect.
-pub(crate) fn decode_response<T: serde::de::DeserializeOwned>(
+pub(crate) fn decode_response<N>(
+    request: &dyn DynRequest<N>,
     response: &[u8],
     leaf: &mut Option<u64>,
-    item_errors: ItemErrors<T>,
-) -> Result<Option<Result<T, Error>>, DecodeError> {
+) -> Result<Option<Result<ErasedResponse, Error>>, DecodeError> {
     let mut decoder = Decoder::new(response);
-    let mut result = match decoder.read()? {
-        ResponseEnvelope::NotServed => return Ok(None),
-        ResponseEnvelope::Answered(result) => result,
-        ResponseEnvelope::Recorded(result, index) => {
-            *leaf = Some(index);
-            result
-        }
+    let is_recorded = match decoder.variant()? {
+        ("NotServed", false) => return Ok(None),
+        ("Answered", true) => false,
+        ("Recorded", true) => true,
+        _ => return Err(expected("a response")),
     };
-    restore_details(errors(&mut result, item_errors), &mut decoder);
+    if is_recorded {
+        decoder.array(2)?;
+    }
+    let mut result = match decoder.variant()? {
+        ("Ok", true) => Ok(request.decode_response(&mut decoder)?),
+        ("Err", true) => Err(decoder.read()?),
+        _ => return Err(expected("a result")),
+    };
+    if is_recorded {
+        *leaf = Some(decoder.read()?);
+    }
+    restore_details(errors(&mut result), &mut decoder);
     Ok(Some(result))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::requests::sealing::batch_errors;
+    use crate::requests::Sign;
+    use crate::requests::sealing::BatchResults;
+    use crate::services::Services;
+
+    fn decode(bytes: &[u8]) -> (Result<ErasedResponse, Error>, Option<u64>) {
+        let request = Sign { name: model_types::KeyName::new("k").unwrap(), items: Vec::new() };
+        let mut leaf = None;
+        (decode_response::<Services>(&request, bytes, &mut leaf).unwrap().unwrap(), leaf)
+    }
 
     fn details_in(bytes: &[u8]) -> Option<ErrorDetails> {
-        let mut result = decode_response(bytes, &mut None, batch_errors).unwrap().unwrap();
-        collect_details(&errors(&mut result, batch_errors))
+        collect_details(&errors(&mut decode(bytes).0))
+    }
+
+    #[test]
+    fn responses_are_encoded_like_the_envelope() {
+        let results = || -> [Result<BatchResults, Error>; 2] {
+            [Ok(vec![Err(Error::Cryptographic)]), Err(Error::Forbidden)]
+        };
+        let answered = results().map(|result| (ResponseEnvelope::Answered(result), None));
+        let recorded = results().map(|result| (ResponseEnvelope::Recorded(result, 7), Some(7)));
+        for (envelope, expected_leaf) in answered.into_iter().chain(recorded) {
+            let bytes = encode(&envelope);
+            let (result, leaf) = decode(&bytes);
+            assert_eq!(leaf, expected_leaf);
+            assert_eq!(encode_response(result, leaf), bytes);
+        }
+        assert_eq!(not_served(), encode(&ResponseEnvelope::<()>::NotServed));
     }
 
     #[test]
     fn error_details_follow_an_unchanged_envelope() {
         let error = Error::invalid_field("ttl", "too long");
         let detail = Some(ErrorDetail::Field { name: "ttl".into() });
-        for (result, expected) in [
-            (Err(error.clone()), vec![detail.clone()]),
-            (Ok(vec![Err(Error::Cryptographic), Err(error)]), vec![None, detail]),
-        ] {
+        let items: BatchResults = vec![Err(Error::Cryptographic), Err(error.clone())];
+        for (result, expected) in
+            [(Err(error), vec![detail.clone()]), (Ok(items), vec![None, detail])]
+        {
             let envelope =
                 encode(&ResponseEnvelope::Recorded(result.as_ref().map_err(Error::clone), 7));
-            let bytes = encode_response(result, Some(7), batch_errors);
+            let bytes = encode_response(crate::erased::erase_response(result), Some(7));
             assert!(bytes.starts_with(&envelope));
             assert_eq!(details_in(&bytes), Some(expected));
             assert_eq!(details_in(&envelope), None, "an older node sends no details");

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::execute::ServiceRequest;
 use super::sealing::{
     self, BatchResults, OperationResult, Recipient, SecretOutput, all_sealed, as_operation_items,
-    batch_errors, perform_batch, to_batch_results,
+    perform_batch, to_batch_results,
 };
 use crate::node::RequestKind;
 use crate::services::Services;
@@ -28,10 +28,6 @@ impl ServiceRequest for Encrypt {
 
     fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
-    }
-
-    fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
-        batch_errors(response)
     }
 
     async fn handle(
@@ -62,10 +58,6 @@ impl ServiceRequest for Decrypt {
         RequestAttributes::from(&self.name).sealed(all_sealed(self.items.len(), &self.recipients))
     }
 
-    fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
-        batch_errors(response)
-    }
-
     async fn handle(
         &self,
         services: &Services,
@@ -93,10 +85,6 @@ impl ServiceRequest for DecryptAny {
         RequestAttributes::default().sealed(all_sealed(self.items.len(), &self.recipients))
     }
 
-    fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
-        batch_errors(response)
-    }
-
     async fn handle(
         &self,
         services: &Services,
@@ -121,10 +109,6 @@ impl ServiceRequest for Reencrypt {
 
     fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
-    }
-
-    fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
-        batch_errors(response)
     }
 
     async fn handle(

@@ -1,11 +1,12 @@
 //! The request with which the operators regain access after all admin credentials are lost.
 
 use model_types::{Action, Span, TokenId};
-use pipeline::{OperatorConsent, RequestContext};
+use pipeline::{Error, OperatorConsent, RequestContext};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use crate::node::{RequestKind, ResponseFuture, TypedRequest};
+use super::execute::ServiceRequest;
+use crate::node::RequestKind;
 use crate::services::Services;
 
 /// Creates an admin token, authorized by the operators' signatures instead of a credential. It is
@@ -17,16 +18,16 @@ pub(crate) struct RecoverAccess {
     pub(crate) ttl: Span,
 }
 
-impl TypedRequest<Services> for RecoverAccess {
+impl ServiceRequest for RecoverAccess {
     const ACTION: Action = Action::RecoverAccess;
     const KIND: RequestKind = RequestKind::NonIdempotent;
     type Response = (TokenId, Zeroizing<String>);
 
-    fn serve<'a>(
-        &'a self,
-        node: &'a Services,
-        context: &'a mut RequestContext,
-    ) -> ResponseFuture<'a, Self::Response> {
-        Box::pin(node.access.recover(context, &self.consent, self.ttl))
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut RequestContext,
+    ) -> Result<Self::Response, Error> {
+        services.access.recover(context, &self.consent, self.ttl).await
     }
 }

@@ -1,14 +1,13 @@
 //! Maps each action to its request type. An action that is missing here fails to compile.
 
 use model_types::Action;
-use pipeline::RequestContext;
 
+use super::execute::ServiceRequest;
 use super::recovery::RecoverAccess;
 #[allow(clippy::wildcard_imports, reason = "the list below names every request")]
 use super::*;
-use crate::forwarding::encoding::Decoder;
-use crate::forwarding::envelope;
-use crate::node::{CatchUp, EncodedFuture, Record, RequestKind, TypedRequest};
+use crate::erased::{DecodedRequest, EncodedRequest, typed_requests};
+use crate::node::{CatchUp, Record, RequestKind};
 use crate::services::Services;
 
 macro_rules! registry {
@@ -18,24 +17,25 @@ macro_rules! registry {
             match action {
                 $(Action::$public)|* => RequestKind::Public,
                 $(Action::$local)|* => RequestKind::Local,
-                $(Action::$request => <$request as TypedRequest<Services>>::KIND,)*
+                $(Action::$request => <$request as ServiceRequest>::KIND,)*
             }
         }
 
-        /// Decodes and serves a forwarded request, whose type follows from its action.
-        pub(crate) fn serve<'a>(
-            node: &'a Services,
-            body: Decoder<'a>,
-            context: RequestContext,
-        ) -> EncodedFuture<'a> {
-            match context.action {
-                $(Action::$public)|* | $(Action::$local)|* => Box::pin(async { None }),
-                $(Action::$request => Box::pin(envelope::serve::<_, $request>(node, body, context)),)*
+        typed_requests!(Services: $($request),*);
+
+        /// Decodes a forwarded request, whose type follows from its action.
+        pub(crate) fn decode(
+            action: Action,
+            mut body: EncodedRequest<'_>,
+        ) -> Option<DecodedRequest<Services>> {
+            match action {
+                $(Action::$public)|* | $(Action::$local)|* => None,
+                $(Action::$request => body.decode::<_, $request>(),)*
             }
         }
 
         #[cfg(test)]
-        pub(crate) fn add_to_golden_test(requests: &mut envelope::golden_tests::Requests) {
+        pub(crate) fn add_to_golden_test(requests: &mut crate::forwarding::envelope::golden_tests::Requests) {
             $(requests.add::<$request>();)*
         }
     };

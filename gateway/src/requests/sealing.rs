@@ -49,10 +49,6 @@ pub struct OperationResult {
 
 pub(crate) type BatchResults = Vec<Result<OperationResult, Error>>;
 
-pub(crate) fn batch_errors(results: &mut BatchResults) -> Vec<&mut Error> {
-    results.iter_mut().filter_map(|result| result.as_mut().err()).collect()
-}
-
 impl Recipient {
     /// Creates a recipient from a raw public key. Secrets sealed to it are bound to `aad`.
     pub fn new(public: Vec<u8>, aad: &[u8]) -> Self {

@@ -6,7 +6,7 @@ use pipeline::{Error, RequestAttributes, RequestContext};
 use serde::{Deserialize, Serialize};
 
 use super::execute::ServiceRequest;
-use super::sealing::{BatchResults, as_operation_items, batch_errors, perform_batch};
+use super::sealing::{BatchResults, as_operation_items, perform_batch};
 use crate::node::RequestKind;
 use crate::services::Services;
 
@@ -49,10 +49,6 @@ impl ServiceRequest for Sign {
         RequestAttributes::from(&self.name)
     }
 
-    fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
-        batch_errors(response)
-    }
-
     async fn handle(
         &self,
         services: &Services,
@@ -77,10 +73,6 @@ impl ServiceRequest for Verify {
 
     fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
-    }
-
-    fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
-        batch_errors(response)
     }
 
     async fn handle(
@@ -109,10 +101,6 @@ impl ServiceRequest for Mac {
         RequestAttributes::from(&self.name)
     }
 
-    fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
-        batch_errors(response)
-    }
-
     async fn handle(
         &self,
         services: &Services,
@@ -137,10 +125,6 @@ impl ServiceRequest for VerifyMac {
 
     fn attributes(&self) -> RequestAttributes {
         RequestAttributes::from(&self.name)
-    }
-
-    fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
-        batch_errors(response)
     }
 
     async fn handle(

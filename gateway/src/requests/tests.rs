@@ -10,8 +10,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::execute::ServiceRequest;
 use super::*;
-use crate::{Recipient, TypedRequest};
+use crate::Recipient;
 
 /// Asserts that an unknown field is rejected at any depth. Otherwise an older leader would execute
 /// part of a request and report success.

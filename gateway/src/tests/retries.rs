@@ -162,18 +162,14 @@ async fn a_forwarded_request_goes_no_further() {
 async fn a_truncated_request_is_not_executed() {
     let cluster = MockCluster::new(Some(2));
     let dispatcher = cluster.dispatcher(2);
-    let payload =
-        envelope::encode_request::<MockNode, _>(&request(), &Change {}, 1, Instant::now());
+    let payload = envelope::encode_request::<MockNode>(&request(), &Change {}, 1, Instant::now());
     for cut in 0..payload.len() {
         envelope::serve_forwarded(dispatcher.node(), NodeId(1), payload.slice(..cut)).await;
     }
     assert!(cluster.executed().is_empty());
-    let not_served = envelope::decode_response::<NodeId>(
-        &envelope::serve_forwarded(dispatcher.node(), NodeId(1), Bytes::new()).await,
-        &mut None,
-        |_| Vec::new(),
-    );
-    assert_eq!(not_served.unwrap(), None);
+    let response = envelope::serve_forwarded(dispatcher.node(), NodeId(1), Bytes::new()).await;
+    let not_served = envelope::decode_response::<MockNode>(&Change {}, &response, &mut None);
+    assert!(not_served.unwrap().is_none());
     envelope::serve_forwarded(dispatcher.node(), NodeId(1), payload).await;
     assert_eq!(cluster.executed().len(), 1);
 }

@@ -7,8 +7,9 @@ use bytes::Bytes;
 use gateway::listener::{ClientInfo, RequestOutcome};
 use gateway::requests::ShowAttributes;
 use gateway::{
-    AdmittedRequest, AuditTarget, BodyError, BodySource, Credential, Gateway, GatewayError,
-    IncomingRequest, KeyObject, KeyReference, RequestError, RequestOptions, Services, TypedRequest,
+    AdmittedRequest, AuditTarget, BodyError, BodySource, Credential, ErasedRequest, ErasedResponse,
+    Gateway, GatewayError, IncomingRequest, KeyObject, KeyReference, RequestError, RequestOptions,
+    Services, TypedRequest,
 };
 use model_types::{Action, KeyId, KeyName, Revision, Time};
 use pipeline::{Error, Precondition, RequestTarget};
@@ -90,9 +91,9 @@ impl<'a> Session<'a> {
         &self,
         typed: &A,
     ) -> Result<A::Response, Failure> {
-        self.dispatch(RequestOptions::default(), typed, |error| Err(error.into()))
-            .await?
-            .ok_or_else(|| unexpected().into())
+        let response =
+            self.dispatch(RequestOptions::default(), typed.erase(), |error| Err(error.into()));
+        Ok(response.await?.ok_or_else(unexpected)?.downcast())
     }
 
     /// Sends a change that applies only if the key is unchanged. Returns whether it was.
@@ -106,7 +107,7 @@ impl<'a> Session<'a> {
             ..RequestOptions::default()
         };
         let response =
-            self.dispatch(options, typed, |error| unless(&Error::RevisionMismatch, error));
+            self.dispatch(options, typed.erase(), |error| unless(&Error::RevisionMismatch, error));
         Ok(response.await?.is_some())
     }
 
@@ -188,19 +189,20 @@ impl<'a> Session<'a> {
     }
 
     /// Dispatches one request. `tolerate` can turn an error into `None`.
-    async fn dispatch<A: TypedRequest<Services>>(
+    async fn dispatch(
         &self,
         options: RequestOptions,
-        typed: &A,
+        body: ErasedRequest<'_, Services>,
         tolerate: fn(GatewayError) -> Result<(), RequestError<Failure>>,
-    ) -> Result<Option<A::Response>, Failure> {
+    ) -> Result<Option<ErasedResponse>, Failure> {
+        let action = body.action();
         let dispatch = |request| async move {
-            match self.gateway.dispatcher().dispatch(&request, typed).await {
+            match self.gateway.dispatcher().dispatch_erased(&request, body).await {
                 Ok(response) => Ok(Some(response)),
                 Err(error) => tolerate(error).map(|()| None),
             }
         };
-        let response = Box::pin(self.serve(A::ACTION, options, dispatch)).await?;
+        let response = Box::pin(self.serve(action, options, dispatch)).await?;
         self.was_served.store(true, Relaxed);
         Ok(response)
     }

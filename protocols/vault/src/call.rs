@@ -5,7 +5,8 @@ use axum::http::request::Parts;
 use gateway::http::HttpBody;
 use gateway::listener::ClientInfo;
 use gateway::{
-    AdmittedRequest, Credential, Gateway, IncomingRequest, RequestOptions, Services, TypedRequest,
+    AdmittedRequest, Credential, ErasedRequest, ErasedResponse, Gateway, IncomingRequest,
+    RequestOptions, Services, TypedRequest,
 };
 use model::Key;
 use model_types::{KeyName, Time};
@@ -51,9 +52,18 @@ impl Call<'_> {
         dry_run: bool,
         typed: &R,
     ) -> Result<R::Response, VaultError> {
+        Ok(self.admit_and_dispatch(credential, dry_run, typed.erase()).await?.downcast())
+    }
+
+    async fn admit_and_dispatch(
+        &self,
+        credential: &Credential,
+        dry_run: bool,
+        body: ErasedRequest<'_, Services>,
+    ) -> Result<ErasedResponse, VaultError> {
         let ids = self.gateway.request_ids(Some(self.request.id.as_bytes()));
         let incoming = IncomingRequest {
-            action: R::ACTION,
+            action: body.action(),
             ids: &ids,
             client: self.client,
             credential: Ok(credential.clone()),
@@ -67,7 +77,11 @@ impl Call<'_> {
                 dry_run,
                 ..RequestOptions::default()
             };
-            Ok(self.gateway.dispatcher().dispatch(&request.with_options(options), typed).await?)
+            Ok(self
+                .gateway
+                .dispatcher()
+                .dispatch_erased(&request.with_options(options), body)
+                .await?)
         };
         Box::pin(self.gateway.serve(incoming, handle)).await.result
     }

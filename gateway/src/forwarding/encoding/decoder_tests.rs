@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 use serde::de::IgnoredAny;
 
+use super::decoder::DEPTH_MAX;
 use super::*;
 
 #[derive(Clone, Debug, serde::Deserialize, PartialEq, Serialize)]
@@ -102,6 +103,12 @@ proptest! {
         let _ = (decode::<Sample>(&bytes), decode::<serde_json::Value>(&bytes));
         let _ = decode::<IgnoredAny>(&bytes);
     }
+
+    #[test]
+    fn arbitrary_values_decode_as_with_rmp_serde(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
+        let reference = rmp_serde::from_slice::<serde_json::Value>(&bytes);
+        prop_assert_eq!(decode::<serde_json::Value>(&bytes).ok(), reference.ok());
+    }
 }
 
 #[test]
@@ -120,4 +127,23 @@ fn huge_lengths_and_deep_nesting_are_rejected() {
         assert!(decode::<Vec<u64>>(bytes).is_err());
         assert!(decode::<IgnoredAny>(bytes).is_err());
     }
+}
+
+#[test]
+fn lengths_of_every_width_round_trip() {
+    for length in [0, 15, 16, 31, 32, 255, 256, 65_535, 65_536] {
+        let map: BTreeMap<u32, bool> = (0..length).map(|key| (key, true)).collect();
+        let value = ("x".repeat(map.len()), vec![0xc0_u8; map.len()], vec![-1; map.len()], map);
+        let decoded: (String, Vec<u8>, Vec<i16>, BTreeMap<u32, bool>) =
+            decode(&encode(&value)).unwrap();
+        assert!(decoded == value, "length {length}");
+    }
+}
+
+#[test]
+fn a_tuple_must_have_its_exact_length() {
+    assert_eq!(decode::<[u8; 2]>(&encode(&[1_u8, 2])).unwrap(), [1, 2]);
+    assert!(decode::<[u8; 2]>(&encode(&[1_u8])).is_err());
+    assert!(decode::<[u8; 2]>(&encode(&[1_u8, 2, 3])).is_err());
+    assert!(decode::<(u32, u32)>(&encode(&(1, 2, 3))).is_err());
 }

@@ -16,7 +16,8 @@ use super::{
 };
 use crate::forwarding::audit_records::RecordGroup;
 use crate::forwarding::encoding;
-use crate::node::{Record, RequestKind, TypedRequest};
+use crate::node::{Record, RequestKind};
+use crate::requests::execute::ServiceRequest;
 use crate::requests::registry;
 use crate::services::Services;
 
@@ -43,7 +44,7 @@ pub(crate) struct Requests {
 impl Requests {
     /// Adds the encodings of request type `A` and its response to the golden test, under the
     /// request's action name.
-    pub(crate) fn add<A: TypedRequest<Services>>(&mut self) {
+    pub(crate) fn add<A: ServiceRequest>(&mut self) {
         self.suite.message::<A>(&format!("{}.request", A::ACTION));
         self.suite.message::<A::Response>(&format!("{}.response", A::ACTION));
         self.actions.push(A::ACTION);
@@ -79,7 +80,7 @@ fn add_framing(suite: &mut Suite<MessagePack>) {
     body.about.omits_secret = false;
     let now = request.deadline - Duration::from_secs(5);
     let head = request_head(&request, Action::Record, 2, now);
-    let sent = encode_request::<Services, _>(&request, &body, 2, now);
+    let sent = encode_request::<Services>(&request, &body, 2, now);
     assert_eq!(sent, encoding::encode_pair(&head, &body)[..]);
     // Also set the unused `signed` field. Nodes never send it, but must still be able to decode it.
     let bytes = encoding::encode_pair(&RequestHead { signed: Some(vec![200; 3]), ..head }, &body);
@@ -88,7 +89,7 @@ fn add_framing(suite: &mut Suite<MessagePack>) {
     assert_eq!(MessagePack::encode(&decoded_body), MessagePack::encode(&body));
     suite.bytes("complete_request", &bytes);
 
-    assert_eq!(decode_response::<u64>(&not_served(), &mut None, |_| Vec::new()).unwrap(), None);
+    assert!(decode_response::<Services>(&body, &not_served(), &mut None).unwrap().is_none());
     suite.bytes("unknown_request.response", &not_served());
 }
 
