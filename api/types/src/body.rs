@@ -17,6 +17,11 @@ const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// Parses a request body, which must be a JSON object in UTF-8.
 pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Malformed> {
+    parse_at(object(body)?, None)
+}
+
+/// Returns the body without a byte order mark, if it can be a JSON object.
+fn object(body: &[u8]) -> Result<&[u8], Malformed> {
     let body = body.strip_prefix(BYTE_ORDER_MARK).unwrap_or(body);
     if matches!(body, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [_, 0, ..] | [0, _, ..]) {
         return Err(Malformed("the body is UTF-16: send it as UTF-8".into()));
@@ -25,49 +30,56 @@ pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Malformed> {
     if body.trim_ascii_start().first() != Some(&b'{') {
         return Err(Malformed("the body must be a JSON object".into()));
     }
-    serde_json::from_slice(body).map_err(|_| {
-        // Parse again to find the path of the invalid field. Tracking paths is too slow to do for
-        // valid bodies.
-        let mut deserializer = serde_json::Deserializer::from_slice(body);
-        let detail = match serde_path_to_error::deserialize::<_, T>(&mut deserializer) {
-            Err(error) => redact_error(&error.path().to_string(), &error.inner().to_string()),
-            Ok(_) => "unexpected data follows the JSON object".to_owned(),
-        };
-        Malformed(detail)
-    })
+    Ok(body)
+}
+
+/// Parses `json`, which is the whole body or the part of it at the path `at`.
+fn parse_at<T: DeserializeOwned>(json: &[u8], at: Option<&str>) -> Result<T, Malformed> {
+    let mut deserializer = serde_json::Deserializer::from_slice(json);
+    match serde_path_to_error::deserialize(&mut deserializer) {
+        Ok(value) if deserializer.end().is_ok() => Ok(value),
+        Ok(_) => Err(Malformed("unexpected data follows the JSON object".into())),
+        Err(error) => Err(describe(&error, at)),
+    }
+}
+
+fn describe(error: &serde_path_to_error::Error<serde_json::Error>, at: Option<&str>) -> Malformed {
+    let path = match (at, error.path().to_string()) {
+        (None, path) => path,
+        (Some(at), path) if path == "." => at.to_owned(),
+        (Some(at), path) => format!("{at}.{path}"),
+    };
+    Malformed(redact_error(&path, &error.inner().to_string()))
 }
 
 /// Parses a single item or a batch. An invalid item in a batch does not fail the other items.
 pub fn parse_items<T: DeserializeOwned>(
     body: &[u8],
 ) -> Result<Input<Result<T, Malformed>>, Malformed> {
-    let malformed = match parse::<Input<T>>(body) {
-        Ok(Input::One(item)) => return Ok(Input::One(Ok(item))),
-        Ok(Input::Batch { batch }) => {
-            return Ok(Input::Batch { batch: batch.into_iter().map(Ok).collect() });
-        }
-        Err(malformed) => malformed,
-    };
-    // Parse again item by item to isolate the invalid items. This is too slow to do for valid
-    // bodies.
-    let body = body.strip_prefix(BYTE_ORDER_MARK).unwrap_or(body);
+    let body = object(body)?;
+    // Tracking the path of each field is too slow for a large batch, so only an invalid body is
+    // parsed that way, item by item.
+    if let Ok(input) = serde_json::from_slice(body) {
+        return Ok(all_valid(input));
+    }
     let Ok(Batch { batch: Items(batch) }) = serde_json::from_slice(body) else {
-        return Err(malformed);
+        return parse_at(body, None).map(all_valid);
     };
     let items = batch.iter().enumerate().map(|(index, item)| {
         let at = format!("batch[{index}]");
-        let item = item.get();
-        if !item.starts_with('{') {
+        if !item.get().starts_with('{') {
             return Err(Malformed(format!("`{at}` must be a JSON object")));
         }
-        let mut deserializer = serde_json::Deserializer::from_str(item);
-        serde_path_to_error::deserialize::<_, T>(&mut deserializer).map_err(|error| {
-            let path = error.path().to_string();
-            let path = if path == "." { at } else { format!("{at}.{path}") };
-            Malformed(redact_error(&path, &error.inner().to_string()))
-        })
+        parse_at(item.get().as_bytes(), Some(&at))
     });
     Ok(Input::Batch { batch: items.collect() })
+}
+
+fn all_valid<T>(input: Input<T>) -> Input<Result<T, Malformed>> {
+    match input {
+        Input::One(item) => Input::One(Ok(item)),
+        Input::Batch { batch } => Input::Batch { batch: batch.into_iter().map(Ok).collect() },
+    }
 }
 
 #[derive(Deserialize)]

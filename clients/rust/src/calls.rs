@@ -88,7 +88,7 @@ impl Client {
 
     /// Sends a request. Deliberately not generic, so that all calls share one copy of the retry
     /// code.
-    fn response(&self, request: Request) -> Call<'_, Response> {
+    pub(crate) fn response(&self, request: Request) -> Call<'_, Response> {
         Box::pin(self.send(request))
     }
 

@@ -72,9 +72,13 @@ impl Request {
 
     /// Serializes `body` as the request's JSON body. The buffer is zeroized when the request is
     /// dropped.
-    pub fn json(mut self, body: &impl Serialize) -> Result<Self, Error> {
-        let bytes = serde_json::to_vec(body)
-            .map_err(|error| Error::Local(format!("cannot encode the request: {error}")))?;
+    pub fn json(self, body: &impl Serialize) -> Result<Self, Error> {
+        self.with_json(serde_json::to_vec(body))
+    }
+
+    fn with_json(mut self, encoded: serde_json::Result<Vec<u8>>) -> Result<Self, Error> {
+        let bytes =
+            encoded.map_err(|error| Error::Local(format!("cannot encode the request: {error}")))?;
         self.body = Bytes::from_owner(Zeroizing::new(bytes));
         Ok(self.header(http::header::CONTENT_TYPE, HeaderValue::from_static("application/json")))
     }
@@ -182,12 +186,18 @@ impl Head {
 impl Response {
     /// Parses the JSON body of a successful response, or returns the node's error.
     pub fn json<T: DeserializeOwned>(&self) -> Result<T, Error> {
+        match serde_json::from_slice(self.json_body()?) {
+            Ok(value) => Ok(value),
+            Err(error) => Err(self.unexpected(error.to_string())),
+        }
+    }
+
+    fn json_body(&self) -> Result<&[u8], Error> {
         if !self.status.is_success() {
             return Err(self.to_error());
         }
         // Parse an empty body as JSON `null`.
-        let body: &[u8] = if self.body.is_empty() { b"null" } else { &self.body };
-        serde_json::from_slice(body).map_err(|error| self.unexpected(error.to_string()))
+        Ok(if self.body.is_empty() { b"null" } else { &self.body })
     }
 
     /// Returns the problem details if this is an API error response.

@@ -21,7 +21,7 @@ const HEALTH: &str = "/v1/sys/health";
 impl Client {
     /// Sends a request to a live node, retries it where safe, and parses the response.
     pub async fn call<T: DeserializeOwned>(&self, request: Request) -> Result<Answered<T>, Error> {
-        let response = self.send(request).await?;
+        let response = self.response(request).await?;
         Ok(Answered { value: response.json()?, head: response.head() })
     }
 

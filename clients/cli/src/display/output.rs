@@ -18,7 +18,15 @@ impl GlobalOptions {
         response: &T,
         page: impl FnOnce(&T) -> P,
     ) -> Result<(), CliError> {
-        let page = || -> Page { page(response).into() };
+        self.show_erased(response, Box::new(|| page(response).into()))
+    }
+
+    /// Not generic, so that the JSON and YAML serializers are compiled once for all responses.
+    fn show_erased(
+        &self,
+        response: &dyn erased_serde::Serialize,
+        page: Box<dyn FnOnce() -> Page + '_>,
+    ) -> Result<(), CliError> {
         let json = || -> Result<String, CliError> {
             let document = serde_json::to_string_pretty(response).map_err(CliError::local)?;
             Ok(printable::json(&document).into_owned())
@@ -26,7 +34,7 @@ impl GlobalOptions {
         print(&match self.format {
             Format::Json => json()?,
             Format::Yaml => {
-                let document = serde_saphyr::to_string(response).map_err(CliError::local)?;
+                let document = serde_saphyr::to_string(&response).map_err(CliError::local)?;
                 match printable::lines(&document) {
                     Cow::Borrowed(_) => document,
                     // The YAML contains characters that are unsafe on a terminal. Print JSON, which
