@@ -30,6 +30,7 @@ use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -59,7 +60,7 @@ pub(crate) async fn run(
     panicked: watch::Receiver<Option<String>>,
 ) -> ExitCode {
     let stop = CancellationToken::new();
-    tokio::spawn(shut_down_on_panic(panicked.clone(), stop.clone()));
+    tokio::spawn(shut_down_on_panic(panicked.clone(), stop.clone()).boxed());
     let mut future = Box::pin(run_node(config, sysexits, &stop, &panicked));
     let result = panics::contain_future(future.as_mut()).await;
     let result = result.unwrap_or_else(|panicked| Err(ServerError::Panicked(panicked.0)));
@@ -114,7 +115,7 @@ async fn serve_as_member(
 ) -> Result<StopReason, ServerError> {
     let OpenedNode { node, local, api, peers, optional, mut requests } = opened;
     reload_on_hangup(node.config.clone(), node.certificate.clone(), node.warnings.clone())?;
-    tokio::spawn(watch_log(node.warnings.clone(), stop.clone()));
+    tokio::spawn(watch_log(node.warnings.clone(), stop.clone()).boxed());
     let start_mode = match local {
         Some(local) => Some(StartMode::Resume(local)),
         None => {

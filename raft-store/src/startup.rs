@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use transport::{BoxFuture, Peers};
@@ -179,7 +180,8 @@ impl RecoveredReplica {
                 fatal: fatal.clone(),
                 shutting_down: runtime.shutting_down(),
             };
-            runtime.handle().spawn(leader_watch.run());
+            // Tasks are boxed, so that Tokio's task code is compiled once for all of them.
+            runtime.handle().spawn(leader_watch.run().boxed());
             let resync = ResyncTask {
                 raft: raft.clone(),
                 fence_state: Arc::clone(&handler.fence_state),
@@ -188,14 +190,12 @@ impl RecoveredReplica {
                 snapshots: Arc::clone(&snapshots),
                 fatal: fatal.clone(),
             };
-            runtime.handle().spawn(resync.run());
+            runtime.handle().spawn(resync.run().boxed());
             let (invalid_messages, contact) =
                 (Arc::clone(&handler.invalid_messages), Arc::clone(&handler.contact));
-            runtime.handle().spawn(invalid_messages.close_term_gaps(
-                raft.clone(),
-                contact,
-                election_time * 3,
-            ));
+            runtime.handle().spawn(
+                invalid_messages.close_term_gaps(raft.clone(), contact, election_time * 3).boxed(),
+            );
             let heartbeats = HeartbeatSender {
                 raft: raft.clone(),
                 network: network.clone(),
@@ -203,7 +203,7 @@ impl RecoveredReplica {
                 period: config.heartbeat,
                 lease: config.election_max,
             };
-            runtime.handle().spawn(heartbeats.run());
+            runtime.handle().spawn(heartbeats.run().boxed());
             let may_campaign = Arc::new(AtomicBool::new(true));
             let early_election = EarlyElection {
                 raft: raft.clone(),
@@ -213,7 +213,7 @@ impl RecoveredReplica {
                 lease: Duration::from_millis(raft.config().election_timeout_max),
                 election_min: config.election_min,
             };
-            runtime.handle().spawn(early_election.run());
+            runtime.handle().spawn(early_election.run().boxed());
             let membership_lock = Arc::default();
             let housekeeping = Housekeeping {
                 raft: raft.clone(),
@@ -226,17 +226,17 @@ impl RecoveredReplica {
                 snapshot_log_bytes: config.snapshot_log_bytes,
                 interval: config.housekeeping,
             };
-            runtime.handle().spawn(housekeeping.run());
+            runtime.handle().spawn(housekeeping.run().boxed());
             let scrub = Scrubber {
                 raft: raft.clone(),
                 store: Arc::clone(&store),
                 snapshots: Arc::clone(&snapshots),
                 interval: config.scrub_interval,
             };
-            runtime.handle().spawn(scrub.run());
+            runtime.handle().spawn(scrub.run().boxed());
             runtime
                 .handle()
-                .spawn(scrub_leaves(AuditFiles(Arc::clone(&store)), config.scrub_interval));
+                .spawn(scrub_leaves(AuditFiles(Arc::clone(&store)), config.scrub_interval).boxed());
             let inner = ReplicaInner {
                 node: config.node,
                 raft,

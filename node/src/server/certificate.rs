@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, SystemTime};
 
 use cluster_service::{CertificateManager, WarningKind, Warnings};
+use futures_util::FutureExt;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -61,7 +62,9 @@ pub(super) fn load_and_watch(
     // the read triggers a reload.
     let loaded_stamps = file_stamps(files);
     let certificate = ApiCertificate::from_files(&files.certificate, &files.key)?;
-    tokio::spawn(reload(files.clone(), certificate.clone(), loaded_stamps, warnings.clone()));
+    tokio::spawn(
+        reload(files.clone(), certificate.clone(), loaded_stamps, warnings.clone()).boxed(),
+    );
     Ok(certificate)
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cluster_service::{WarningKind, Warnings};
+use futures_util::FutureExt;
 use pipeline::Environment;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -120,11 +121,10 @@ pub(super) async fn open(
     let expect = config.bootstrap.as_ref().map(|it| it.expect.clone()).unwrap_or_default();
     let (expected_sender, expected) = watch::channel(expect);
     if config.bootstrap.is_some() {
-        tokio::spawn(bootstrap_files::watch_expected_members(
-            config.clone(),
-            expected_sender,
-            stop.clone(),
-        ));
+        tokio::spawn(
+            bootstrap_files::watch_expected_members(config.clone(), expected_sender, stop.clone())
+                .boxed(),
+        );
     }
     let (dir, environment) = (Arc::new(dir), Environment::system());
     let node = NodeContext {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use aws_kms::AwsProtocol;
+use futures_util::FutureExt;
 use gateway::http::HttpServer;
 use gateway::listener::{KnownCallers, NoCallers, ServeOptions, StreamProtocol};
 use gateway::{Gateway, Services};
@@ -115,5 +116,5 @@ fn spawn(
         stop.clone().cancelled_owned(),
         options,
     );
-    ListenerTask { stop, task: tokio::spawn(serving) }
+    ListenerTask { stop, task: tokio::spawn(serving.boxed()) }
 }

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use api::RestProtocol;
 use cluster_service::{BackupSchedule, CertificateOptions, RejoinReason};
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use gateway::http::HttpServer;
 use gateway::listener::ServeOptions;
 use model_types::LongWait;
@@ -64,41 +66,37 @@ pub(super) fn serve(
     let cluster_tasks = cluster.run(&options(node), &stop_receiver);
 
     let (mut tasks, tasks_stop) = (JoinSet::new(), CancellationToken::new());
-    let (keys, stop) = (keys.clone(), tasks_stop.clone());
-    tasks.spawn(async move {
-        stop.run_until_cancelled_owned(keys.run_maintenance()).await;
-    });
-    let (access, stop) = (member.access.clone(), tasks_stop.clone());
-    tasks.spawn(async move {
-        stop.run_until_cancelled_owned(access.run_background_tasks()).await;
-    });
-    let (warnings, stop) = (node.warnings.clone(), tasks_stop.clone());
+    // Tasks are boxed, so that Tokio's task code is compiled once for all of them.
+    let until_stopped = |task: BoxFuture<'static, ()>| {
+        tasks_stop.clone().run_until_cancelled_owned(task).map(drop).boxed()
+    };
+    tasks.spawn(until_stopped(keys.clone().run_maintenance().boxed()));
+    tasks.spawn(until_stopped(member.access.clone().run_background_tasks().boxed()));
+    let warnings = node.warnings.clone();
     let warn = move |problem: Option<&str>| {
         warnings.report(cluster_service::WarningKind::Audit, problem.map_or(Ok(()), Err));
     };
     let audit_tasks = member.audit.clone().run_background_tasks(Box::new(warn));
-    tasks.spawn(async move {
-        stop.run_until_cancelled_owned(audit_tasks).await;
-    });
+    tasks.spawn(until_stopped(audit_tasks.boxed()));
     if node.config.tls.is_none() {
         let (certificates, stop) = (cluster.certificates.clone(), tasks_stop.clone());
         let (files, certificate) = (node.dir.certificate(), node.certificate.clone());
-        tasks.spawn(certificate::install_issued(certificates, files, certificate, stop));
+        tasks.spawn(certificate::install_issued(certificates, files, certificate, stop).boxed());
     }
     let (roster, dir) = (Arc::clone(roster), Arc::clone(&node.dir));
-    tasks.spawn(seeds::sync_node_file(
-        cluster.clone(),
-        roster,
-        dir,
-        local.clone(),
-        tasks_stop.clone(),
-    ));
-    tasks.spawn(stage::publish_status(
-        cluster.clone(),
-        node.config.peers.advertise.clone(),
-        node.stage.clone(),
-        tasks_stop.clone(),
-    ));
+    tasks.spawn(
+        seeds::sync_node_file(cluster.clone(), roster, dir, local.clone(), tasks_stop.clone())
+            .boxed(),
+    );
+    tasks.spawn(
+        stage::publish_status(
+            cluster.clone(),
+            node.config.peers.advertise.clone(),
+            node.stage.clone(),
+            tasks_stop.clone(),
+        )
+        .boxed(),
+    );
 
     let protocols = protocols::serve(node, gateway, aws, kmip, vault)?;
     let (stop, requests) = (CancellationToken::new(), gateway.dispatcher().clone());
@@ -112,10 +110,7 @@ pub(super) fn serve(
     let protocol = web_console::WithSessionCookies(RestProtocol { gateway: Some(gateway.clone()) });
     let console = web_console::Console::new(router.clone(), gateway.clone());
     if let Some(listener) = plain_console {
-        let (serving, stop) = (console.clone().serve_on_loopback(listener), tasks_stop.clone());
-        tasks.spawn(async move {
-            stop.run_until_cancelled_owned(serving).await;
-        });
+        tasks.spawn(until_stopped(console.clone().serve_on_loopback(listener).boxed()));
     }
     let router = if node.config.console.is_enabled {
         router.clone().merge(console.router())
@@ -125,7 +120,7 @@ pub(super) fn serve(
     let server = Arc::new(HttpServer::new(router, protocol, &options));
     let server_task =
         gateway::listener::serve(api, tls, server, Arc::new(gateway.clone()), stopped, options);
-    let api = ListenerTask { stop, task: tokio::spawn(server_task) };
+    let api = ListenerTask { stop, task: tokio::spawn(server_task.boxed()) };
     info!(node = %local.node, cluster = %local.cluster, "serving");
     Ok(RunningTasks { api, protocols, tasks, tasks_stop, cluster_tasks, cluster_tasks_stop })
 }

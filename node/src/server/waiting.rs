@@ -9,6 +9,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
+use futures_util::FutureExt;
 use gateway::http::HttpServer;
 use gateway::listener::{NoCallers, ServeOptions};
 use hsm::Slot;
@@ -49,14 +50,17 @@ impl StartupApi {
             connections_max: self.connections_max,
             ..proxies.serve_options()
         };
-        let task = tokio::spawn(gateway::listener::serve(
-            listener,
-            tls,
-            Arc::new(HttpServer::new(self.router(), RestProtocol { gateway: None }, &options)),
-            Arc::new(NoCallers),
-            stopped,
-            options,
-        ));
+        let task = tokio::spawn(
+            gateway::listener::serve(
+                listener,
+                tls,
+                Arc::new(HttpServer::new(self.router(), RestProtocol { gateway: None }, &options)),
+                Arc::new(NoCallers),
+                stopped,
+                options,
+            )
+            .boxed(),
+        );
         Ok(ListenerTask { stop, task })
     }
 

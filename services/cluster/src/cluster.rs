@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use transport::Peers;
@@ -404,15 +405,17 @@ impl ClusterServices {
     }
 }
 
+/// Runs `work` until `stop` is set. The future is boxed, so that Tokio's task code is compiled once
+/// for all background tasks.
 pub(crate) fn until_stopped(
     stop: &watch::Receiver<bool>,
     work: impl Future<Output = ()> + Send + 'static,
-) -> impl Future<Output = ()> + Send + 'static {
+) -> BoxFuture<'static, ()> {
     let mut stop = stop.clone();
-    async move {
+    Box::pin(async move {
         tokio::select! {
             _ = stop.wait_for(|stop| *stop) => {}
             () = work => {}
         }
-    }
+    })
 }
