@@ -22,6 +22,7 @@ use std::time::Duration;
 use audit_service::CountedRequest;
 use futures_util::future::BoxFuture;
 use model_types::{Action, NodeId};
+use opaque_arc::OpaqueArc;
 use pipeline::{Error, RemoteOutcome, RequestContext, RequestProgress};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -79,8 +80,8 @@ impl Default for GatewayOptions {
 /// share their state.
 #[derive(Clone)]
 pub struct Dispatcher<N> {
-    /// The local node. It is in an `Arc` because every request clones the dispatcher.
-    node: Arc<N>,
+    /// The local node. It is shared because every request clones the dispatcher.
+    node: OpaqueArc<N>,
     forwarder: Arc<dyn Forwarder>,
     records: Arc<RecordSender>,
     pub(crate) options: GatewayOptions,
@@ -108,7 +109,7 @@ impl<N: Node> Dispatcher<N> {
         let failures = Arc::new(FailedLogins::new(options.failures_max));
         let records = Arc::new(RecordSender::new(Arc::clone(&forwarder)));
         Self {
-            node: Arc::new(node),
+            node: OpaqueArc::new(node),
             forwarder,
             records,
             options,

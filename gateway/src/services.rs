@@ -8,6 +8,7 @@ use audit_service::AuditService;
 use cluster_service::ClusterServices;
 use key_service::KeyService;
 use model_types::{Action, NodeId};
+use opaque_arc::OpaqueArc;
 use pipeline::{
     AuditRecorder, CallerRequests, Credential, Environment, Error, FollowerRecords, LocalState,
     Pipeline, RemoteVerdict, RequestContext,
@@ -28,7 +29,7 @@ pub struct Services {
     pub(crate) keys: KeyService,
     pub(crate) access: AccessService,
     pub(crate) approvals: approval_service::ApprovalService,
-    pub(crate) cluster: ClusterServices,
+    pub(crate) cluster: OpaqueArc<ClusterServices>,
     pub(crate) audit: AuditService,
 }
 
@@ -52,7 +53,7 @@ impl Services {
                 pipeline.local.clone(),
                 pipeline.requests.clone(),
             ),
-            cluster,
+            cluster: OpaqueArc::new(cluster),
             audit,
         }
     }

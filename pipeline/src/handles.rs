@@ -12,6 +12,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use model_types::Lineage;
+use opaque_arc::OpaqueArc;
 use raft_store::Replica;
 
 use crate::audit::committer::AuditCommitter;
@@ -47,8 +48,11 @@ impl Pipeline {
             committer: Arc::clone(&committer),
             first_token: Arc::default(),
         };
-        let requests =
-            CallerRequests { local: local.clone(), system: system.clone(), shared: Arc::default() };
+        let requests = CallerRequests {
+            local: local.clone(),
+            system: system.clone(),
+            shared: OpaqueArc::default(),
+        };
         let recorder = AuditRecorder {
             local: local.clone(),
             requests: requests.clone(),

@@ -17,6 +17,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use model_types::NodeId;
+use opaque_arc::OpaqueArc;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::ForwardToLeader;
 use openraft::{Instant as _, ServerState};
@@ -44,7 +45,7 @@ use crate::types::{TypeConfig, index_of};
 /// A shared handle to a running replica. The replica stops on [`Replica::stop`] or when the last
 /// clone is dropped.
 #[derive(Clone)]
-pub struct Replica(pub(crate) Arc<ReplicaInner>);
+pub struct Replica(pub(crate) OpaqueArc<ReplicaInner>);
 
 pub(crate) struct ReplicaInner {
     pub(crate) node: NodeId,
@@ -259,7 +260,7 @@ impl Replica {
             if let Err(error) = self.0.store.flush().await {
                 tracing::warn!(%error, "the state was not flushed; it will be replayed from the log");
             }
-            let inner = Arc::clone(&self.0);
+            let inner = self.0.clone();
             let closed = tokio::task::spawn_blocking(move || {
                 inner.store.close();
                 let closed = inner.log.clone().close();

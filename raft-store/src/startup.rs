@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use opaque_arc::OpaqueArc;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use transport::{BoxFuture, Peers};
@@ -257,7 +258,7 @@ impl RecoveredReplica {
                 runtime,
                 lock: Mutex::new(Some(lock)),
             };
-            Ok((Replica(Arc::new(inner)), report))
+            Ok((Replica(OpaqueArc::new(inner)), report))
         })
     }
 

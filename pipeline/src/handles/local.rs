@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use model::{KekEpoch, Records, view};
 use model_types::{Lineage, NodeId, ServeOn, Time};
+use opaque_arc::OpaqueArc;
 use raft_store::{Replica, Subscriber, View};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -22,7 +23,7 @@ const FOLLOWER_LAG_MAX: u64 = 256;
 
 /// Reads this node's state, identity, clock and current leader. This handle cannot commit anything.
 #[derive(Clone)]
-pub struct LocalState(Arc<Inner>);
+pub struct LocalState(OpaqueArc<Inner>);
 
 struct Inner {
     replica: Replica,
@@ -44,7 +45,7 @@ impl LocalState {
         environment: Environment,
         recent: Arc<RecentOperations>,
     ) -> Self {
-        Self(Arc::new(Inner {
+        Self(OpaqueArc::new(Inner {
             replica,
             node,
             lineage,

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use model::{Principal, view};
 use model_types::Time;
+use opaque_arc::OpaqueArc;
 use raft_store::View;
 use tokio::time::Instant;
 
@@ -33,7 +34,7 @@ use crate::{
 pub struct CallerRequests {
     pub(super) local: LocalState,
     pub(super) system: SystemChanges,
-    pub(crate) shared: Arc<SharedTables>,
+    pub(crate) shared: OpaqueArc<SharedTables>,
 }
 
 /// The in-memory caches, limits and locks that all requests on this node share.

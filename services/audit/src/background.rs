@@ -1,6 +1,5 @@
 //! The audit service's background tasks, and its handler for requests from other members.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use model::Tally;
@@ -110,7 +109,7 @@ impl AuditService {
     async fn build_summaries(&self) {
         let mut next = 0;
         loop {
-            let shared = Arc::clone(&self.shared);
+            let shared = self.shared.clone();
             let indexed_to = self.with_files(move |files| {
                 let (retained, segment) = (
                     files.retained_range(),

@@ -1,6 +1,5 @@
 //! Authorized reads of the audit log, which every node serves from its own copy.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use merkle_log::proof::{InclusionProof, consistency_path, inclusion_path};
@@ -76,7 +75,7 @@ impl AuditService {
     }
 
     async fn search(&self, mut search: AuditQuery, scope: &Scope) -> Result<SearchPage, Error> {
-        let ((log, head), shared) = (self.log()?, Arc::clone(&self.shared));
+        let ((log, head), shared) = (self.log()?, self.shared.clone());
         search.leaves =
             search.leaves.start.max(log.minimum)..search.leaves.end.min(head.tree.size());
         search.namespace = scope.namespace().cloned();
@@ -158,7 +157,7 @@ impl AuditReader {
                 .read(|view| view::token_details(view, model_types::TokenId(*id)));
             details.ok().flatten().is_none_or(|it| it.session.is_some())
         });
-        let ((log, head), shared) = (self.service.log()?, Arc::clone(&self.service.shared));
+        let ((log, head), shared) = (self.service.log()?, self.service.shared.clone());
         let leaves = log.minimum..head.tree.size();
         self.service.with_files(move |files| scan.run(files, &shared.newest_summary, leaves)).await
     }

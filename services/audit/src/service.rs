@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use model::{AuditHead, AuditLog, Reject, StateReadError, view};
 use model_types::NodeId;
+use opaque_arc::OpaqueArc;
 use outbound::{AllowedHosts, ClientCertificate, Proxy, SinkDirectory};
 use pipeline::{AuditRecorder, CallerRequests, Error, LocalState, SystemChanges};
 use raft_store::{AddressBook, AuditFiles, LeafError, Replica, View};
@@ -74,9 +75,9 @@ pub struct AuditService {
     pub(crate) recorder: AuditRecorder,
     pub(crate) replica: Replica,
     pub(crate) unwrapper: Unwrapper,
-    pub(crate) members: AuditPeers,
+    pub(crate) members: OpaqueArc<AuditPeers>,
     pub(crate) options: Arc<AuditOptions>,
-    pub(crate) shared: Arc<AuditTaskState>,
+    pub(crate) shared: OpaqueArc<AuditTaskState>,
 }
 
 #[derive(Debug, Default)]
@@ -120,9 +121,9 @@ impl AuditService {
             recorder,
             replica,
             unwrapper,
-            members,
+            members: OpaqueArc::new(members),
             options: options.into(),
-            shared: Arc::default(),
+            shared: OpaqueArc::default(),
         }
     }
 

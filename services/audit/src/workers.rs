@@ -1,8 +1,8 @@
 //! Runs one task per sink and per witness, so that a slow destination does not delay the others.
 
-use std::sync::Arc;
 use std::time::Duration;
 
+use opaque_arc::OpaqueArc;
 use outbound::SendError;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -54,14 +54,14 @@ pub(crate) enum DeliveryError {
 
 /// Tracks one worker's retry backoff, and publishes its latest failure until the worker stops.
 pub(crate) struct RetryTracker {
-    shared: Arc<AuditTaskState>,
+    shared: OpaqueArc<AuditTaskState>,
     target: DeliveryTarget,
     delay: Duration,
 }
 
 impl RetryTracker {
     pub(crate) fn new(service: &AuditService, to: DeliveryTarget) -> Self {
-        Self { shared: Arc::clone(&service.shared), target: to, delay: POLL_INTERVAL }
+        Self { shared: service.shared.clone(), target: to, delay: POLL_INTERVAL }
     }
 
     pub(crate) fn succeeded(&mut self) {

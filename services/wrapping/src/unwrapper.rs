@@ -11,6 +11,7 @@ use crypto::key::{Key, PublicKey};
 use hsm::Slot;
 use model::{KekEpoch, WrappedMaterial};
 use model_types::Algorithm;
+use opaque_arc::OpaqueArc;
 use pipeline::Error;
 
 use crate::generator::KeyGenerator;
@@ -18,7 +19,7 @@ use crate::{KeyBinding, blob, internal};
 
 /// Wraps and unwraps keys in this node's HSM. Clones share the same state.
 #[derive(Clone, Debug)]
-pub struct Unwrapper(Arc<Inner>);
+pub struct Unwrapper(OpaqueArc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -33,7 +34,7 @@ impl Unwrapper {
         let (holds_active, holds_all) = (AtomicBool::new(false), AtomicBool::new(false));
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let generator = KeyGenerator::new(processors);
-        Self(Arc::new(Inner { slot, holds_active, holds_all, generator }))
+        Self(OpaqueArc::new(Inner { slot, holds_active, holds_all, generator }))
     }
 
     pub fn slot(&self) -> &Slot {
