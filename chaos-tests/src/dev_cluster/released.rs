@@ -18,22 +18,39 @@ pub enum Release {
     V0_1,
     /// Release 0.2, which introduced format version 4 of the replicated state.
     V0_2,
+    /// Release 0.3, which introduced format version 5 and the Vault, AWS and KMIP APIs.
+    V0_3,
 }
 
 impl Release {
-    pub const NEWEST: Self = Self::V0_2;
+    pub const NEWEST: Self = Self::V0_3;
 
     /// Returns the release's abbreviated Git commit hash.
     pub fn commit(self) -> &'static str {
         match self {
             Self::V0_1 => "cfb7c36",
             Self::V0_2 => "0935000",
+            Self::V0_3 => "8cabff0",
         }
+    }
+
+    /// Returns the version that the release's nodes report.
+    pub fn version(self) -> &'static str {
+        match self {
+            Self::V0_1 => "0.1.0",
+            Self::V0_2 => "0.2.0",
+            Self::V0_3 => "0.3.0",
+        }
+    }
+
+    /// Returns the name of the environment variable that holds the path of the release's binary.
+    pub fn variable(self) -> String {
+        format!("STRONGROOM_RELEASE_{}", self.commit())
     }
 
     /// Returns the path of the release's binary, which `cargo xtask test` provides.
     pub fn program(self) -> PathBuf {
-        tool(&format!("STRONGROOM_RELEASE_{}", self.commit()))
+        tool(&self.variable())
     }
 }
 

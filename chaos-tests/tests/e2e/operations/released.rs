@@ -6,6 +6,7 @@
 
 mod expectations;
 mod make;
+pub(crate) mod protocols;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -43,6 +44,7 @@ const EMBEDDED_0_1: Fixture =
 const SOFTHSM_0_1: Fixture = Fixture { release: Release::V0_1, name: "softhsm", base_port: 26500 };
 const UNCOMMITTED_0_1: Fixture = Fixture { name: "uncommitted", ..SOFTHSM_0_1 };
 const EMBEDDED_0_2: Fixture = Fixture { release: Release::V0_2, ..EMBEDDED_0_1 };
+const EMBEDDED_0_3: Fixture = Fixture { release: Release::V0_3, ..EMBEDDED_0_1 };
 
 impl Fixture {
     fn expectations(self) -> Expectations {
@@ -81,6 +83,11 @@ async fn a_stopped_cluster_of_0_2_opens() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stopped_cluster_of_0_3_opens() {
+    reopen_stopped("a_stopped_cluster_of_0_3_opens", EMBEDDED_0_3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_cluster_opens() {
     reopen_killed("a_killed_cluster_opens", EMBEDDED_0_1, Replay::Current).await;
 }
@@ -93,6 +100,11 @@ async fn a_killed_cluster_on_softhsm_opens() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_cluster_of_0_2_opens() {
     reopen_killed("a_killed_cluster_of_0_2_opens", EMBEDDED_0_2, Replay::Current).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_cluster_of_0_3_opens() {
+    reopen_killed("a_killed_cluster_of_0_3_opens", EMBEDDED_0_3, Replay::Current).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -117,6 +129,12 @@ async fn a_killed_cluster_of_0_2_opens_with_an_old_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_cluster_of_0_3_opens_with_an_old_node() {
+    reopen_killed("a_killed_cluster_of_0_3_opens_with_an_old_node", EMBEDDED_0_3, Replay::Released)
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_opens_after_a_year() {
     reopen_after_a_year("a_cluster_opens_after_a_year", EMBEDDED_0_1).await;
 }
@@ -127,6 +145,11 @@ async fn a_cluster_of_0_2_opens_after_a_year() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_0_3_opens_after_a_year() {
+    reopen_after_a_year("a_cluster_of_0_3_opens_after_a_year", EMBEDDED_0_3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_released_backup_restores() {
     backup_restores("a_released_backup_restores", EMBEDDED_0_1).await;
 }
@@ -134,6 +157,11 @@ async fn a_released_backup_restores() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_of_0_2_restores() {
     backup_restores("a_backup_of_0_2_restores", EMBEDDED_0_2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_of_0_3_restores() {
+    backup_restores("a_backup_of_0_3_restores", EMBEDDED_0_3).await;
 }
 
 async fn reopen_stopped(test: &str, fixture: Fixture) {
@@ -197,7 +225,7 @@ async fn works_in_the_newest_format(
             )
             .await;
         }
-        Release::V0_2 => audit_log_continues(cluster),
+        Release::V0_2 | Release::V0_3 => audit_log_continues(cluster),
     }
 }
 

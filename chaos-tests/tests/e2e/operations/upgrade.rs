@@ -1,6 +1,7 @@
 //! Tests a rolling upgrade from an earlier release under load, and a rollback while one node still
 //! runs that release.
 
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -8,22 +9,33 @@ use std::time::{Duration, Instant};
 use chaos_tests::dev_cluster::released::{Release, ReleaseOptions};
 use chaos_tests::dev_cluster::{DevCluster, binary};
 use chaos_tests::history::{Action, Outcome};
+use chaos_tests::kmip::{self, requests};
 use chaos_tests::random::Random;
 use chaos_tests::workload::{Caller, Load, LoadSize, Value};
 use serde_json::json;
 use tokio::task::JoinSet;
+use ttlv::tag;
 use wire::{Code, CreateKey, CreateToken, TokenRole};
 
+use crate::e2e::operations::released::protocols::{
+    aws_caller, kmip_connection, send_aws, vault_caller,
+};
 use crate::e2e::operations::released::{
     await_newest_format, await_same_state, old_tokens_keep_their_permissions,
 };
 use crate::e2e::support::audit::run_cli;
 use crate::e2e::support::callers::TestCaller;
+use crate::e2e::support::keys::HELLO;
 use crate::e2e::support::{check_history, clients, figure, size, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_of_0_1_is_upgraded_and_back() {
     upgrade_and_back(Release::V0_1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_0_2_is_upgraded_and_back() {
+    upgrade_and_back(Release::V0_2).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -45,17 +57,28 @@ async fn upgrade_and_back(release: Release) {
     let load = Load::values(&cluster, 0, LoadSize { keys: 0, values: 0 }, seed);
     let work = RetryingLoad::start(&cluster, &load, clients(16));
 
-    let (new, started) = (binary(), Instant::now());
+    let old = Program { path: released, version: release.version() };
+    let new = Program { path: binary(), version: env!("CARGO_PKG_VERSION") };
+    let started = Instant::now();
     let mut restarts = 0;
     for _ in 0..rounds {
-        for (node, program) in [(0, &new), (1, &new), (1, &released), (0, &released)] {
+        for (node, program) in [(0, &new), (1, &new), (1, &old), (0, &old)] {
             restart_with(&mut cluster, node, program, &work).await;
             restarts += 1;
             match release {
-                Release::V0_1 => format_4_is_rejected(&cluster).await,
-                Release::V0_2 => format_4_works_through_every_node(&cluster, restarts).await,
+                Release::V0_1 => {
+                    format_4_is_rejected(&cluster).await;
+                    format_5_is_rejected(&cluster).await;
+                }
+                Release::V0_2 => {
+                    format_4_works_through_every_node(&cluster, restarts).await;
+                    format_5_is_rejected(&cluster).await;
+                }
+                Release::V0_3 => {
+                    format_4_works_through_every_node(&cluster, restarts).await;
+                    format_5_works_through_every_node(&cluster, restarts).await;
+                }
             }
-            format_5_is_rejected(&cluster).await;
             await_same_state(&cluster).await;
             let now = cluster.status().await.format;
             assert_eq!(now, format, "the state format must not change while old nodes remain");
@@ -72,7 +95,7 @@ async fn upgrade_and_back(release: Release) {
     let report = work.stop().await;
     match release {
         Release::V0_1 => old_tokens_keep_their_permissions(&cluster, &tokens[0], &tokens[1]).await,
-        Release::V0_2 => {
+        Release::V0_2 | Release::V0_3 => {
             let root = TestCaller::root(&cluster);
             root.with_token(&tokens[0]).call("GET /v1/cluster").await.ok();
             root.with_token(&tokens[1]).encrypt("default", "Payments").await.ok();
@@ -108,23 +131,31 @@ async fn upgrade_and_back(release: Release) {
     assert!(report.requests > 0 && !report.keys.is_empty() && !report.values.is_empty());
 }
 
+/// A `strongroom` binary, and the version that its nodes must report.
+struct Program {
+    path: PathBuf,
+    version: &'static str,
+}
+
 /// Gracefully restarts a node with another binary, then waits until the cluster can again tolerate
 /// a failure, as the manual prescribes.
 async fn restart_with(
     cluster: &mut DevCluster,
     node: usize,
-    program: &std::path::Path,
+    program: &Program,
     work: &RetryingLoad,
 ) {
     cluster.terminate(node);
     cluster.await_exit(node).await;
     work.restarting.store(node, Ordering::Relaxed);
-    cluster.set_program(program);
+    cluster.set_program(&program.path);
     cluster.restart(node).await;
     work.restarting.store(usize::MAX, Ordering::Relaxed);
     let limit = Duration::from_mins(1);
     until_status(cluster, "one failure is tolerated", limit, |status| status.survives.nodes == 1)
         .await;
+    let health = cluster.direct(node).health().await.expect("the node responds");
+    assert_eq!(health.version, program.version, "the node runs the wrong binary");
 }
 
 async fn format_4_is_rejected(cluster: &DevCluster) {
@@ -185,6 +216,60 @@ async fn format_4_works_through_every_node(cluster: &DevCluster, step: usize) {
             root.call("GET /v1/audit/entries/0").await.ok();
         }
     }
+}
+
+/// Checks that the features of release 0.3 work midway through an upgrade, with each node as the
+/// leader. What one node creates or encrypts is read through the next.
+///
+/// Under `serve_on = leader` a follower forwards operations, and under `any` it sends audit records.
+async fn format_5_works_through_every_node(cluster: &DevCluster, step: usize) {
+    let nodes = cluster.nodes.len();
+    for leader in 0..nodes {
+        cluster.make_leader(leader).await;
+        for serve_on in ["any", "leader"] {
+            let settings = json!({"serve_on": serve_on});
+            TestCaller::root(cluster).send("PATCH /v1/cluster/settings", settings).await.ok();
+            for writer in 0..nodes {
+                let reader = (writer + 1) % nodes;
+                let key = format!("v{step}-{leader}-{serve_on}-{writer}");
+                vault_round_trip(cluster, writer, reader, &key).await;
+                aws_round_trip(cluster, writer, reader).await;
+                kmip_round_trip(cluster, writer, reader).await;
+            }
+        }
+    }
+}
+
+async fn vault_round_trip(cluster: &DevCluster, writer: usize, reader: usize, key: &str) {
+    let writer = vault_caller(cluster, writer);
+    writer.send(&format!("PUT /v1/transit/keys/{key}"), json!({"derived": true})).await.ok();
+    let body = json!({"plaintext": HELLO, "context": HELLO});
+    let encrypted = writer.send(&format!("PUT /v1/transit/encrypt/{key}"), body).await.ok();
+    let body = json!({"ciphertext": encrypted["data"]["ciphertext"], "context": HELLO});
+    let call = format!("PUT /v1/transit/decrypt/{key}");
+    let decrypted = vault_caller(cluster, reader).send(&call, body).await.ok();
+    assert_eq!(decrypted["data"]["plaintext"], HELLO);
+}
+
+async fn aws_round_trip(cluster: &DevCluster, writer: usize, reader: usize) {
+    let writer = aws_caller(cluster, writer);
+    let created = send_aws(&writer, "CreateKey", &json!({})).await;
+    let body = json!({"KeyId": created["KeyMetadata"]["KeyId"], "Plaintext": HELLO});
+    let encrypted = send_aws(&writer, "Encrypt", &body).await;
+    let body = json!({"CiphertextBlob": encrypted["CiphertextBlob"]});
+    let decrypted = send_aws(&aws_caller(cluster, reader), "Decrypt", &body).await;
+    assert_eq!(decrypted["Plaintext"], HELLO, "{created}, {encrypted}, {decrypted}");
+}
+
+async fn kmip_round_trip(cluster: &DevCluster, writer: usize, reader: usize) {
+    let call = async |node, operation| {
+        let response = kmip_connection(cluster, node).await.call(operation).await;
+        response.expect("the node responds").expect("the operation succeeds")
+    };
+    let material = [7; 32];
+    let registered = call(writer, requests::register_aes_256(&material, [])).await;
+    let object = call(reader, requests::get(kmip::text(&registered, tag::UNIQUE_IDENTIFIER))).await;
+    assert_eq!(kmip::bytes(&object, tag::KEY_MATERIAL), Some(&material[..]));
 }
 
 /// Tries to create a key with a capital letter in its name through each node. Such names are

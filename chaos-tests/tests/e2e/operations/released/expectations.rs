@@ -17,8 +17,11 @@ use sha2::{Digest as _, Sha256};
 use tokio::task::JoinSet;
 use wire::{Code, Decrypt, ListKeys, Time};
 
+use super::protocols::ProtocolProbes;
 use crate::e2e::support::callers::{TestCaller, TestResponse};
 use crate::e2e::support::figure;
+
+const IDEMPOTENCY_KEY: &str = "released-1";
 
 /// What a cluster started from an earlier release's saved data must contain, as recorded from that
 /// release's API responses. Response fields added by later releases are ignored.
@@ -61,6 +64,10 @@ pub(super) struct Expectations {
     pub(super) created_after_backup: Vec<String>,
     /// The backup of one key, in base64.
     pub(super) key_backup: Option<String>,
+    /// The name and the id of a key that was created with [`IDEMPOTENCY_KEY`].
+    idempotent: Option<(String, String)>,
+    #[serde(flatten)]
+    protocols: ProtocolProbes,
 }
 
 /// One API token for each role.
@@ -153,10 +160,19 @@ pub(super) async fn assert_expectations(cluster: &DevCluster, expectations: &Exp
 
 /// Replays every recorded request through this node and checks the response.
 pub(super) async fn assert_probes(cluster: &DevCluster, expectations: &Expectations, node: usize) {
-    let node = TestCaller::anonymous(cluster).at(node);
+    let root = TestCaller::root(cluster).at(node);
     for probe in &expectations.probes {
-        probe.assert_holds(&node.with_token(probe.token.as_ref().unwrap_or(&cluster.token))).await;
+        probe.assert_holds(&root.with_token(probe.token.as_ref().unwrap_or(&cluster.token))).await;
     }
+    if let Some((name, id)) = &expectations.idempotent {
+        let retry = root.with_header(wire::header::IDEMPOTENCY_KEY, IDEMPOTENCY_KEY);
+        // A retry must have the same bytes as the first attempt, including the space.
+        let body = format!(r#"{{"name": "{name}"}}"#);
+        let request = Request::usage("/v1/keys").raw("application/json", body);
+        let key = retry.client.call::<Value>(request).await.expect("the retry succeeds").value;
+        assert_eq!(key["id"], *id, "a retry must return the key that the first attempt created");
+    }
+    expectations.protocols.assert_hold(cluster, node).await;
 }
 
 /// Whether `actual` equals `expected`, apart from additional fields and list items at any depth.
