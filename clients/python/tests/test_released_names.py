@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import strongroom
-from strongroom import models, problems
+from strongroom import models, problems, sealing
 
 RELEASED = Path(__file__).parents[3] / "chaos-tests/tests/released/surface/python.txt"
 
@@ -39,7 +39,11 @@ def current_lines() -> Iterator[str]:
     yield from call_lines("Client", strongroom.Client)
     with strongroom.Client("https://127.0.0.1:1", token="unused") as client:
         yield from method_lines("Client", client)
-    for module in (models, problems):
+    for exported in (strongroom.CacheLimits, strongroom.Envelope, strongroom.Sealed):
+        yield from call_lines(exported.__name__, exported)
+        yield from method_lines(exported.__name__, exported)
+    yield from call_lines("sealing.seal", sealing.seal)
+    for module in (models, problems, sealing):
         for name, member in public_members(module):
             if inspect.isclass(member) and member.__module__.startswith(module.__name__):
                 path = f"{module.__name__.removeprefix('strongroom.')}.{name}"

@@ -2,7 +2,10 @@
 //! releases still work.
 //!
 //! The released interface is recorded in append-only lists in `tests/released/surface`.
-//! `docs/internals/testing.md` explains how a release extends them.
+//! `docs/internals/testing.md` explains how a release extends them. The public items of the Rust
+//! packages are checked by `clients/rust/tests/released_api`.
+
+mod protocols;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -105,6 +108,9 @@ async fn extract_surface(cluster: &DevCluster, program: &Path) -> Surface {
         ("commands.txt", surface::commands(program)),
     ]);
     surface.insert("metrics.txt", metrics(cluster, program).await);
+    surface.insert("vault.txt", protocols::vault(cluster).await);
+    surface.insert("aws.txt", protocols::aws(cluster, list("aws.txt")).await);
+    surface.insert("kmip.txt", protocols::kmip(cluster).await);
     surface
 }
 
@@ -153,11 +159,12 @@ fn enum_values() -> SurfaceList {
         };
     }
     all! {
-        Algorithm AuditReads AuthMethod Consistency Encoding Export FormatWaitReason HashAlgorithm
-        HsmKind HsmState IssuerKind JwtAlgorithm KekState KeyFormat KeyOrder KeyState LoginMethod
-        MemberRole Minting NamespaceState Origin Phase Protection Purpose RecoveryPath Role Scheme
-        SinkKind StorageState SubjectSource SubjectType SuccessionCause TokenKind TokenParent
-        TokenRole TombstoneState VersionState
+        Algorithm ApprovalState AuditReads AuthMethod CipherMode Consistency Encoding Export
+        FormatWaitReason GrantOperation HashAlgorithm HsmKind HsmState IssuerKind JwtAlgorithm
+        KekState KeyDerivation KeyFinding KeyFormat KeyOrder KeyRisk KeyState LinkKind LoginMethod
+        MemberRole Minting NamespaceState Origin Padding Phase PlaintextExport Protection Purpose
+        RecoveryPath Role Scheme ServeOn SinkKind StorageState SubjectSource SubjectType
+        SuccessionCause SyslogFraming TokenKind TokenParent TokenRole TombstoneState VersionState
     }
 }
 
