@@ -19,6 +19,9 @@ use trust::Operators;
 /// 5. More options for issuers and sinks; key versions that are published before they sign;
 ///    accepted exposures; the `serve_on` setting; raw and opaque keys, attributes, KMIP objects and
 ///    registered client certificates; sign-in links; approvals.
+///
+/// Formats 1 to 5 are released, so their bytes and semantics must never change. The first change
+/// that stores a new kind of data raises this constant to 6 and adds an item to the list.
 pub const FORMAT: u16 = 5;
 
 /// The oldest state format that this build supports. Every Raft log starts in this format and is

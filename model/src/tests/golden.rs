@@ -1,16 +1,21 @@
 //! Golden tests for the on-disk encoding: this release must read and write the same bytes as
 //! earlier ones.
 //!
-//! Each line of a golden file is `name hex`. After *adding* a format, regenerate the files with
-//! `GOLDEN=write cargo test -p model golden` and review the diff. If an existing line changes,
-//! clusters will fail to start after an upgrade.
+//! Most files hold the bytes of one test history, as lines of `name hex`. If such a line changes,
+//! clusters will fail to start after an upgrade, so give new data a new history and new files.
+//! `types.txt` has generated samples of every field and variant.
+//!
+//! `GOLDEN=write cargo test -p model golden` creates missing files and appends to `types.txt`. It
+//! never changes an existing line.
 
-use model_types::{Namespace, Revision, Time, TokenId};
+use golden::{Codec, Decoded, Suite};
+use model_types::{Action, Namespace, Revision, Time, TokenId};
 use trust::{
     AdmissionGrant, GrantStatement, KitStatement, MemberStatement, OperatorsLink,
     OperatorsStatement, RecordDecodeError, Voucher, decode, encode,
 };
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
@@ -34,10 +39,130 @@ fn reencode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<Vec<u8>, Re
     decode::<T>(bytes).map(|value| encode(&value))
 }
 
+struct Postcard;
+
+impl Codec for Postcard {
+    fn encode<T: Serialize>(value: &T) -> Vec<u8> {
+        encode(value)
+    }
+
+    fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Decoded<T> {
+        Ok(decode(bytes)?)
+    }
+}
+
 struct Sample {
     name: String,
     bytes: Vec<u8>,
     reencode: Reencode,
+}
+
+/// Defines `reencoder` and `add_records` from one list of the tables and the types of their records.
+macro_rules! record_types {
+    ($($table:literal $(| $other:literal)* => $type:ty,)+) => {
+        #[allow(clippy::manual_range_patterns, reason = "the macro takes only literals")]
+        fn reencoder(table: u8) -> Reencode {
+            match table {
+                $($table $(| $other)* => reencode::<$type>,)+
+                other => panic!("table {other} is not known here"),
+            }
+        }
+
+        fn add_records(suite: &mut Suite<Postcard>) {
+            $(suite.message::<$type>(concat!("table.", $table));)+
+        }
+    };
+}
+
+record_types! {
+    1 => Key,
+    2 => (Namespace, String),
+    3 => KeyVersion,
+    4 => Token,
+    5 | 62 | 63 => TokenId,
+    6 => Member,
+    7 => KekEpoch,
+    8 => JoinToken,
+    9 => Join,
+    10 => StoredResult,
+    11 => IdempotencyRecord,
+    12 => ExpiryEntry,
+    13 | 15 | 28 => u64,
+    14 | 16 | 27 | 95 | 106 => (),
+    17 => Cluster,
+    18 => Settings,
+    19 | 41 | 98 => Time,
+    20 => Authority,
+    21 => Kit,
+    22 | 52 | 70 | 91 | 104 => Vec<u8>,
+    23 => Succession,
+    24 => WrapCounts,
+    25 => KekPolicy,
+    26 => Exposure,
+    29 => Enrolment,
+    30 => AdmissionGrant,
+    31 => NextAuthority,
+    32 => FormerAuthority,
+    33 => Revision,
+    34 => OperatorsLink,
+    35 => BootstrapRecord,
+    36 => CertificateNames,
+    37 => bool,
+    39 => merkle_log::Hash,
+    38 => crate::AuditHead,
+    40 => crate::AuditMark,
+    42 => crate::AuditLog,
+    43 => crate::CosignedHead,
+    44 => crate::AuditSettings,
+    45 => crate::LastTally,
+    46 => crate::Usage,
+    47 => crate::Sink,
+    48 => crate::Witness,
+    49 => crate::WitnessCosignature,
+    50 => Vec<crate::Transition>,
+    51 => model_types::KeyId,
+    53 => crate::KeySettings,
+    54 => crate::LegacyKeyScan,
+    55 => model_types::Version,
+    56 => crate::Deletion,
+    57 => crate::AccessState,
+    58 => crate::NamespaceRecord,
+    59 => crate::ResourceCounts,
+    60 => crate::Account,
+    61 => crate::TokenDetails,
+    64 | 65 | 66 => crate::Binding,
+    67 => crate::Policy,
+    68 => (model_types::Scope, model_types::Name),
+    69 => crate::Issuer,
+    71 => crate::JwksFetchStatus,
+    72 => crate::Machine,
+    73 => model_types::MachineId,
+    74 => crate::MachineSecret,
+    75 => (model_types::MachineId, TokenId),
+    76 => crate::DeniedCredential,
+    77 => crate::GroupObservation,
+    78 => crate::namespaces::KeyCountCursor,
+    79 => model_types::Scope,
+    80 => crate::Staging,
+    81 => crate::keys::follow_up::Acceptance,
+    82 => model_types::ServeOn,
+    83 => crate::ProtocolSettings,
+    84 => crate::KeyAttributes,
+    85 => model_types::KeyName,
+    86 => crate::ClientCertificate,
+    87 | 88 => [u8; 32],
+    89 => crate::ApprovalRule,
+    90 => crate::Approval,
+    92 => model_types::ApprovalId,
+    93 => BTreeSet<crate::Person>,
+    94 => std::collections::BTreeMap<[u8; 32], model_types::Name>,
+    96 => crate::AccessKey,
+    97 => crate::AccessKeyHandle,
+    99 | 101 => String,
+    105 => (bool, Vec<u8>),
+    100 => crate::Alias,
+    102 => (String, String),
+    103 => crate::Grant,
 }
 
 fn records(replica: super::replica::Replica) -> Vec<Sample> {
@@ -46,95 +171,8 @@ fn records(replica: super::replica::Replica) -> Vec<Sample> {
         .into_iter()
         .map(|(record, bytes)| Sample {
             reencode: match record[0] {
-                1 => reencode::<Key>,
-                2 => reencode::<(Namespace, String)>,
-                3 => reencode::<KeyVersion>,
-                4 => reencode::<Token>,
-                5 | 62 | 63 => reencode::<TokenId>,
-                6 => reencode::<Member>,
-                7 => reencode::<KekEpoch>,
-                8 => reencode::<JoinToken>,
-                9 => reencode::<Join>,
-                10 => reencode::<StoredResult>,
-                11 => reencode::<IdempotencyRecord>,
-                12 => reencode::<ExpiryEntry>,
-                13 | 15 | 28 => reencode::<u64>,
-                14 | 16 | 27 | 95 | 106 => reencode::<()>,
-                17 => reencode::<Cluster>,
-                18 => reencode::<Settings>,
-                19 | 41 | 98 => reencode::<Time>,
-                20 => reencode::<Authority>,
-                21 => reencode::<Kit>,
                 91 if record[17] == 0 => reencode::<crate::ApprovalVote>,
-                22 | 52 | 70 | 91 | 104 => reencode::<Vec<u8>>,
-                23 => reencode::<Succession>,
-                24 => reencode::<WrapCounts>,
-                25 => reencode::<KekPolicy>,
-                26 => reencode::<Exposure>,
-                29 => reencode::<Enrolment>,
-                30 => reencode::<AdmissionGrant>,
-                31 => reencode::<NextAuthority>,
-                32 => reencode::<FormerAuthority>,
-                33 => reencode::<Revision>,
-                34 => reencode::<OperatorsLink>,
-                35 => reencode::<BootstrapRecord>,
-                36 => reencode::<CertificateNames>,
-                37 => reencode::<bool>,
-                39 => reencode::<merkle_log::Hash>,
-                38 => reencode::<crate::AuditHead>,
-                40 => reencode::<crate::AuditMark>,
-                42 => reencode::<crate::AuditLog>,
-                43 => reencode::<crate::CosignedHead>,
-                44 => reencode::<crate::AuditSettings>,
-                45 => reencode::<crate::LastTally>,
-                46 => reencode::<crate::Usage>,
-                47 => reencode::<crate::Sink>,
-                48 => reencode::<crate::Witness>,
-                49 => reencode::<crate::WitnessCosignature>,
-                50 => reencode::<Vec<crate::Transition>>,
-                51 => reencode::<model_types::KeyId>,
-                53 => reencode::<crate::KeySettings>,
-                54 => reencode::<crate::LegacyKeyScan>,
-                55 => reencode::<model_types::Version>,
-                56 => reencode::<crate::Deletion>,
-                57 => reencode::<crate::AccessState>,
-                58 => reencode::<crate::NamespaceRecord>,
-                59 => reencode::<crate::ResourceCounts>,
-                60 => reencode::<crate::Account>,
-                61 => reencode::<crate::TokenDetails>,
-                64..=66 => reencode::<crate::Binding>,
-                67 => reencode::<crate::Policy>,
-                68 => reencode::<(model_types::Scope, model_types::Name)>,
-                69 => reencode::<crate::Issuer>,
-                71 => reencode::<crate::JwksFetchStatus>,
-                72 => reencode::<crate::Machine>,
-                73 => reencode::<model_types::MachineId>,
-                74 => reencode::<crate::MachineSecret>,
-                75 => reencode::<(model_types::MachineId, TokenId)>,
-                76 => reencode::<crate::DeniedCredential>,
-                77 => reencode::<crate::GroupObservation>,
-                79 => reencode::<model_types::Scope>,
-                80 => reencode::<crate::Staging>,
-                81 => reencode::<crate::keys::follow_up::Acceptance>,
-                82 => reencode::<model_types::ServeOn>,
-                83 => reencode::<crate::ProtocolSettings>,
-                84 => reencode::<crate::KeyAttributes>,
-                85 => reencode::<model_types::KeyName>,
-                86 => reencode::<crate::ClientCertificate>,
-                87 | 88 => reencode::<[u8; 32]>,
-                89 => reencode::<crate::ApprovalRule>,
-                90 => reencode::<crate::Approval>,
-                92 => reencode::<model_types::ApprovalId>,
-                93 => reencode::<std::collections::BTreeSet<crate::Person>>,
-                94 => reencode::<std::collections::BTreeMap<[u8; 32], model_types::Name>>,
-                96 => reencode::<crate::AccessKey>,
-                97 => reencode::<crate::AccessKeyHandle>,
-                99 | 101 => reencode::<String>,
-                105 => reencode::<(bool, Vec<u8>)>,
-                100 => reencode::<crate::Alias>,
-                102 => reencode::<(String, String)>,
-                103 => reencode::<crate::Grant>,
-                other => panic!("table {other} is not known here"),
+                table => reencoder(table),
             },
             name: hex::encode(record),
             bytes,
@@ -223,14 +261,18 @@ fn all() -> Vec<Sample> {
     .collect()
 }
 
+fn golden_path(file: &str) -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(file)
+}
+
 fn compare(file: &str, samples: Vec<Sample>) {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(file);
+    let path = golden_path(file);
     let mut text = String::new();
     for Sample { name, bytes, reencode } in samples {
         assert_eq!(reencode(&bytes).as_ref(), Ok(&bytes), "{name}: the encoding must round-trip");
         writeln!(text, "{name} {}", hex::encode(bytes)).expect("writing to a string cannot fail");
     }
-    if std::env::var("GOLDEN").is_ok_and(|mode| mode == "write") {
+    if std::env::var("GOLDEN").is_ok_and(|mode| mode == "write") && !path.exists() {
         std::fs::write(&path, &text).expect("the golden file is written");
     }
     let golden = std::fs::read_to_string(&path).expect("the golden file is there");
@@ -360,6 +402,35 @@ fn outcomes_match_golden_file() {
 #[test]
 fn statements_match_golden_file() {
     compare("statements.txt", statements());
+}
+
+/// The test histories leave out many variants and optional fields.
+#[test]
+fn every_stored_field_and_variant_matches_the_golden_file() {
+    let mut suite = Suite::<Postcard>::default();
+    suite.message::<Command>("command");
+    suite.message::<crate::Attribution>("command.attribution");
+    suite.message::<merkle_log::Leaf>("leaf");
+    suite.message::<crate::ApprovalVote>("table.91.vote");
+    add_records(&mut suite);
+    suite.check(env!("CARGO_MANIFEST_DIR"), "types.txt");
+}
+
+/// A node of release 0.3 cannot decode a change or an action that was added later, so each must
+/// require format 6 or later.
+#[test]
+fn nothing_is_added_to_the_released_formats() {
+    let golden = std::fs::read_to_string(golden_path("types.txt")).expect("the file is there");
+    let changes: BTreeSet<_> = golden
+        .lines()
+        .filter_map(|line| line.strip_prefix("command ")?.split_once(' '))
+        .map(|(_, bytes)| decode::<Command>(&hex::decode(bytes).unwrap()).unwrap().change)
+        .filter(|change| change.format() <= 5)
+        .map(|change| change.name())
+        .collect();
+    assert_eq!(changes.len(), 123, "`format` must return 6 or more for a new change");
+    let actions = Action::ALL.iter().filter(|action| action.required_format() <= Some(5));
+    assert_eq!(actions.count(), 207, "`required_format` must return 6 or more for a new action");
 }
 
 #[test]

@@ -61,6 +61,10 @@ async fn the_golden_directories_are_written() {
         std::env::var("GOLDEN").is_ok_and(|mode| mode == "write"),
         "set GOLDEN=write to run this test"
     );
+    assert!(
+        !archive(FORMAT).exists(),
+        "format {FORMAT} already has a directory: delete it only if no release uses the format"
+    );
     let mut cluster = TestCluster::new(1);
     let replica = cluster.form().await.remove(0);
     if FORMAT > FORMAT_OLDEST {
