@@ -1,7 +1,7 @@
 //! A test cluster of real processes, started by `strongroom dev` and controlled with signals.
 //!
-//! The harness panics when the cluster misbehaves. That fails the test, and the panic's location is
-//! more useful than a returned error.
+//! The harness wraps the process handling of the chaos tool, and panics when the cluster misbehaves.
+//! That fails the test, and the panic's location is more useful than a returned error.
 
 pub mod released;
 
@@ -19,33 +19,23 @@ use std::time::Duration;
 
 use client::{Client, Request};
 use http::Method;
-use serde::Deserialize;
 use tempfile::TempDir;
-use tokio::time::{Instant, sleep};
 use wire::{ClusterStatus, Health, Minting, Phase, Policy, PutPolicy, Role};
 
 pub use self::archive::{ClusterArchive, pack};
 pub(crate) use self::node::NodeDescription;
-use self::node::POLL_INTERVAL;
 pub use self::node::{Node, SoftHsm};
 pub use self::options::{ClusterOptions, Hsm, PeerNetwork};
 pub(crate) use self::ports::Ports;
 pub use self::ports::reserve_address;
 pub use self::process::binary;
-use self::process::print_log_tail;
-pub(crate) use self::process::signal;
 pub(crate) use self::process::spawn;
+use self::process::{or_panic, print_log_tail};
 use crate::proxy::PeerProxy;
+use crate::run::dev::{self, ClusterDescription, START_TIMEOUT};
+use crate::run::poller::{Poller, SHORT_INTERVAL as POLL_INTERVAL};
+pub(crate) use crate::run::process::signal;
 pub use rustix::process::Signal;
-
-/// The `cluster.json` file that `strongroom dev` writes to its data directory.
-#[derive(Debug, Deserialize)]
-pub(crate) struct ClusterDescription {
-    pub(crate) ca: PathBuf,
-    pub(crate) token: String,
-    pub(crate) operator_key: PathBuf,
-    pub(crate) nodes: Vec<NodeDescription>,
-}
 
 /// A running test cluster. Dropping it kills the nodes, and keeps their files if the test failed.
 #[derive(Debug)]
@@ -61,7 +51,7 @@ pub struct DevCluster {
     folder: Option<TempDir>,
 }
 
-const START_TIMEOUT: Duration = Duration::from_mins(3);
+const EXIT_TIMEOUT: Duration = Duration::from_mins(1);
 const SERVE_TIMEOUT: Duration = Duration::from_mins(1);
 
 impl DevCluster {
@@ -90,10 +80,7 @@ impl DevCluster {
             }
         };
         let data = folder.path().join("data");
-        let mut command = Command::new(&binary);
-        command.arg("dev").arg("--data-dir").arg(&data);
-        command.args(["--nodes", &options.nodes.to_string(), "--hsm", options.hsm.as_str()]);
-        command.args(["--base-port", &ports.base.to_string()]);
+        let mut command = dev::command(&binary, &data, options.nodes, ports.base, options.hsm);
         command.args(["--audit-segment-leaves", &options.segment_leaves.to_string()]);
         // `--minting within` stops admins from granting themselves permissions that they lack.
         // Otherwise omit the flag, so that tests exercise the default of `strongroom dev`.
@@ -134,19 +121,9 @@ impl DevCluster {
     /// Waits for `cluster.json`, which `strongroom dev` writes once the cluster is up, and loads
     /// it.
     async fn read_description(&mut self, path: &Path) {
-        let deadline = Instant::now() + START_TIMEOUT;
-        let text = loop {
-            if let Ok(text) = fs::read_to_string(path) {
-                break text;
-            }
-            if let Some(status) = self.dev.try_wait().expect("the child's status is readable") {
-                panic!("`strongroom dev` ended with {status}");
-            }
-            assert!(Instant::now() < deadline, "no {} within {START_TIMEOUT:?}", path.display());
-            sleep(POLL_INTERVAL).await;
-        };
+        let log = self.folder().join("dev.log");
         let ClusterDescription { ca, token, operator_key, nodes } =
-            serde_json::from_str(&text).expect("cluster.json must have the documented format");
+            or_panic(dev::await_description(&mut self.dev, path, &log).await);
         (self.ca, self.token, self.operator_key) = (ca, token, operator_key);
         for (number, description) in nodes.into_iter().enumerate() {
             if let Some(proxy) = &self.proxy {
@@ -212,7 +189,7 @@ impl DevCluster {
     /// Waits until one of `nodes` reports itself as leader, and returns its index.
     pub async fn leader_among(&self, nodes: &[usize]) -> usize {
         let client = self.client_with(Duration::from_millis(500));
-        let deadline = Instant::now() + SERVE_TIMEOUT;
+        let poller = Poller::with_interval(SERVE_TIMEOUT, POLL_INTERVAL);
         loop {
             for node in nodes {
                 let health = client.pinned(*node).with_deadline(Duration::from_millis(500));
@@ -220,38 +197,32 @@ impl DevCluster {
                     return *node;
                 }
             }
-            assert!(
-                Instant::now() < deadline,
-                "no leader among {nodes:?} within {SERVE_TIMEOUT:?}"
-            );
-            sleep(POLL_INTERVAL).await;
+            or_panic(poller.retry(format!("no leader among {nodes:?}")).await);
         }
     }
 
     /// Waits until the node serves requests and knows a leader.
     pub async fn await_serving(&self, node: usize) {
         let client = self.direct(node).with_deadline(Duration::from_secs(1));
-        let deadline = Instant::now() + SERVE_TIMEOUT;
+        let poller = Poller::with_interval(SERVE_TIMEOUT, POLL_INTERVAL);
         loop {
             let reported = client.health().await;
             if let Ok(Health { phase: Phase::Serving, leader: Some(_), .. }) = reported {
                 return;
             }
             let name = &self.nodes[node].name;
-            assert!(Instant::now() < deadline, "{name} is not serving: {reported:?}");
-            sleep(POLL_INTERVAL).await;
+            or_panic(poller.retry(format!("{name} is not serving: {reported:?}")).await);
         }
     }
 
     /// Transfers leadership to this node and waits until it leads.
     pub async fn make_leader(&self, node: usize) {
-        let deadline = Instant::now() + SERVE_TIMEOUT;
+        let poller = Poller::with_interval(SERVE_TIMEOUT, POLL_INTERVAL);
         while self.leader().await != node {
             let to = Some(self.nodes[node].id);
             if let Err(error) = self.client().transfer_leader(to).await {
                 let name = &self.nodes[node].name;
-                assert!(Instant::now() < deadline, "{name} does not lead: {error}");
-                sleep(POLL_INTERVAL).await;
+                or_panic(poller.retry(format!("{name} does not lead: {error}")).await);
             }
         }
     }
@@ -263,7 +234,7 @@ impl DevCluster {
     /// Waits until every running node has applied the Raft log up to the current commit index.
     pub async fn await_caught_up(&self) {
         let target = self.status().await.commit_index;
-        let deadline = Instant::now() + SERVE_TIMEOUT;
+        let poller = Poller::with_interval(SERVE_TIMEOUT, POLL_INTERVAL);
         loop {
             let status = self.status().await;
             let behind: Vec<_> = status
@@ -277,8 +248,7 @@ impl DevCluster {
             if behind.is_empty() {
                 return;
             }
-            assert!(Instant::now() < deadline, "behind {target} for {SERVE_TIMEOUT:?}: {behind:?}");
-            sleep(POLL_INTERVAL).await;
+            or_panic(poller.retry(format!("behind index {target}: {behind:?}")).await);
         }
     }
 
@@ -342,10 +312,9 @@ impl DevCluster {
         command.arg("server").arg("--config").arg(&self.nodes[node].config);
         command.args(&self.nodes[node].arguments);
         command.envs(self.nodes[node].environment.iter().map(|(name, value)| (name, value)));
-        let child = spawn(&mut command, &log);
         let target = &mut self.nodes[node];
-        (target.process_id, target.alive) = (child.id(), true);
-        target.child = Some(child);
+        target.process_id = or_panic(target.process.start(&mut command, &log));
+        target.alive = true;
         if let Some(proxy) = &self.proxy {
             proxy.set_process(node, self.nodes[node].process_id);
         }
@@ -353,23 +322,21 @@ impl DevCluster {
 
     /// Waits until the process of a killed node has ended.
     pub async fn await_exit(&mut self, node: usize) {
-        self.nodes[node].await_exit().await;
+        let Node { name, process, alive, .. } = &self.nodes[node];
+        assert!(!alive, "{name} was not killed");
+        or_panic(process.await_exit(name, EXIT_TIMEOUT).await);
     }
 
     /// Whether the node's process exists, even if paused.
     pub fn is_running(&mut self, node: usize) -> bool {
-        self.nodes[node].is_running()
+        self.nodes[node].process.is_running()
     }
 
     /// Waits until a node's process exits without being killed, and returns its log output since
     /// the last restart.
     pub async fn await_self_exit(&mut self, node: usize, limit: Duration) -> String {
-        let deadline = Instant::now() + limit;
-        while self.is_running(node) {
-            let name = &self.nodes[node].name;
-            assert!(Instant::now() < deadline, "{name} is still running after {limit:?}");
-            sleep(POLL_INTERVAL).await;
-        }
+        let Node { name, process, .. } = &self.nodes[node];
+        or_panic(process.await_exit(name, limit).await);
         self.nodes[node].alive = false;
         fs::read_to_string(self.log_since_restart(node)).unwrap_or_default()
     }
@@ -383,45 +350,15 @@ impl DevCluster {
     pub fn folder(&self) -> &Path {
         self.folder.as_ref().expect("set until drop").path()
     }
-
-    /// Stops the cluster. The nodes are killed, because a graceful shutdown takes seconds and no
-    /// test checks its result.
-    fn stop(&mut self) {
-        for node in &mut self.nodes {
-            if let Some(child) = &mut node.child {
-                let _ = child.kill();
-                let _ = child.wait();
-            } else if node.alive && node.owns_process_id() {
-                // `owns_process_id` has just ruled out PID reuse, so this does not kill an
-                // unrelated process.
-                node.signal(Signal::KILL);
-            }
-            node.alive = false;
-        }
-        self.stop_gracefully();
-    }
-
-    fn stop_gracefully(&mut self) {
-        if matches!(self.dev.try_wait(), Ok(Some(_))) {
-            return;
-        }
-        // On SIGTERM, `strongroom dev` stops the nodes that it started.
-        signal(self.dev.id(), Signal::TERM);
-        let deadline = std::time::Instant::now() + Duration::from_secs(15);
-        while std::time::Instant::now() < deadline {
-            if matches!(self.dev.try_wait(), Ok(Some(_)) | Err(_)) {
-                break;
-            }
-            std::thread::sleep(POLL_INTERVAL);
-        }
-        let _ = self.dev.kill();
-        let _ = self.dev.wait();
-    }
 }
 
 impl Drop for DevCluster {
     fn drop(&mut self) {
-        self.stop();
+        // Kill the nodes, because a graceful shutdown takes seconds and no test checks its result.
+        for node in &self.nodes {
+            node.process.kill();
+        }
+        dev::stop(&mut self.dev);
         if std::thread::panicking()
             && let Some(folder) = self.folder.take()
         {

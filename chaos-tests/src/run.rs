@@ -3,13 +3,15 @@
 
 mod claims;
 mod cluster;
+pub(crate) mod dev;
 mod error;
 mod faults;
 mod membership;
 mod monitor;
 mod nemesis;
 mod node;
-mod poller;
+pub(crate) mod poller;
+pub(crate) mod process;
 mod recovery;
 mod state;
 

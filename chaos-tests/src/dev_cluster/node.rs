@@ -1,20 +1,13 @@
 //! One node of a cluster: its addresses, files and process.
 
-use std::fs;
-use std::io::Read;
 use std::path::PathBuf;
 use std::process::Child;
-use std::time::Duration;
 
 use rustix::process::Signal;
 use serde::Deserialize;
-use tokio::time::{Instant, sleep};
 use wire::NodeId;
 
-use super::process::signal;
-
-const EXIT_TIMEOUT: Duration = Duration::from_mins(1);
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
+use crate::run::process::NodeProcess;
 
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct NodeDescription {
@@ -64,9 +57,8 @@ pub struct Node {
     pub open_files: Option<(usize, usize)>,
     pub arguments: Vec<&'static str>,
     pub process_id: u32,
-    /// The process handle, if the test started the node. `None` while the node is a child of
-    /// `strongroom dev`.
-    pub(super) child: Option<Child>,
+    pub(super) process: NodeProcess,
+    /// `false` once the test has stopped the node, or has seen it exit.
     pub(super) alive: bool,
 }
 
@@ -84,6 +76,7 @@ impl Node {
             aws_endpoint: description.aws_endpoint,
             kmip_address: description.kmip_address,
             vault_address: description.vault_address,
+            process: NodeProcess::foreign(description.pid, description.config.clone()),
             config: description.config,
             data_dir: description.data_dir,
             hsm: description.hsm,
@@ -91,73 +84,22 @@ impl Node {
             open_files: None,
             arguments: Vec::new(),
             process_id: description.pid,
-            child: None,
             alive: true,
         }
     }
 
     /// Wraps a node process that the test spawned itself.
     pub(crate) fn from_child(description: NodeDescription, child: Child) -> Self {
-        Self { child: Some(child), ..Self::new(description) }
+        Self { process: NodeProcess::child(child), ..Self::new(description) }
     }
 
     /// Returns the exit code, if the test spawned the node's process and it has exited.
     pub fn exit_code(&mut self) -> Option<i32> {
-        self.child.as_mut()?.try_wait().ok()??.code()
+        self.process.exit_code()
     }
 
     pub(super) fn signal(&self, kind: Signal) {
         assert!(self.alive, "{} has ended already", self.name);
-        signal(self.process_id, kind);
-    }
-
-    /// Whether the process id still belongs to this node.
-    pub(super) fn owns_process_id(&self) -> bool {
-        self.command_line_matches() == Some(true)
-    }
-
-    /// Whether the process that has this node's PID names the node's configuration file on its
-    /// command line. `None` if that process is exiting or gone.
-    fn command_line_matches(&self) -> Option<bool> {
-        // Use a single read. If the process dies between two reads, the result is the start of
-        // its command line, which looks like another program's.
-        let mut buffer = vec![0; 1 << 16];
-        let mut file = fs::File::open(format!("/proc/{}/cmdline", self.process_id)).ok()?;
-        let length = file.read(&mut buffer).ok()?;
-        let line = String::from_utf8_lossy(&buffer[..length]);
-        (!line.is_empty()).then(|| line.contains(&*self.config.to_string_lossy()))
-    }
-
-    pub(super) fn is_running(&mut self) -> bool {
-        match &mut self.child {
-            Some(child) => matches!(child.try_wait(), Ok(None)),
-            None => !self.is_gone(),
-        }
-    }
-
-    /// Whether the node's process has exited far enough to release its ports and files. An empty
-    /// `/proc/PID/cmdline` does not prove this: the files stay open until the process is a zombie
-    /// with only one thread left.
-    fn is_gone(&self) -> bool {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.process_id));
-        let Ok(status) = status else { return true };
-        let field = |name: &str| status.lines().find_map(|line| line.strip_prefix(name));
-        if field("State:\t").is_some_and(|state| state.starts_with(['Z', 'X'])) {
-            return field("Threads:\t") == Some("1");
-        }
-        self.command_line_matches() == Some(false)
-    }
-
-    pub(super) async fn await_exit(&mut self) {
-        assert!(!self.alive, "{} was not killed", self.name);
-        if let Some(mut child) = self.child.take() {
-            child.wait().expect("a child can be awaited");
-            return;
-        }
-        let deadline = Instant::now() + EXIT_TIMEOUT;
-        while !self.is_gone() {
-            assert!(Instant::now() < deadline, "{} did not exit", self.name);
-            sleep(POLL_INTERVAL).await;
-        }
+        self.process.signal(kind);
     }
 }

@@ -1,22 +1,22 @@
-//! Helpers to spawn test processes with a log file and to signal them by process id.
+//! Adapts the chaos tool's process handling to tests, and finds the binary under test.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command};
 
-use rustix::process::{Pid, Signal, kill_process};
+use crate::run::{RunError, process};
 
-pub(crate) fn signal(process_id: u32, signal: Signal) {
-    let process_id = i32::try_from(process_id).ok().and_then(Pid::from_raw);
-    // Ignore errors: if the process has already exited, the test will notice.
-    let _ = kill_process(process_id.expect("a process id is positive"), signal);
+/// Fails the test with the error's message, which is easier to read than its `Debug` output.
+#[track_caller]
+pub(super) fn or_panic<T>(result: Result<T, RunError>) -> T {
+    match result {
+        Ok(value) => value,
+        Err(error) => panic!("{error}"),
+    }
 }
 
 pub(crate) fn spawn(command: &mut Command, log: &Path) -> Child {
-    let output = File::options().create(true).append(true).open(log).expect("a log file");
-    let errors = output.try_clone().expect("a file can be opened twice");
-    command.stdin(Stdio::null()).stdout(output).stderr(errors);
-    command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"))
+    or_panic(process::spawn(command, log))
 }
 
 pub(super) fn print_log_tail(log: &Path) {

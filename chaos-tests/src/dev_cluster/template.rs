@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use super::archive::pack;
 use super::{ClusterArchive, ClusterOptions, DevCluster, Hsm, PeerNetwork, Ports, binary};
+use crate::run::dev;
 
 impl DevCluster {
     /// Starts a cluster without keys, which may be a copy of one that another test has bootstrapped.
@@ -39,7 +40,7 @@ async fn start_copy(options: &ClusterOptions, ports: Ports, archive: PathBuf) ->
     if !archive.exists() {
         let mut original = DevCluster::bootstrap_on(options, &ports).await;
         original.await_caught_up().await;
-        original.stop_gracefully();
+        dev::stop(&mut original.dev);
         fs::create_dir_all(archive.parent().expect("the path has a parent")).expect("a folder");
         let partial = archive.with_extension("partial");
         pack(&original.data(), &partial);

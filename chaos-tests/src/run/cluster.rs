@@ -2,33 +2,33 @@
 //! faults, and returns errors instead of panicking when nodes misbehave.
 
 use std::ffi::OsString;
-use std::fs::{self, File};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
 use client::Client;
 use tempfile::TempDir;
 use tokio::process::Command;
+use tokio::task::block_in_place;
 use wire::{Health, HsmState, Phase, Role, StorageState};
 
+use super::dev::{self, ClusterDescription, START_TIMEOUT};
 use super::node::ManagedNode;
 use super::poller::Poller;
-use super::{RunError, RunOptions, lock};
+use super::{RunError, RunOptions, lock, process};
 use crate::aws::AwsCaller;
 use crate::bad_disk::BadDisk;
 use crate::checks::secrecy::Canaries;
-use crate::dev_cluster::{ClusterDescription, Hsm, Ports, Signal, signal};
+use crate::dev_cluster::{Hsm, Ports};
 use crate::ext4::Ext4;
 use crate::kmip::Identity;
-use crate::program::{ProgramError, succeeded};
+use crate::program::succeeded;
 use crate::proxy::PeerProxy;
 use crate::scenario::ClusterShape;
 use crate::scenario::fault::FaultKind;
 use crate::tools;
 use crate::workload::{KmipLoad, WorkloadTarget};
 
-const BOOTSTRAP_TIMEOUT: Duration = Duration::from_mins(3);
 const HEALTH_TIMEOUT: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The size of each node's own file system, which is a sparse file.
@@ -90,7 +90,7 @@ impl Cluster {
             preload,
         };
         (0..shape.nodes).try_for_each(|node| cluster.start_node(node))?;
-        cluster.await_healthy(BOOTSTRAP_TIMEOUT).await?;
+        cluster.await_healthy(START_TIMEOUT).await?;
         Ok(cluster)
     }
 
@@ -251,35 +251,24 @@ fn health_problem(health: Option<&Health>) -> Option<String> {
 
 /// Runs `strongroom dev` until it has created the cluster, and stops it again.
 async fn bootstrap(
-    binary: &PathBuf,
+    binary: &Path,
     shape: &ClusterShape,
     ports: &Ports,
     folder: &Path,
 ) -> Result<ClusterDescription, RunError> {
     let has_softhsm = Command::new("softhsm2-util").arg("--version").output().await.is_ok();
     let hsm = if has_softhsm { shape.hsm } else { Hsm::Embedded };
-    let (data, log) = (folder.join("data"), folder.join("dev.log"));
-    let mut command = Command::new(binary);
-    command.arg("dev").arg("--data-dir").arg(&data).args(["--hsm", hsm.as_str()]);
-    command.args(["--nodes", &shape.nodes.to_string(), "--base-port", &ports.base.to_string()]);
+    let data = folder.join("data");
+    let mut command = dev::command(binary, &data, shape.nodes, ports.base, hsm);
     command.args(["--peer-advertise-base-port", &ports.proxy_base().to_string()]);
     if !shape.zones.is_empty() {
         command.arg(format!("--zones={}", shape.zones.join(",")));
     }
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(File::create(&log)?);
-    let mut dev = command.spawn().map_err(ProgramError::io("strongroom dev"))?;
-    let (poller, description) = (Poller::new(BOOTSTRAP_TIMEOUT), data.join("cluster.json"));
-    while !description.exists() && dev.try_wait()?.is_none() && poller.retry("").await.is_ok() {}
-    let text = fs::read(description);
-    if let Some(process_id) = dev.id() {
-        signal(process_id, Signal::TERM);
-    }
-    let status = dev.wait().await?;
-    let Ok(text) = text else {
-        let output = fs::read_to_string(log)?;
-        return Err(RunError::Start(format!("`strongroom dev` ended with {status}\n{output}")));
-    };
-    serde_json::from_slice(&text).map_err(|error| RunError::Start(format!("cluster.json: {error}")))
+    let log = folder.join("dev.log");
+    let mut child = process::spawn(&mut command, &log)?;
+    let description = dev::await_description(&mut child, &data.join("cluster.json"), &log).await;
+    block_in_place(|| dev::stop(&mut child));
+    description
 }
 
 fn mount_file_systems(nodes: &mut [ManagedNode]) -> Result<(), RunError> {

@@ -6,16 +6,16 @@ use std::io::{self, IsTerminal, Read, Seek, SeekFrom};
 use std::os::unix::fs::FileExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::poller::Poller;
+use super::process::NodeProcess;
 use super::{RunError, lock};
 use crate::bad_disk::BadDisk;
-use crate::dev_cluster::{NodeDescription, Signal, SoftHsm, signal};
+use crate::dev_cluster::{NodeDescription, Signal, SoftHsm};
 use crate::ext4::Ext4;
 use crate::metrics;
 use crate::quirks::Quirks;
@@ -39,7 +39,7 @@ pub(super) struct ManagedNode {
     admin_address: String,
     clock_file: PathBuf,
     pub(super) log: PathBuf,
-    process: Mutex<Option<Child>>,
+    process: NodeProcess,
 }
 
 impl ManagedNode {
@@ -56,7 +56,7 @@ impl ManagedNode {
             disk_faults: BadDisk::new(folder)?,
             file_system: None,
             binary: Mutex::new(binary.to_owned()),
-            process: Mutex::default(),
+            process: NodeProcess::default(),
             name: node.name,
             address: node.address,
             peer_address: node.peer_address,
@@ -70,8 +70,7 @@ impl ManagedNode {
     }
 
     /// Starts the server with the `preload` libraries, and returns its process id.
-    pub(super) fn spawn(&self, preload: &OsString) -> io::Result<u32> {
-        let log = File::options().append(true).open(&self.log)?;
+    pub(super) fn spawn(&self, preload: &OsString) -> Result<u32, RunError> {
         let mut command = Command::new(&*lock(&self.binary));
         command.arg("server").arg("--config").arg(&self.config);
         command.env("LD_PRELOAD", preload).env("CLOCK_OFFSET_FILE", &self.clock_file);
@@ -80,32 +79,22 @@ impl ManagedNode {
         if io::stdin().is_terminal() {
             command.process_group(0);
         }
-        let child = command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?;
-        Ok(lock(&self.process).insert(child).id())
+        self.process.start(&mut command, &self.log)
     }
 
     /// Whether the process exists, even if it is paused.
     pub(super) fn is_running(&self) -> bool {
-        lock(&self.process).as_mut().is_some_and(|child| matches!(child.try_wait(), Ok(None)))
+        self.process.is_running()
     }
 
     pub(super) fn signal(&self, kind: Signal) {
-        // The id of a process that has been waited for may already belong to another process.
-        if let Some(child) = lock(&self.process).as_mut()
-            && matches!(child.try_wait(), Ok(None))
-        {
-            signal(child.id(), kind);
-        }
+        self.process.signal(kind);
     }
 
     /// Sends a signal and waits until the process has exited.
     pub(super) async fn stop(&self, kind: Signal) -> Result<(), RunError> {
         self.signal(kind);
-        let poller = Poller::new(EXIT_TIMEOUT);
-        while self.is_running() {
-            poller.retry(format!("{} does not exit", self.name)).await?;
-        }
-        Ok(())
+        self.process.await_exit(&self.name, EXIT_TIMEOUT).await
     }
 
     pub(super) fn set_clock_offset(&self, seconds: i32) -> io::Result<()> {
@@ -142,10 +131,7 @@ impl ManagedNode {
 
 impl Drop for ManagedNode {
     fn drop(&mut self) {
-        if let Some(mut child) = lock(&self.process).take() {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        self.process.kill();
     }
 }
 
