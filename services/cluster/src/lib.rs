@@ -26,6 +26,8 @@ mod state;
 mod status;
 #[cfg(test)]
 mod test_members;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 mod token_cleanup;

@@ -89,12 +89,7 @@ impl TestCluster {
         let me = JoiningNode { format_max, ..joining_node("n1", &listener) };
         let slot = open_slot(dir.path(), "n1");
         let environment = Environment::system();
-        let prepared = prepare(&environment, &slot, &me).await.unwrap();
-        let operators = Operators { keys: vec![operator.public().0], threshold: 1 };
-        let signature = operator.sign(MEMBER, &prepared.statement.to_bytes());
-        let plan = plan_bootstrap(&environment, &slot, &me, &prepared, operators, &signature)
-            .await
-            .unwrap();
+        let plan = testing::plan_cluster(&environment, &slot, &me, &operator).await;
         let roster = Roster::new(FIRST_NODE, plan.pinned.clone(), vec![plan.member.clone()]);
         let (home, network) = (dir.path().join("n1"), Network::Loopback(listener));
         let node =

@@ -4,12 +4,12 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cloned_member_withdraws_and_the_original_continues() {
-    assert_clones_withdraw(1).await;
+    Box::pin(assert_clones_withdraw(1)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cloning_all_members_does_not_disrupt_the_cluster() {
-    assert_clones_withdraw(3).await;
+    Box::pin(assert_clones_withdraw(3)).await;
 }
 
 /// Starts clones of `count` members, followers first, and asserts that every clone withdraws from

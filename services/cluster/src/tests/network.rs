@@ -10,13 +10,11 @@ pub(super) enum Network {
 }
 
 impl Network {
-    pub(super) fn peers(&self, identity: SlotIdentity, roster: Arc<Roster>) -> Peers {
-        let (identity, options) = (Arc::new(identity), transport::Options::default());
+    pub(super) fn memory(&self) -> Option<MemoryNetwork> {
         match self {
-            Self::Loopback(_) => Peers::new(identity, roster, options),
-            Self::Memory(network) => network.peers(identity, roster, options),
+            Self::Loopback(_) => None,
+            Self::Memory(network) => Some(network.clone()),
         }
-        .unwrap()
     }
 
     pub(super) async fn serve(

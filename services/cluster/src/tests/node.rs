@@ -1,7 +1,9 @@
 //! A test node, assembled from the same components as the real server.
 
 use super::*;
+use crate::cluster::until_stopped;
 use crate::handles::Handles;
+use crate::testing::{NodeOptions, NodeParts};
 
 pub(super) struct TestNode {
     pub(super) services: ClusterServices,
@@ -92,11 +94,7 @@ pub(super) async fn assemble(
     roster: Roster,
     network: Network,
 ) -> Result<TestNode, OpenError> {
-    let roster = Arc::new(roster);
-    let spki = slot.node_keys(&me.name).await.unwrap().identity_spki;
-    let identity = SlotIdentity::new(slot.clone(), spki).with_delegates(roster.clone());
-    let peers = network.peers(identity, roster.clone());
-    let config = raft_store::Config::new(dir, id, cluster, roster.pinned().lineage);
+    let config = raft_store::Config::new(dir, id, cluster, roster.lineage());
     // `LIVENESS_SLOWER` multiplies the Raft timeouts, to test election times with settings for
     // slower networks.
     let slower: u32 =
@@ -104,57 +102,34 @@ pub(super) async fn assemble(
     let [heartbeat, election_min, election_max] =
         [config.heartbeat, config.election_min, config.election_max].map(|time| time * slower);
     let disk = Arc::<TestDisk>::default();
-    let config = raft_store::Config {
-        space: disk.clone(),
-        heartbeat,
-        election_min,
-        election_max,
-        segment_bytes: 1 << 20,
-        format_max: me.format_max,
-        ..config
-    };
-    let replica = if config.dir.exists() {
-        Replica::open(config, peers.clone(), roster.clone()).await?.0
-    } else {
-        Replica::create(config, peers.clone(), roster.clone()).await.unwrap()
-    };
-    let info = NodeInfo {
+    let clock = Arc::<OffsetClock>::default();
+    let node = NodeOptions {
+        member: me.clone(),
+        slot: slot.clone(),
+        roster,
+        network: network.memory(),
+        raft: raft_store::Config {
+            space: disk.clone(),
+            heartbeat,
+            election_min,
+            election_max,
+            ..config
+        },
+        environment: Environment::new(clock.clone(), clock.clone()),
         audit: pipeline::AuditLogOptions::default(),
-        id,
-        name: me.name.clone(),
-        api_address: me.api_address.clone(),
-        peer_address: me.peer_address.clone(),
-        zone: me.zone.clone(),
-        version: "test".into(),
-        format_max: me.format_max,
+        probe: Arc::new(HostNameProbe),
     };
-    let (clock, is_raft_only) = (Arc::<OffsetClock>::default(), Arc::<AtomicBool>::default());
-    let environment = Environment::new(clock.clone(), clock.clone());
-    let pipeline::Pipeline { local, requests, operations, system, recorder } =
-        pipeline::Pipeline::new(replica.clone(), info, roster.lineage(), environment);
-    let handles = ClusterHandles {
-        local: local.clone(),
-        requests: requests.clone(),
-        system: system.clone(),
-        replica: replica.clone(),
-    };
-    let unwrapper = Unwrapper::new(slot.clone());
+    let NodeParts { roster, peers, handles, pipeline, unwrapper, services } =
+        node.assemble().await?;
+    let pipeline::Pipeline { local, requests, operations, system, recorder } = pipeline;
     let cache = CacheOptions { keys: 100, ..CacheOptions::default() };
     let keys = KeyService::new(local, requests, operations, system, unwrapper.clone(), cache);
-    let services = ClusterServices::new(
-        handles.clone(),
-        unwrapper.clone(),
-        peers.clone(),
-        Arc::clone(&roster),
-        Warnings::default(),
-        CertificateNaming { configured: Vec::new(), probe: Arc::new(HostNameProbe) },
-    );
     let stop_transport = CancellationToken::new();
-    let (handler, peer_handler) = (replica.handler(), services.peer_handler.clone());
+    let is_raft_only = Arc::<AtomicBool>::default();
     let cut_links = Arc::<CutLinks>::default();
     let peer_service = TestPeerService {
-        handler,
-        peer_handler,
+        handler: handles.replica.handler(),
+        peer_handler: services.peer_handler.clone(),
         is_raft_only: is_raft_only.clone(),
         cut_links: cut_links.clone(),
     };
@@ -172,15 +147,7 @@ pub(super) async fn assemble(
         schedule: None,
     };
     services.run(&options, &stopped);
-    tokio::spawn({
-        let (keys, mut stopped) = (keys.clone(), stopped);
-        async move {
-            tokio::select! {
-                () = keys.run_maintenance() => {}
-                _ = stopped.wait_for(|stopped| *stopped) => {}
-            }
-        }
-    });
+    tokio::spawn(until_stopped(&stopped, keys.clone().run_maintenance()));
     Ok(TestNode {
         services,
         handles: Arc::new(handles),
