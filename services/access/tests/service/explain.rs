@@ -5,7 +5,9 @@ use gateway::requests;
 use model_types::TokenRole::{Auditor, User};
 use pipeline::RequestTarget;
 use serde_json::{Value, json};
-use service_fixture::{Caller, Outcome, TestNode, encrypt_item, for_each_seed, key_name};
+use service_fixture::{
+    Caller, Outcome, TestNode, encrypt_item, first_page, for_each_seed, key_name, single,
+};
 
 use crate::issuer::TestIssuer;
 use crate::support::{AccessRequests, forbid, on_key, parse, permit, permit_when};
@@ -60,22 +62,30 @@ fn explain_names_its_reasons_and_hides_policies_that_the_auditor_cannot_read() {
         .unwrap();
     ann.encrypt("k").unwrap();
     for (call, decision, reason) in [
+        (json!({"principal": ANN, "groups": [STAFF]}), "allow", Some(&*binding)),
         // Without `groups`, the explanation uses the groups from Ann's last request.
         (json!({"principal": ANN}), "allow", Some(&*binding)),
         (json!({"principal": ANN, "groups": []}), "deny", None),
         (json!({"principal": BOB, "context": {"mfa": true}}), "allow", Some("mfa")),
         (json!({"principal": BOB, "context": {"mfa": false}}), "deny", None),
+        // Without `principal`, the explanation is about the auditor.
+        (json!({}), "deny", None),
     ] {
         let explanation = explain(&auditor, call);
+        assert_eq!(explanation.missing_context, [""; 0]);
         let reasons: Vec<_> = explanation.by.iter().map(|reason| &*reason.id).collect();
         assert_eq!((&*explanation.decision, reasons), (decision, Vec::from_iter(reason)));
     }
     assert_eq!(explain(&auditor, json!({"principal": BOB})).missing_context, ["mfa"]);
+    let asked = parse(json!({"action": "encrpt", "key": "k"}));
+    auditor.send(&requests::Explain { place: on_key("k"), asked }).assert_code("invalid_argument");
 
     for target in [RequestTarget::Cluster, RequestTarget::Namespace, on_key("k")] {
         root.put_policy(target, "stop", &forbid(ANN, "encrypt")).unwrap();
     }
-    let forbids = explain(&auditor, json!({"principal": ANN})).forbids;
+    let messages::Explanation { decision, by, forbids, .. } =
+        explain(&auditor, json!({"principal": ANN}));
+    assert_eq!((&*decision, json!(by)), ("deny", json!(forbids)));
     let mut has_text: Vec<_> = forbids.iter().map(|it| (&*it.scope, it.text.is_some())).collect();
     has_text.sort_unstable();
     assert_eq!(
@@ -87,61 +97,96 @@ fn explain_names_its_reasons_and_hides_policies_that_the_auditor_cannot_read() {
 #[test]
 fn who_can_lists_subjects_and_marks_those_that_depend_on_a_condition() {
     let node = TestNode::start();
-    users(&node);
+    let [ann, _] = users(&node);
     let root = node.root().namespace_with_key("a");
+    let auditor = root.create_token(&[Auditor]).unwrap();
     root.bind(RequestTarget::Namespace, STAFF, User).unwrap();
     root.put_policy(RequestTarget::Namespace, "mfa", &permit_when(BOB, "encrypt", "context.mfa"))
         .unwrap();
-    let check = |context: Value, expected: &[(&str, bool)]| {
-        let params = parse(json!({"action": "encrypt", "key": "k", "context": context}));
-        let subjects = root
-            .send(&requests::WhoCan { place: on_key("k"), asked: params })
-            .unwrap()
-            .value
-            .subjects;
-        let mut subjects: Vec<_> =
-            subjects.iter().map(|it| (&*it.subject, it.conditional)).collect();
+    ann.in_namespace("a").encrypt("k").unwrap();
+    let check = |mut body: Value, expected: &[(&str, &str, bool)]| {
+        (body["action"], body["key"]) = ("encrypt".into(), "k".into());
+        let request = requests::WhoCan { place: on_key("k"), asked: parse(body) };
+        let subjects = auditor.send(&request).unwrap().value.subjects;
+        let mut subjects: Vec<_> = subjects
+            .iter()
+            .map(|found| (&*found.subject, &*found.via, found.conditional))
+            .collect();
         subjects.sort_unstable();
         assert_eq!(subjects, expected);
     };
-    check(Value::Null, &[(STAFF, false), (&root.principal, false), (BOB, true)]);
-    check(json!({"mfa": false}), &[(STAFF, false), (&root.principal, false)]);
+    let staff = (STAFF, "binding", false);
+    let first_token = (&*root.principal, "binding", false);
+    let bob = (BOB, "policy", true);
+    check(json!({}), &[staff, first_token, bob]);
+    check(json!({"context": {"mfa": false}}), &[staff, first_token]);
+    check(json!({"seen": true}), &[staff, first_token, (ANN, STAFF, false), bob]);
     // After a policy forbids the user Bob, `who-can` must report the access of the group `staff` as
     // conditional. Bob might be in that group, and only the identity provider knows.
     root.put_policy(RequestTarget::Namespace, "not-bob", &forbid(BOB, "use_keys")).unwrap();
-    check(Value::Null, &[(STAFF, true), (&root.principal, false)]);
+    check(json!({}), &[(STAFF, "binding", true), first_token]);
 }
 
 #[test]
 fn a_policy_test_reports_the_recorded_calls_that_a_draft_would_change() {
     let node = TestNode::start();
-    let ([ann, bob], root) = (users(&node), node.root().namespace_with_key("default"));
+    let [ann, bob] = users(&node).map(|user| user.in_namespace("a"));
+    let [root, _] = ["a", "b"].map(|name| node.root().namespace_with_key(name));
+    let auditor = root.create_token(&[Auditor]).unwrap();
     root.bind(RequestTarget::Namespace, STAFF, User).unwrap();
-    let [allowed, denied] = [&ann, &bob].map(|user| {
+    root.put_policy(RequestTarget::Namespace, "mfa", &permit_when(BOB, "encrypt", "context.mfa"))
+        .unwrap();
+    let encryptions = [&ann, &ann, &bob].map(|user| {
         let request = requests::Encrypt { name: key_name("k"), items: vec![encrypt_item(b"")] };
-        user.send_audited(&request).1.unwrap()
+        let (result, leaf) = user.send_audited(&request);
+        single(result).unwrap();
+        leaf.unwrap()
     });
-    // This policy cannot be evaluated on recorded requests, because the audit log does not store
+    let (result, rotation) =
+        bob.send_audited(&requests::RotateKey { name: key_name("k"), stage: false });
+    result.assert_code("forbidden");
+    ann.in_namespace("b").encrypt("k").assert_code("forbidden");
+
+    let test = |draft: Value| {
+        auditor.send(&requests::TestPolicy { place: RequestTarget::Namespace, asked: parse(draft) })
+    };
+    let put = |text: String| json!({"put": [{"id": "draft", "text": text}]});
+    // This condition cannot be evaluated on recorded requests, because the audit log does not store
     // associated data.
-    let on_aad = permit_when(BOB, "encrypt", r#"context.aad_pairs.contains("a=b")"#);
-    for (draft, changed, undecidable) in [
-        (permit(ANN, "encrypt"), None, 0),
-        (forbid(STAFF, "use_keys"), Some((allowed, "deny")), 0),
-        (permit(BOB, "encrypt"), Some((denied, "allow")), 0),
-        (on_aad, None, 1),
+    let on_aad = r#"context.aad_pairs.contains("a=b")"#;
+    let unchanged: &[u64] = &[];
+    for (draft, changed, after, undecidable) in [
+        (json!({}), unchanged, "", 0),
+        // The draft is for the namespace `a`, and Ann's denied request was in `b`.
+        (put(permit(ANN, "encrypt")), unchanged, "", 0),
+        (put(forbid(STAFF, "use_keys")), &encryptions[..2], "deny", 0),
+        (json!({"delete": ["mfa"]}), &encryptions[2..], "deny", 0),
+        (put(permit(BOB, "rotate_key")), &[rotation.unwrap()], "allow", 0),
+        (put(permit_when(ANN, "encrypt", on_aad).replace("permit", "forbid")), unchanged, "", 2),
+        (
+            json!({"put": [{"id": "mfa", "text": permit_when(BOB, "encrypt", on_aad)}]}),
+            unchanged,
+            "",
+            1,
+        ),
     ] {
-        let params = parse(json!({"put": [{"id": "draft", "text": draft}]}));
-        let report = root
-            .send(&requests::TestPolicy { place: RequestTarget::Namespace, asked: params })
-            .unwrap()
-            .value;
-        let examples: Vec<_> = report.examples.iter().map(|it| (it.position, &*it.after)).collect();
+        let report = test(draft.clone()).unwrap().value;
+        let mut positions: Vec<_> = report.examples.iter().map(|call| call.position).collect();
+        positions.sort_unstable();
         assert_eq!(
-            (examples, report.undecidable),
-            (Vec::from_iter(changed), undecidable),
+            (&*positions, report.changed as usize, report.undecidable),
+            (changed, changed.len(), undecidable),
             "{draft}"
         );
+        assert!(report.examples.iter().all(|call| call.after == after), "{draft}: {report:?}");
+        assert!(report.decided + undecidable >= 4, "{draft}: {report:?}");
     }
+    test(put("permit(".into())).assert_code("invalid_policy");
+
+    // No draft has been stored or has taken effect.
+    let list = requests::ListPolicies { place: RequestTarget::Namespace, page: first_page(9) };
+    let (stored, _) = auditor.send(&list).unwrap().value;
+    assert_eq!(stored.iter().map(|policy| &*policy.id).collect::<Vec<_>>(), ["mfa"]);
     ann.encrypt("k").unwrap();
-    bob.encrypt("k").assert_code("forbidden");
+    bob.rotate("k").assert_code("forbidden");
 }

@@ -1,4 +1,4 @@
-//! The JWT issuer `corp`, for tests that need users and groups.
+//! A JWT issuer, usually named `corp`, for tests that need users and groups.
 
 use access_service::messages;
 use base64::Engine;
@@ -11,19 +11,26 @@ use service_fixture::{Caller, TestNode, name};
 
 use crate::support::parse;
 
-const URL: &str = "https://corp.test";
-
 pub(crate) struct TestIssuer<'n> {
     node: &'n TestNode,
+    name: &'static str,
     key: Key,
 }
 
 impl<'n> TestIssuer<'n> {
     /// Registers the issuer together with its public key, so the node fetches nothing.
     pub(crate) fn register(node: &'n TestNode) -> Self {
-        let issuer = Self { node, key: Key::generate(Algorithm::Ed25519).unwrap() };
+        Self::register_as(node, "corp")
+    }
+
+    pub(crate) fn register_as(node: &'n TestNode, name: &'static str) -> Self {
+        let issuer = Self { node, name, key: Key::generate(Algorithm::Ed25519).unwrap() };
         issuer.put(&json!({})).unwrap();
         issuer
+    }
+
+    fn url(&self) -> String {
+        format!("https://{}.test", self.name)
     }
 
     pub(crate) fn jwk(&self) -> Value {
@@ -34,7 +41,7 @@ impl<'n> TestIssuer<'n> {
     /// Stores the test issuer, with `changes` overriding its default configuration.
     pub(crate) fn put(&self, changes: &Value) -> Result<messages::Issuer, pipeline::Error> {
         let body = json!({
-            "kind": "jwt", "url": URL, "audiences": ["strongroom"], "keys": [self.jwk()],
+            "kind": "jwt", "url": self.url(), "audiences": ["strongroom"], "keys": [self.jwk()],
             "groups": {"claim": "groups"}, "mfa": {"amr": ["mfa"]},
         });
         let mut body = merged(body, changes.clone());
@@ -44,21 +51,22 @@ impl<'n> TestIssuer<'n> {
         Ok(self
             .node
             .root()
-            .send(&requests::PutIssuer { name: name("corp"), asked: params, options })?
+            .send(&requests::PutIssuer { name: name(self.name), asked: params, options })?
             .value
             .0)
     }
 
-    /// Returns the caller `user:corp/<subject>`, whose JWT is valid for ten minutes and has these
+    /// Returns the caller `user:<issuer>/<subject>`, whose JWT is valid for ten minutes and has these
     /// additional claims.
     pub(crate) fn user(&self, subject: &str, claims: Value) -> Caller<'n> {
-        self.node.root().with_bearer(&self.jwt(subject, claims), &format!("user:corp/{subject}"))
+        self.node
+            .root()
+            .with_bearer(&self.jwt(subject, claims), &format!("user:{}/{subject}", self.name))
     }
 
     pub(crate) fn jwt(&self, subject: &str, claims: Value) -> String {
         let now = self.node.now().0 / 1_000;
-        let usual =
-            json!({"iss": URL, "aud": "strongroom", "sub": subject, "iat": now, "exp": now + 600});
+        let usual = json!({"iss": self.url(), "aud": "strongroom", "sub": subject, "iat": now, "exp": now + 600});
         let claims = merged(usual, claims);
         let header = json!({"alg": "EdDSA", "typ": "JWT", "kid": "1"});
         let input = [header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");

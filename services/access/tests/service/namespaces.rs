@@ -7,12 +7,12 @@ use model_types::{Span, State};
 use pipeline::{Error, ErrorDetail, RequestTarget};
 use serde_json::{Value, json};
 use service_fixture::{
-    Caller, Outcome, PLAINTEXT, TestNode, first_page, key_name, new_key, plaintext_of, single,
+    Caller, Outcome, PLAINTEXT, TestNode, first_page, key_name, name, new_key, plaintext_of, single,
 };
 use trust::SafeguardOverride;
 use values::NamespaceState;
 
-use crate::support::{AccessRequests, forbid, parse};
+use crate::support::{AccessRequests, forbid, on_key, parse};
 
 const TENANT: [TokenRole; 4] = [Officer, User, Auditor, Admin];
 
@@ -35,6 +35,36 @@ fn a_tenant_sees_and_uses_only_its_own_namespace() {
             caller.send(&requests::ListNamespaces { page: first_page(9) }).unwrap().value;
         assert_eq!(listed.iter().map(|it| &it.name).collect::<Vec<_>>(), expected);
     }
+}
+
+#[test]
+fn a_tenant_does_not_lock_out_the_clusters_admin() {
+    let node = TestNode::start();
+    let root = node.root().namespace_with_key("a");
+    let tenant = root.create_token(&TENANT).unwrap();
+    let admin = root.cluster_token(&[Admin]).in_namespace("a");
+    let nothing = "forbid(principal, action, resource);";
+
+    tenant.put_policy(on_key("k"), "lock", nothing).unwrap();
+    tenant.encrypt("k").assert_code("forbidden");
+    tenant.delete_policy(on_key("k"), "lock").unwrap();
+
+    tenant.put_policy(RequestTarget::Namespace, "lock", nothing).unwrap();
+    tenant.delete_policy(RequestTarget::Namespace, "lock").assert_code("forbidden");
+    root.encrypt("k").assert_code("forbidden");
+    admin
+        .send(&requests::ShowPolicy { place: RequestTarget::Namespace, id: name("lock") })
+        .unwrap();
+    admin.send(&requests::FreezeNamespace {}).unwrap();
+    admin.delete_policy(RequestTarget::Namespace, "lock").unwrap();
+    admin.send(&requests::ThawNamespace {}).unwrap();
+    tenant.encrypt("k").unwrap();
+
+    // A tenant's policies cannot lock out a cluster admin, but a cluster-wide `forbid` policy does
+    // restrict the tenant.
+    let text = forbid(&tenant.principal, "manage_access");
+    admin.in_namespace("default").put_policy(RequestTarget::Cluster, "lock", &text).unwrap();
+    tenant.create_token(&[]).assert_code("forbidden");
 }
 
 #[test]

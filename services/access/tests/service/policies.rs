@@ -1,17 +1,18 @@
 //! Policies: what their conditions see, how they combine, and how they are validated and stored.
 
-use gateway::{DecryptItem, ExportItem, NewKey, ReencryptItem, requests};
+use gateway::{DecryptItem, ExportItem, LoginRequest, NewKey, ReencryptItem, requests};
 use model::{Edit, KeyPatch, LifecyclePatch};
 use model_types::TokenRole::{Officer, User};
 use model_types::{Algorithm, Export, Label, Purpose, Span};
 use pipeline::{Error, RequestTarget};
 use serde_json::json;
 use service_fixture::{
-    Caller, Options, Outcome, TestNode, encrypt_item, key_name, name, new_key, single,
+    Caller, Options, Outcome, PLAINTEXT, TestNode, encrypt_item, key_name, name, new_key,
+    plaintext_of, single,
 };
 
 use crate::issuer::TestIssuer;
-use crate::support::{AccessRequests, forbid, on_key, permit, permit_when};
+use crate::support::{AccessRequests, forbid, on_key, permit, permit_when, text_of};
 
 /// Creates the key `k`, and returns the root caller and a token without roles.
 fn setup(node: &TestNode) -> (Caller<'_>, Caller<'_>) {
@@ -25,6 +26,17 @@ fn setup(node: &TestNode) -> (Caller<'_>, Caller<'_>) {
 fn permit_only_when(root: &Caller<'_>, caller: &Caller<'_>, action: &str, condition: &str) {
     let text = permit_when(&caller.principal, action, condition);
     root.put_policy(RequestTarget::Namespace, "only", &text).unwrap();
+}
+
+fn reencrypt_item(from: DecryptItem) -> ReencryptItem {
+    ReencryptItem {
+        from,
+        to_key: None,
+        to_scheme: None,
+        to_aad: None,
+        to_context: Vec::new(),
+        to_version: None,
+    }
 }
 
 #[test]
@@ -57,16 +69,48 @@ fn a_condition_on_associated_data_is_evaluated_for_each_item_of_a_batch() {
         let items = batch.iter().map(|aad| encrypt_item(aad)).collect();
         caller.send(&requests::Encrypt { name: key_name("k"), items })
     };
+    let sealed = [own, other].map(|aad| {
+        let request = requests::Encrypt { name: key_name("k"), items: vec![encrypt_item(aad)] };
+        let ciphertext = single(root.send(&request)).unwrap().bytes;
+        DecryptItem { ciphertext, aad: aad.to_vec(), ..DecryptItem::default() }
+    });
     for condition in [
         r#"context has aad && context.aad like "*\"a\"*""#,
         r#"context.aad_pairs.contains("tenant=a")"#,
         &format!(r#"context.aad_sha256 == "{}""#, hex::encode(crypto::sha256(own))),
     ] {
-        permit_only_when(&root, &caller, "encrypt", condition);
+        let actions = ["encrypt", "decrypt", "reencrypt_from", "reencrypt_to"];
+        let permits = actions.map(|action| permit_when(&caller.principal, action, condition));
+        root.put_policy(RequestTarget::Namespace, "only", &permits.concat()).unwrap();
+        single(encrypt(&[own])).unwrap();
+        single(encrypt(&[other])).assert_code("forbidden");
         let batch = [own, other, &[0xff], &[], own];
         let codes: Vec<_> = encrypt(&batch).unwrap().iter().map(Outcome::code).collect();
         assert_eq!(codes, ["ok", "forbidden", "forbidden", "forbidden", "ok"], "{condition}");
         encrypt(&batch[1..4]).assert_code("forbidden");
+
+        let named = requests::Decrypt {
+            name: key_name("k"),
+            items: sealed.to_vec(),
+            recipients: Vec::new(),
+        };
+        let any = requests::DecryptAny { items: sealed.to_vec(), recipients: Vec::new() };
+        for (results, denial) in
+            [(caller.send(&named), "forbidden"), (caller.send(&any), "cryptographic_failure")]
+        {
+            let results = results.unwrap();
+            assert_eq!(plaintext_of(results[0].as_ref().unwrap()), PLAINTEXT);
+            results[1].assert_code(denial);
+        }
+        // The caller may re-encrypt this ciphertext, but not with another tenant's associated data.
+        for (to_aad, expected) in [(own, "ok"), (other, "forbidden")] {
+            let item = ReencryptItem {
+                to_aad: Some(to_aad.to_vec()),
+                ..reencrypt_item(sealed[0].clone())
+            };
+            single(caller.send(&requests::Reencrypt { name: key_name("k"), items: vec![item] }))
+                .assert_code(expected);
+        }
     }
 }
 
@@ -75,21 +119,32 @@ fn conditions_see_the_source_and_the_authentication_method() {
     let node = TestNode::start();
     let (issuer, root) = (TestIssuer::register(&node), node.root().namespace_with_key("default"));
     let ann = issuer.user("ann", json!({}));
+    let login = LoginRequest {
+        method: values::LoginMethod::Jwt,
+        text: issuer.jwt("ann", json!({})).into(),
+        of: None,
+        ttl: None,
+        is_renewable: false,
+    };
+    let (_, token) = ann.send(&requests::Login { shown: login, recipient: None }).unwrap().value;
+    let session = ann.with_bearer(&text_of(&token), &ann.principal);
     let with_mfa = issuer.user("ann", json!({"amr": ["mfa"]}));
     let remote = ann.with_source("192.0.2.9");
     for (condition, expected) in [
-        (r#"context.source.isInRange(ip("192.0.2.8/30"))"#, ["forbidden", "forbidden", "ok"]),
-        ("context.mfa", ["forbidden", "ok", "forbidden"]),
-        ("context.forwarded", ["forbidden"; 3]),
-        (r#"context.method == "jwt""#, ["ok"; 3]),
-        (r#"context.method == "token""#, ["forbidden"; 3]),
+        (
+            r#"context.source.isInRange(ip("192.0.2.8/30"))"#,
+            ["forbidden", "forbidden", "forbidden", "ok"],
+        ),
+        ("context.mfa", ["forbidden", "forbidden", "ok", "forbidden"]),
+        ("context.forwarded", ["forbidden"; 4]),
+        (r#"context.method == "jwt""#, ["ok"; 4]),
+        (r#"context.method == "token""#, ["forbidden"; 4]),
+        (r#"context.now > datetime("2026-01-01")"#, ["ok"; 4]),
+        (r#"context.now > datetime("2126-01-01")"#, ["forbidden"; 4]),
     ] {
         permit_only_when(&root, &ann, "encrypt", condition);
-        assert_eq!(
-            [&ann, &with_mfa, &remote].map(|it| it.encrypt("k").code()),
-            expected,
-            "{condition}"
-        );
+        let codes = [&ann, &session, &with_mfa, &remote].map(|caller| caller.encrypt("k").code());
+        assert_eq!(codes, expected, "{condition}");
     }
 }
 
@@ -120,17 +175,21 @@ fn a_condition_on_the_version_sees_the_version_that_is_used() {
     permit_only_when(&root, &caller, "decrypt", "context.version >= 2");
     caller.decrypt("k", &new).unwrap();
     caller.decrypt("k", &old).assert_code("forbidden");
+    let items = vec![DecryptItem { ciphertext: old, ..DecryptItem::default() }];
+    single(caller.send(&requests::DecryptAny { items, recipients: Vec::new() }))
+        .assert_code("cryptographic_failure");
 }
 
 #[test]
 fn a_forbid_can_restrict_the_kinds_of_new_keys() {
     let node = TestNode::start();
-    let officer = node.root().create_token(&[Officer]).unwrap();
+    let root = node.root().create_namespace("strict");
+    let officer = root.create_token(&[Officer]).unwrap();
     let rule = r#"forbid(principal, action == Action::"create_key", resource) unless {
         context.algorithm like "aes-256-*" && context.purpose == "encrypt_decrypt"
             && context.export != "plaintext"
     };"#;
-    node.root().put_policy(RequestTarget::Namespace, "kinds", rule).unwrap();
+    root.put_policy(RequestTarget::Namespace, "kinds", rule).unwrap();
     for (algorithm, purpose, export, expected) in [
         (Algorithm::Aes128Gcm, Purpose::EncryptDecrypt, Export::None, "forbidden"),
         (Algorithm::Aes256Gcm, Purpose::Derive, Export::None, "forbidden"),
@@ -141,6 +200,24 @@ fn a_forbid_can_restrict_the_kinds_of_new_keys() {
         key.traits.export = export;
         officer.create_key(key).assert_code(expected);
     }
+
+    // The rule also applies to a key that is restored from a backup of another namespace.
+    let ann = TestIssuer::register(&node).user("ann", json!({}));
+    let text = permit(&ann.principal, "export_keys");
+    node.root().put_policy(RequestTarget::Namespace, "export", &text).unwrap();
+    for (source, export, is_forbidden) in
+        [("loose", Export::Plaintext, true), ("tight", Export::Sealed, false)]
+    {
+        let mut key = new_key(source);
+        key.traits.export = export;
+        node.root().create_key(key).unwrap();
+        let backup =
+            ann.send(&requests::BackUpKey { name: key_name(source), recipient: None }).unwrap();
+        let restored =
+            officer.send(&requests::RestoreKey { backup, name: None, must_be_new: false });
+        assert_eq!(restored.code() == "forbidden", is_forbidden, "{source}: {}", restored.code());
+    }
+    officer.show_key("loose").assert_code("not_found");
 }
 
 #[test]
@@ -151,14 +228,7 @@ fn reencryption_needs_a_permission_on_each_of_its_keys() {
     let ciphertext = root.encrypt("k").unwrap().bytes;
     let item = DecryptItem { ciphertext: ciphertext.clone(), ..DecryptItem::default() };
     let reencrypt = |to: &str| {
-        let items = vec![ReencryptItem {
-            to_scheme: None,
-            from: item.clone(),
-            to_key: Some(to.into()),
-            to_aad: None,
-            to_context: Vec::new(),
-            to_version: None,
-        }];
+        let items = vec![ReencryptItem { to_key: Some(to.into()), ..reencrypt_item(item.clone()) }];
         single(caller.send(&requests::Reencrypt { name: key_name("k"), items }))
     };
     for (from, to, expected) in [
@@ -234,7 +304,7 @@ fn a_policy_only_key_ignores_roles_and_wider_permits_but_not_wider_forbids() {
     };
     permit_only_when(&root, &caller, "encrypt", "true");
     caller.encrypt("k").unwrap();
-    set_policy_only(&root, true).unwrap();
+    assert!(set_policy_only(&root, true).unwrap().value.key.lifecycle.rules.is_policy_only);
     caller.encrypt("k").assert_code("forbidden");
     root.encrypt("k").assert_code("forbidden");
     root.rotate("k").assert_code("forbidden");
@@ -264,13 +334,19 @@ fn an_invalid_policy_is_rejected_with_the_offset_of_the_mistake() {
             "resource.algorithm == 3",
         ),
         (format!("{head}; {};", head.replace("encrypt", "encrpt")), r#"Action::"encrpt""#),
+        (format!(r#"{head} when {{ resource.getTag("a") == "b" }};"#), r#"resource.getTag("a")"#),
         (format!("{head} whenever {{ true }};"), "whenever"),
+        (
+            format!("{};", head.replace("principal", "principal == ?principal")),
+            "forbid(principal == ?principal",
+        ),
     ] {
         let result = root.put_policy(RequestTarget::Namespace, "bad", &text);
         let Err(Error::InvalidPolicy(errors)) = result else { panic!("{text}: {result:?}") };
         let start = text.find(mistake).unwrap();
         let range = start..=start + mistake.len();
         assert!(errors.iter().any(|(at, _)| range.contains(&(*at as usize))), "{text}: {errors:?}");
+        assert!(errors.iter().all(|(_, message)| !message.is_empty()), "{text}: {errors:?}");
     }
     root.send(&requests::ShowPolicy { place: RequestTarget::Namespace, id: name("bad") })
         .assert_code("not_found");
