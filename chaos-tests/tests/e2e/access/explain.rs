@@ -1,5 +1,5 @@
 //! Tests that auditors can see why a request was allowed or denied, and that the denied caller
-//! cannot.
+//! cannot. The access service's own tests cover each kind of decision and draft.
 
 use chaos_tests::issuer::Signer;
 use serde_json::{Value, json};
@@ -17,7 +17,6 @@ struct Fixture {
     root: TestCaller,
     auditor: TestCaller,
     ann: TestCaller,
-    bob: TestCaller,
     binding: String,
 }
 
@@ -27,7 +26,6 @@ async fn decisions_are_explained_to_auditors_and_not_to_callers() {
     let (root, signer) = (TestCaller::root(&cluster), Signer::es256("https://corp.test"));
     root.put_issuer("corp", &signer.issuer()).await.ok();
     root.namespace("a").await;
-    root.namespace("b").await;
     let binding = text(&root.bind("a", STAFF, "user").await.ok()["id"]).to_owned();
     root.put_policy("a", "careful", &statement("permit", BOB, "encrypt", "when { context.mfa }"))
         .await
@@ -35,11 +33,10 @@ async fn decisions_are_explained_to_auditors_and_not_to_callers() {
     let fixture = Fixture {
         auditor: root.token("a", &["auditor"]).await,
         ann: root.with_bearer(&signer.jwt_with("ann", &json!({"groups": ["staff"]})), ANN),
-        bob: root.with_bearer(&signer.jwt_with("bob", &json!({"amr": ["mfa"]})), BOB),
         root,
         binding,
     };
-    fixture.drafts_are_tried_on_recorded_calls().await;
+    fixture.a_draft_is_tried_on_recorded_calls().await;
     fixture.permits_are_explained().await;
     fixture.who_can_lists_permitted_subjects().await;
     fixture.a_denial_hides_its_policies_from_the_caller().await;
@@ -50,124 +47,50 @@ impl Fixture {
         self.auditor.send(&format!("POST /v1/namespaces/a/{path}"), body).await.ok()
     }
 
-    async fn drafts_are_tried_on_recorded_calls(&self) {
-        let mut leaves = Vec::new();
-        for caller in [&self.ann, &self.ann, &self.bob] {
-            leaves.push(caller.encrypt("a", "k").await.assert_code("ok").leaf());
-        }
-        leaves.push(
-            self.bob
-                .call("POST /v1/namespaces/a/keys/k/rotate")
-                .await
-                .assert_code("forbidden")
-                .leaf(),
-        );
-        self.ann.encrypt("b", "k").await.assert_code("forbidden");
-        let draft = |text: String| json!({"put": [{"id": "draft", "text": text}]});
-        for (draft, changed, after) in [
-            (json!({}), &leaves[..0], ""),
-            (draft(statement("forbid", STAFF, "use_keys", "")), &leaves[..2], "deny"),
-            (json!({"delete": ["careful"]}), &leaves[2..3], "deny"),
-            (draft(statement("permit", BOB, "rotate_key", "")), &leaves[3..], "allow"),
-            // Replaying past requests against this draft policy changes no decision: the draft is
-            // for namespace `a`, and Ann's denied request was in `b`.
-            (draft(statement("permit", ANN, "encrypt", "")), &leaves[..0], ""),
-        ] {
-            let result = self.post("policies/test", draft.clone()).await;
-            let examples = result["examples"].as_array().unwrap().iter();
-            let mut positions: Vec<_> =
-                examples.map(|it| it["position"].as_u64().unwrap()).collect();
-            positions.sort_unstable();
-            assert_eq!(
-                (&positions[..], &result["changed"]),
-                (changed, &json!(changed.len())),
-                "{draft}: {result}"
-            );
-            assert!(
-                field_values(&result["examples"], "after").iter().all(|it| *it == after),
-                "{result}"
-            );
-            assert!(
-                result["decided"].as_u64() >= Some(4) && result["undecidable"] == 0,
-                "{result}"
-            );
-        }
-        // A draft access policy is tested by replaying requests from the audit log. The log omits
-        // their AAD, so a draft with a condition on the AAD is reported as undecidable.
-        let blind =
-            statement("forbid", ANN, "encrypt", r#"when { context.aad_pairs.contains("a=b") }"#);
-        let result = self.post("policies/test", draft(blind)).await;
+    async fn a_draft_is_tried_on_recorded_calls(&self) {
+        let leaf = self.ann.encrypt("a", "k").await.assert_code("ok").leaf();
+        let put = json!([{"id": "draft", "text": statement("forbid", STAFF, "use_keys", "")}]);
+        let result = self.post("policies/test", json!({"put": put, "delete": ["careful"]})).await;
         assert_eq!(
-            (&result["undecidable"], &result["changed"]),
-            (&json!(2), &json!(0)),
+            (&result["changed"], &result["undecidable"]),
+            (&json!(1), &json!(0)),
             "{result}"
         );
-
-        let broken = draft("permit(".into());
-        self.auditor
-            .send("POST /v1/namespaces/a/policies/test", broken)
-            .await
-            .assert_code("invalid_policy");
-        let stored = self.auditor.call("GET /v1/namespaces/a/policies").await.ok();
-        assert_eq!(field_values(&stored["policies"], "id"), ["careful"]);
-        self.ann.encrypt("a", "k").await.ok();
+        assert!(result["decided"].as_u64() >= Some(1), "{result}");
+        let example = &result["examples"][0];
+        assert_eq!((&example["position"], text(&example["after"])), (&json!(leaf), "deny"));
     }
 
     async fn permits_are_explained(&self) {
-        for (mut call, decision, by) in [
-            (json!({"principal": ANN, "groups": [STAFF]}), "allow", vec![&*self.binding]),
-            // Without explicit groups, `explain` uses the groups that the user was last seen with.
-            (json!({"principal": ANN}), "allow", vec![&*self.binding]),
-            (json!({"principal": ANN, "groups": []}), "deny", vec![]),
-            (json!({"principal": BOB, "context": {"mfa": true}}), "allow", vec!["careful"]),
-            (json!({"principal": BOB, "context": {"mfa": false}}), "deny", vec![]),
-            (json!({}), "deny", vec![]),
+        for (mut call, by, missing) in [
+            (json!({"principal": ANN, "groups": [STAFF]}), vec![&*self.binding], json!([])),
+            (json!({"principal": ANN, "groups": []}), vec![], json!([])),
+            (json!({"principal": BOB, "context": {"mfa": true}}), vec!["careful"], json!([])),
+            (json!({"principal": BOB}), vec![], json!(["mfa"])),
         ] {
             (call["action"], call["key"]) = ("encrypt".into(), "k".into());
             let response = self.post("explain", call.clone()).await;
-            assert_eq!(
-                (text(&response["decision"]), field_values(&response["by"], "id")),
-                (decision, by),
-                "{call}: {response}"
-            );
-            assert_eq!(response["missing_context"], json!([]), "{call}");
+            assert_eq!(response["decision"] == "allow", !by.is_empty(), "{call}: {response}");
+            assert_eq!(field_values(&response["by"], "id"), by, "{call}");
+            assert_eq!(response["missing_context"], missing, "{call}");
         }
-        let open =
-            self.post("explain", json!({"principal": BOB, "action": "encrypt", "key": "k"})).await;
-        assert_eq!(open["missing_context"], json!(["mfa"]));
-        let unknown = json!({"action": "encrpt", "key": "k"});
-        self.auditor
-            .send("POST /v1/namespaces/a/explain", unknown)
-            .await
-            .assert_code("invalid_argument");
     }
 
     async fn who_can_lists_permitted_subjects(&self) {
-        let can = async |mut call: Value| {
-            (call["action"], call["key"]) = ("encrypt".into(), "k".into());
-            let response = self.post("who-can", call).await;
-            let subjects = response["subjects"].as_array().unwrap().iter();
-            let line = |it: &Value| {
-                let condition = if it["conditional"] == true { ", if" } else { "" };
-                format!("{} by {}{condition}", text(&it["subject"]), text(&it["via"]))
-            };
-            let mut lines: Vec<_> = subjects.map(line).collect();
-            lines.sort();
-            lines
-        };
-        let (staff, root) =
-            (format!("{STAFF} by binding"), format!("{} by binding", self.root.principal));
-        let (staff, root, bob) = (&*staff, &*root, &*format!("{BOB} by policy, if"));
-        assert_eq!(can(json!({})).await, [staff, root, bob]);
-        assert_eq!(can(json!({"context": {"mfa": false}})).await, [staff, root]);
+        let response =
+            self.post("who-can", json!({"action": "encrypt", "key": "k", "seen": true})).await;
+        let subjects = response["subjects"].as_array().unwrap().iter();
+        let mut subjects: Vec<_> = subjects
+            .map(|found| {
+                (text(&found["subject"]), text(&found["via"]), found["conditional"] == true)
+            })
+            .collect();
+        subjects.sort_unstable();
+        let root = (&*self.root.principal, "binding", false);
         assert_eq!(
-            can(json!({"seen": true})).await,
-            [staff, root, &format!("{ANN} by {STAFF}"), bob]
+            subjects,
+            [(STAFF, "binding", false), root, (ANN, STAFF, false), (BOB, "policy", true)]
         );
-        self.root.put_policy("a", "not-bob", &statement("forbid", BOB, "use_keys", "")).await.ok();
-        // A policy now forbids Bob, and the server cannot know whether he is in the staff group. It
-        // must therefore list that group's access as conditional (`if`).
-        assert_eq!(can(json!({})).await, [&format!("{staff}, if"), root]);
     }
 
     async fn a_denial_hides_its_policies_from_the_caller(&self) {

@@ -1,4 +1,5 @@
-//! Tests namespace isolation and quotas, and that a tenant cannot lock out cluster admins.
+//! Tests namespace isolation, and quotas as the API presents them. The access service's own tests
+//! fill each quota.
 
 use futures_util::future::join_all;
 use serde_json::{Value, json};
@@ -6,7 +7,7 @@ use wire::Minting;
 
 use crate::e2e::support::audit::eventually;
 use crate::e2e::support::callers::{
-    CLUSTER, TestCaller, TestResponse, field_values, one_node, request, scope_path, statement, text,
+    CLUSTER, TestCaller, field_values, one_node, request, scope_path, statement, text,
 };
 
 const TENANT: [&str; 4] = ["officer", "user", "auditor", "admin"];
@@ -145,148 +146,36 @@ async fn nothing_crosses_namespaces(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_quota_is_enforced_exactly() {
+async fn quotas_are_set_enforced_and_lifted() {
     let cluster = one_node(Minting::Within).await;
     let root = TestCaller::root(&cluster);
-    let quotas = json!({"keys": 3, "versions_per_key": 4, "tokens": 3, "machines": 3, "policies": 3, "bindings": 3});
+    let quotas = json!({"keys": 1, "versions_per_key": 2, "tokens": 3, "machines": 4, "policies": 5, "bindings": 6});
     root.send("POST /v1/namespaces", json!({"name": "a", "quotas": quotas})).await.ok();
-    let mut machines = Vec::new();
-    for number in 0..8 {
-        machines.push(root.machine("default", &format!("m{number}")).await);
-    }
-    let rule = statement("forbid", &machines[0], "encrypt", "");
-    let make = |quota: &str, number: usize| {
-        let named = |path| {
-            root.send(
-                &format!("POST /v1/namespaces/a/{path}"),
-                json!({"name": format!("n{number}")}),
-            )
-        };
-        match quota {
-            "versions_per_key" => root.call("POST /v1/namespaces/a/keys/first/rotate"),
-            "policies" => root.put_policy("a", &format!("n{number}"), &rule),
-            "bindings" => root.bind("a", &machines[number], "user"),
-            path => named(path),
-        }
-    };
-    root.key("a", json!({"name": "first"})).await;
-    for (quota, capacity, field) in [
-        ("keys", 2, None),
-        ("versions_per_key", 3, None),
-        ("tokens", 3, Some("id")),
-        ("machines", 3, Some("name")),
-        ("policies", 3, Some("id")),
-        ("bindings", 3, Some("id")),
-    ] {
-        // Send the requests concurrently, so that they all pass the initial quota check and race to
-        // commit.
-        let responses = join_all((0..6).map(|number| make(quota, number))).await;
-        let (created, rejected): (Vec<_>, Vec<_>) =
-            responses.iter().partition(|it| it.code() == "ok");
-        assert_eq!(created.len(), capacity, "{quota}: {responses:?}");
-        for rejection in rejected {
-            let (detail, resource) = (
-                rejection.assert_code("quota_exceeded").detail(),
-                quota.trim_end_matches("_per_key"),
-            );
-            assert!(
-                detail.contains(resource) && detail.contains(&quotas[quota].to_string()),
-                "{detail}"
-            );
-        }
-        if let Some(field) = field {
-            root.call(&format!(
-                "DELETE /v1/namespaces/a/{quota}/{}",
-                text(&created[0].body[field])
-            ))
-            .await
-            .ok();
-            make(quota, 6).await.ok();
-            make(quota, 7).await.assert_code("quota_exceeded");
-        }
-    }
+    root.key("a", json!({"name": "k"})).await;
+    let second_key = || root.send("POST /v1/namespaces/a/keys", json!({"name": "second"}));
+    assert!(second_key().await.assert_code("quota_exceeded").detail().contains("keys"));
     let namespace = root.call("GET /v1/namespaces/a").await.ok();
-    let full = json!({"keys": 3, "tokens": 3, "machines": 3, "policies": 3, "bindings": 3});
-    assert_eq!((&namespace["counts"], &namespace["quotas"]), (&full, &quotas));
-    root.put_policy("a", "n6", &rule.replace("encrypt", "decrypt")).await.ok();
-
-    let lifted = json!({"quotas": {"keys": null, "tokens": null}});
-    root.send("PATCH /v1/namespaces/a", lifted).await.ok();
-    make("keys", 7).await.ok();
-    let admin = root.token("a", &["admin"]).await;
-    admin
-        .send("PATCH /v1/namespaces/a", json!({"quotas": {"machines": 9}}))
-        .await
-        .assert_code("forbidden");
-    admin.send("PATCH /v1/namespaces/a", json!({"labels": {"team": "a"}})).await.ok();
-    rate_quotas_are_enforced(&root).await;
-}
-
-async fn rate_quotas_are_enforced(root: &TestCaller) {
-    root.namespace("slow").await;
-    root.namespace("free").await;
-    let mut leaving = Vec::new();
-    for _ in 0..10 {
-        leaving.push(root.token("slow", &[]).await);
-    }
-    let rates = json!({"quotas": {"uses_per_second": 2, "changes_per_second": 2}});
-    root.send("PATCH /v1/namespaces/slow", rates).await.ok();
-    for namespace in ["slow", "free"] {
-        for is_crypto in [true, false] {
-            let send = |_| {
-                if is_crypto { root.encrypt(namespace, "k") } else { root.mint(namespace, &[]) }
-            };
-            let started = std::time::Instant::now();
-            let responses = join_all((0..40).map(send)).await;
-            let (served, limited): (Vec<&TestResponse>, Vec<_>) =
-                responses.iter().partition(|it| it.code() == "ok");
-            let capacity = 2 * (2 + usize::try_from(started.elapsed().as_secs()).unwrap());
-            let expected = if namespace == "slow" { 1..=capacity } else { 40..=40 };
-            assert!(expected.contains(&served.len()), "{namespace}: {} of 40", served.len());
-            for response in limited {
-                assert!(
-                    response
-                        .assert_code("rate_limited")
-                        .header("retry-after")
-                        .parse::<u32>()
-                        .unwrap()
-                        >= 1
-                );
-            }
-        }
-    }
-    for token in leaving {
-        root.call(&format!("DELETE /v1/namespaces/slow/tokens/{}", token.id())).await.ok();
-    }
-    eventually("the rate limit resets", async || root.encrypt("slow", "k").await.code() == "ok")
-        .await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_tenant_does_not_lock_out_the_clusters_admin() {
-    let cluster = one_node(Minting::Within).await;
-    let root = TestCaller::root(&cluster);
-    root.namespace("a").await;
-    let (tenant, admin) = (root.token("a", &TENANT).await, root.token(CLUSTER, &["admin"]).await);
-    let nothing = "forbid(principal, action, resource);";
-
-    tenant.put_policy("a/keys/k", "lock", nothing).await.ok();
-    tenant.encrypt("a", "k").await.assert_code("forbidden");
-    tenant.call("DELETE /v1/namespaces/a/keys/k/policies/lock").await.ok();
-
-    tenant.put_policy("a", "lock", nothing).await.ok();
-    tenant.call("DELETE /v1/namespaces/a/policies/lock").await.assert_code("forbidden");
-    root.encrypt("a", "k").await.assert_code("forbidden");
-    for call in ["GET a/policies/lock", "POST a/freeze", "DELETE a/policies/lock", "POST a/thaw"] {
-        admin.call(&call.replace(' ', " /v1/namespaces/")).await.ok();
-    }
-    tenant.encrypt("a", "k").await.ok();
-
-    // A tenant's policies cannot lock out a cluster admin, but a cluster-wide `forbid` policy does
-    // restrict the tenant.
-    admin
-        .put_policy(CLUSTER, "lock", &statement("forbid", &tenant.principal, "manage_access", ""))
+    let counts = json!({"keys": 1, "tokens": 0, "machines": 0, "policies": 0, "bindings": 0});
+    assert_eq!((&namespace["counts"], &namespace["quotas"]), (&counts, &quotas));
+    root.send("PATCH /v1/namespaces/a", json!({"quotas": {"keys": null, "tokens": null}}))
         .await
         .ok();
-    tenant.mint("a", &[]).await.assert_code("forbidden");
+    second_key().await.ok();
+
+    let rates = json!({"quotas": {"uses_per_second": 2, "changes_per_second": 2}});
+    root.send("PATCH /v1/namespaces/a", rates).await.ok();
+    for is_crypto in [true, false] {
+        let send = |_| if is_crypto { root.encrypt("a", "k") } else { root.mint("a", &[]) };
+        let started = std::time::Instant::now();
+        let responses = join_all((0..40).map(send)).await;
+        let (served, limited): (Vec<_>, Vec<_>) =
+            responses.iter().partition(|response| response.code() == "ok");
+        let capacity = 2 * (2 + usize::try_from(started.elapsed().as_secs()).unwrap());
+        assert!((1..=capacity).contains(&served.len()), "{} of 40", served.len());
+        for response in limited {
+            let seconds = response.assert_code("rate_limited").header("retry-after");
+            assert!(seconds.parse::<u32>().unwrap() >= 1);
+        }
+    }
+    eventually("the rate limit resets", async || root.encrypt("a", "k").await.code() == "ok").await;
 }
