@@ -8,12 +8,16 @@ delegate_controllers() {
     sed -E 's/\w+/+&/g' "$1/cgroup.controllers" >"$1/cgroup.subtree_control"
 }
 
-# Each kubelet takes itself for the owner of the cgroup tree, so each gets a subtree as its root.
-if [ $$ != 1 ]; then
+# Each kubelet takes itself for the owner of the cgroup tree, so each gets a subtree as its root. The process joins the
+# subtree after the fork: in version 2, a parent that stayed there would keep it from delegating controllers.
+[ $$ = 1 ] || exec unshare --mount --uts --ipc --pid --fork --mount-proc "$0" "$host"
+if [ "${2-}" != joined ]; then
     while read -r root type _; do
         group=$root/$CGROUP/host$host
         mkdir -p "$group"
         if [ "$type" = cgroup2 ]; then
+            # The kubelet needs `cpu` and `cpuset`, which systemd enables only on demand. Docker enables them too.
+            [ "$root" != /sys/fs/cgroup ] || delegate_controllers "$root"
             delegate_controllers "$root/$CGROUP"
         elif [ -e "$root/cpuset.cpus" ]; then
             for file in cpuset.cpus cpuset.mems; do
@@ -22,9 +26,10 @@ if [ $$ != 1 ]; then
         fi
         # By default all hosts together would get the CPU time of a single process.
         [ ! -e "$root/cpu.shares" ] || echo $((1024 * ${#HOSTS[@]})) >"$root/$CGROUP/cpu.shares"
+        [ ! -e "$root/$CGROUP/cpu.weight" ] || echo $((100 * ${#HOSTS[@]})) >"$root/$CGROUP/cpu.weight"
         echo $$ >"$group/cgroup.procs"
     done <<<"$hierarchies"
-    exec unshare --mount --uts --ipc --cgroup --pid --fork --mount-proc "$0" "$host"
+    exec unshare --cgroup "$0" "$host" joined
 fi
 while read -r root type options; do
     umount "$root"
