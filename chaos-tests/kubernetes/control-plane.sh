@@ -51,9 +51,11 @@ END
 mkdir etcd
 mount -t tmpfs -o mode=700 tmpfs etcd
 start etcd --data-dir etcd
+# The feature gate copies the zone of a host to its pods, as Kubernetes does by default from 1.35 on.
 start kube-apiserver --etcd-servers http://127.0.0.1:2379 --service-cluster-ip-range "$SERVICES" \
     --bind-address "$CONTROL_PLANE" --advertise-address "$CONTROL_PLANE" \
     --authorization-mode RBAC --admission-control-config-file admission.yaml \
+    --feature-gates PodTopologyLabelsAdmission=true \
     --client-ca-file ca.crt --tls-cert-file admin.crt --tls-private-key-file admin.key \
     --service-account-issuer https://kubernetes.default.svc.cluster.local \
     --service-account-key-file admin.crt --service-account-signing-key-file admin.key \
@@ -75,4 +77,4 @@ eventually kubectl get serviceaccount default
 eventually kubectl wait --for condition=Ready "${HOSTS[@]/#/node/host}"
 echo "Kubernetes started in $SECONDS s"
 
-"$@"
+KUBERNETES_FOLDER=$FOLDER "$@"

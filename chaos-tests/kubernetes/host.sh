@@ -96,7 +96,8 @@ eventually ctr version
 for image in "$FOLDER"/images/*.tar; do
     ctr --namespace k8s.io images import "$image"
 done
-start kubelet --config kubelet.yaml --kubeconfig "$KUBECONFIG" --node-ip "10.200.0.$host"
+start kubelet --config kubelet.yaml --kubeconfig "$KUBECONFIG" --node-ip "10.200.0.$host" \
+    --node-labels "topology.kubernetes.io/zone=zone$host"
 eventually kubectl get node "host$host"
 start kube-proxy --kubeconfig "$KUBECONFIG" --proxy-mode nftables --cluster-cidr 10.201.0.0/16 \
     --conntrack-max-per-core 0 --oom-score-adj 0

@@ -22,27 +22,6 @@ show_pods() {
 }
 trap '[ $? = 0 ] || show_pods >&2' EXIT
 
-# Local volumes, because `hostPath` ignores `fsGroup`. Pod N gets the volume on host N + 1.
-create_volumes() {
-    for host in "${HOSTS[@]}"; do
-        mkdir "volume$host"
-        cat <<END
----
-apiVersion: v1
-kind: PersistentVolume
-metadata: {name: kms$installs-$host}
-spec:
-  accessModes: [ReadWriteOnce]
-  capacity: {storage: 10Gi}
-  claimRef: {namespace: kms$installs, name: data-strongroom-$((host - 1))}
-  local: {path: $PWD/volume$host}
-  nodeAffinity:
-    required:
-      nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [host$host]}]}]
-END
-    done | kubectl create --filename - >/dev/null
-}
-
 # Prints the commands in a range of the notes, which is given as an address of sed.
 notes() {
     sed -n "$1 s/^  //p" notes.txt
@@ -53,7 +32,7 @@ install() {
     installs=$((installs + 1))
     mkdir "$FOLDER/kms$installs"
     cd "$FOLDER/kms$installs"
-    create_volumes
+    "$SCRIPTS/volumes.sh" "kms$installs" strongroom
     in_namespace helm install strongroom "$CHART" --create-namespace >notes.txt
     eval "$(notes '1,/^BEFORE REAL USE/')" >output.txt
     kill $! # the port-forward of the notes
