@@ -1,12 +1,7 @@
 //! Tests the Helm chart on a real Kubernetes cluster. The scripts that start the cluster and run
 //! the test are in `chaos-tests/kubernetes`.
 
-use std::path::Path;
-use std::process::{Command, Stdio};
-
-use chaos_tests::dev_cluster::binary;
-use chaos_tests::requirements::tool;
-use tempfile::TempDir;
+use chaos_tests::kube;
 
 use crate::e2e::support::{figure, size};
 
@@ -31,13 +26,9 @@ fn a_release_is_upgraded_scaled_and_rolled_back() {
 }
 
 fn run(steps: &[&str]) {
-    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("kubernetes");
-    let folder = TempDir::with_prefix("strongroom-kubernetes-").expect("a temporary folder");
-    // `--pdeathsig` shuts the Kubernetes cluster down even if this test process is killed.
-    let mut command = Command::new("setpriv");
-    command.args(["--pdeathsig", "TERM"]).arg(scripts.join("with-cluster.sh")).arg(folder.path());
-    command.arg(scripts.join("scenario.sh")).args(steps).stdin(Stdio::null());
-    command.env("KUBERNETES_PATH", tool("KUBERNETES_PATH")).env("STRONGROOM_BIN", binary());
-    let status = command.status().expect("setpriv runs");
-    assert!(status.success(), "{status}; the logs are in {}", folder.keep().display());
+    kube::with_cluster(|mut command| {
+        let status = command.arg(kube::script("scenario.sh")).args(steps).status();
+        let status = status.expect("setpriv runs");
+        assert!(status.success(), "{status}");
+    });
 }

@@ -1,13 +1,12 @@
 //! Compares installing OpenBao's Helm chart with ours, by commands typed and seconds until the
 //! first encryption.
 //!
-//! Set `OPENBAO_CHART` to the chart's directory, and `OPENBAO` to a directory with its image's
-//! programs (`bao` and `docker-entrypoint.sh`).
+//! Set `OPENBAO_CHART` to the chart's directory, and `OPENBAO_IMAGE` to an archive of the chart's
+//! server image, as `docker save` writes it.
 
 use std::path::PathBuf;
 
-use chaos_tests::kube::helm::Chart;
-use chaos_tests::kube::{Kubernetes, KubernetesVersion};
+use chaos_tests::kube::{self, Namespace};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -47,9 +46,15 @@ again() { until "$@" 2>said; do sleep 0.2; done; }
 #[ignore = "needs OpenBao and its chart"]
 async fn ours_takes_fewer_lines_and_less_time() {
     let named = |name| std::env::var_os(name).map(PathBuf::from).expect(name);
-    let chart = Chart { folder: named("OPENBAO_CHART"), program: named("OPENBAO") };
-    let kube = Kubernetes::start(KubernetesVersion::default());
-    // Omit OpenBao's Kubernetes service registration, because the simulator has no API server.
+    let image = named("OPENBAO_IMAGE");
+    if !kube::enter(module_path!(), "ours_takes_fewer_lines_and_less_time", Some(&image)) {
+        return;
+    }
+    let kube = Namespace::create("demo-openbao").await;
+    // OpenBao's default pods do not meet the cluster's `restricted` level.
+    let level = "pod-security.kubernetes.io/enforce=baseline";
+    kube.run(&format!("kubectl label namespace {} {level}", kube.name())).await;
+    // Omit OpenBao's Kubernetes service registration, which the first encryption does not need.
     let config = "listener \"tcp\" {\n  tls_disable = 1\n  address = \"[::]:8200\"\n  \
                   cluster_address = \"[::]:8201\"\n}\nstorage \"raft\" {\n  path = \"/openbao/data\"\n}\n";
     let values = json!({
@@ -61,11 +66,10 @@ async fn ours_takes_fewer_lines_and_less_time() {
         },
     });
     let started = Instant::now();
-    kube.helm(&chart, &values).await.expect("the chart installs");
-    helm::until("its pods are there", helm::INSTALL_TIMEOUT, || kube.pods().len() == 3).await;
+    kube.helm(&named("OPENBAO_CHART"), &values).await;
     let lines: Vec<_> = SETUP_COMMANDS.lines().filter(|line| !line.is_empty()).collect();
     let script: String = lines.iter().map(|line| with_retry(line)).collect();
-    let output = helm::expect_stdout(&kube.run_script(&format!("{SHELL_HELPERS}{script}")).await);
+    let output = kube.run(&format!("{SHELL_HELPERS}{script}")).await;
     let theirs = started.elapsed();
     assert!(output.contains("vault:v1:"), "{output}");
     drop(kube);
