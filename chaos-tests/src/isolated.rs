@@ -10,9 +10,16 @@ use std::process::{Command, Stdio};
 
 use wire::Time;
 
-use crate::tools;
+use crate::{program, tools};
 
 const INSIDE: &str = "CHAOS_ISOLATED";
+
+/// Does what `ip link set lo up` does, because a minimal system lacks `ip`.
+const ENABLE_LOOPBACK: &str = "
+import fcntl, socket, struct
+SIOCSIFFLAGS, IFF_UP = 0x8914, 1
+fcntl.ioctl(socket.socket(), SIOCSIFFLAGS, struct.pack('16sH22x', b'lo', IFF_UP))
+";
 
 /// Re-runs the calling test in a new network namespace, with the clock starting at `at`. Returns
 /// `true` in that inner run, and `false` in the outer run once the inner one has passed.
@@ -21,6 +28,8 @@ const INSIDE: &str = "CHAOS_ISOLATED";
 #[must_use]
 pub fn enter(module: &str, test: &str, at: Time) -> bool {
     if env::var_os(INSIDE).is_some() {
+        program::run(Command::new("python3").args(["-c", ENABLE_LOOPBACK]))
+            .unwrap_or_else(|error| panic!("{error}"));
         return true;
     }
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -32,7 +41,6 @@ pub fn enter(module: &str, test: &str, at: Time) -> bool {
         // An ordinary user may create a network namespace only inside a user namespace.
         command.args(["--user", "--map-root-user"]);
     }
-    command.args(["sh", "-c", "ip link set lo up && exec \"$@\"", "sh"]);
     command.env(INSIDE, "1").env("LD_PRELOAD", clock);
     let seconds = |time: Time| i64::try_from(time.0 / 1000).expect("a time on the calendar");
     command.env("CLOCK_OFFSET_SECONDS", (seconds(at) - seconds(Time::now())).to_string());

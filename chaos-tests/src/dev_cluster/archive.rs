@@ -9,6 +9,14 @@ use crate::program::run;
 /// Placeholder for the data directory's absolute path in archived text files.
 const ROOT: &str = "@ROOT@";
 
+/// Decompresses the file named by the first argument into the second. `tar` would need the `xz`
+/// program, which a minimal system lacks.
+const DECOMPRESS_XZ: &str = "
+import lzma, shutil, sys
+with lzma.open(sys.argv[1]) as source, open(sys.argv[2], 'wb') as target:
+    shutil.copyfileobj(source, target)
+";
+
 /// An archive of a stopped test cluster's files, with the options needed to start it again. It must
 /// restart on its original ports, because the nodes have stored each other's addresses.
 #[derive(Clone, Debug)]
@@ -23,8 +31,17 @@ impl ClusterArchive {
     pub fn unpack(&self, folder: &Path) -> PathBuf {
         let data = folder.join("data");
         fs::create_dir(&data).expect("an empty folder");
+        let decompressed = tempfile::NamedTempFile::new().expect("a temporary file");
+        let archive = if self.archive.extension().is_some_and(|extension| extension == "xz") {
+            let mut python = Command::new("python3");
+            python.args(["-c", DECOMPRESS_XZ]).arg(&self.archive).arg(decompressed.path());
+            run(&mut python).unwrap_or_else(|error| panic!("{error}"));
+            decompressed.path()
+        } else {
+            &self.archive
+        };
         let mut tar = Command::new("tar");
-        tar.args(["--extract", "--strip-components=1", "--file"]).arg(&self.archive);
+        tar.args(["--extract", "--strip-components=1", "--file"]).arg(archive);
         run(tar.arg("--directory").arg(&data)).unwrap_or_else(|error| panic!("{error}"));
         replace_in_text_files(&data, ROOT, &data.display().to_string());
         data
