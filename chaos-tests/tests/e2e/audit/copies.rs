@@ -2,12 +2,15 @@
 //! archives.
 
 use std::fs;
+use std::io::{Read, Write};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use chaos_tests::dev_cluster::{ClusterOptions, Hsm};
 use chaos_tests::workload::{Load, WorkloadOptions};
+use crypto::backup::{DecryptingReader, EncryptingWriter, Identities};
 use serde_json::Value;
 use tokio::net::TcpListener;
 use transport::{
@@ -220,10 +223,7 @@ async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
     let good = fs::read(archive(0, "age")).unwrap();
     fs::write(archive(0, "age"), &good[..good.len() - 1]).unwrap();
     assert!(run_cli(&cluster, &restore, 1).contains("audit-00000000000000000000.age"));
-    let mut plain =
-        age(&["--decrypt", "--identity", &folder.join("identity").to_string_lossy()], &good);
-    *plain.last_mut().unwrap() ^= 1;
-    fs::write(archive(0, "age"), age(&["--recipient", recipient], &plain)).unwrap();
+    fs::write(archive(0, "age"), forge(&good, &folder.join("identity"))).unwrap();
     assert!(run_cli(&cluster, &restore, 1).contains("do not hash to the audit log of this backup"));
     assert!(!cluster.nodes[0].data_dir.exists());
 
@@ -241,10 +241,14 @@ async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
     );
 }
 
-/// Runs the `age` tool on `input`. The test uses it to forge an archive, which needs only the
-/// backup's public key.
-fn age(arguments: &[&str], input: &[u8]) -> Vec<u8> {
-    let file = tempfile::NamedTempFile::new().unwrap();
-    fs::write(&file, input).unwrap();
-    std::process::Command::new("age").args(arguments).arg(file.path()).output().unwrap().stdout
+/// Returns a correctly encrypted archive whose last plaintext bit is flipped. Anyone who knows the
+/// records can forge one, because encrypting needs only the backup's public key.
+fn forge(archive: &[u8], identity: &Path) -> Vec<u8> {
+    let identities = Identities::parse(&fs::read_to_string(identity).unwrap()).unwrap();
+    let mut plain = Vec::new();
+    DecryptingReader::start(&identities, archive).unwrap().read_to_end(&mut plain).unwrap();
+    *plain.last_mut().unwrap() ^= 1;
+    let mut forged = EncryptingWriter::start(&identities.recipients(), Vec::new()).unwrap();
+    forged.write_all(&plain).unwrap();
+    forged.finish().unwrap()
 }

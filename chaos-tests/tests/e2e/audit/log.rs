@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 
-use chaos_tests::dev_cluster::{ClusterOptions, Node};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Node};
 use chaos_tests::requirements::tool;
 use client::Request;
 use http::Method;
@@ -121,8 +121,9 @@ async fn errors_are_recorded_and_unauthenticated_requests_are_counted() {
     assert!(run_cli(&cluster, &signed, 0).contains("400d"));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
+/// Starts a cluster and writes its audit log into its folder in every form. Also returns a
+/// checkpoint from before the exports.
+async fn export_in_every_form() -> (DevCluster, String) {
     let cluster = start_with_encrypts(&ClusterOptions::default(), 600).await;
     let write = |name: &str, text: &str| fs::write(cluster.folder().join(name), text).unwrap();
     let earlier = cluster.client().cosigned_checkpoint().await.unwrap();
@@ -139,6 +140,20 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
     for form in ["--jsonl log", "--tiles tiles", "--csv sheet", "--jsonl part --from 77 --to 333"] {
         run_cli(&cluster, &format!("audit export {form}"), 0);
     }
+    (cluster, earlier)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tlog_tiles_verifies_an_export() {
+    let (cluster, _) = export_in_every_form().await;
+    let mut reader = Command::new(tool("STRONGROOM_TLOG_TILES"));
+    assert!(reader.current_dir(cluster.folder()).status().unwrap().success());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
+    let (cluster, earlier) = export_in_every_form().await;
+    let write = |name: &str, text: &str| fs::write(cluster.folder().join(name), text).unwrap();
     for export in ["log", "tiles", "sheet"] {
         let others = fs::metadata(cluster.folder().join(export)).unwrap().mode() & 0o077;
         assert_eq!(others, 0, "others can read {export}");
@@ -164,8 +179,6 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
     let mut other = Command::new(tool("STRONGROOM_TLOG_PYTHON"));
     other.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tlog/check.py")).current_dir(cluster.folder());
     assert!(other.status().unwrap().success());
-    let mut third = Command::new(tool("STRONGROOM_TLOG_TILES"));
-    assert!(third.current_dir(cluster.folder()).status().unwrap().success());
     for tile in ["tile/0/001", "tile/1/000.p/2"] {
         let path = cluster.folder().join("tiles").join(tile);
         let good = fs::read(&path).unwrap();

@@ -1,14 +1,17 @@
 //! Tests client certificate authentication, at the leader and through followers.
 
-use std::process::Stdio;
+use std::sync::Arc;
 use std::time::Duration;
 
 use chaos_tests::issuer::Name::{Common, Dns, Email, Uri};
 use chaos_tests::issuer::{Authority, now, sha256};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use rustls::{ClientConfig, RootCertStore};
 use serde_json::json;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
 use wire::{AuthMethod, PutIssuer, SubjectSource};
 
 use crate::e2e::authentication::fixture::{AuthFixture, TestCredential, from_json};
@@ -130,22 +133,20 @@ async fn connections_end_with_their_certificate(fixture: &AuthFixture) {
     fixture.put_issuer("short", &root.issuer(SubjectSource::Uri)).await;
     for (end, status) in [(now() + 8, "HTTP/1.1 200"), (now() - 1, "HTTP/1.1 401")] {
         let certificate = root.certificate_during(&name, now() - 60..end);
-        let file = fixture.cluster.folder().join("short.pem");
-        std::fs::write(&file, certificate.chain_pem + &certificate.key_pem).unwrap();
-        let mut command = tokio::process::Command::new("openssl");
-        command
-            .args(["s_client", "-quiet", "-connect", &fixture.cluster.nodes[0].address, "-cert"])
-            .arg(file);
-        let mut client = command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()
-            .unwrap();
-        let request = b"GET /v1/auth/self HTTP/1.1\r\nHost: localhost\r\n\r\n";
-        client.stdin.as_mut().unwrap().write_all(request).await.unwrap();
-        let output = tokio::time::timeout(Duration::from_secs(40), client.wait_with_output()).await;
-        let response = String::from_utf8(output.expect("the node closes").unwrap().stdout).unwrap();
+        let mut roots = RootCertStore::empty();
+        roots.add(CertificateDer::from_pem_file(&fixture.cluster.ca).unwrap()).unwrap();
+        let builder = ClientConfig::builder().with_root_certificates(roots);
+        let config = builder.with_client_auth_cert(certificate.chain, certificate.key).unwrap();
+        let socket = TcpStream::connect(&fixture.cluster.nodes[0].address).await.unwrap();
+        let server = socket.peer_addr().unwrap().ip().into();
+        let mut stream =
+            TlsConnector::from(Arc::new(config)).connect(server, socket).await.unwrap();
+        stream.write_all(b"GET /v1/auth/self HTTP/1.1\r\nHost: localhost\r\n\r\n").await.unwrap();
+        let mut response = Vec::new();
+        let read = tokio::time::timeout(Duration::from_secs(40), stream.read_to_end(&mut response));
+        // A read error also means that the node has closed the connection.
+        let _ = read.await.expect("the node closes");
+        let response = String::from_utf8(response).unwrap();
         assert!(response.starts_with(status), "{response}");
     }
 }

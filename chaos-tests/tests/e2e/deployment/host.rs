@@ -2,11 +2,12 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Output, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm, Signal, binary, reserve_address};
 use chaos_tests::joining_node::{NodeFiles, output_text, run};
+use client::Request;
 use serde_json::Value;
 use tokio::process::Command;
 use tokio::time::{Instant, sleep, timeout};
@@ -269,10 +270,11 @@ async fn all_members_change_address_at_once() {
 }
 
 async fn health(cluster: &DevCluster, node: usize) -> Value {
-    let address = format!("https://{}/v1/sys/health", cluster.nodes[node].address);
-    let mut command = Command::new("curl");
-    let output: Output = run(command.args(["-sS", "--cacert"]).arg(&cluster.ca).arg(address)).await;
-    serde_json::from_slice(&output.stdout).unwrap_or_default()
+    let response = cluster.direct(node).send(Request::get("/v1/sys/health")).await;
+    response
+        .ok()
+        .and_then(|response| serde_json::from_slice(&response.body).ok())
+        .unwrap_or_default()
 }
 
 fn server_log(cluster: &DevCluster, node: usize) -> std::path::PathBuf {

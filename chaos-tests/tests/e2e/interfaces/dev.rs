@@ -10,7 +10,7 @@ use chaos_tests::isolated;
 use chaos_tests::joining_node::output_text;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
-use tokio::process::Command;
+use tokio::process::{Child, Command};
 use wire::Time;
 
 use crate::e2e::support::until;
@@ -19,9 +19,8 @@ const START_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// The documentation sections whose commands the test runs. Sections that install software are left
 /// out.
-const PAGES: [(&str, &[&str]); 7] = [
-    ("README.md", &["## A tour", "## Use it from a program"]),
-    ("docs/getting-started/developers.md", &["## The first request", "## Batches"]),
+const PAGES: [(&str, &[&str]); 6] = [
+    ("README.md", &["## A tour"]),
     ("docs/operating/operations.md", &["## For an auditor"]),
     ("docs/using/approvals.md", &["## Try it"]),
     ("docs/operating/report.md", &["## Make and verify a report"]),
@@ -30,6 +29,12 @@ const PAGES: [(&str, &[&str]); 7] = [
         "docs/operating/incidents.md",
         &["## A token has leaked", "## A key has leaked", "## A node is compromised"],
     ),
+];
+
+/// The sections whose commands need curl.
+const CURL_PAGES: [(&str, &[&str]); 2] = [
+    ("README.md", &["## Use it from a program"]),
+    ("docs/getting-started/developers.md", &["## The first request", "## Batches"]),
 ];
 
 /// A script that extracts and runs the example commands on a node's web start page.
@@ -49,19 +54,8 @@ async fn the_pages_are_typed_word_for_word() {
         return;
     }
     let directory = tempfile::tempdir().expect("a folder");
-    let log = fs::File::create(directory.path().join("dev.log")).expect("a file");
-    let mut dev = shell(directory.path(), "exec \"$PROGRAM\" dev");
-    let mut dev =
-        dev.env("CARGO_PKG_NAME", "strongroom").stdout(log).spawn().expect("the process runs");
-    let description = directory.path().join("strongroom-dev/cluster.json");
-    until("a whole cluster", START_TIMEOUT, || description.exists()).await;
-
-    let commands: String = PAGES.iter().map(|(page, headings)| commands(page, headings)).collect();
-    let script = format!("trap 'echo \"failed: $BASH_COMMAND\"' ERR\n{commands}{START_PAGE}");
-    let result = shell(directory.path(), &script).output().await.expect("the process runs");
-    let output = output_text(&result);
-    println!("{output}");
-    let failed: Vec<_> = output.lines().filter_map(|line| line.strip_prefix("failed: ")).collect();
+    let dev = start_dev(directory.path()).await;
+    let (output, failed) = run_commands(directory.path(), &all_commands(&PAGES)).await;
     // Two documented commands are meant to fail: one uses a disabled key, and one needs approval.
     assert_eq!(
         failed,
@@ -76,20 +70,13 @@ async fn the_pages_are_typed_word_for_word() {
         "survives       0 nodes",
         "\nn1 serves\n",
         "the key is disabled",
-        "\"code\":\"wrong_state\"",
-        "{\"results\":[{\"ciphertext\":",
-        "{\"results\":[{\"problem\":",
         "\ndevelopment: true\n",
-        "\n4111\n",
         "forgery",
     ] {
         assert!(output.contains(expected), "the output lacks {expected:?}");
     }
 
-    let process = Pid::from_raw(i32::try_from(dev.id().expect("the process runs")).expect("an id"));
-    // Simulate closing the terminal of `strongroom dev`.
-    kill_process(process.expect("an id"), Signal::HUP).expect("the process runs");
-    assert!(dev.wait().await.expect("the process exits").success());
+    close_terminal(dev).await;
     // All nodes must have stopped, including the restarted one, which is not a child of `strongroom
     // dev`.
     for port in [8443, 8453, 8463] {
@@ -100,6 +87,59 @@ async fn the_pages_are_typed_word_for_word() {
         .await
         .expect("the process runs");
     assert_fails(&late, "the cluster is stopped: `strongroom dev` starts");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_curl_examples_are_typed_word_for_word() {
+    if !isolated::enter(module_path!(), "the_curl_examples_are_typed_word_for_word", Time::now()) {
+        return;
+    }
+    let directory = tempfile::tempdir().expect("a folder");
+    let dev = start_dev(directory.path()).await;
+    let script = format!("source strongroom-dev/env\n{}{START_PAGE}", all_commands(&CURL_PAGES));
+    let (output, failed) = run_commands(directory.path(), &script).await;
+    close_terminal(dev).await;
+    assert!(failed.is_empty(), "{failed:?}");
+    for expected in [
+        "\"code\":\"wrong_state\"",
+        "{\"results\":[{\"ciphertext\":",
+        "{\"results\":[{\"problem\":",
+        "\n4111\n",
+    ] {
+        assert!(output.contains(expected), "the output lacks {expected:?}");
+    }
+}
+
+/// Starts `strongroom dev` as `cargo dev` does, and waits for its cluster.
+async fn start_dev(directory: &Path) -> Child {
+    let log = fs::File::create(directory.join("dev.log")).expect("a file");
+    let mut dev = shell(directory, "exec \"$PROGRAM\" dev");
+    let dev =
+        dev.env("CARGO_PKG_NAME", "strongroom").stdout(log).spawn().expect("the process runs");
+    let description = directory.join("strongroom-dev/cluster.json");
+    until("a whole cluster", START_TIMEOUT, || description.exists()).await;
+    dev
+}
+
+/// Simulates closing the terminal of `strongroom dev`.
+async fn close_terminal(mut dev: Child) {
+    let process = Pid::from_raw(i32::try_from(dev.id().expect("the process runs")).expect("an id"));
+    kill_process(process.expect("an id"), Signal::HUP).expect("the process runs");
+    assert!(dev.wait().await.expect("the process exits").success());
+}
+
+/// Runs all commands, and returns their output and the commands that failed.
+async fn run_commands(directory: &Path, commands: &str) -> (String, Vec<String>) {
+    let script = format!("trap 'echo \"failed: $BASH_COMMAND\"' ERR\n{commands}");
+    let output = output_text(&shell(directory, &script).output().await.expect("the process runs"));
+    println!("{output}");
+    let failed = output.lines().filter_map(|line| line.strip_prefix("failed: "));
+    let failed = failed.map(str::to_owned).collect();
+    (output, failed)
+}
+
+fn all_commands(pages: &[(&str, &[&str])]) -> String {
+    pages.iter().map(|(page, headings)| commands(page, headings)).collect()
 }
 
 fn shell(directory: &Path, script: &str) -> Command {

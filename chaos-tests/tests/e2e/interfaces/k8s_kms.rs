@@ -18,7 +18,8 @@ use prost::Message;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use tempfile::TempDir;
-use tokio::net::UnixStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpStream, UnixStream};
 use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -66,9 +67,12 @@ impl RunningProvider {
 
     /// Returns the body of a monitoring endpoint, followed by its status.
     async fn get(&self, path: &str) -> String {
-        let mut curl = Command::new("curl");
-        curl.args(["-sS", "-w", "%{http_code}", &format!("http://{}{path}", self.monitoring)]);
-        String::from_utf8(curl.env_clear().output().await.unwrap().stdout).unwrap()
+        let mut stream = TcpStream::connect(&self.monitoring).await.unwrap();
+        stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await.unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        let (head, body) = response.split_once("\r\n\r\n").unwrap();
+        format!("{body}{}", head.split(' ').nth(1).unwrap())
     }
 }
 

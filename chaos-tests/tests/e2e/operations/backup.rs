@@ -170,7 +170,6 @@ async fn a_backup_under_load_verifies_and_a_damaged_one_does_not() {
     assert_eq!(strongroom(&cluster, 0, &wrong).status.code(), Some(1));
     assert!(!none.exists());
 
-    decrypts_with_age(&file, &identity);
     exports_signed_tombstones(&cluster, &scratch_path("tombstones")).await;
     scheduled_backups_work(
         &mut cluster,
@@ -182,12 +181,25 @@ async fn a_backup_under_load_verifies_and_a_damaged_one_does_not() {
     .await;
 }
 
-/// Checks that the standard `age` tool can decrypt the backup.
-fn decrypts_with_age(file: &Path, identity: &Path) {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_age_tool_decrypts_a_backup() {
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    // The backup must be longer than one 64 KiB chunk of the age format.
+    let load = Load::start(&cluster.client(), 8, 300);
+    until("keys", Duration::from_mins(10), || load.created() == 300).await;
+    load.end().await;
+    let (identity, file) = (cluster.folder().join("identity"), cluster.folder().join("backup.age"));
+    let recipient =
+        stdout_text(&strongroom(&cluster, 0, &["backup", "keygen", "--out", text(&identity)]));
+    let take = ["backup", "--recipient", recipient.trim(), "--out", text(&file)];
+    stdout_text(&strongroom(&cluster, 0, &take));
+
     let output = Command::new("age").args(["--decrypt", "-i"]).arg(identity).arg(file).output();
-    let output = output.expect("`age` is installed, as `cargo xtask test` does");
+    let output = output.expect("`age` is installed, as `cargo xtask test --slow` does");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     assert!(output.stdout.starts_with(b"SRSNAP01"));
+    assert!(output.stdout.len() > 64 << 10, "only {} bytes", output.stdout.len());
     figure("opened with another reader of the format", "yes");
 }
 

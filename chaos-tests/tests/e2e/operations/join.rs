@@ -9,6 +9,7 @@ use chaos_tests::joining_node::{JoiningNode, NodeFiles, health, output_text};
 use chaos_tests::random::Random;
 use chaos_tests::terminal::run_with_input;
 use chaos_tests::workload::{Load, LoadSize};
+use client::{Client, Request};
 use crypto::sign::OperatorKey;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
@@ -119,11 +120,10 @@ async fn a_learner_joins_and_an_unreachable_node_is_reported() {
         (learner_status.role, learner_status.phase),
         (Some(wire::Role::Learner), Some(wire::Phase::Serving))
     );
-    let settled = format!("https://{}/v1/sys/settled", learner.files.listen_addresses[0]);
-    let mut curl = tokio::process::Command::new("curl");
-    let settled =
-        chaos_tests::joining_node::run(curl.args(["-fsSk", "--noproxy", "*", &settled])).await;
-    assert!(settled.status.success(), "a rollout stops at the learner: {}", output_text(&settled));
+    let builder = Client::builder([learner.files.listen_addresses[0].to_string()]);
+    let anonymous = builder.ca_file(&cluster.ca).unwrap().build().unwrap().pinned(0);
+    let settled = anonymous.send(Request::get("/v1/sys/settled")).await.unwrap();
+    assert!(settled.status.is_success(), "a rollout stops at the learner: {}", settled.status);
 
     // This node advertises a peer address on which nothing listens.
     let node_files = NodeFiles::create(&cluster.folder().join("data/n3"), "n3", Hsm::Embedded);

@@ -30,15 +30,7 @@ async fn commands_accept_or_explain_everyday_input() {
     a_leaked_token_is_revoked_by_its_text(&fixture, &root).await;
     a_forbid_covers_keys_and_versions(&fixture).await;
 
-    let identity = fixture.folder.path().join("identity");
-    assert!(
-        std::process::Command::new("age-keygen")
-            .arg("-o")
-            .arg(identity)
-            .status()
-            .unwrap()
-            .success()
-    );
+    fixture.run("backup keygen --out identity", 0).await;
     fixture.run("key import age identity --new-version", 2).await;
     fixture.prints("key import age identity", "x25519").await;
     fixture.write("secret", "\u{feff}a secret of a webhook");
