@@ -136,16 +136,25 @@ const ROWS: &[Row] = &[
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_that_cannot_start_reports_the_cause() {
+    check_rows(Hsm::Embedded).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_server_that_cannot_start_reports_the_cause_on_softhsm() {
+    check_rows(Hsm::SoftHsm).await;
+}
+
+async fn check_rows(hsm: Hsm) {
     let cluster =
         DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let mut failures = Vec::new();
-    for Row { description, hsm, change, expected } in ROWS {
+    for Row { description, change, expected, .. } in ROWS.iter().filter(|row| row.hsm == hsm) {
         let folder = tempfile::tempdir().expect("a temporary folder");
-        let node_files = NodeFiles::create(folder.path(), "stranger", *hsm);
+        let node_files = NodeFiles::create(folder.path(), "stranger", hsm);
         let mut config = read(&node_files.config);
         // Start once to create the embedded HSM token, so that the test can check that a failed
         // start leaves it unchanged.
-        if description.contains("PIN") && *hsm == Hsm::Embedded {
+        if description.contains("PIN") && hsm == Hsm::Embedded {
             start_once(&node_files).await;
         }
         change(&mut config, &node_files, &cluster);

@@ -17,8 +17,16 @@ async fn allow_all(client: &Client) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_key_of_every_algorithm_is_used_rotated_backed_up_restored_and_destroyed() {
-    let cluster =
-        DevCluster::start(&ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() }).await;
+    run_every_lifecycle(Hsm::Embedded).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_key_of_every_algorithm_is_used_rotated_backed_up_restored_and_destroyed_on_softhsm() {
+    run_every_lifecycle(Hsm::SoftHsm).await;
+}
+
+async fn run_every_lifecycle(hsm: Hsm) {
+    let cluster = DevCluster::start(&ClusterOptions { hsm, ..ClusterOptions::default() }).await;
     let other = DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let (source, target) = (cluster.client(), other.client());
     let draft = post(&source, "/v1/keys", json!({"name": "x", "algorithm": "x-wing"})).await;

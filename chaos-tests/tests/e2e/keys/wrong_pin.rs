@@ -91,25 +91,32 @@ async fn a_wrong_pin_on_all_nodes_is_presented_once_by_each() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_node_waits_for_the_right_pin_of_each_kind_of_token() {
-    for hsm in [Hsm::Embedded, Hsm::SoftHsm] {
-        let folder = tempfile::tempdir().expect("a folder");
-        let node_files = NodeFiles::create(folder.path(), "n1", hsm);
-        let pin_file = folder.path().join("pin");
-        let right = fs::read_to_string(&pin_file).expect("a PIN");
-        // Start the node once, because that sets the PIN of an embedded HSM token.
-        drop(node_files.clone().serve().await);
-        fs::write(&pin_file, WRONG_PIN).expect("written");
-        let new_node = node_files.start();
-        await_phase(&new_node.files.config, AWAITING_PIN).await;
-        let rejected = run(&mut new_node.join_command(["127.0.0.1:1"], "sj.x")).await;
-        assert!(output_text(&rejected).contains("the PIN is wrong"), "{}", output_text(&rejected));
-        // The node must tolerate an empty PIN file, which an editor can leave briefly while saving.
-        fs::write(&pin_file, "").expect("written");
-        await_note(&new_node.files.config, "it is empty").await;
-        fs::write(&pin_file, right).expect("written");
-        await_phase(&new_node.files.config, "uninitialised").await;
-    }
+async fn a_new_node_waits_for_the_right_pin() {
+    start_with_a_wrong_pin(Hsm::Embedded).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_node_waits_for_the_right_pin_on_softhsm() {
+    start_with_a_wrong_pin(Hsm::SoftHsm).await;
+}
+
+async fn start_with_a_wrong_pin(hsm: Hsm) {
+    let folder = tempfile::tempdir().expect("a folder");
+    let node_files = NodeFiles::create(folder.path(), "n1", hsm);
+    let pin_file = folder.path().join("pin");
+    let right = fs::read_to_string(&pin_file).expect("a PIN");
+    // Start the node once, because that sets the PIN of an embedded HSM token.
+    drop(node_files.clone().serve().await);
+    fs::write(&pin_file, WRONG_PIN).expect("written");
+    let new_node = node_files.start();
+    await_phase(&new_node.files.config, AWAITING_PIN).await;
+    let rejected = run(&mut new_node.join_command(["127.0.0.1:1"], "sj.x")).await;
+    assert!(output_text(&rejected).contains("the PIN is wrong"), "{}", output_text(&rejected));
+    // The node must tolerate an empty PIN file, which an editor can leave briefly while saving.
+    fs::write(&pin_file, "").expect("written");
+    await_note(&new_node.files.config, "it is empty").await;
+    fs::write(&pin_file, right).expect("written");
+    await_phase(&new_node.files.config, "uninitialised").await;
 }
 
 fn pin_file(cluster: &DevCluster, node: usize) -> PathBuf {

@@ -100,6 +100,36 @@ fn succeeded(output: &Output) -> String {
 const LONG_TIMEOUT: Duration = Duration::from_mins(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_without_a_kit_onto_softhsm_fails_cleanly() {
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let key = CreateKey { name: "k".into(), ..CreateKey::default() };
+    cluster.client().create_key(&key).await.expect("created");
+    let (identity, backup) = (cluster.folder().join("identity"), cluster.folder().join("backup"));
+    let ok = async |arguments: &[&str]| succeeded(&cluster.run_cli(arguments).await);
+    let recipient = ok(&["backup", "keygen", "--out", text(&identity)]).await;
+    ok(&["backup", "--recipient", &recipient, "--out", text(&backup)]).await;
+
+    // A new HSM does not have the backup's KEK. Try several times, to check that the command always
+    // exits cleanly with the PKCS#11 module loaded.
+    let foreign = NodeFiles::create(&cluster.folder().join("foreign"), "foreign", Hsm::SoftHsm);
+    for _ in 0..size("CHAOS_REFUSALS", 5) {
+        let mut command = Command::new(binary());
+        command.args(["restore", "--config", text(&foreign.config), "--from", text(&backup)]);
+        command.args([
+            "--identity",
+            text(&identity),
+            "--operator-key",
+            text(&cluster.operator_key),
+        ]);
+        let rejected = run_within(LONG_TIMEOUT, &mut command).await;
+        let printed = output_text(&rejected);
+        assert_eq!(rejected.status.code(), Some(1), "{}: {printed}", rejected.status);
+        assert!(printed.contains("has a share of it"), "{printed}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn everything_is_lost_but_a_backup_and_the_kit() {
     let (keys, flips) = (size("CHAOS_KEYS", 300), size("CHAOS_FLIPS", 200));
     let scratch = tempfile::tempdir().expect("a folder");
@@ -216,20 +246,6 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
             output_text(&rejected)
         );
         assert!(!node_files.data_dir.join("node.json").exists());
-    }
-
-    // A new HSM does not have the backup's KEK, so restoring onto it without the recovery key
-    // shares must fail. Try several times, to check that the command always exits cleanly.
-    let foreign = NodeFiles::create(&scratch_path("foreign"), "foreign", Hsm::SoftHsm);
-    for _ in 0..size("CHAOS_REFUSALS", 5) {
-        let rejected = restore(&foreign, &backup, &[]).await;
-        assert_eq!(
-            rejected.status.code(),
-            Some(1),
-            "{}: {}",
-            rejected.status,
-            output_text(&rejected)
-        );
     }
 
     let started = Instant::now();

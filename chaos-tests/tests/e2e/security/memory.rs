@@ -19,8 +19,17 @@ const ERASE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keys_are_erased_from_memory() {
+    check_erasure(Hsm::Embedded).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn keys_are_erased_from_memory_on_softhsm() {
+    check_erasure(Hsm::SoftHsm).await;
+}
+
+async fn check_erasure(hsm: Hsm) {
     let count = size("CHAOS_KEYS", 12);
-    let options = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() };
+    let options = ClusterOptions { hsm, ..ClusterOptions::default() };
     let mut cluster = DevCluster::bootstrap(&options).await;
     let client = cluster.client();
     let algorithms = [Algorithm::Aes256Gcm, Algorithm::ChaCha20Poly1305];
@@ -33,7 +42,7 @@ async fn keys_are_erased_from_memory() {
     let leader = cluster.leader().await;
     use_all(&cluster, leader, &created).await;
     let keys: Vec<Vec<u8>> = {
-        let extracted = extract_keys(&cluster, &cluster.status().await.lineage_id, &created);
+        let extracted = extract_keys(&cluster, &created).await;
         created.iter().map(|key| key_of(&extracted, &key.name)).collect()
     };
 
@@ -115,12 +124,11 @@ async fn keys_are_erased_from_memory() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_erases_keys_when_it_may_no_longer_use_them() {
-    let options = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() };
-    let mut cluster = DevCluster::bootstrap(&options).await;
+    let mut cluster = DevCluster::bootstrap(&ClusterOptions::default()).await;
     let client = cluster.client();
     let create = CreateKey { name: "k".into(), ..CreateKey::default() };
     let created = [client.create_key(&create).await.expect("created")];
-    let keys = [key_of(&extract_keys(&cluster, &cluster.status().await.lineage_id, &created), "k")];
+    let keys = [key_of(&extract_keys(&cluster, &created).await, "k")];
     let leader = cluster.leader().await;
     let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let serve_on = async |nodes| {

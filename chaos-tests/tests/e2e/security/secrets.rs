@@ -5,19 +5,21 @@
 //! The second searches for key material, which it obtains by unwrapping a node's stored keys with a
 //! copy of its HSM token and PIN.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use chaos_tests::checks::secrecy::scanner::{Scanner, encodings, regular_files};
-use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm, PeerNetwork};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm, PeerNetwork, SoftHsm};
 use chaos_tests::proxy::{PeerProxy, Route};
 use client::Client;
+use crypto::GcmCiphertext;
 use crypto::wrapped::{self, WrapContext};
 use cryptoki::mechanism::Mechanism;
 use cryptoki::mechanism::aead::GcmParams;
 use cryptoki::object::{Attribute, KeyType, ObjectClass};
+use hsm::{KekId, PoolOptions, Slot, TokenConfig};
 use memchr::memmem;
 use serde::{Deserialize, Serialize};
 use tokio::io::AsyncWriteExt;
@@ -71,11 +73,17 @@ async fn no_secret_is_written_down() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_key_is_written_down_or_sent() {
-    let options = ClusterOptions {
-        hsm: Hsm::SoftHsm,
-        network: PeerNetwork::Recorded,
-        ..ClusterOptions::default()
-    };
+    search_for_keys(Hsm::Embedded).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_key_is_written_down_or_sent_on_softhsm() {
+    search_for_keys(Hsm::SoftHsm).await;
+}
+
+async fn search_for_keys(hsm: Hsm) {
+    let options =
+        ClusterOptions { hsm, network: PeerNetwork::Recorded, ..ClusterOptions::default() };
     let mut cluster = DevCluster::bootstrap(&options).await;
     let (api, client, addresses) = recorded_api(&cluster).await;
     let plaintext = b"what a caller says".to_vec();
@@ -102,8 +110,7 @@ async fn no_key_is_written_down_or_sent() {
     client.snapshot().await.expect("a snapshot");
     cluster.await_caught_up().await;
 
-    let lineage = cluster.status().await.lineage_id;
-    let keys = extract_keys(&cluster, &lineage, &created);
+    let keys = extract_keys(&cluster, &created).await;
     assert_eq!(keys.len(), created.len() + 4, "every version of every key was learned");
     let targets = || {
         let proxies = [cluster.proxy.as_ref().expect("the proxy is enabled"), &api];
@@ -173,6 +180,7 @@ async fn recorded_api(cluster: &DevCluster) -> (PeerProxy, Client, Vec<String>) 
 #[derive(Deserialize, Serialize)]
 struct UnwrapCandidate {
     what: String,
+    kek: [u8; 16],
     aad: Vec<u8>,
     /// The 12-byte IV, the ciphertext and the 16-byte GCM tag.
     sealed: Vec<u8>,
@@ -180,11 +188,24 @@ struct UnwrapCandidate {
 
 /// Returns the raw key material of every version of the given keys. It finds the wrapped keys in
 /// the first node's files and unwraps them with that node's HSM token.
-pub(crate) fn extract_keys(
+pub(crate) async fn extract_keys(
+    cluster: &DevCluster,
+    keys: &[wire::Key],
+) -> Vec<(String, Vec<u8>)> {
+    let candidates = unwrap_candidates(cluster, &cluster.status().await.lineage_id, keys);
+    // Work on a copy of the HSM token, because the node is still using the original.
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    match &cluster.nodes[0].hsm {
+        Some(hsm) => unwrap_with_pkcs11(hsm.clone(), folder.path(), &candidates),
+        None => unwrap_with_embedded(&cluster.nodes[0].config, folder.path(), candidates).await,
+    }
+}
+
+fn unwrap_candidates(
     cluster: &DevCluster,
     lineage: &str,
     keys: &[wire::Key],
-) -> Vec<(String, Vec<u8>)> {
+) -> Vec<UnwrapCandidate> {
     let id = |text: &str| {
         let bytes = hex::decode(text).expect("hexadecimal digits");
         <[u8; 16]>::try_from(bytes).expect("sixteen bytes")
@@ -221,20 +242,47 @@ pub(crate) fn extract_keys(
                 };
                 let description = format!("{} version {version}", key.name);
                 let (aad, sealed) = (wrapped::aad(suite, kek, &location), sealed.to_bytes());
-                candidates.push(UnwrapCandidate { what: description, aad, sealed });
+                candidates.push(UnwrapCandidate { what: description, kek: kek.id, aad, sealed });
             }
         }
     }
-    // Work on a copy of the HSM token, because the node is still using the original.
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let mut hsm = cluster.nodes[0].hsm.clone().expect("the node uses SoftHSM");
-    let tokens = folder.path().join("tokens");
+    candidates
+}
+
+async fn unwrap_with_embedded(
+    config: &Path,
+    folder: &Path,
+    candidates: Vec<UnwrapCandidate>,
+) -> Vec<(String, Vec<u8>)> {
+    let path = folder.join("token");
+    fs::copy(config.with_file_name("token"), &path).expect("copied");
+    let pin = fs::read_to_string(config.with_file_name("pin")).expect("a PIN").trim().into();
+    let slot = Slot::open(TokenConfig::Embedded { path, pin }, PoolOptions::default());
+    let slot = slot.expect("the token opens");
+    let mut keys = BTreeMap::new();
+    for UnwrapCandidate { what: description, kek, aad, sealed } in candidates {
+        let (iv, ciphertext) = sealed.split_at(12);
+        let sealed = GcmCiphertext { iv: iv.to_vec(), ciphertext: ciphertext.to_vec() };
+        if let Ok(key) = slot.unwrap(KekId(kek), sealed, aad).await {
+            keys.insert(description, key.expose(<[u8]>::to_vec));
+        }
+    }
+    slot.close().await;
+    keys.into_iter().collect()
+}
+
+fn unwrap_with_pkcs11(
+    mut hsm: SoftHsm,
+    folder: &Path,
+    candidates: &[UnwrapCandidate],
+) -> Vec<(String, Vec<u8>)> {
+    let tokens = folder.join("tokens");
     copy(&hsm.tokens_dir, &tokens);
-    hsm.softhsm2_conf = folder.path().join("softhsm2.conf");
+    hsm.softhsm2_conf = folder.join("softhsm2.conf");
     fs::write(&hsm.softhsm2_conf, format!("directories.tokendir = {}\n", tokens.display()))
         .expect("written");
-    let file = folder.path().join("guesses");
-    fs::write(&file, serde_json::to_vec(&candidates).expect("JSON")).expect("written");
+    let file = folder.join("guesses");
+    fs::write(&file, serde_json::to_vec(candidates).expect("JSON")).expect("written");
     let output =
         run_with_token(&hsm, &test_path(module_path!(), "open_the_blobs"), &[("GUESSES", &file)]);
     output
@@ -255,7 +303,7 @@ fn open_the_blobs() {
     let secret = [Attribute::Class(ObjectClass::SECRET_KEY), Attribute::KeyType(KeyType::AES)];
     let keks = session.find_objects(&secret).expect("a search");
     let mut decrypted = BTreeSet::new();
-    for UnwrapCandidate { what: description, aad, sealed } in candidates {
+    for UnwrapCandidate { what: description, aad, sealed, .. } in candidates {
         let (iv, ciphertext) = sealed.split_at(12);
         for kek in &keks {
             let mut iv = iv.to_vec();
