@@ -11,7 +11,7 @@ use std::time::Instant;
 use serde_json::Value;
 
 pub(crate) use self::report::Counts;
-use self::requirements::{REQUIREMENTS, Requirement, SLOW_TESTS, Tier, Variables};
+use self::requirements::{REQUIREMENTS, Tier, Variables};
 use crate::build::{build_server, target_directory};
 use crate::engine::Engine;
 use crate::shell::{Failure, Outcome, cargo, is_root, program, read, run_and_inspect};
@@ -27,7 +27,8 @@ pub(crate) struct Options {
     /// large third-party clients
     #[arg(long)]
     full: bool,
-    /// Run only the slow tests that the default run leaves out
+    /// Run only the slow tests: those that take long, or need SoftHSM, Node.js, a browser or another
+    /// system package
     #[arg(long, conflicts_with_all = ["full", "filters"])]
     slow: bool,
     /// Run only the tests whose names contain one of these
@@ -37,13 +38,26 @@ pub(crate) struct Options {
     nextest_arguments: Vec<String>,
 }
 
+impl Options {
+    /// Whether this run includes the tests of `tier` that match its filters.
+    fn includes(&self, tier: Tier) -> bool {
+        match tier {
+            Tier::Default => !self.slow,
+            Tier::Slow => self.slow || self.full || !self.filters.is_empty(),
+            Tier::Full => self.full,
+        }
+    }
+}
+
 pub(crate) fn test(options: &Options) -> Outcome {
     let start = Instant::now();
-    tools::system_packages(&tools::TEST_PACKAGES)?;
     build_server("test")?;
-    let filters =
-        if options.slow { SLOW_TESTS.map(String::from).to_vec() } else { options.filters.clone() };
-    let plan = Plan::provide(list(&filters)?, options.full, filters.is_empty());
+    let filters = &options.filters;
+    let tests = list(filters)?;
+    if filters.is_empty() {
+        requirements::check_patterns(&tests)?;
+    }
+    let plan = Plan::provide(tests, options);
     // Build the server again, because the previous step may have built an earlier release, which
     // overwrites the binary in the target directory.
     let server = build_server("test")?;
@@ -54,7 +68,7 @@ pub(crate) fn test(options: &Options) -> Outcome {
         fs::remove_dir_all(&folder)?;
     }
     fs::create_dir_all(&folder)?;
-    let mut command = nextest("run", &filters)?;
+    let mut command = nextest("run", filters)?;
     command.args(["--filterset", &plan.filterset()]);
     // Run two tests per core, because cluster tests spend much of their time waiting.
     let threads = 2 * std::thread::available_parallelism().map_or(1, usize::from);
@@ -69,7 +83,7 @@ pub(crate) fn test(options: &Options) -> Outcome {
     let results = report::parse(&fs::read_to_string(folder.join("times")).unwrap_or_default());
     fs::write(folder.join("times.tsv"), report::table(&results))?;
     let mut counts = report::count(&plan.tests, &results);
-    if filters.is_empty() {
+    if filters.is_empty() && !options.slow {
         // nextest does not run examples in doc comments.
         let doctests = run_and_inspect(&mut cargo(&["test", "--workspace", "--doc"]), |line| {
             counts.add(line);
@@ -80,8 +94,11 @@ pub(crate) fn test(options: &Options) -> Outcome {
     println!("\n{}", report::slowest(&results));
     println!("The times of all tests are in {}", folder.join("times.tsv").display());
     println!("{prepared:.0?} to install and build, {:.0?} in total", start.elapsed());
-    if !plan.only_in_full.is_empty() {
-        println!("{} more tests run with `cargo xtask test --full`", plan.only_in_full.len());
+    for (tier, option) in [(Tier::Slow, "--slow"), (Tier::Full, "--full")] {
+        let count = plan.left_out.values().filter(|other| **other == tier).count();
+        if count > 0 {
+            println!("{count} more tests run with `cargo xtask test {option}`");
+        }
     }
     let is_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
     let (text, passed) = report::conclude(counts, &plan.cannot_run, options.full || is_ci);
@@ -98,31 +115,31 @@ struct Plan {
     variables: Variables,
     /// Maps each test that this machine cannot run to the reason.
     cannot_run: BTreeMap<String, String>,
-    only_in_full: BTreeSet<String>,
+    /// Maps each test that this run does not include to its tier.
+    left_out: BTreeMap<String, Tier>,
     /// The Docker daemon for the container tests, if any are selected. Dropping it stops the
     /// daemon.
     engine: Option<Engine>,
 }
 
 impl Plan {
-    /// Installs the tools that `tests` need, and returns which tests can run and which must be
-    /// skipped. Slow tests run if a filter selected them.
-    fn provide(tests: BTreeSet<String>, full: bool, is_unfiltered: bool) -> Self {
-        let mut plan = Self { tests, ..Self::default() };
-        if is_unfiltered && !full {
-            let is_slow = |test: &String| SLOW_TESTS.iter().any(|part| test.contains(part));
-            plan.only_in_full.extend(plan.tests.extract_if(.., is_slow));
+    /// Selects the tests that `options` include, and installs their tools.
+    fn provide(tests: BTreeSet<String>, options: &Options) -> Self {
+        let mut plan = Self::default();
+        for test in tests {
+            let tier = Tier::of(&test);
+            if options.includes(tier) {
+                plan.tests.insert(test);
+            } else {
+                plan.left_out.insert(test, tier);
+            }
         }
-        for Requirement { tier, tests, provide } in REQUIREMENTS {
-            let needs_it = |test: &String| tests.iter().any(|part| test.contains(part));
+        for requirement in REQUIREMENTS {
+            let needs_it = |test: &String| requirement.applies_to(test);
             if !plan.tests.iter().any(needs_it) {
                 continue;
             }
-            if tier == Tier::Full && !full {
-                plan.only_in_full.extend(plan.tests.extract_if(.., needs_it));
-                continue;
-            }
-            match provide(&mut plan.engine) {
+            match requirement.install(&mut plan.engine) {
                 Ok(variables) => plan.variables.extend(variables),
                 Err(Failure(why)) => {
                     let affected = plan.tests.extract_if(.., needs_it);
@@ -133,15 +150,24 @@ impl Plan {
         plan
     }
 
-    /// Returns a nextest filter expression that excludes the skipped tests.
+    /// Returns a nextest filter expression for exactly the tests to run. It lists the smaller set,
+    /// because Linux limits one argument to 128 KiB.
     fn filterset(&self) -> String {
-        let excluded = self.only_in_full.iter().chain(self.cannot_run.keys());
-        excluded
-            .filter_map(|name| name.split_once(' '))
-            .fold("all()".to_owned(), |set, (binary, test)| {
-                format!("{set} - (binary_id(={binary}) & test(={test}))")
-            })
+        let excluded: Vec<_> = self.left_out.keys().chain(self.cannot_run.keys()).collect();
+        if self.tests.len() < excluded.len() {
+            any_of(&self.tests)
+        } else {
+            format!("all() - ({})", any_of(excluded))
+        }
     }
+}
+
+/// Returns a nextest filter expression that matches these tests.
+fn any_of<'a>(tests: impl IntoIterator<Item = &'a String>) -> String {
+    let names = tests.into_iter().filter_map(|name| name.split_once(' '));
+    names.fold("none()".to_owned(), |set, (binary, test)| {
+        format!("{set} | (binary_id(={binary}) & test(={test}))")
+    })
 }
 
 fn nextest(subcommand: &str, filters: &[String]) -> Outcome<Command> {
@@ -168,4 +194,35 @@ fn list(filters: &[String]) -> Outcome<BTreeSet<String>> {
         tests.extend(matching.map(|(test, _)| format!("{binary} {test}")));
     }
     Ok(tests)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_and_slow_runs_divide_the_tests_that_do_not_need_full() {
+        for (full, slow, filters, expected) in [
+            (false, false, vec![], [true, false, false]),
+            (false, true, vec![], [false, true, false]),
+            (false, false, vec!["name".to_owned()], [true, true, false]),
+            (true, false, vec![], [true, true, true]),
+        ] {
+            let options = Options { full, slow, filters, nextest_arguments: Vec::new() };
+            let included = [Tier::Default, Tier::Slow, Tier::Full].map(|it| options.includes(it));
+            assert_eq!(included, expected, "{full} {slow} {:?}", options.filters);
+        }
+    }
+
+    #[test]
+    fn the_filter_selects_the_planned_tests() {
+        let plan = |tests: &[&str], left_out: &[&str]| Plan {
+            tests: tests.iter().map(|test| format!("bin {test}")).collect(),
+            left_out: left_out.iter().map(|test| (format!("bin {test}"), Tier::Slow)).collect(),
+            ..Plan::default()
+        };
+        let only_a = "none() | (binary_id(=bin) & test(=a))";
+        assert_eq!(plan(&["a"], &["b", "c"]).filterset(), only_a);
+        assert_eq!(plan(&["b", "c"], &["a"]).filterset(), format!("all() - ({only_a})"));
+    }
 }

@@ -19,17 +19,18 @@ const KRYOPTIC_VERSION: &str = "1.5.4";
 /// OpenSSL bindings with bindgen.
 const LIBCLANG: &str = "libclang==18.1.1";
 
-/// The system packages that the tests need, each with a program that shows whether it is installed.
-/// `age` checks that our backups are standard age files.
-pub(crate) const TEST_PACKAGES: [(&str, &str); 7] = [
-    ("softhsm2", "softhsm2-util"),
-    ("age", "age"),
-    ("openssl", "openssl"),
-    ("openssh-client", "ssh-keygen"),
-    ("curl", "curl"),
-    ("iproute2", "ip"),
-    ("xz-utils", "xz"),
-];
+/// A Debian package, and a program that shows whether it is installed.
+type SystemPackage = (&'static str, &'static str);
+
+pub(crate) const AGE: SystemPackage = ("age", "age");
+pub(crate) const CURL: SystemPackage = ("curl", "curl");
+pub(crate) const OPENSSL: SystemPackage = ("openssl", "openssl");
+pub(crate) const SOFTHSM: SystemPackage = ("softhsm2", "softhsm2-util");
+pub(crate) const SSH_KEYGEN: SystemPackage = ("openssh-client", "ssh-keygen");
+
+/// The system packages that measurements and the tests of `--full` may use.
+pub(crate) const TEST_PACKAGES: [SystemPackage; 6] =
+    [AGE, CURL, OPENSSL, SOFTHSM, SSH_KEYGEN, ("iproute2", "ip")];
 
 /// `$XDG_CACHE_HOME/strongroom`, or `~/.cache/strongroom`.
 pub(crate) fn cache() -> Outcome<PathBuf> {
@@ -45,21 +46,23 @@ pub(crate) fn cache() -> Outcome<PathBuf> {
 }
 
 pub(crate) fn cargo_deny() -> Outcome<PathBuf> {
-    cargo_tool("cargo-deny", CARGO_DENY_VERSION)
+    cargo_tool("cargo-deny", CARGO_DENY_VERSION, &[])
 }
 
 pub(crate) fn cargo_nextest() -> Outcome<PathBuf> {
-    cargo_tool("cargo-nextest", CARGO_NEXTEST_VERSION)
+    // The default features add only self-updates, with an HTTP client and TLS, and tracing probes.
+    cargo_tool("cargo-nextest", CARGO_NEXTEST_VERSION, &["--no-default-features"])
 }
 
 /// Returns cargo-auditable and auditable2cdx, in the versions that the Dockerfile uses.
 pub(crate) fn sbom_tools() -> Outcome<[PathBuf; 2]> {
-    Ok([cargo_tool("cargo-auditable", "0.7.7")?, cargo_tool("auditable2cdx", "0.1.0")?])
+    Ok([cargo_tool("cargo-auditable", "0.7.7", &[])?, cargo_tool("auditable2cdx", "0.1.0", &[])?])
 }
 
 /// Installs a cargo tool at this version and returns its path. Uses conda-forge's binary if
-/// `micromamba` is on the path, and otherwise compiles the tool, which takes some minutes.
-fn cargo_tool(name: &str, version: &str) -> Outcome<PathBuf> {
+/// `micromamba` is on the path, and otherwise compiles the tool with these `options` of `cargo
+/// install`, which takes some minutes.
+fn cargo_tool(name: &str, version: &str, options: &[&str]) -> Outcome<PathBuf> {
     let home = cache()?.join("tools").join(format!("{name}-{version}"));
     let tool = home.join("bin").join(name);
     if tool.is_file() {
@@ -74,7 +77,7 @@ fn cargo_tool(name: &str, version: &str) -> Outcome<PathBuf> {
     }
     let mut install = cargo(&["install", "--locked", name, "--version", &format!("={version}")]);
     // An optimized build of the tool would take longer than it ever saves.
-    install.arg("--debug").env("CARGO_PROFILE_DEV_DEBUG", "0");
+    install.args(options).arg("--debug").env("CARGO_PROFILE_DEV_DEBUG", "0");
     // Build in a temporary folder: the tool shares no dependencies with our target directory.
     run(install.arg("--root").arg(&home).env_remove("CARGO_TARGET_DIR"))?;
     Ok(tool)
@@ -120,21 +123,27 @@ pub(crate) fn python() -> Outcome<PathBuf> {
     venv_of("venv", &["helm/requirements.txt", "chaos-tests/tours/python/requirements.txt"])
 }
 
-/// Installs third-party verifiers, a witness and parsers for the audit log. Returns the environment
-/// variables that point the tests to them.
+/// Installs all third-party readers of the audit log. Returns the environment variables that point
+/// the tests to them.
 pub(crate) fn audit_readers() -> Outcome<[(&'static str, PathBuf); 2]> {
-    let python = venv_with(
-        "venv-tlog",
-        &["chaos-tests/tlog/requirements.txt"],
-        &["--ignore-requires-python"],
-    )?;
+    Ok([audit_python()?, tiles_reader()?])
+}
+
+/// Installs a verifier, a witness and parsers for the audit log. Returns the environment variable
+/// that names their interpreter.
+pub(crate) fn audit_python() -> Outcome<(&'static str, PathBuf)> {
+    let requirements = ["chaos-tests/tlog/requirements.txt"];
+    let python = venv_with("venv-tlog", &requirements, &["--ignore-requires-python"])?;
+    Ok(("STRONGROOM_TLOG_PYTHON", python))
+}
+
+/// Builds the verifier of audit exports that uses the `tlog_tiles` crate. Returns the environment
+/// variable that names it.
+pub(crate) fn tiles_reader() -> Outcome<(&'static str, PathBuf)> {
     let target = cache()?.join("tools/check-tiles");
     let build = ["build", "--locked", "--manifest-path", "chaos-tests/tlog/tiles/Cargo.toml"];
     run(cargo(&build).env("CARGO_TARGET_DIR", &target))?;
-    Ok([
-        ("STRONGROOM_TLOG_PYTHON", python),
-        ("STRONGROOM_TLOG_TILES", target.join("debug/check-tiles")),
-    ])
+    Ok(("STRONGROOM_TLOG_TILES", target.join("debug/check-tiles")))
 }
 
 /// Returns the Python interpreter of a virtual environment for linting and testing the Python
@@ -236,14 +245,12 @@ pub(crate) fn vault() -> Outcome<PathBuf> {
     conda_program(&("vault", VAULT_VERSION, "vault"))
 }
 
-/// Installs hvac and the packages of its tests. Returns the environment variable that names their interpreter.
-pub(crate) fn vault_python() -> Outcome<(&'static str, PathBuf)> {
-    Ok(("STRONGROOM_VAULT_PYTHON", venv_of("venv-vault", &["chaos-tests/vault/requirements.txt"])?))
-}
-
-/// Installs boto3 and the packages of its tests. Returns the environment variable that names their interpreter.
-pub(crate) fn aws_python() -> Outcome<(&'static str, PathBuf)> {
-    Ok(("STRONGROOM_AWS_PYTHON", venv_of("venv-aws", &["chaos-tests/aws/requirements.txt"])?))
+/// Installs boto3, hvac and the packages of their tests. Returns the environment variables that
+/// name their interpreter.
+pub(crate) fn protocol_python() -> Outcome<[(&'static str, PathBuf); 2]> {
+    let requirements = ["chaos-tests/aws/requirements.txt", "chaos-tests/vault/requirements.txt"];
+    let python = venv_of("venv-protocols", &requirements)?;
+    Ok([("STRONGROOM_AWS_PYTHON", python.clone()), ("STRONGROOM_VAULT_PYTHON", python)])
 }
 
 /// A package of conda-forge, its version and its program.

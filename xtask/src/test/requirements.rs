@@ -1,9 +1,9 @@
-//! Lists the tools and privileges that tests need, and which tests run only with `cargo xtask test
-//! --full`.
+//! Lists the tools and privileges that tests need, and thereby the tier of each test.
 //!
 //! Tests never skip themselves. If a test is left out of this list by mistake, it fails on a
 //! machine that lacks what it needs.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 
 use crate::engine::{self, Engine};
@@ -14,38 +14,62 @@ use crate::{dist, kubernetes, openapi, porcupine, tools};
 /// Environment variables that tell the tests where a program is.
 pub(super) type Variables = Vec<(String, OsString)>;
 
-#[derive(Clone, Copy, PartialEq)]
+/// Which runs of `cargo xtask test` include a test.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) enum Tier {
+    /// Needs only Rust, a C compiler, Python 3 and the base system of a Linux distribution.
     Default,
+    /// Needs another system package, or takes long. CI runs these with `--slow`.
+    Slow,
+    /// Needs root, containers, released binaries, large third-party clients or several minutes.
     Full,
 }
 
-pub(super) struct Requirement {
-    pub(super) tier: Tier,
-    /// A test has this requirement if its name contains one of these strings.
-    pub(super) tests: &'static [&'static str],
-    /// Installs the required tool or checks for the required privilege, and returns environment
-    /// variables for the tests. An error tells the user what is missing.
-    pub(super) provide: fn(&mut Option<Engine>) -> Outcome<Variables>,
+impl Tier {
+    /// Returns the highest tier among the requirements of a test.
+    pub(super) fn of(test: &str) -> Self {
+        let requirements = REQUIREMENTS.iter().filter(|requirement| requirement.applies_to(test));
+        requirements.map(|requirement| requirement.tier).max().unwrap_or(Self::Default)
+    }
 }
 
-/// Parts of the names of tests that would take the default run beyond 15 minutes on two cores. They
-/// run with `--slow`, which CI uses too, and with `--full`.
-pub(super) const SLOW_TESTS: [&str; 8] = [
-    "e2e::console::browser::",
-    "e2e::faults::scenarios::distant_nodes",
-    "e2e::faults::scenarios::lost_state",
-    "e2e::faults::scenarios::partitions_with_followers_computing",
-    "e2e::faults::scenarios::zone_loss",
-    "e2e::interfaces::python_client::",
-    "e2e::kmip::clients::",
-    "_reports_its_figures",
-];
+pub(super) struct Requirement {
+    tier: Tier,
+    /// A test has this requirement if one of these strings occurs in its binary's name and its own
+    /// name, joined by a space.
+    tests: &'static [&'static str],
+    /// Installs the required tool or checks for the required privilege, and returns environment
+    /// variables for the tests. An error tells the user what is missing.
+    provide: fn(&mut Option<Engine>) -> Outcome<Variables>,
+}
 
-/// All test requirements, in the order in which they are processed. Those that apply only with
-/// `--full` come first, so that a default run drops their tests before installing anything else for
-/// them.
-pub(super) const REQUIREMENTS: [Requirement; 27] = [
+impl Requirement {
+    pub(super) fn applies_to(&self, test: &str) -> bool {
+        self.tests.iter().any(|pattern| test.contains(pattern))
+    }
+
+    pub(super) fn install(&self, engine: &mut Option<Engine>) -> Outcome<Variables> {
+        // The tests of the full tier may use these packages without declaring them.
+        if self.tier == Tier::Full {
+            tools::system_packages(&tools::TEST_PACKAGES)?;
+        }
+        (self.provide)(engine)
+    }
+}
+
+/// Fails if a pattern matches none of the workspace's `tests`. A renamed test would otherwise move
+/// to the default tier unnoticed.
+pub(super) fn check_patterns(tests: &BTreeSet<String>) -> Outcome {
+    let patterns = REQUIREMENTS.iter().flat_map(|requirement| requirement.tests);
+    let unused: Vec<_> =
+        patterns.filter(|pattern| !tests.iter().any(|test| test.contains(*pattern))).collect();
+    if unused.is_empty() {
+        return Ok(());
+    }
+    Err(Failure(format!("no test matches {unused:?}: update xtask/src/test/requirements.rs")))
+}
+
+pub(super) const REQUIREMENTS: &[Requirement] = &[
     // These tests need root to create loop devices, device files, or the Linux namespaces that
     // simulate hosts and Kubernetes pods.
     Requirement {
@@ -205,35 +229,115 @@ pub(super) const REQUIREMENTS: [Requirement; 27] = [
         ],
         provide: |_| Ok(variables(openapi::tools()?)),
     },
+    // These need nothing else, but would make the default run too long.
+    Requirement {
+        tier: Tier::Slow,
+        tests: &[
+            "e2e::faults::scenarios::distant_nodes",
+            "e2e::faults::scenarios::lost_state",
+            "e2e::faults::scenarios::partitions_with_followers_computing",
+            "e2e::faults::scenarios::zone_loss",
+            "_reports_its_figures",
+        ],
+        provide: |_| Ok(Vec::new()),
+    },
+    Requirement {
+        tier: Tier::Slow,
+        tests: &[
+            "softhsm",
+            // The simulated devices of `quirks.c` forward their calls to SoftHSM.
+            "hsm::hsm faults::",
+            "hsm::hsm pins::",
+            "hsm::hsm profiles::",
+            "hsm::hsm shared_token::",
+            "hsm::hsm vendors::",
+            "e2e::keys::hsm_faults::",
+            "e2e::operations::recovery_kit::",
+            "e2e::security::kek_extraction::",
+            "a_follower_with_a_failed_hsm_forwards",
+            "a_wrong_pin_on_all_nodes_is_presented_once_by_each",
+            "an_attempt_that_outlives_its_link_is_not_released_twice",
+            "what_only_the_leader_had_is_committed",
+        ],
+        provide: |_| packages(&[tools::SOFTHSM]),
+    },
+    Requirement {
+        tier: Tier::Slow,
+        tests: &[
+            "crypto key::tests::openssl::",
+            "crypto x509::tests::a_certificate_passes_strict_verification",
+            "crypto x509::tests::chain_accepts_only_certificates",
+            "crypto x509::tests::openssl_",
+            "identity tests::openssl::",
+            "e2e::keys::crosscheck::signing_manual::",
+        ],
+        provide: |_| packages(&[tools::OPENSSL]),
+    },
+    Requirement {
+        tier: Tier::Slow,
+        tests: &[
+            "cli key::import::tests::an_rsa_key_is_read",
+            "cli key::import::tests::certificates_are_read",
+            "cli key::import::tests::every_form_of_an_ec_key",
+            "cli key::import::tests::other_key_formats",
+            "cli key::import::tests::ssh_and_age_keys",
+        ],
+        provide: |_| packages(&[tools::OPENSSL, tools::SSH_KEYGEN, tools::AGE]),
+    },
+    Requirement {
+        tier: Tier::Slow,
+        tests: &["the_age_tool_decrypts_a_backup"],
+        provide: |_| packages(&[tools::AGE]),
+    },
+    Requirement {
+        tier: Tier::Slow,
+        tests: &[
+            "e2e::interfaces::python_client::",
+            "access_errors_suggest_next_steps",
+            "the_curl_examples_are_typed_word_for_word",
+            "two_operators_bootstrap_recover_access_and_restore_namespaces",
+        ],
+        provide: |_| packages(&[tools::CURL]),
+    },
+    Requirement {
+        tier: Tier::Slow,
+        tests: &["e2e::authentication::real_providers::"],
+        provide: |_| Ok(variables([tools::identity_providers()?])),
+    },
+    Requirement {
+        tier: Tier::Slow,
+        tests: &["e2e::console::browser::"],
+        provide: |_| {
+            tools::system_packages(&[("chromium", "chromium")])?;
+            Ok(variables([tools::identity_providers()?, tools::console_modules()?]))
+        },
+    },
+    Requirement {
+        tier: Tier::Slow,
+        tests: &["e2e::kmip::clients::", "kmip_reports_its_figures"],
+        provide: |_| Ok(variables([tools::kmip_python()?])),
+    },
+    Requirement {
+        tier: Tier::Slow,
+        tests: &["tlog_tiles_verifies_an_export"],
+        provide: |_| Ok(variables([tools::tiles_reader()?])),
+    },
     Requirement {
         tier: Tier::Default,
         tests: &[
             "e2e::operations::released::",
-            "the_pages_are_typed_word_for_word",
+            "are_typed_word_for_word",
             "schemathesis_finds_the_document_true",
         ],
         provide: |_| {
             let user: &[&str] = if is_root() { &[] } else { &["--map-root-user"] };
-            unshare(&[user, &["--net", "ip", "link", "set", "lo", "up"]].concat())
+            unshare(&[user, &["--net", "true"]].concat())
         },
     },
     Requirement {
         tier: Tier::Default,
         tests: &["a_mounted_file_is_overwritten_in_place"],
         provide: |_| unshare(&["--mount", "--map-root-user", "true"]),
-    },
-    Requirement {
-        tier: Tier::Default,
-        tests: &["e2e::authentication::real_providers::"],
-        provide: |_| Ok(variables([tools::identity_providers()?])),
-    },
-    Requirement {
-        tier: Tier::Default,
-        tests: &["e2e::console::browser::"],
-        provide: |_| {
-            tools::system_packages(&[("chromium", "chromium")])?;
-            Ok(variables([tools::identity_providers()?, tools::console_modules()?]))
-        },
     },
     Requirement {
         tier: Tier::Default,
@@ -252,25 +356,19 @@ pub(super) const REQUIREMENTS: [Requirement; 27] = [
     },
     Requirement {
         tier: Tier::Default,
-        tests: &["e2e::vault::clients::"],
-        provide: |_| Ok(variables([tools::vault_python()?])),
-    },
-    Requirement {
-        tier: Tier::Default,
-        tests: &["e2e::aws::"],
-        provide: |_| Ok(variables([tools::aws_python()?])),
-    },
-    Requirement {
-        tier: Tier::Default,
-        tests: &["e2e::kmip::clients::", "kmip_reports_its_figures"],
-        provide: |_| Ok(variables([tools::kmip_python()?])),
+        tests: &["e2e::aws::", "e2e::vault::clients::"],
+        provide: |_| Ok(variables(tools::protocol_python()?)),
     },
     Requirement {
         tier: Tier::Default,
         tests: &["e2e::audit::sinks::", "e2e::audit::witnesses::", "an_export_verifies_elsewhere"],
-        provide: |_| Ok(variables(tools::audit_readers()?)),
+        provide: |_| Ok(variables([tools::audit_python()?])),
     },
 ];
+
+fn packages(packages: &[(&str, &str)]) -> Outcome<Variables> {
+    tools::system_packages(packages).map(|()| Vec::new())
+}
 
 fn variables(
     pairs: impl IntoIterator<Item = (impl Into<String>, impl Into<OsString>)>,
@@ -292,4 +390,30 @@ fn unshare(arguments: &[&str]) -> Outcome<Variables> {
          namespaces, or run the tests as root",
         arguments.join(" ")
     )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_test_has_the_highest_tier_of_its_requirements() {
+        for (test, tier) in [
+            ("model tests::anything", Tier::Default),
+            ("cluster e2e::operations::released::a_killed_cluster_opens", Tier::Default),
+            ("cluster e2e::operations::released::a_killed_cluster_on_softhsm_opens", Tier::Slow),
+            ("cluster e2e::deployment::containers::softhsm_tokens", Tier::Full),
+        ] {
+            assert_eq!(Tier::of(test), tier, "{test}");
+        }
+    }
+
+    #[test]
+    fn a_pattern_without_a_test_is_reported() {
+        let patterns = REQUIREMENTS.iter().flat_map(|requirement| requirement.tests);
+        let mut tests: BTreeSet<_> = patterns.map(|pattern| (*pattern).to_owned()).collect();
+        check_patterns(&tests).unwrap();
+        tests.remove("hsm::hsm pins::");
+        assert!(check_patterns(&tests).unwrap_err().0.contains("[\"hsm::hsm pins::\"]"));
+    }
 }
