@@ -15,6 +15,7 @@ mod discovery;
 mod enforcement;
 mod faults;
 mod identity;
+mod kek_cache;
 mod library;
 mod login;
 mod memory_keks;

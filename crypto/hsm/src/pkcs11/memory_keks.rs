@@ -34,25 +34,23 @@ pub(super) fn import(
     }
     let decrypted = MemoryKek::new(&unseal(objects, node, share)?)?;
     decrypted.check(kek, canary)?;
-    objects
-        .raw()
-        .create_object(&template::sealed(kek, node, share.to_vec()))
-        .map_err(|error| classify(&error))?;
-    objects.shared().memory_keks().insert(kek, Arc::new(decrypted));
-    Ok(())
+    let store = || {
+        let sealed = template::sealed(kek, node, share.to_vec());
+        objects.raw().create_object(&sealed).map_err(|error| classify(&error))?;
+        Ok(decrypted)
+    };
+    objects.shared().memory_keks().load(kek, store).map(drop)
 }
 
 /// Returns the cached KEK, loading it from the device if necessary.
 pub(super) fn cached(objects: &TokenObjects, kek: KekId) -> Result<Arc<MemoryKek>, Fault> {
-    let cached = objects.shared().memory_keks().get(&kek).cloned();
-    cached.map_or_else(|| load(objects, kek), Ok)
+    objects.shared().memory_keks().get(kek).map_or_else(|| load(objects, kek), Ok)
 }
 
 /// Decrypts the KEK with the device and replaces any cached copy.
 pub(super) fn load(objects: &TokenObjects, kek: KekId) -> Result<Arc<MemoryKek>, Fault> {
-    let decrypted = Arc::new(read(objects, kek)?.ok_or(Fault::Missing(HsmError::NoSuchKek(kek)))?);
-    objects.shared().memory_keks().insert(kek, Arc::clone(&decrypted));
-    Ok(decrypted)
+    let decrypt = || read(objects, kek)?.ok_or(Fault::Missing(HsmError::NoSuchKek(kek)));
+    objects.shared().memory_keks().load(kek, decrypt)
 }
 
 /// Finds the encrypted copies of this KEK stored by any node that uses the token.
@@ -67,8 +65,8 @@ pub(super) fn find(objects: &TokenObjects, kek: KekId) -> Result<Vec<ObjectHandl
 }
 
 pub(super) fn destroy(objects: &TokenObjects, kek: KekId) -> Result<(), Fault> {
-    objects.shared().memory_keks().remove(&kek);
-    find(objects, kek)?.into_iter().try_for_each(|object| objects.destroy(object))
+    let destroy = || find(objects, kek)?.into_iter().try_for_each(|object| objects.destroy(object));
+    objects.shared().memory_keks().destroy(kek, destroy)
 }
 
 /// Returns the KEK from the first stored copy that this node can decrypt.

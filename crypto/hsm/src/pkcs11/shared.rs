@@ -1,11 +1,9 @@
 //! State shared by all sessions of a PKCS#11 token.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Mutex, MutexGuard};
 
+use super::kek_cache::KekCache;
 use super::profile::{DeviceProfile, KekLocation};
-use crate::kek::memory_kek::MemoryKek;
-use crate::keys::KekId;
 use crate::lock::lock;
 
 pub(super) struct SharedTokenState {
@@ -15,8 +13,7 @@ pub(super) struct SharedTokenState {
     profile: Mutex<DeviceProfile>,
     /// Whether the KEK is used in the device or in memory. Fixed while the token is open.
     kek_location: KekLocation,
-    /// The cache of decrypted KEKs, used only for devices without AES-GCM.
-    memory_keks: Mutex<HashMap<KekId, Arc<MemoryKek>>>,
+    memory_keks: KekCache,
 }
 
 impl SharedTokenState {
@@ -26,7 +23,7 @@ impl SharedTokenState {
             node: Mutex::default(),
             kek_location: profile.kek_location,
             profile: Mutex::new(profile),
-            memory_keks: Mutex::default(),
+            memory_keks: KekCache::default(),
         }
     }
 
@@ -52,7 +49,7 @@ impl SharedTokenState {
         self.kek_location
     }
 
-    pub(super) fn memory_keks(&self) -> MutexGuard<'_, HashMap<KekId, Arc<MemoryKek>>> {
-        lock(&self.memory_keks)
+    pub(super) fn memory_keks(&self) -> &KekCache {
+        &self.memory_keks
     }
 }

@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use crypto::SecretBytes;
 use cryptoki::types::AuthPin;
-use hsm::{HsmError, KekId, OpenError, PinSource, PoolOptions, Slot, TokenConfig};
+use hsm::{HsmError, KekId, OpenError, PinSource, PoolOptions, Slot, TokenConfig, TokenWeakness};
 
 use super::child::{self, Module, logins, set_quirks};
 use super::contract::secret;
 use super::support::{
-    KEK, PIN, Result, TestToken, distribute_kek, options, token, wait_for_health,
+    KEK, PIN, Result, TestToken, distribute_kek, options, token, token_accepting, wait_for_health,
 };
 
 macro_rules! fault {
@@ -29,6 +29,11 @@ fault!(a_device_with_few_sessions_serves, few_sessions);
 fault!(hung_call_blocks_only_one_worker, hung_calls);
 fault!(a_slow_device_is_healthy, slow_calls);
 fault!(device_failure_is_distinguished_from_a_corrupt_key, failing_device);
+
+#[test]
+fn a_kek_in_memory_stays_destroyed_after_a_concurrent_load() {
+    child::run(Module::Quirks("no-gcm"), "faults::destroyed_during_a_load");
+}
 
 /// Opens a slot, imports a KEK and enables the health check for it.
 async fn open_with_kek(token: &TestToken) -> Result<Slot> {
@@ -228,6 +233,40 @@ async fn failing_device() -> Result {
         assert_eq!(accepted.is_ok(), should_succeed, "{accepted:?}");
         assert!(should_succeed || matches!(accepted, Err(HsmError::BadShare(_))), "{accepted:?}");
     }
+    slot.close().await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "runs in a child"]
+async fn destroyed_during_a_load() -> Result {
+    let token = token_accepting("one", &[TokenWeakness::KekInMemory]);
+    let slot = open_with_kek(&token).await?;
+    let sealed = slot.wrap(KEK, secret(b"key"), Vec::new()).await?;
+    slot.close().await;
+    // A new slot has an empty cache and no canary, so only the unwrap below loads the KEK.
+    let slot = token.open();
+    slot.node_keys("one").await?;
+
+    // The load hangs after it has read the stored KEK, while the device decrypts it.
+    set_quirks("no-gcm hang=1");
+    let destroy = async {
+        let deadline = Instant::now() + Duration::from_secs(20);
+        while !child::folder().join("quirks.hung").exists() {
+            assert!(Instant::now() < deadline, "the load did not begin");
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        let destroyed = slot.destroy_kek(KEK).await;
+        set_quirks("no-gcm");
+        destroyed
+    };
+    let (concurrent, destroyed) =
+        tokio::join!(slot.unwrap(KEK, sealed.clone(), Vec::new()), destroy);
+    concurrent?;
+    destroyed?;
+
+    let later = slot.unwrap(KEK, sealed, Vec::new()).await;
+    assert_eq!(later.map(drop), Err(HsmError::NoSuchKek(KEK)));
     slot.close().await;
     Ok(())
 }

@@ -4,7 +4,8 @@
  * QUIRKS_MODULE  the module that does the work
  * QUIRKS         a file with the active quirks, read at every call:
  *   slow=MS             each call to the device takes MS milliseconds longer
- *   hang=N              the first N operations do not return until this quirk is removed
+ *   hang=N              the first N operations do not return until this quirk is removed;
+ *                       the file $QUIRKS.hung appears when one has begun to wait
  *   close=K             for each new K all sessions are closed
  *   sessions=N          no more than N sessions
  *   fail=RV             operations fail with this code
@@ -132,6 +133,11 @@ static rv_t before_operation(void)
     if (!quirk("refuse-unwrap"))
         refused = 0;
     pthread_mutex_unlock(&mutex);
+    if (hangs) {
+        char marker[4096];
+        snprintf(marker, sizeof marker, "%s.hung", getenv("QUIRKS"));
+        close(open(marker, O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
+    }
     while (hangs && quirk("hang"))
         usleep(10000);
     return quirk("fail");
