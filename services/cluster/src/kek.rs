@@ -12,6 +12,7 @@ mod generator;
 mod observed_state;
 mod observer;
 mod outgoing;
+mod presence;
 mod rate_limit;
 mod reconciler;
 mod rewrap;

@@ -15,6 +15,7 @@ use wrapping::Unwrapper;
 
 use super::damaged::DamagedVersions;
 use super::observed_state::{ObservedState, RaftProgress, VersionCounts};
+use super::presence::KekPresence;
 use super::verified_kits::VerifiedKitCache;
 use super::{outgoing, verified_kits};
 use crate::formats::FormatPoller;
@@ -33,8 +34,7 @@ struct Inner {
     roster: Arc<Roster>,
     formats: FormatPoller,
     damaged: DamagedVersions,
-    /// Caches whether the HSM slot holds each KEK.
-    keks_in_slot: Mutex<BTreeMap<KekId, bool>>,
+    presence: KekPresence,
     canary: Mutex<Option<KekId>>,
     kits: Mutex<VerifiedKitCache>,
 }
@@ -64,16 +64,15 @@ impl StateObserver {
         formats: FormatPoller,
         damaged: DamagedVersions,
     ) -> Self {
-        let (present, canary, kits) = (Mutex::default(), Mutex::default(), Mutex::default());
         Self(Arc::new(Inner {
             handles,
             unwrapper,
             roster,
             formats,
             damaged,
-            keks_in_slot: present,
-            canary,
-            kits,
+            presence: KekPresence::default(),
+            canary: Mutex::default(),
+            kits: Mutex::default(),
         }))
     }
 
@@ -131,7 +130,7 @@ impl StateObserver {
     /// Records whether this node's HSM holds `kek`. Called after importing or destroying it, to
     /// avoid querying the HSM again.
     pub(crate) fn set_kek_present(&self, kek: KekId, present: bool) {
-        lock(&self.0.keks_in_slot).insert(kek, present);
+        self.0.presence.set(kek, present);
     }
 
     /// Waits up to one second for `done` to hold, since the leader's changes reach this node with a
@@ -188,24 +187,16 @@ impl Inner {
     /// Returns the KEKs in the HSM slot. Results are cached until the slot becomes unhealthy.
     async fn keks_in_slot(&self, epochs: &[KekEpoch], healthy: bool) -> BTreeSet<KekId> {
         if !healthy {
-            lock(&self.keks_in_slot).clear();
+            self.presence.clear();
+            return BTreeSet::new();
         }
         for epoch in epochs {
-            let known = lock(&self.keks_in_slot).contains_key(&epoch.kek);
-            if !known && healthy {
-                match self.unwrapper.slot().has_kek(hsm::KekId(epoch.kek.0)).await {
-                    Ok(present) => drop(lock(&self.keks_in_slot).insert(epoch.kek, present)),
-                    Err(error) => {
-                        tracing::debug!(%error, "cannot check whether the HSM slot holds a KEK");
-                    }
-                }
+            let query = self.unwrapper.slot().has_kek(hsm::KekId(epoch.kek.0));
+            if let Err(error) = self.presence.query_if_unknown(epoch.kek, query).await {
+                tracing::debug!(%error, "cannot check whether the HSM slot holds a KEK");
             }
         }
-        lock(&self.keks_in_slot)
-            .iter()
-            .filter(|(_, present)| **present)
-            .map(|(kek, _)| *kek)
-            .collect()
+        self.presence.present()
     }
 
     /// Publishes whether the HSM slot has the required KEKs, and points the HSM health check at the
