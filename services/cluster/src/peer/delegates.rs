@@ -128,7 +128,16 @@ impl DelegateKeys {
             signed_until: delegation.until,
             until: Instant::now() + remaining,
         };
-        lock(&self.others).insert(delegation.node, verified);
+        self.store(delegation.node, verified)
+    }
+
+    /// Stores a delegation, unless a newer one arrived while its signature was being verified.
+    fn store(&self, node: NodeId, verified: VerifiedDelegation) -> Result<(), DelegationError> {
+        let mut others = lock(&self.others);
+        if others.get(&node).is_some_and(|known| known.signed_until > verified.signed_until) {
+            return Err(DelegationError::Superseded);
+        }
+        others.insert(node, verified);
         Ok(())
     }
 }
@@ -148,6 +157,20 @@ mod tests {
     fn signed(identity: &MemoryKey, delegation: Delegation) -> SignedDelegation {
         let signature = identity.sign(&delegation.to_sign()).unwrap();
         SignedDelegation { delegation, signature }
+    }
+
+    #[test]
+    fn an_older_delegation_that_is_verified_last_does_not_return() {
+        let verified = |key: &[u8], signed_until| VerifiedDelegation {
+            key: key.to_vec(),
+            signed_until,
+            until: Instant::now() + DELEGATION_TTL,
+        };
+        let delegates = DelegateKeys::default();
+        delegates.store(NodeId(2), verified(b"newer", Time(2))).unwrap();
+        let late = delegates.store(NodeId(2), verified(b"older", Time(1)));
+        assert_eq!(late, Err(DelegationError::Superseded));
+        assert_eq!([b"older", b"newer"].map(|key| delegates.node(key)), [None, Some(NodeId(2))]);
     }
 
     #[tokio::test(start_paused = true)]
