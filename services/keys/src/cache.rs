@@ -4,7 +4,8 @@
 //! so a disabled key is rejected even while it is cached. A key is evicted when it is disabled. All
 //! keys are evicted when the node stops leading or loses the leader, when the HSM fails, and at
 //! shutdown. [`CacheGeneration`] keeps an unwrap that races with an eviction from adding the key
-//! again.
+//! again. A request may also begin its unwrap after the eviction, so the cache accepts no keys until
+//! the node may keep them again.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,6 +16,7 @@ use crypto::key::Key;
 use model::{Change, ClusterChange, KeyNotification, KeyState, Receipt};
 use model_types::{KeyId, NodeId, Version};
 use pipeline::{LocalState, Subscriber};
+use tokio::sync::Notify;
 use wrapping::Unwrapper;
 
 use crate::metrics::CACHED_KEYS;
@@ -43,6 +45,8 @@ pub(crate) struct KeyCache {
     /// The locked memory that holds the keys, or `None` if caching is off.
     memory: Option<Arc<LockedMemory>>,
     entries: Mutex<CacheEntries>,
+    /// Wakes the eviction task when the `serve_on` setting may have changed.
+    settings_changed: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -103,7 +107,7 @@ impl KeyCache {
                 }
             }
         };
-        Self { capacity, age, memory, entries: Mutex::default() }
+        Self { capacity, age, memory, entries: Mutex::default(), settings_changed: Notify::new() }
     }
 
     pub(crate) fn get(&self, id: KeyId, version: Version) -> Option<Arc<Key>> {
@@ -177,10 +181,28 @@ impl KeyCache {
         entries.retain(|_, _| false);
     }
 
-    /// Evicts all keys and stops caching new ones.
+    /// Stops caching new keys, and evicts all keys.
     fn close(&self) {
-        self.wipe();
         self.lock().closed = true;
+        self.wipe();
+    }
+
+    /// Opens, wipes or closes the cache, given the previous and the current leader as in
+    /// [`may_keep_keys`].
+    fn follow_leader(
+        &self,
+        node: NodeId,
+        leaders: [Option<(u64, NodeId)>; 2],
+        serves_on_any: bool,
+    ) {
+        let [_, now] = leaders;
+        if !may_keep_keys(node, [now, now], serves_on_any) {
+            return self.close();
+        }
+        if !may_keep_keys(node, leaders, serves_on_any) {
+            self.wipe();
+        }
+        self.lock().closed = false;
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, CacheEntries> {
@@ -201,6 +223,7 @@ impl Subscriber for KeyCache {
             )
         ) {
             self.wipe();
+            self.settings_changed.notify_one();
         }
     }
 
@@ -218,6 +241,7 @@ impl Subscriber for KeyCache {
 
     fn replaced(&self) {
         self.wipe();
+        self.settings_changed.notify_one();
     }
 }
 
@@ -241,7 +265,7 @@ fn may_keep_keys(
     now.is_some_and(|(_, leader)| leader == node || (serves_on_any && before == now))
 }
 
-/// Evicts expired keys, and wipes the cache whenever this node may not keep keys or its HSM is
+/// Evicts expired keys, and closes the cache while this node may not keep keys or its HSM is
 /// unhealthy.
 pub(crate) async fn run_eviction(cache: &KeyCache, local: &LocalState, unwrapper: &Unwrapper) {
     let _closing = CloseOnDrop(cache);
@@ -251,13 +275,16 @@ pub(crate) async fn run_eviction(cache: &KeyCache, local: &LocalState, unwrapper
         let now = *leader.borrow_and_update();
         let leaders = [std::mem::replace(&mut before, now), now];
         let healthy = health.borrow_and_update().is_healthy();
-        if !healthy || !may_keep_keys(local.node_id(), leaders, local.serves_on_any_node()) {
-            cache.wipe();
+        if healthy {
+            cache.follow_leader(local.node_id(), leaders, local.serves_on_any_node());
+        } else {
+            cache.close();
         }
         cache.sweep();
         let changed = tokio::select! {
             changed = leader.changed() => changed,
             changed = health.changed() => changed,
+            () = cache.settings_changed.notified() => Ok(()),
             () = tokio::time::sleep(SWEEP_INTERVAL) => Ok(()),
         };
         if changed.is_err() {
@@ -384,6 +411,26 @@ mod tests {
         cache.close();
         put(&cache, 1);
         assert!(!is_cached(&cache, 1));
+    }
+
+    #[test]
+    fn a_key_unwrapped_after_a_step_down_is_not_cached() {
+        let cache = new_cache(2, Duration::from_mins(1));
+        let (own, other) = (Some((1, NodeId(1))), Some((2, NodeId(2))));
+        for (leaders, serves_on_any, keeps, accepts) in [
+            ([None, own], false, false, true),
+            ([own, own], false, true, true),
+            ([own, other], false, false, false),
+            ([other, other], true, false, true),
+            ([other, None], true, false, false),
+            ([None, own], true, false, true),
+            ([own, other], true, false, true),
+        ] {
+            cache.follow_leader(NodeId(1), leaders, serves_on_any);
+            assert_eq!(is_cached(&cache, 1), keeps, "{leaders:?} {serves_on_any}");
+            put(&cache, 1);
+            assert_eq!(is_cached(&cache, 1), accepts, "{leaders:?} {serves_on_any}");
+        }
     }
 
     #[test]
