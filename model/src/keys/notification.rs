@@ -10,15 +10,21 @@ use crate::machine::tables::{self, parse_version_at};
 #[derive(Debug)]
 pub enum KeyNotification {
     Key(Box<Key>),
-    /// A version of this key is no longer enabled or has lost its material.
+    /// A version of this key is no longer enabled, has lost its material or was deleted.
     Version(KeyId),
     Used(KeyId, Time),
 }
 
 impl KeyNotification {
-    pub fn from_record(record: &[u8], value: &[u8]) -> Option<Self> {
+    /// Returns the notification for a record that was written, or deleted if `value` is `None`.
+    pub fn from_record(record: &[u8], value: Option<&[u8]>) -> Option<Self> {
         let version = || parse_version_at(record, 1).ok();
-        match *record.first()? {
+        let table = *record.first()?;
+        // Revoking an access key deletes the records of its secret, which may still be cached.
+        let Some(value) = value else {
+            return version().filter(|_| table == tables::VERSION).map(|(id, _)| Self::Version(id));
+        };
+        match table {
             tables::KEY => trust::decode(value).ok().map(Self::Key),
             tables::VERSION => {
                 let stored: KeyVersion = trust::decode(value).ok()?;
@@ -32,5 +38,22 @@ impl KeyNotification {
             }
             _ => None,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model_types::Version;
+
+    use super::*;
+    use crate::keys::record_keys;
+
+    #[test]
+    fn a_deleted_version_is_reported() {
+        let id = KeyId([1; 16]);
+        let deleted = KeyNotification::from_record(&record_keys::version(id, Version::FIRST), None);
+        assert!(matches!(deleted, Some(KeyNotification::Version(key)) if key == id), "{deleted:?}");
+        let staged = KeyNotification::from_record(&record_keys::staged(id, Version::FIRST), None);
+        assert!(staged.is_none(), "{staged:?}");
     }
 }

@@ -93,7 +93,7 @@ impl StateMachine {
         let written = effects.changes.iter();
         let touched: Vec<_> = written
             .filter_map(|(record, value)| {
-                model::KeyNotification::from_record(record, value.as_ref()?)
+                model::KeyNotification::from_record(record, value.as_deref())
             })
             .collect();
         self.store.commit(effects.changes, effects.meta).map_err(io::Error::other)?;
