@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use chaos_tests::checks::{self, Verdict};
+use chaos_tests::dev_cluster::released::Release;
 use chaos_tests::history::History;
 use chaos_tests::report::{Report, Statistics};
 use chaos_tests::run::{self, RunOptions};
@@ -209,8 +210,8 @@ impl RunArguments {
         {
             words.extend(path.iter().flat_map(|path| [flag.into(), path.display().to_string()]));
         }
-        let variable = |name| std::env::var_os(name).map(PathBuf::from);
-        let previous = self.previous_binary.or_else(|| variable("STRONGROOM_RELEASE_0935000"));
+        let variable = |name: &str| std::env::var_os(name).map(PathBuf::from);
+        let previous = self.previous_binary.or_else(|| variable(&Release::NEWEST.variable()));
         let binary = self.binary.or_else(|| variable("STRONGROOM_BIN")).or_else(find_server);
         Ok(RunOptions {
             binary: resolve(&binary.ok_or("there is no strongroom binary: pass --binary PATH")?)?,

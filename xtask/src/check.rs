@@ -45,6 +45,7 @@ const CHECKS: [Step; 10] = [
             "chaos-tests/kmip",
             "chaos-tests/aws",
             "chaos-tests/vault",
+            "clients/rust/tests/released_api",
             "docs/using",
         ];
         run(&mut program(&python, &lint))?;

@@ -181,9 +181,11 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
         match need {
             Need::Etcd => command.env("ETCD_BIN", tools::etcd()?),
             Need::Kryoptic => command.env("KRYOPTIC_MODULE", tools::kryoptic()?),
-            Need::Released => {
-                command.envs([released::build(released::V0_1)?, released::build(released::V0_2)?])
-            }
+            Need::Released => command.envs([
+                released::build(released::V0_1)?,
+                released::build(released::V0_2)?,
+                released::build(released::V0_3)?,
+            ]),
             Need::Engine => command.envs(engine.insert(Engine::start()?).environment()),
             Need::Openapi => command.envs(openapi::tools()?),
             Need::AuditReaders => command.envs(tools::audit_readers()?),

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 
 use crate::engine::{self, Engine};
-use crate::released::{self, V0_1, V0_2};
+use crate::released::{self, V0_1, V0_2, V0_3};
 use crate::shell::{Failure, Outcome, cargo, is_root, program, run};
 use crate::{dist, kubernetes, openapi, porcupine, tools};
 
@@ -167,13 +167,21 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
         tier: Tier::Full,
         tests: &[
             "a_killed_cluster_of_0_2_opens_with_an_old_node",
-            "a_cluster_of_the_newest_release_is_upgraded_and_back",
+            "a_cluster_of_0_2_is_upgraded_and_back",
             "a_mixed_cluster_agrees_on_an_eviction",
+        ],
+        provide: |_| Ok(variables([released::build(V0_2)?])),
+    },
+    Requirement {
+        tier: Tier::Full,
+        tests: &[
+            "a_killed_cluster_of_0_3_opens_with_an_old_node",
+            "a_cluster_of_the_newest_release_is_upgraded_and_back",
             "the_lists_hold_all_that_was_released",
             "e2e::faults::scenarios::long::rolling_upgrade",
             "e2e::faults::scenarios::as_root::soak",
         ],
-        provide: |_| Ok(variables([released::build(V0_2)?])),
+        provide: |_| Ok(variables([released::build(V0_3)?])),
     },
     Requirement {
         tier: Tier::Full,
