@@ -5,37 +5,23 @@
 //! process ends too, and the kernel then ends every process in the namespace and removes the
 //! networks and mounts. Nothing has to be cleaned up.
 
-use std::fs::File;
-use std::future::Future;
 use std::io::{BufRead, BufReader};
 use std::net::Ipv4Addr;
-use std::os::fd::AsFd;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::{Mutex, PoisonError, mpsc};
-use std::thread::JoinHandle;
-
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
-use tokio::runtime::{Builder, Handle};
-use tokio::sync::oneshot;
+use std::sync::{Mutex, PoisonError};
 
 use crate::program::{ProgramError, succeeded};
 
-/// The subnet of the simulated pods.
-pub(crate) const POD_SUBNET: &str = "10.244.0.0/16";
-pub(crate) const HOST_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 244, 0, 1);
-/// The first two octets of the cluster IPs of simulated Kubernetes Services.
-pub(crate) const SERVICES: [u8; 2] = [10, 96];
+/// The subnet of the simulated hosts.
+const SUBNET: &str = "10.244.0.0/16";
+const HOST_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 244, 0, 1);
 
 #[derive(Debug)]
 pub(crate) struct Machine {
     /// The process id of `unshare`, used to enter its namespaces through `/proc/PID/ns`.
     id: u32,
     init_process: Mutex<Child>,
-    /// A Tokio runtime whose sockets are created in the simulated machine's network namespace.
-    network: Handle,
-    stop: Option<oneshot::Sender<()>>,
-    thread: Option<JoinHandle<()>>,
 }
 
 impl Machine {
@@ -67,38 +53,7 @@ impl Machine {
                 output: printed,
             });
         }
-        let namespace = File::open(format!("/proc/{}/ns/net", init_process.id()));
-        let namespace = namespace.map_err(failed())?;
-        let (stop, stopped) = oneshot::channel();
-        let (sender, receiver) = mpsc::channel();
-        #[expect(clippy::disallowed_methods, reason = "the thread is joined on drop")]
-        let thread = std::thread::spawn(move || {
-            // A socket belongs to the network namespace of the thread that creates it. Move this
-            // one thread into the simulated machine's namespace, and leave the rest of the test
-            // outside.
-            let moved =
-                move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network));
-            let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
-            let _ = sender.send(moved.map(|()| runtime.handle().clone()));
-            let _ = runtime.block_on(stopped);
-        });
-        let moved = receiver.recv().expect("the thread sends its handle");
-        let network = moved.map_err(|error| failed()(error.into()))?;
-        let (id, init_process) = (init_process.id(), Mutex::new(init_process));
-        Ok(Self { id, init_process, network, stop: Some(stop), thread: Some(thread) })
-    }
-
-    /// Runs a future in the machine's network, from which the pods can be reached.
-    pub(crate) async fn in_network<T: Send + 'static>(
-        &self,
-        work: impl Future<Output = T> + Send + 'static,
-    ) -> T {
-        self.network.spawn(work).await.expect("the task does not panic")
-    }
-
-    /// Spawns a background task in the machine's network namespace.
-    pub(crate) fn serve(&self, work: impl Future<Output = ()> + Send + 'static) {
-        self.network.spawn(work);
+        Ok(Self { id: init_process.id(), init_process: Mutex::new(init_process) })
     }
 
     /// The command prefix that runs a program on the machine.
@@ -138,7 +93,7 @@ impl Machine {
              ip -n {network} addr add {address}/32 dev eth0\n\
              ip -n {network} link set eth0 up\n\
              ip -n {network} route add {HOST_ADDRESS}/32 dev eth0\n\
-             ip -n {network} route add {POD_SUBNET} dev eth0\n\
+             ip -n {network} route add {SUBNET} dev eth0\n\
              ip -n {network} route add default via {HOST_ADDRESS}"
         );
         self.run(&script).await.unwrap_or_else(|error| panic!("{error}"));
@@ -156,27 +111,8 @@ impl Machine {
 
 impl Drop for Machine {
     fn drop(&mut self) {
-        if let Some(stop) = self.stop.take() {
-            let _ = stop.send(());
-        }
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
         self.shut_down();
     }
-}
-
-/// Returns the id of the descendant `forks` generations below a process, if it exists yet.
-pub(crate) fn descendant(of: u32, forks: usize) -> Option<u32> {
-    let child = |parent: u32| {
-        std::fs::read_dir("/proc").ok()?.flatten().find_map(|entry| {
-            let id: u32 = entry.file_name().to_str()?.parse().ok()?;
-            let status = std::fs::read_to_string(entry.path().join("status")).ok()?;
-            let line = status.lines().find_map(|line| line.strip_prefix("PPid:\t"))?;
-            (line.parse() == Ok(parent)).then_some(id)
-        })
-    };
-    (0..forks).try_fold(of, |id, _| child(id))
 }
 
 /// Quotes a word for the shell.

@@ -48,6 +48,8 @@ struct Measurement {
 enum Need {
     /// The etcd server, passed as `ETCD_BIN`.
     Etcd,
+    /// The programs of a Kubernetes cluster, passed as `KUBERNETES_PATH`.
+    Kubernetes,
     /// The Kryoptic software HSM, passed as `KRYOPTIC_MODULE`.
     Kryoptic,
     /// The measurement needs the `strongroom` binaries of all earlier releases.
@@ -180,6 +182,7 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
     for need in &measurement.needs {
         match need {
             Need::Etcd => command.env("ETCD_BIN", tools::etcd()?),
+            Need::Kubernetes => command.envs([crate::kubernetes::install()?]),
             Need::Kryoptic => command.env("KRYOPTIC_MODULE", tools::kryoptic()?),
             Need::Released => command.envs([
                 released::build(released::V0_1)?,

@@ -71,7 +71,7 @@ pub(super) fn check_patterns(tests: &BTreeSet<String>) -> Outcome {
 
 pub(super) const REQUIREMENTS: &[Requirement] = &[
     // These tests need root to create loop devices, device files, or the Linux namespaces that
-    // simulate hosts and Kubernetes pods.
+    // simulate hosts or hold a Kubernetes cluster.
     Requirement {
         tier: Tier::Full,
         tests: &[
@@ -100,7 +100,11 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
     },
     Requirement {
         tier: Tier::Full,
-        tests: &["e2e::deployment::kubernetes::", "a_real_api_server_stores_secrets"],
+        tests: &[
+            "e2e::deployment::helm::",
+            "e2e::deployment::kubernetes::",
+            "a_real_api_server_stores_secrets",
+        ],
         provide: |_| Ok(variables([kubernetes::install()?])),
     },
     Requirement {
@@ -351,7 +355,6 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
         tier: Tier::Default,
         tests: &[
             "e2e::deployment::chart::",
-            "e2e::deployment::helm::",
             "e2e::interfaces::files::",
             "a_generated_python_client",
         ],
