@@ -72,6 +72,10 @@ pub(crate) async fn run(
         },
         Ok(StopReason::RemovedPermanently(why)) => ServerError::Removed(why),
         Ok(StopReason::Replaced | StopReason::Removed | StopReason::BootstrapAbandoned) => {
+            // A signal that arrived during the drain would be lost in the restart.
+            if stop.is_cancelled() && unhandled.is_none() {
+                return ExitCode::SUCCESS;
+            }
             logging::shutdown();
             ServerError::Restart(environment::restart())
         }
