@@ -2,13 +2,14 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::SystemTime;
 
 use tempfile::TempDir;
-use tokio::time::{Instant, sleep};
 
-use super::{ClusterArchive, DevCluster, Hsm, POLL_INTERVAL, Ports, START_TIMEOUT, spawn};
+use super::{
+    ClusterArchive, DevCluster, Hsm, POLL_INTERVAL, Poller, Ports, START_TIMEOUT, dev, or_panic,
+    spawn,
+};
 use crate::requirements::tool;
 
 /// An earlier Strongroom release. `xtask/src/released.rs` builds its binary.
@@ -101,16 +102,12 @@ impl DevCluster {
         let written = || fs::metadata(&description).and_then(|file| file.modified());
         let before = written().expect("the archive contains cluster.json");
         let mut cluster = Self::run(program, folder, stored.nodes, stored.base_port, hsm);
-        let deadline = Instant::now() + START_TIMEOUT;
+        let poller = Poller::with_interval(START_TIMEOUT, POLL_INTERVAL);
         // Wait for `cluster.json` to be rewritten, because the archived copy has stale process ids.
         while written().is_ok_and(|now: SystemTime| now == before) {
             let ended = cluster.dev.try_wait().expect("the child's status is readable");
             assert!(ended.is_none(), "`strongroom dev` ended with {ended:?}");
-            assert!(
-                Instant::now() < deadline,
-                "the cluster is not resumed within {START_TIMEOUT:?}"
-            );
-            sleep(POLL_INTERVAL).await;
+            or_panic(poller.retry("the cluster is not resumed").await);
         }
         cluster.read_description(&description).await;
         for node in 0..cluster.nodes.len() {
@@ -142,10 +139,7 @@ impl DevCluster {
     }
 
     fn run(program: &Path, folder: TempDir, nodes: usize, base_port: u16, hsm: Hsm) -> Self {
-        let mut command = Command::new(program);
-        command.arg("dev").arg("--data-dir").arg(folder.path().join("data"));
-        command.args(["--nodes", &nodes.to_string(), "--base-port", &base_port.to_string()]);
-        command.args(["--hsm", hsm.as_str()]);
+        let mut command = dev::command(program, &folder.path().join("data"), nodes, base_port, hsm);
         let dev = spawn(&mut command, &folder.path().join("dev.log"));
         Self {
             ca: PathBuf::new(),
