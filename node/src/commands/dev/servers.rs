@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::Instant;
 
 use super::plan::PlannedNode;
@@ -70,7 +71,7 @@ pub(super) async fn stop(mut servers: Servers) {
     for child in &mut servers.0 {
         // Skip exited children, whose process ids may have been reused.
         if matches!(child.try_wait(), Ok(None)) {
-            terminate(child.id());
+            let _ = kill_process(Pid::from_child(child), Signal::TERM);
         }
     }
     let deadline = Instant::now() + STOP_TIMEOUT;
@@ -79,9 +80,4 @@ pub(super) async fn stop(mut servers: Servers) {
     {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-}
-
-/// Sends `SIGTERM` to a process.
-fn terminate(pid: u32) {
-    let _ = Command::new("kill").args(["-TERM", &pid.to_string()]).status();
 }
