@@ -291,11 +291,9 @@ async fn access_errors_suggest_next_steps() {
 
     let in_http = |heading| blocks(DEVELOPERS.split_once(heading).unwrap().1, "sh")[0];
     let http = [in_http("## The first request"), in_http("## Access over HTTP")].concat();
-    if Command::new("curl").arg("--version").output().await.is_ok() {
-        let responses = [r#""role":"user""#, r#""id":"no-signing""#, r#""token":"sr."#];
-        let script = format!("STRONGROOM_ADDR=https://$STRONGROOM_ADDR\n{http}");
-        assert_contains_all(&fixture.admin(&script, 0).await, &responses);
-    }
+    let responses = [r#""role":"user""#, r#""id":"no-signing""#, r#""token":"sr."#];
+    let script = format!("STRONGROOM_ADDR=https://$STRONGROOM_ADDR\n{http}");
+    assert_contains_all(&fixture.admin(&script, 0).await, &responses);
 
     let config = fixture.cluster.nodes[0].config.display();
     let recover = format!(
