@@ -115,6 +115,14 @@ struct TailRepair {
     trimmed_bytes: u64,
 }
 
+/// Compares whole pages first, because most of a segment of 64 MiB is usually empty.
+fn length_without_trailing_zeros(mut bytes: &[u8]) -> usize {
+    while let Some(rest) = bytes.strip_suffix(&[0; 4096]) {
+        bytes = rest;
+    }
+    bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
+}
+
 type LoadedSegment = (SegmentHeader, Arc<dyn DataFile>, Vec<u8>);
 
 struct LogReplay<'a> {
@@ -162,13 +170,15 @@ impl<'a> LogReplay<'a> {
         let durable =
             if sequence == self.marker.sequence { self.marker.offset } else { scanned.start };
         let end = to_usize(scanned.end);
+        // The rest of a new segment is zeros. No record starts there, because its kind is never 0.
+        let used = length_without_trailing_zeros(&scanned.bytes).max(end);
         let mut trimmed_upto = end;
         if !scanned.ended {
             // Look for valid records after the first invalid one. Each record stores how far the
             // file was synced when it was written. If that is past the invalid record, the damage
             // is corruption and not a torn write.
             let mut offset = end + 8;
-            while offset < scanned.bytes.len() {
+            while offset < used {
                 let rest = &scanned.bytes[offset..];
                 let Some(record) = Record::decode(scanned.segment.salt, offset as u64, rest) else {
                     offset += 8;
@@ -183,8 +193,6 @@ impl<'a> LogReplay<'a> {
                 trimmed_upto = offset;
             }
         }
-        let used = scanned.bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
-        let used = used.max(end);
         if scanned.fresh && !scanned.ended {
             trimmed_upto = used;
         }
@@ -348,4 +356,19 @@ impl<'a> LogReplay<'a> {
 
 fn to_usize(offset: u64) -> usize {
     usize::try_from(offset).expect("a segment fits in memory")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn trailing_zeros_end_at_the_last_other_byte() {
+        assert_eq!(length_without_trailing_zeros(&[0; 10_000]), 0);
+        for last in [0, 1807, 1808, 5903, 5904, 9999] {
+            let mut bytes = vec![0; 10_000];
+            bytes[last] = 1;
+            assert_eq!(length_without_trailing_zeros(&bytes), last + 1);
+        }
+    }
 }
