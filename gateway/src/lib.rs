@@ -70,7 +70,7 @@ pub use erased::{
 };
 pub use error::{BodyError, GatewayError};
 pub use forwarding::audit_records::{AUDIT_RECORDS_PREFIX, serve_audit_records};
-pub use forwarding::envelope::{REQUEST_PREFIX, serve_forwarded};
+pub use forwarding::envelope::{REQUEST_PREFIX, is_valid_forwarded_request, serve_forwarded};
 pub use forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
 pub use forwarding::legacy::{AttemptError, LegacyResponse};
 pub use metadata::{Credential, LegacyEncoder, RequestMetadata, Routing, idempotency_fingerprint};

@@ -27,6 +27,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("client-chain", credentials::client_chain),
     ("command", records::command),
     ("der", keys::der),
+    ("forwarded-request", gateway::is_valid_forwarded_request),
     ("import-blob", messages::import_blob),
     ("jwks", credentials::jwks),
     ("jwt", credentials::jwt),

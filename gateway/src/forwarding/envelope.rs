@@ -17,6 +17,7 @@ use crate::erased::{DynRequest, EncodedRequest, ErasedRequest, ErasedResponse};
 use crate::forwarding::encoding::{DecodeError, Decoder, Encoded, encode, encode_with, expected};
 use crate::metadata::{Credential, RequestMetadata, Routing};
 use crate::node::Node;
+use crate::services::Services;
 
 /// The first byte of a typed request on the forwarding channel between nodes.
 pub const REQUEST_PREFIX: u8 = 4;
@@ -180,6 +181,23 @@ pub async fn serve_forwarded<N: Node>(node: &N, from: NodeId, payload: Bytes) ->
     Bytes::from_owner(encode_response(result, context.progress.leaf))
 }
 
+/// Decodes a forwarded request without executing it, for the fuzz target. Panics if the body of a
+/// valid request changes when it is encoded and decoded again.
+pub fn is_valid_forwarded_request(payload: &[u8]) -> bool {
+    let Some((body, RequestContext { action, .. })) =
+        decode_request(NodeId(1), payload, Instant::now())
+    else {
+        return false;
+    };
+    let encode_again = |body: Decoder<'_>| {
+        let request = Services::decode(action, EncodedRequest(body))?;
+        Some(encode_with(&|encoder| request.0.encode(encoder)))
+    };
+    let Some(encoded) = encode_again(body) else { return false };
+    assert!(encode_again(Decoder::new(&encoded)) == Some(encoded.clone()), "the request changed");
+    true
+}
+
 /// Encodes the leader's response to a forwarded request. If any error in it has an [`ErrorDetail`],
 /// the details are appended after the main message, one list entry per error. This is compatible
 /// with release 0.2.0, which ignores trailing data.
@@ -291,7 +309,6 @@ mod tests {
     use super::*;
     use crate::requests::Sign;
     use crate::requests::sealing::BatchResults;
-    use crate::services::Services;
 
     fn decode(bytes: &[u8]) -> (Result<ErasedResponse, Error>, Option<u64>) {
         let request = Sign { name: model_types::KeyName::new("k").unwrap(), items: Vec::new() };
