@@ -4,15 +4,20 @@ use std::path::PathBuf;
 
 use crate::shell::{Failure, Outcome, cargo, read, run};
 
-/// Builds the `strongroom` binary and returns its path.
-pub(crate) fn build_server(profile: &str) -> Outcome<PathBuf> {
-    let mut build = cargo(&["build", "--workspace", "--bin", "strongroom", "--profile", profile]);
-    // In the test profile, pass `--tests` so that cargo enables the same dependency features as
-    // `cargo test --workspace`, and a later test run need not recompile. Release builds must not
-    // have those features.
-    run(build.args((profile == "test").then_some("--tests")))?;
-    let folder = if profile == "test" { "debug" } else { profile };
-    Ok(target_directory()?.join(folder).join("strongroom"))
+/// The feature that `cargo dev` enables. With it, other commands reuse everything that `cargo dev`
+/// has compiled.
+pub(crate) const DEV_FEATURES: &str = "--features=strongroom/test-features";
+
+/// Builds the `strongroom` binary of `cargo dev`, and returns its path.
+pub(crate) fn build_dev_server() -> Outcome<PathBuf> {
+    run(&mut cargo(&["build", "--package=strongroom", DEV_FEATURES]))?;
+    Ok(target_directory()?.join("debug/strongroom"))
+}
+
+/// Builds the optimized `strongroom` binary, and returns its path.
+pub(crate) fn build_release_server() -> Outcome<PathBuf> {
+    run(&mut cargo(&["build", "--workspace", "--bin", "strongroom", "--release"]))?;
+    Ok(target_directory()?.join("release/strongroom"))
 }
 
 /// Builds a benchmark binary and returns its path. This is used instead of `cargo run`, which would

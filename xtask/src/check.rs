@@ -5,11 +5,11 @@ use std::thread;
 use std::time::Instant;
 
 use crate::shell::{Failure, Outcome, cargo, on_path, program, root, run};
-use crate::{architecture, porcupine, tools};
+use crate::{architecture, code_size, porcupine, tools};
 
 type Step = (&'static str, fn() -> Outcome);
 
-const CHECKS: [Step; 10] = [
+const CHECKS: [Step; 11] = [
     ("fmt", || run(&mut cargo(&["fmt", "--all", "--check"]))),
     ("architecture", architecture::check),
     ("clippy", || {
@@ -20,6 +20,7 @@ const CHECKS: [Step; 10] = [
         run(&mut program(deny, &["--locked", "check", "licenses", "bans", "sources"]))
     }),
     ("doc", || run(cargo(&["doc", "--workspace", "--no-deps"]).env("RUSTDOCFLAGS", "-D warnings"))),
+    ("size", code_size::check),
     ("packaging", || {
         let python = tools::python()?;
         run(&mut program(&python, &["helm/check.py"]))?;
@@ -96,9 +97,13 @@ pub(crate) fn check(names: &[String]) -> Outcome {
         println!("check go: skipped, because Go is not on the path");
         steps.retain(|(name, _)| *name != "go");
     }
+    if names.is_empty() && !cfg!(target_arch = "x86_64") {
+        println!("check size: skipped, because the budget is for x86-64");
+        steps.retain(|(name, _)| *name != "size");
+    }
     // The other checks mostly use one core or wait for downloads, so they run beside the compiler.
     let (compiling, others): (Vec<_>, Vec<_>) =
-        steps.into_iter().partition(|(name, _)| matches!(*name, "clippy" | "doc"));
+        steps.into_iter().partition(|(name, _)| matches!(*name, "clippy" | "doc" | "size"));
     conclude(&thread::scope(|scope| {
         let others = scope.spawn(|| run_steps("check", &others));
         [run_steps("check", &compiling), others.join().expect("a check does not panic")].concat()

@@ -11,6 +11,7 @@ mod bugs;
 mod build;
 mod chaos;
 mod check;
+mod code_size;
 mod dist;
 mod engine;
 mod fuzz;
@@ -39,7 +40,8 @@ struct Arguments {
 enum Command {
     /// Runs all static checks without changing any file
     Check {
-        /// Only these steps: fmt, architecture, clippy, deny, doc, packaging, monitoring, python, go
+        /// Only these steps: fmt, architecture, clippy, deny, doc, size, packaging, monitoring, python,
+        /// javascript, go
         steps: Vec<String>,
     },
     /// Applies clippy's suggestions and formats the code
