@@ -11,7 +11,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
 pub(crate) use self::report::ChaosReport;
-use crate::build::target_directory;
+use crate::build::{DEV_FEATURES, target_directory};
 use crate::released::{self, V0_3};
 use crate::shell::{Outcome, cargo, root, run};
 use crate::tools;
@@ -89,7 +89,7 @@ fn prepare(plan: &BuildPlan, profile: Profile) -> Outcome<Command> {
     let scenario = plan.scenario.as_deref().and_then(read_scenario);
     let mentions = |word: &str| scenario.as_deref().is_some_and(|text| has_string(text, word));
     let (folder, build_option) = match profile {
-        Profile::Dev => ("debug", "--features=strongroom/test-features"),
+        Profile::Dev => ("debug", DEV_FEATURES),
         Profile::Release => ("release", "--release"),
     };
     let binaries = target_directory()?.join(folder);

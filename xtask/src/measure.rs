@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use serde::Deserialize;
 use toml::Spanned;
 
-use crate::build::{build_bench, build_server, target_directory};
+use crate::build::{build_bench, build_release_server, target_directory};
 use crate::chaos::{self, ChaosReport};
 use crate::engine::Engine;
 use crate::shell::{Failure, Outcome, cargo, program, read, root, run, run_and_inspect};
@@ -199,7 +199,7 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
     }
     // Another xtask command builds the server itself.
     if measurement.cargo[0] != "xtask" {
-        command.env("STRONGROOM_BIN", build_server("release")?);
+        command.env("STRONGROOM_BIN", build_release_server()?);
     }
     let start = Instant::now();
     let outcome = run_and_inspect(&mut command, |line| {

@@ -66,16 +66,14 @@ pub(crate) fn build(commit: &str) -> Outcome<(String, PathBuf)> {
 fn compile(source: &Path, cached: &Path) -> Outcome {
     copy_profiles(&source.join("Cargo.toml"))?;
     let mut made = Vec::new();
-    let arguments = ["build", "--workspace", "--bin", "strongroom", "--locked", "--profile=test"];
+    let arguments = ["build", "--workspace", "--bin", "strongroom", "--locked"];
     let mut command = cargo(&arguments);
     command.arg("--message-format=json-render-diagnostics").current_dir(source);
     command.env("CARGO_TARGET_DIR", target_directory()?);
     // Enable the same tokio feature as the current checkout's build, so that the old release can
     // reuse the compiled crates that depend on tokio.
     command.args(["--features", "tokio/test-util"]);
-    command.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_TEST_OVERFLOW_CHECKS", "false");
-    // The release's own crates run in few tests, so optimizing them would not pay for itself.
-    command.env("CARGO_PROFILE_TEST_OPT_LEVEL", "0").env("CARGO_PROFILE_TEST_CODEGEN_UNITS", "256");
+    command.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_OVERFLOW_CHECKS", "false");
     run_and_capture(&mut command, |line| {
         made.extend(
             serde_json::from_str::<Artifact>(line).ok().filter(|it| it.is_built_from(source)),

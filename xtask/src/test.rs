@@ -12,9 +12,9 @@ use serde_json::Value;
 
 pub(crate) use self::report::Counts;
 use self::requirements::{REQUIREMENTS, Tier, Variables};
-use crate::build::{build_server, target_directory};
+use crate::build::{DEV_FEATURES, build_dev_server, target_directory};
 use crate::engine::Engine;
-use crate::shell::{Failure, Outcome, cargo, is_root, program, read, run_and_inspect};
+use crate::shell::{Failure, Outcome, cargo, is_root, program, read, run, run_and_inspect};
 use crate::tools;
 
 /// During tests, the server's long fixed delays are divided by this factor. See
@@ -51,7 +51,8 @@ impl Options {
 
 pub(crate) fn test(options: &Options) -> Outcome {
     let start = Instant::now();
-    build_server("test")?;
+    // nextest would build the tests too, but without showing progress.
+    run(&mut cargo(&["build", "--workspace", "--tests", "--bin=strongroom", DEV_FEATURES]))?;
     let filters = &options.filters;
     let tests = list(filters)?;
     if filters.is_empty() {
@@ -60,7 +61,7 @@ pub(crate) fn test(options: &Options) -> Outcome {
     let plan = Plan::provide(tests, options);
     // Build the server again, because the previous step may have built an earlier release, which
     // overwrites the binary in the target directory.
-    let server = build_server("test")?;
+    let server = build_dev_server()?;
     let prepared = start.elapsed();
 
     let folder = target_directory()?.join("test-run");
@@ -85,9 +86,10 @@ pub(crate) fn test(options: &Options) -> Outcome {
     let mut counts = report::count(&plan.tests, &results);
     if filters.is_empty() && !options.slow {
         // nextest does not run examples in doc comments.
-        let doctests = run_and_inspect(&mut cargo(&["test", "--workspace", "--doc"]), |line| {
-            counts.add(line);
-        });
+        let doctests =
+            run_and_inspect(&mut cargo(&["test", "--workspace", "--doc", DEV_FEATURES]), |line| {
+                counts.add(line);
+            });
         outcome = outcome.and(doctests);
     }
 
@@ -172,7 +174,7 @@ fn any_of<'a>(tests: impl IntoIterator<Item = &'a String>) -> String {
 
 fn nextest(subcommand: &str, filters: &[String]) -> Outcome<Command> {
     let mut command = program(tools::cargo_nextest()?, &["nextest", subcommand, "--workspace"]);
-    command.args(["--tests", "--cargo-quiet"]).args(filters);
+    command.args(["--tests", DEV_FEATURES, "--cargo-quiet"]).args(filters);
     Ok(command)
 }
 

@@ -36,7 +36,7 @@ impl ScenarioRunner {
     /// Builds the chaos tool and the server, in the same profile as `cargo xtask chaos`.
     pub(super) fn build(source: &SourceCopy) -> Outcome<Self> {
         let porcupine = porcupine::build()?;
-        let mut build = source.build_command("dev");
+        let mut build = source.build_command();
         run(build.args(SERVER_ARGUMENTS).args(["--package=chaos-tests", "--bin", TOOL]))?;
         let (tool, server) = (source.take_binary(TOOL)?, source.take_binary("strongroom")?);
         let reports = source.target.join("bugs");

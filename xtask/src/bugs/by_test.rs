@@ -47,7 +47,7 @@ impl<'a> TestRunner<'a> {
     ) -> Outcome<Self> {
         let packages: BTreeSet<_> = tests.map(TestDetector::package).collect();
         let (mut binaries, mut environment) = (BTreeMap::new(), Vec::new());
-        let mut build = source.build_command("test");
+        let mut build = source.build_command();
         build.arg("--message-format=json-render-diagnostics").arg("--tests");
         for folder in &packages {
             build.arg(format!("--package={}", package_name(&source.folder.join(folder))?));

@@ -8,13 +8,13 @@ use std::process::Command;
 use serde::Deserialize;
 
 use super::{Bug, SWITCH};
-use crate::build::target_directory;
+use crate::build::{DEV_FEATURES, target_directory};
 use crate::shell::{Failure, Outcome, cargo, program, read, root};
 use crate::tools;
 
 /// The arguments that add the server to a `cargo build` command.
 pub(super) const SERVER_ARGUMENTS: [&str; 3] =
-    ["--package=strongroom", "--bin=strongroom", "--features=strongroom/test-features"];
+    ["--package=strongroom", "--bin=strongroom", DEV_FEATURES];
 
 /// A copy of the checkout with all bugs injected. Selecting other bugs therefore needs no rebuild.
 pub(super) struct SourceCopy {
@@ -48,12 +48,12 @@ impl SourceCopy {
         Ok(Self { folder: folder.canonicalize()?, target: target_directory()? })
     }
 
-    /// Returns a `cargo build` command for the copy, in the `dev` or `test` profile.
-    pub(super) fn build_command(&self, profile: &str) -> Command {
-        let mut build = cargo(&["build", "--locked", "--profile", profile]);
+    /// Returns a `cargo build` command for the copy.
+    pub(super) fn build_command(&self) -> Command {
+        let mut build = cargo(&["build", "--locked"]);
         build.current_dir(&self.folder).env("CARGO_TARGET_DIR", &self.target);
         // Overflow checks are turned off only to change cargo's artifact hashes, so that the buggy
-        // crates do not overwrite the normal ones. The test profile inherits this setting.
+        // crates do not overwrite the normal ones.
         build.env("CARGO_PROFILE_DEV_OVERFLOW_CHECKS", "false");
         build
     }
