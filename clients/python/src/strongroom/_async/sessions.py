@@ -64,8 +64,9 @@ class AsyncSessions(AsyncCaller):
     ) -> Session:
         """Exchange a credential for a session. This client stays as it is: `with_token` gives one that uses it.
 
-        `jwt` and `kubernetes` take `jwt`, `machine` takes `secret`, and `certificate` that of the client. `with_login`
-        also renews it. A login with a secret is not repeated, since the secret may be good for one only.
+        `jwt` and `kubernetes` take `jwt`, `machine`, `token` and `link` take `secret`, and `certificate` that of the
+        client. `with_login` also renews it. A login with a secret is not repeated, since the secret may be good for one
+        only.
         """
         shown = {name: text.strip() for name, text in without_none({"jwt": jwt, "secret": secret}).items()}
         body = without_none({"method": method, "issuer": issuer, "ttl": ttl, **shown})
