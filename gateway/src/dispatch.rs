@@ -285,7 +285,8 @@ impl<N: Node> Dispatcher<N> {
         !self.node.was_removed() && (action == Action::ShowCluster || is_current())
     }
 
-    /// Tries to reach the leader until it responds or time runs out. This is the only loop that retries after "no leader".
+    /// Tries to reach the leader until it responds or time runs out. This is the only loop that
+    /// retries after "no leader".
     async fn send_to_leader(
         &self,
         request: &RequestMetadata,

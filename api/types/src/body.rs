@@ -57,8 +57,8 @@ pub fn parse_items<T: DeserializeOwned>(
     body: &[u8],
 ) -> Result<Input<Result<T, Malformed>>, Malformed> {
     let body = object(body)?;
-    // Tracking the path of each field is too slow for a large batch, so only an invalid body is
-    // parsed that way, item by item.
+    // Try the fast parser first. Only if it fails, parse each item with the slower one, which can
+    // name the invalid field.
     if let Ok(input) = serde_json::from_slice(body) {
         return Ok(all_valid(input));
     }

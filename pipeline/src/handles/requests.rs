@@ -205,7 +205,8 @@ impl CallerRequests {
         self.shared.rules_lock.exclusive(request.deadline).await
     }
 
-    /// Also returns the Raft log index of the view on which the request was authorized.
+    /// Waits for a read barrier, authorizes the request and runs `read`. Also returns the Raft log
+    /// index of the view on which the request was authorized.
     pub(super) async fn decide_after_barrier(
         &self,
         rules: PermitRules,

@@ -1,4 +1,4 @@
-//! `/v1/auth`: logins, the caller's identity, and revocation of externally issued credentials.
+//! Sessions, the caller's identity, and revocation of externally issued credentials.
 
 use model_types::AuthMethod;
 use serde::{Deserialize, Serialize};

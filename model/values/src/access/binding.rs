@@ -1,4 +1,4 @@
-//! `/v1/bindings` and `/v1/cluster/bindings`: role bindings.
+//! Role bindings.
 
 use model_types::TokenRole;
 use serde::{Deserialize, Serialize};

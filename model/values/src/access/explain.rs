@@ -1,4 +1,4 @@
-//! `/v1/explain` and `/v1/who-can`: why a request is allowed or denied, and who may make it.
+//! Why a request is allowed or denied, and who may make it.
 
 use model_types::{Algorithm, AuthMethod, Export, Purpose, TokenRole};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! `/v1/issuers`: the identity providers and CAs whose credentials the cluster accepts.
+//! The identity providers and CAs whose credentials the cluster accepts.
 
 use std::collections::BTreeMap;
 

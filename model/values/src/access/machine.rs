@@ -1,4 +1,4 @@
-//! `/v1/machines`: workloads that log in with a secret.
+//! Workloads that log in with a secret.
 
 use serde::{Deserialize, Serialize};
 

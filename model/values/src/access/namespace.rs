@@ -1,4 +1,4 @@
-//! `/v1/namespaces`: namespaces, which isolate tenants from each other.
+//! Namespaces, which isolate tenants from each other.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Policies in Cedar: `/v1/policies`, `/v1/cluster/policies` and `/v1/keys/{name}/policies`.
+//! Cedar policies, and tests of draft policies.
 
 use serde::{Deserialize, Serialize};
 

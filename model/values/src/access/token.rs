@@ -1,4 +1,4 @@
-//! `/v1/tokens`: bearer tokens.
+//! Bearer tokens.
 
 use model_types::TokenRole;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! `/v1/audit`: the audit log's status, proofs, signers and settings.
+//! The audit log's status, proofs and signers.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! `/v1/audit/sinks`: where the records of the audit log are sent.
+//! Sinks: the external systems that receive audit records.
 
 use serde::{Deserialize, Serialize};
 

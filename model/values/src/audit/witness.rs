@@ -1,4 +1,4 @@
-//! `/v1/audit/witnesses`: external services that cosign checkpoints of the audit log.
+//! Witnesses: the external services that cosign checkpoints of the audit log.
 
 use serde::{Deserialize, Serialize};
 
