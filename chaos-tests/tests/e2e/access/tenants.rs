@@ -16,7 +16,6 @@ async fn a_tenant_neither_sees_nor_hinders_the_others() {
     sessions_are_cluster_scoped(&root, &TestCaller::anonymous(&cluster)).await;
     a_new_token_cannot_escape_a_forbid(&root).await;
     a_namespace_shows_only_its_own_data(&root, &TestCaller::anonymous(&cluster)).await;
-    expensive_who_can_is_truncated(&root).await;
 }
 
 async fn sessions_are_cluster_scoped(root: &TestCaller, anonymous: &TestCaller) {
@@ -96,24 +95,4 @@ async fn a_namespace_shows_only_its_own_data(root: &TestCaller, anonymous: &Test
     let entries = auditor.call("GET /v1/namespaces/a/audit/entries").await.ok();
     let actions = field_values(&entries["entries"], "action");
     assert!(actions.contains(&"thaw_namespace") && actions.contains(&"login"), "{actions:?}");
-}
-
-/// Checks that the server cuts short an expensive `who-can` query, which lists the principals that
-/// have a permission. While it runs, such a query blocks writes in all namespaces.
-async fn expensive_who_can_is_truncated(root: &TestCaller) {
-    let forbid = |number| {
-        format!(r#"forbid(principal,action,resource)when{{principal==User::"i/{number}"}};"#)
-    };
-    for number in 0..6 {
-        root.put_policy("b", &format!("p{number}"), &(0..50).map(forbid).collect::<String>())
-            .await
-            .ok();
-    }
-    let send =
-        || root.send("POST /v1/namespaces/b/who-can", json!({"action": "encrypt", "key": "k"}));
-    assert_ne!(send().await.ok()["is_cut"], true);
-    for number in 0..70 {
-        root.bind("b", &format!("user:idp/u{number}"), "user").await.ok();
-    }
-    assert_eq!(send().await.ok()["is_cut"], true);
 }

@@ -127,6 +127,29 @@ fn who_can_lists_subjects_and_marks_those_that_depend_on_a_condition() {
     check(json!({}), &[(STAFF, "binding", true), first_token]);
 }
 
+/// While a `who-can` query runs, it blocks writes in all namespaces.
+#[test]
+fn an_expensive_who_can_is_truncated() {
+    let node = TestNode::start();
+    let root = node.root().namespace_with_key("a");
+    let conditional_forbid = |number| {
+        format!(r#"forbid(principal,action,resource)when{{principal==User::"i/{number}"}};"#)
+    };
+    let text: String = (0..50).map(conditional_forbid).collect();
+    for number in 0..6 {
+        root.put_policy(RequestTarget::Namespace, &format!("p{number}"), &text).unwrap();
+    }
+    let is_cut = || {
+        let asked = parse(json!({"action": "encrypt", "key": "k"}));
+        root.send(&requests::WhoCan { place: on_key("k"), asked }).unwrap().value.is_cut
+    };
+    assert!(!is_cut());
+    for number in 0..70 {
+        root.bind(RequestTarget::Namespace, &format!("user:corp/u{number}"), User).unwrap();
+    }
+    assert!(is_cut());
+}
+
 #[test]
 fn a_policy_test_reports_the_recorded_calls_that_a_draft_would_change() {
     let node = TestNode::start();
