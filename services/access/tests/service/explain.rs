@@ -131,6 +131,7 @@ fn who_can_lists_subjects_and_marks_those_that_depend_on_a_condition() {
 #[test]
 fn an_expensive_who_can_is_truncated() {
     let node = TestNode::start();
+    TestIssuer::register(&node);
     let root = node.root().namespace_with_key("a");
     let conditional_forbid = |number| {
         format!(r#"forbid(principal,action,resource)when{{principal==User::"i/{number}"}};"#)
