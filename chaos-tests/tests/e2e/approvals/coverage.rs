@@ -118,6 +118,8 @@ async fn secrets_are_not_stored_and_an_exempt_program_needs_no_approval() {
     let secret = "a secret that only the request has";
     let sink = |secret: &str| json!({"kind": "webhook", "options": {"url": "http://127.0.0.1:9/", "secret": secret}, "filter": {"action": "none"}});
     let pending = held(ann.send("POST /v1/audit/sinks", sink(secret)).await);
+    let denied = run_cli(cluster, &format!("approval execute {}", text(&pending["id"])), 2);
+    assert!(!denied.contains("executed"), "{denied}");
     let shown = run_cli(cluster, &format!("approval approve {} --yes", text(&pending["id"])), 0);
     assert!(
         shown.contains("http://127.0.0.1:9/")

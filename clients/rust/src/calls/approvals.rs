@@ -70,10 +70,9 @@ impl Client {
         id: &str,
         secrets: &OperationBody,
     ) -> Result<Response, Error> {
-        self.response(
-            Request::new(Method::POST, path(id, "/execute"), Repeat::Freely).json(secrets)?,
-        )
-        .await
+        let request = Request::new(Method::POST, path(id, "/execute"), Repeat::Freely);
+        let response = self.response(request.json(secrets)?).await?;
+        if response.status.is_success() { Ok(response) } else { Err(response.to_error()) }
     }
 }
 
