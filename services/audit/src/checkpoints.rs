@@ -89,7 +89,10 @@ impl AuditService {
                 members.insert(node, signature);
             }
         }
-        self.system.commit(Cosign { size, members }, commit_deadline()).await
+        self.system.commit(Cosign { size, members }, commit_deadline()).await?;
+        // The callers who waited for this round kept asking. Those who need another will ask again.
+        self.shared.wants_cosigned.store(false, Ordering::Relaxed);
+        Ok(())
     }
 
     /// Signs the audit checkpoint that the leader proposed, once Raft entry `index` is applied. The

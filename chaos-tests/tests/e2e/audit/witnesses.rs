@@ -110,6 +110,7 @@ async fn early_pruning_needs_operator_and_member_signatures() {
         run_cli(&cluster, "audit prune --before 600 --yes", 2)
             .contains("signatures of 1 of the operators")
     );
+    let size_before = client.audit().await.unwrap().size;
     let archived = "ab".repeat(32);
     run_cli(
         &cluster,
@@ -126,7 +127,12 @@ async fn early_pruning_needs_operator_and_member_signatures() {
     assert!(run_cli(&cluster, "audit search --action pruned -o json", 0).contains(&archived));
     run_cli(&cluster, "audit show 599", 2);
     run_cli(&cluster, "audit show 600 --proof", 0);
-    assert!(first.exists(), "no member has signed the prune yet");
+    // A late request for the earlier checkpoint can start another round of signatures.
+    let is_kept = first.exists();
+    let newest = client::Request::get("/v1/audit/checkpoint").query("cosigned", true);
+    let newest = String::from_utf8(client.send(newest).await.unwrap().body.to_vec()).unwrap();
+    let signed_size: u64 = newest.lines().nth(1).unwrap().parse().unwrap();
+    assert!(is_kept || signed_size > size_before, "no member has signed the prune yet");
 
     run_cli(&cluster, "audit export --tiles rest", 0);
     assert!(
