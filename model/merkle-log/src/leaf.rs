@@ -187,6 +187,16 @@ impl<'a, T: LeafText<'a>> LeafOf<T> {
         self.again.iter().chain(&self.lost).copied()
     }
 
+    /// Returns the names of the keys that the request affected besides those in `keys`: the key of
+    /// a grant or a policy, and a key that lost an alias or was replaced.
+    pub fn keys_in_details(&self) -> impl Iterator<Item = &str> {
+        self.details.iter().filter_map(|(name, value)| match name.as_ref() {
+            "key" | "previous_key" | "public_key" | "replaces" => Some(value.as_ref()),
+            "scope" => Some(value.as_ref().strip_prefix("key:")?.split_once('/')?.1),
+            _ => None,
+        })
+    }
+
     /// Returns the value of the audit record's detail field with this name.
     pub fn detail(&self, name: &str) -> Option<&str> {
         self.details.iter().find(|(key, _)| key.as_ref() == name).map(|(_, value)| value.as_ref())

@@ -146,7 +146,9 @@ impl AuditQuery {
             && self.request_id.as_ref().is_none_or(|it| *it == leaf.request_id)
             && self.principal.as_ref().is_none_or(|it| *it == leaf.who.to_string())
             && self.operation.as_ref().is_none_or(|it| *it == hex::encode(leaf.stamp.operation))
-            && (self.keys.is_empty() || leaf.keys.iter().any(is_wanted))
+            && (self.keys.is_empty()
+                || leaf.keys.iter().any(is_wanted)
+                || leaf.keys_in_details().any(|name| self.keys.iter().any(|key| key == name)))
     }
 }
 

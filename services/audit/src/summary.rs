@@ -9,6 +9,9 @@ use merkle_log::{AuditActor, LeafHeader, LeafOf, Outcome};
 use raft_store::{AuditFiles, LeafBatch, LeafError};
 use serde::{Deserialize, Serialize};
 
+/// A term of every summary that covers the keys in details. Release 0.3 wrote summaries without them.
+const VERSION_TERM: &str = "summary version 2";
+
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub(crate) struct SegmentSummary {
     leaves: Range<u64>,
@@ -34,7 +37,8 @@ impl SegmentSummary {
     ) -> Result<Self, LeafError> {
         let (segment, retained) = (files.segment_of(leaf), files.retained_range());
         if let Some(summary) =
-            files.sidecar(segment.start).and_then(|bytes| trust::decode(&bytes).ok())
+            files.sidecar(segment.start).and_then(|bytes| trust::decode::<Self>(&bytes).ok())
+            && summary.may_contain(VERSION_TERM)
         {
             return Ok(summary);
         }
@@ -70,6 +74,7 @@ impl SegmentSummary {
         // The encoded principal, action and keys of the last successful cryptographic operation
         // that was parsed.
         let mut topic = None;
+        self.term_hashes.insert(hash(VERSION_TERM));
         for (index, bytes) in batch.leaves() {
             let (header, rest) =
                 LeafHeader::split(bytes).map_err(|_| LeafError::HashMismatch(index))?;
@@ -101,6 +106,7 @@ impl SegmentSummary {
             hash(&leaf.who.to_string())
         };
         self.term_hashes.extend([principal, hash(leaf.action), hash(leaf.stamp.outcome.as_str())]);
+        self.term_hashes.extend(leaf.keys_in_details().map(hash));
         for key in &leaf.keys {
             self.term_hashes
                 .extend(key.id.map(|id| hash_id("", id)).into_iter().chain([hash(key.name)]));
@@ -163,6 +169,13 @@ mod tests {
             (Leaf { keys: vec![key("b")], ..baseline.clone() }, "b"),
             (Leaf { keys: vec![key("a"), key("c")], ..baseline.clone() }, "c"),
             (stamped(1, Outcome::Superseded), "superseded"),
+            (
+                Leaf {
+                    details: vec![("scope".into(), "key:shop/cards".into())],
+                    ..stamped(1, Outcome::Done)
+                },
+                "cards",
+            ),
         ] {
             assert!(
                 summary(&other).may_contain(term) && !summary(&baseline).may_contain(term),

@@ -23,7 +23,9 @@ pub(super) fn passes(filter: &SinkFilter, leaf: &Leaf) -> bool {
     has(&filter.actions, &leaf.action)
         && has(&filter.outcomes, leaf.stamp.outcome.as_str())
         && (has(&filter.principals, &principal) || id.is_some_and(|id| has(&filter.principals, id)))
-        && (filter.keys.is_empty() || leaf.keys.iter().any(is_wanted))
+        && (filter.keys.is_empty()
+            || leaf.keys.iter().any(is_wanted)
+            || leaf.keys_in_details().any(|name| has(&filter.keys, name)))
 }
 
 pub(super) fn apply_patch(
