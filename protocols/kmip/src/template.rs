@@ -13,6 +13,10 @@ use crate::attributes::{Access, Attribute, encoding};
 use crate::failure::{Failure, Reason};
 use crate::fields::Fields;
 
+/// Each attribute is checked against all earlier ones, so their number is limited. The limit leaves
+/// room for those that are repeated or not stored.
+const TEMPLATE_ATTRIBUTES_MAX: usize = 4 * model_types::limits::ATTRIBUTES_MAX;
+
 /// The tags of the structures that hold a new object's attributes, in KMIP 1 and in KMIP 2.
 pub(crate) const OBJECT: (Tag, Tag) = (tag::TEMPLATE_ATTRIBUTE, tag::ATTRIBUTES);
 pub(crate) const COMMON: (Tag, Tag) = (tag::COMMON_TEMPLATE_ATTRIBUTE, tag::COMMON_ATTRIBUTES);
@@ -75,7 +79,12 @@ impl Template {
 
     /// Adds the attributes in one of the payload's structures. They override single values.
     pub(crate) fn with(mut self, payload: &Item, tags: (Tag, Tag)) -> Result<Self, Failure> {
-        for attribute in encoding::parse_all(payload, tags)? {
+        let attributes = encoding::parse_all(payload, tags)?;
+        if attributes.len() > TEMPLATE_ATTRIBUTES_MAX {
+            let message = format!("a request may set at most {TEMPLATE_ATTRIBUTES_MAX} attributes");
+            return Err(Reason::InvalidField.because(message));
+        }
+        for attribute in attributes {
             self.add(&attribute)?;
         }
         Ok(self)

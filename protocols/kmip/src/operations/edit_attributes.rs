@@ -135,8 +135,10 @@ impl AttributeEdit {
 
     /// The index of the value to replace, or the number of values if one is added.
     fn index_in(&self, values: &[Attribute], access: Access) -> Result<usize, Failure> {
-        let position =
-            |wanted: &Attribute| values.iter().position(|it| to_stored(it) == to_stored(wanted));
+        let position = |wanted: &Attribute| {
+            let wanted = to_stored(wanted);
+            values.iter().position(|it| to_stored(it) == wanted)
+        };
         let index = match &self.old {
             // Adding a value again changes nothing, so that a client can repeat the operation.
             OldValue::None => match self.new.as_ref().and_then(position) {
