@@ -96,7 +96,7 @@ impl Verify {
 /// A report can be much larger than the files that `files::read_text` accepts.
 fn read(file: &Path) -> Result<String, CliError> {
     let text = fs::read_to_string(file).map_err(|error| CliError::in_file(file, error))?;
-    Ok(text.trim_start_matches('\u{feff}').replace('\r', ""))
+    Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n"))
 }
 
 fn verify(json: &str, html: &str, operators: &Operators) -> Result<VerifiedReport, CliError> {
