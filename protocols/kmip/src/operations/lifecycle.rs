@@ -51,8 +51,11 @@ async fn transition<A: TypedRequest<Services>>(
         if !states.contains(&state_of(&key)) {
             // A missing permission is the more important error.
             session.check_permission(&change).await?;
-            return Err(if is_destroyed(&key) { Reason::Destroyed } else { Reason::WrongState }
-                .because(message));
+            return Err(if is_destroyed(&key) {
+                Reason::Destroyed.because("the object is already destroyed")
+            } else {
+                Reason::WrongState.because(message)
+            });
         }
         if session.change_if(key.revision, &change).await? {
             return Ok(vec![identifier(key.id)]);
