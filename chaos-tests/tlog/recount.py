@@ -13,6 +13,7 @@ Record = dict[str, Any]
 
 APPROVALS = {"request_approval", "approve", "reject", "cancel_approval", "put_approval_rule", "delete_approval_rule"}
 SCHEDULING = {f"{verb}_{what}_destruction" for verb in ("schedule", "cancel") for what in ("key", "version")}
+SCHEDULING |= {"delete_key_material"}
 DESTRUCTIONS = {"destroy_key", "destroy_version", "expire_material"}
 OPERATOR_ACTIONS = {
     *("create_join_token", "revoke_join_token", "grant_joins", "approve_join", "admit_granted", "remove_node"),

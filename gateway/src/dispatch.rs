@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use audit_service::CountedRequest;
 use futures_util::future::BoxFuture;
-use model_types::{Action, NodeId};
+use model_types::{Action, NodeId, RequestKind};
 use opaque_arc::OpaqueArc;
 use pipeline::{Error, RemoteOutcome, RequestContext, RequestProgress};
 use tokio::sync::watch;
@@ -39,7 +39,7 @@ use crate::forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
 use crate::forwarding::legacy::{AttemptError, LegacyResponse};
 use crate::metadata::{RequestMetadata, Routing};
 use crate::metrics::{Attempt, FORWARDED};
-use crate::node::{Node, Record, RequestKind};
+use crate::node::{Node, Record};
 
 /// How long to keep forwarding to a node with the protocol of release 0.1 before trying the current
 /// protocol again, in case the node was upgraded.
@@ -205,7 +205,9 @@ impl<N: Node> Dispatcher<N> {
     /// Counts a request for the cluster's statistics. Reads count only if they are denied, so that
     /// watching the statistics does not change them.
     fn count(&self, kind: RequestKind, error: Option<&GatewayError>, started_at: Instant) {
-        if let Some(GatewayError::Service(Error::Forbidden | Error::Unauthenticated)) = error {
+        if let Some(GatewayError::Service(error)) = error
+            && (error.is_denial() || *error == Error::Unauthenticated)
+        {
             self.node.count_request(CountedRequest::Denial);
         } else if error.is_none() && kind != RequestKind::Read {
             self.node.count_request(CountedRequest::Operation(started_at.elapsed()));

@@ -11,13 +11,13 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use futures_util::future::BoxFuture;
-use model_types::Action;
+use model_types::{Action, RequestKind};
 use pipeline::{Error, RequestAttributes, RequestContext};
 use serde::Serialize;
 
 use crate::forwarding::encoding::{DecodeError, Decoder, Encoder};
 use crate::metadata::Credential;
-use crate::node::{RequestKind, ResponseFuture};
+use crate::node::ResponseFuture;
 use crate::requests::execute::ServiceRequest;
 use crate::requests::sealing::BatchResults;
 
@@ -82,7 +82,9 @@ impl<N> ErasedRequest<'_, N> {
 pub(crate) trait DynRequest<N>: Send + Sync {
     fn action(&self) -> Action;
 
-    fn kind(&self) -> RequestKind;
+    fn kind(&self) -> RequestKind {
+        self.action().kind()
+    }
 
     fn attributes(&self) -> RequestAttributes;
 
@@ -102,10 +104,6 @@ pub(crate) trait DynRequest<N>: Send + Sync {
 impl<N: Sync, R: ServiceRequest<N>> DynRequest<N> for R {
     fn action(&self) -> Action {
         R::ACTION
-    }
-
-    fn kind(&self) -> RequestKind {
-        R::KIND
     }
 
     fn attributes(&self) -> RequestAttributes {

@@ -74,6 +74,7 @@ pub struct RequestMetadata {
     pub original: Option<Arc<pipeline::OriginalRequest>>,
     /// The reason that the caller gave for an operator-signed change.
     pub reason: Option<String>,
+    pub hints: pipeline::ProtocolHints,
 }
 
 /// Encodes a request for a leader that runs release 0.1, which expects followers to forward the
@@ -115,6 +116,7 @@ impl RequestMetadata {
             legacy: None,
             original: None,
             reason: None,
+            hints: pipeline::ProtocolHints::default(),
         }
     }
 
@@ -139,6 +141,7 @@ impl RequestMetadata {
                 is_forwarded: self.is_forwarded,
                 original: self.original.clone(),
                 reason: self.reason.clone(),
+                hints: self.hints,
             },
         }
     }

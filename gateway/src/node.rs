@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::time::Duration;
 
-use model_types::{Action, NodeId};
+use model_types::{Action, NodeId, RequestKind};
 use pipeline::{
     AuditKind, Environment, Error, FollowerRecords, RemoteOutcome, RemoteVerdict,
     RequestAttributes, RequestContext,
@@ -17,35 +17,15 @@ use tokio::time::Instant;
 use crate::erased::{DecodedRequest, EncodedRequest, ErasedRequest, ErasedResponse};
 use crate::requests::execute::ServiceRequest;
 
-/// Where a request is served, and whether it may be retried.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum RequestKind {
-    /// Served by the receiving node, without authentication.
-    Public,
-    /// Served by the receiving node, after it has caught up with the leader.
-    Local,
-    /// A read, which is always safe to retry.
-    Read,
-    /// A cryptographic operation. It is safe to retry; the retry's audit record refers to the
-    /// earlier attempt.
-    CryptoOperation,
-    /// A change to the replicated state. It is safe to retry, because all attempts carry the same
-    /// operation id and the state machine ignores duplicates.
-    Change,
-    /// A request that is not idempotent. It is not retried once it may have started.
-    NonIdempotent,
-}
-
-impl RequestKind {
-    pub(crate) fn audit_kind(self, action: Action) -> AuditKind {
-        match self {
-            // Audit a backup as a write rather than a read, so that its audit record is committed
-            // before any backup data is sent.
-            Self::Local if action == Action::MakeBackup => AuditKind::Change,
-            Self::Public | Self::Local | Self::Read => AuditKind::Read,
-            Self::CryptoOperation => AuditKind::Operation,
-            Self::Change | Self::NonIdempotent => AuditKind::Change,
-        }
+/// How the audit log treats requests with this action.
+pub(crate) fn audit_kind(action: Action) -> AuditKind {
+    match action.kind() {
+        // Audit a backup as a write rather than a read, so that its audit record is committed
+        // before any backup data is sent.
+        RequestKind::Local if action == Action::MakeBackup => AuditKind::Change,
+        RequestKind::Public | RequestKind::Local | RequestKind::Read => AuditKind::Read,
+        RequestKind::CryptoOperation => AuditKind::Operation,
+        RequestKind::Change | RequestKind::NonIdempotent => AuditKind::Change,
     }
 }
 
@@ -61,7 +41,6 @@ pub struct Record {
 
 impl<N: Node> ServiceRequest<N> for Record {
     const ACTION: Action = Action::Record;
-    const KIND: RequestKind = RequestKind::Read;
     type Response = u64;
 
     async fn handle(&self, node: &N, context: &mut RequestContext) -> Result<u64, Error> {
@@ -77,7 +56,6 @@ pub(crate) struct CatchUp {}
 
 impl<N: Node> ServiceRequest<N> for CatchUp {
     const ACTION: Action = Action::CatchUp;
-    const KIND: RequestKind = RequestKind::Read;
     type Response = u64;
 
     async fn handle(&self, node: &N, _: &mut RequestContext) -> Result<u64, Error> {

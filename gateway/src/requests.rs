@@ -14,6 +14,7 @@ mod auth;
 mod certificates;
 mod client_certificates;
 mod cluster;
+mod declare;
 pub(crate) mod defaults;
 mod encryption;
 pub(crate) mod execute;

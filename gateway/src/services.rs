@@ -107,7 +107,7 @@ impl Node for Services {
         // to record it.
         context.action = *action;
         context.attributes = attributes.clone();
-        let kind = registry::kind(*action).audit_kind(*action);
+        let kind = crate::node::audit_kind(*action);
         Box::pin(async move {
             if let Some(verification) = self.verify_signature(context) {
                 verification.await?;

@@ -23,7 +23,7 @@ use crate::erased::{
 use crate::forwarding::audit_records::serve_audit_records;
 use crate::forwarding::envelope::serve_forwarded;
 use crate::forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
-use crate::node::{CatchUp, Node, Record, RequestKind, ResponseFuture};
+use crate::node::{CatchUp, Node, Record, ResponseFuture};
 use crate::requests::execute::ServiceRequest;
 use crate::requests::sealing::{BatchResults, OperationResult};
 use crate::requests::{Authenticate, Encrypt};
@@ -407,14 +407,13 @@ impl Forwarder for MockNode {
 }
 
 macro_rules! mock_requests {
-    ($($name:ident: $action:ident $kind:ident = |$node:ident, $context:ident| $serve:expr;)*) => {$(
+    ($($name:ident: $action:ident = |$node:ident, $context:ident| $serve:expr;)*) => {$(
         #[derive(Debug, Deserialize, Serialize)]
         #[serde(deny_unknown_fields)]
         pub struct $name {}
 
         impl ServiceRequest<MockNode> for $name {
             const ACTION: Action = Action::$action;
-            const KIND: RequestKind = RequestKind::$kind;
             /// The id of the node that executed the request.
             type Response = NodeId;
 
@@ -432,21 +431,20 @@ macro_rules! mock_requests {
 }
 
 mock_requests! {
-    Change: RotateKey Change = |node, context| ready(act(node, context));
-    Use: Sign CryptoOperation = |node, context| compute(node, context);
-    Read: ListKeys Read = |node, context| ready(act(node, context));
-    Status: ShowCluster Read = |node, context| ready(act(node, context));
-    Once: TransferLeader NonIdempotent = |node, context| ready(act(node, context));
-    RevokeOwnToken: RevokeToken Change = |node, context| ready(revoke_own_token(node, context));
-    MakeSecret: CreateToken Change = |node, context| ready(make_secret(node, context));
-    CutOff: ShowKey Read = |_node, _context| cut_off();
-    Panics: DisableKey Change = |node, context| async { panicked(node, context) };
-    UnknownToLeader: MakeSnapshot Read = |node, context| ready(act(node, context));
+    Change: RotateKey = |node, context| ready(act(node, context));
+    Use: Sign = |node, context| compute(node, context);
+    Read: ListKeys = |node, context| ready(act(node, context));
+    Status: ShowCluster = |node, context| ready(act(node, context));
+    Once: TransferLeader = |node, context| ready(act(node, context));
+    RevokeOwnToken: RevokeToken = |node, context| ready(revoke_own_token(node, context));
+    MakeSecret: CreateToken = |node, context| ready(make_secret(node, context));
+    CutOff: ShowKey = |_node, _context| cut_off();
+    Panics: DisableKey = |node, context| async { panicked(node, context) };
+    UnknownToLeader: MakeSnapshot = |node, context| ready(act(node, context));
 }
 
 impl ServiceRequest<MockNode> for Authenticate {
     const ACTION: Action = Action::Authenticate;
-    const KIND: RequestKind = RequestKind::Read;
     type Response = ();
 
     async fn handle(&self, node: &MockNode, context: &mut RequestContext) -> Result<(), Error> {
@@ -457,7 +455,6 @@ impl ServiceRequest<MockNode> for Authenticate {
 /// The mock's encryption returns the bytes `ciphertext` for every item.
 impl ServiceRequest<MockNode> for Encrypt {
     const ACTION: Action = Action::Encrypt;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
     async fn handle(

@@ -41,6 +41,7 @@ pub(crate) fn request() -> RequestMetadata {
         legacy: None,
         original: None,
         reason: None,
+        hints: pipeline::ProtocolHints::default(),
     }
 }
 

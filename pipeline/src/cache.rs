@@ -6,10 +6,11 @@ mod generational;
 use std::sync::Arc;
 
 use model::{
-    Account, Issuer, IssuerBody, Principal, Records, RoleHolder, StateReadError, TokenDetails, view,
+    Account, Issuer, IssuerBody, Key, Principal, Records, RoleHolder, StateReadError, TokenDetails,
+    view,
 };
 use model_types::{Name, Revision, Scope, TokenId};
-use policy::{Policy, Rules, VerdictCache};
+use policy::{KeyPolicy, Policy, Rules, VerdictCache};
 
 use crate::authn::caller::{DirectRoles, VerifiedCredential};
 use crate::cache::generational::BoundedCache;
@@ -76,15 +77,17 @@ impl AuthorizationCache {
         records: &dyn Records,
         scope: &Scope,
         revision: Revision,
+        key: Option<&Key>,
     ) -> Result<Arc<Rules>, StateReadError> {
         let before = match self.rules.get(scope) {
             Some(cached) if cached.revision() == revision => return Ok(cached),
             before => before,
         };
-        let cached = before.as_ref().map_or(&[][..], |it| it.policies());
+        let cached: Vec<_> = before.iter().flat_map(|rules| rules.stored_policies()).collect();
         let parsed = |(id, stored): (Name, model::Policy)| {
             let same = cached.iter().find(|it| *it.id() == id && it.text() == stored.text);
-            same.cloned()
+            same.copied()
+                .cloned()
                 .unwrap_or_else(|| Arc::new(Policy::parse(scope.clone(), id, &stored.text)))
         };
         let policies = view::policies(records, scope, None, usize::MAX)?.into_iter().map(parsed);
@@ -92,7 +95,20 @@ impl AuthorizationCache {
             let RoleHolder::Group(issuer, name) = it.holder else { return None };
             Some((format!("{issuer}/{name}"), it.role))
         });
-        let rules = Rules::new(revision, policies.collect(), groups.collect());
+        let rules = match key.map(|key| key_policy(records, scope, key)).transpose()?.flatten() {
+            Some(key_policy) => Rules::with_key_policy(revision, policies.collect(), key_policy),
+            None => Rules::new(revision, policies.collect(), groups.collect()),
+        };
         Ok(self.rules.put(scope.clone(), Arc::new(rules)))
     }
+}
+
+/// Loads a key's AWS policy. If this release cannot read it, its stored translation stays in force.
+fn key_policy(
+    records: &dyn Records,
+    scope: &Scope,
+    key: &Key,
+) -> Result<Option<Arc<KeyPolicy>>, StateReadError> {
+    let load = |text: String| KeyPolicy::load(scope, &text, (key.algorithm, key.purpose)).ok();
+    Ok(view::policy_document(records, key.id)?.and_then(load).map(Arc::new))
 }

@@ -2,13 +2,13 @@
 
 pub(crate) mod detail;
 
-use model::{KeyState, Reject};
-use model_types::{NodeId, State, Time, Version};
+use model::{EntityKind, KeyState, Reject};
+use model_types::{Export, NodeId, State, Time, Version};
 use raft_store::{BarrierError, ProposeError};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use self::detail::{EntityKind, ErrorDetail, ErrorMessage};
+use self::detail::{ErrorDetail, ErrorMessage};
 use crate::EntropyError;
 
 /// Why a request failed. Unless a variant says otherwise, the request had no effect.
@@ -95,7 +95,8 @@ pub enum Error {
     /// token is valid. Nodes on releases from before state format 5 cannot decode this error.
     #[error("Kubernetes could not review the token; `strongroom issuer show` tells an admin why")]
     IssuerUnavailable,
-    /// A cluster setting or an approval rule forbids the request, whatever permissions the caller has.
+    /// A cluster setting, an approval rule or a policy on one of its effects forbids the request,
+    /// although the caller has its permission.
     #[error("{0}")]
     ForbiddenBySetting(String),
     /// Other people must approve the request first. It is `None` until the gateway has stored it.
@@ -145,16 +146,13 @@ impl From<EntropyError> for Error {
 
 impl From<Reject> for Error {
     fn from(reject: Reject) -> Self {
-        match reject {
-            Reject::AlreadyExists(entity) => {
-                Self::AlreadyExists(ErrorMessage::parse_entity(entity))
-            }
-            Reject::NotFound(entity) => Self::NotFound(ErrorMessage::parse_entity(entity)),
+        let detail = reject.detail();
+        let error = match reject {
+            Reject::AlreadyExists(entity) => Self::AlreadyExists(entity.into()),
+            Reject::NotFound(entity) => Self::NotFound(entity.into()),
             Reject::RevisionMismatch { .. } => Self::RevisionMismatch,
             Reject::WrongKeyState { state } => Self::wrong_key_state(state),
-            Reject::WrongState(message) => {
-                Self::WrongState(ErrorMessage::parse_version_state(message))
-            }
+            Reject::WrongState(message) => Self::WrongState(message.into()),
             Reject::Invalid(message) => Self::Invalid(message.into()),
             Reject::IdempotencyKeyReused => Self::IdempotencyKeyReused,
             Reject::AlreadyDone { id } => Self::AlreadyDone { id: id.to_string() },
@@ -162,9 +160,7 @@ impl From<Reject> for Error {
             Reject::OtherMaterial => Self::Cryptographic,
             Reject::UnsupportedForKey(message) => Self::UnsupportedForKey(message),
             Reject::Superseded(_) => Self::Superseded,
-            Reject::QuotaExceeded(message) => {
-                Self::QuotaExceeded(ErrorMessage::parse_quota(message))
-            }
+            Reject::QuotaExceeded(message) => Self::QuotaExceeded(message.into()),
             Reject::JoinRefused => Self::Forbidden,
             Reject::Revoked => Self::Unauthenticated,
             Reject::NeedsFormat { .. } => Self::WrongState(reject.to_string().into()),
@@ -178,6 +174,10 @@ impl From<Reject> for Error {
             Reject::ClockAhead { .. } | Reject::ClockUnwitnessed => {
                 Self::Internal("the cluster's clocks disagree".into())
             }
+        };
+        match detail {
+            Some(detail) => error.with_detail(detail.into()),
+            None => error,
         }
     }
 }
@@ -237,8 +237,21 @@ impl Error {
 
     /// The error for an operation that the lifecycle state of a key version does not allow.
     pub fn wrong_version_state(version: Version, state: State) -> Self {
-        Self::WrongState(state.rejection_message(&format!("version {version}")).into())
-            .with_detail(ErrorDetail::KeyState { state, version: Some(version) })
+        Reject::wrong_version_state(version, state).into()
+    }
+
+    /// The error for associated data with an RSA key. Protocols recognize it by comparison.
+    pub fn aad_for_rsa_key() -> Self {
+        Self::UnsupportedForKey("`aad` must be empty for RSA keys".into())
+    }
+
+    /// The error for an export beyond the key's `limit`. Protocols recognize it by comparison.
+    pub fn export_not_allowed(key: &str, limit: Export) -> Self {
+        let advice = match limit {
+            Export::Sealed => ": name a `recipient`",
+            Export::None | Export::Plaintext => ", which cannot be changed",
+        };
+        Self::UnsupportedForKey(format!("`export` of the key {key} is {limit}{advice}"))
     }
 
     /// The error for a missing entity. `description` is a noun phrase such as "the key orders".

@@ -53,7 +53,7 @@ pub use authz::system_change::{
 };
 pub use environment::{Clock, Entropy, EntropyError, Environment};
 pub use error::Error;
-pub use error::detail::{EntityKind, ErrorDetail, ErrorMessage};
+pub use error::detail::{ErrorDetail, ErrorMessage};
 pub use handles::Pipeline;
 pub use handles::follower_records::FollowerRecords;
 pub use handles::local::{LocalState, active_epoch, state_format};
@@ -64,15 +64,16 @@ pub use handles::requests::commit::SelfServiceChange;
 pub use handles::system::SystemChanges;
 pub use log_time::{ClockUpdate, LogTime};
 pub use metrics::METRICS;
+pub use model::EntityKind;
 pub use node::{AuditLogOptions, NodeInfo};
-pub use policy::Context;
+pub use policy::{Context, stored_document_problem};
 pub use poll::next_poll;
 pub use raft_store::{Subscriber, View};
 pub use request::approval::{ApprovalDemand, ApprovalProgress, OriginalRequest, PendingApproval};
 pub use request::precondition::Precondition;
 pub use request::progress::RequestProgress;
 pub use request::{
-    ChangeResponse, IdempotencyKey, Page, ReadResponse, RequestAttributes, RequestContext,
-    RequestOrigin, RequestTarget,
+    ChangeResponse, IdempotencyKey, Page, ProtocolHints, ReadResponse, RequestAttributes,
+    RequestContext, RequestOrigin, RequestTarget,
 };
 pub use retry::{ConflictRetry, RulesLease};

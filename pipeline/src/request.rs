@@ -8,8 +8,8 @@ use std::net::IpAddr;
 
 use model::{Attribution, Idempotency};
 use model_types::{
-    Action, Algorithm, Export, KeyName, Lineage, Namespace, NodeId, OperationId, Purpose, Revision,
-    Right, Roles, Scope, ScopeLevel,
+    Action, Algorithm, AwsAction, Export, KeyName, Lineage, Namespace, NodeId, OperationId,
+    Purpose, Revision, Right, Roles, Scope, ScopeLevel,
 };
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -139,12 +139,42 @@ pub struct RequestOrigin {
     pub original: Option<std::sync::Arc<approval::OriginalRequest>>,
     /// The reason that the caller gave for an operator-signed change.
     pub reason: Option<String>,
+    pub hints: ProtocolHints,
+}
+
+/// What a protocol tells the leader about a request that it has translated. A leader of an earlier
+/// release ignores this, so nothing here may restrict a request.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(default)]
+pub struct ProtocolHints {
+    /// The request is a dry run only because the protocol will reject it anyway. A denial is then
+    /// the answer to the caller's real request.
+    pub is_permission_check: bool,
+    /// The action of the AWS operation that the caller sent.
+    pub aws_action: Option<AwsAction>,
 }
 
 impl RequestContext {
     /// The approval that the caller asked to execute.
     pub(crate) fn named_approval(&self) -> Option<model_types::ApprovalId> {
         self.origin.original.as_ref()?.approval
+    }
+
+    /// The action by which a key's AWS policy decides, if the request's permission has several.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the permissions of all others have one")]
+    pub(crate) fn aws_action(&self) -> Option<AwsAction> {
+        match self.action {
+            Action::MakeDataKey if self.attributes.omits_secret => {
+                Some(AwsAction::GenerateDataKeyWithoutPlaintext)
+            }
+            Action::MakeDataKeyPair if self.attributes.omits_secret => {
+                Some(AwsAction::GenerateDataKeyPairWithoutPlaintext)
+            }
+            Action::DeleteKeyMaterial => Some(AwsAction::DeleteImportedKeyMaterial),
+            Action::ShowPolicyDocument => Some(AwsAction::GetKeyPolicy),
+            Action::ShowKey => self.origin.hints.aws_action,
+            _ => None,
+        }
     }
 
     /// The scope in which this request's permission is checked.

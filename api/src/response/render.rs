@@ -16,6 +16,7 @@ pub(crate) fn key(details: KeyDetails) -> wire::Key {
         remains: residual_copies,
         aliases,
         tags,
+        warnings,
     } = details;
     let (life, length) = (&key.lifecycle, |span: model_types::Span| wire::Span(span.0));
     let transition = |it: Transition| wire::Transition {
@@ -72,6 +73,7 @@ pub(crate) fn key(details: KeyDetails) -> wire::Key {
         labels: labels(key.labels),
         aliases,
         tags,
+        warnings,
     }
 }
 

@@ -130,7 +130,7 @@ impl Route {
             action,
             name: action.as_str(),
             summary,
-            kind: gateway::kind(action),
+            kind: action.kind(),
             query: &[],
             request: None,
             request_required: false,

@@ -71,6 +71,7 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
         @if let Some(compromise) = &key.compromised {
             p.notice.bad { "Marked as compromised " (time(context, compromise.at)) ": " (compromise.reason) }
         }
+        @for warning in &key.warnings { p.notice.bad { "This key needs attention: " (warning) } }
         @if let Some(at) = key.destroy_at {
             p.notice.bad { "This key will be destroyed " (time(context, at)) ", on " (timestamp(at)) " UTC." }
         }

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use model_types::{Action, Namespace, NodeId};
+use model_types::{Action, AwsAction, Namespace, NodeId, Right};
 use pipeline::{Error, IdempotencyKey, Precondition};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
@@ -160,6 +160,18 @@ impl AdmittedRequest {
     /// Makes further dispatches authorize and validate their request without executing it.
     pub fn set_dry_run(&mut self) {
         self.metadata.dry_run = true;
+    }
+
+    /// Like [`Self::set_dry_run`], for a request that the protocol will reject if it is authorized.
+    /// The audit log records a denial as that of the real request.
+    pub fn set_permission_check(&mut self) {
+        self.metadata.hints.is_permission_check |= !self.metadata.dry_run;
+        self.metadata.dry_run = true;
+    }
+
+    /// Tells the leader which AWS operation reads a key, because key policies tell them apart.
+    pub fn set_aws_action(&mut self, action: Option<AwsAction>) {
+        self.metadata.hints.aws_action = action.filter(|action| action.right() == Right::ShowKey);
     }
 
     /// Makes a follower return [`GatewayError::Redirect`] instead of forwarding the request.

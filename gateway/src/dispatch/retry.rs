@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use model_types::NodeId;
+use model_types::{NodeId, RequestKind};
 use pipeline::Error;
 
 use crate::forwarding::legacy::AttemptError;
-use crate::node::RequestKind;
 
 /// The retry state of one request that is trying to reach the leader.
 #[derive(Debug)]

@@ -18,13 +18,17 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::forwarding::encoding::{DecodeError, Decoder, encode};
+use crate::forwarding::encoding::{DecodeError, Decoder, encode, encode_with};
 use crate::forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
 use crate::metadata::{Credential, RequestMetadata};
 use crate::node::Node;
 
 /// The first byte of a message with audit records on the forwarding channel between nodes.
 pub const AUDIT_RECORDS_PREFIX: u8 = 6;
+
+/// Follows the records in a message, and states that the follower applied the guards on effects.
+/// Followers of release 0.3 do not send it, and leaders of that release ignore it.
+const GUARDS_VERSION: u8 = 1;
 
 /// The records of one caller that share a read set. A message is a list of groups, and its response
 /// has one verdict for each entry, in order.
@@ -94,7 +98,11 @@ impl RecordSender {
         if groups.is_empty() {
             return;
         }
-        let (message, deadline) = (encode(&groups), Instant::now() + REMOTE_COMMIT_TIMEOUT);
+        let message = encode_with(&|encoder| {
+            encoder.write(&groups);
+            encoder.write(&GUARDS_VERSION);
+        });
+        let deadline = Instant::now() + REMOTE_COMMIT_TIMEOUT;
         let format = ForwardFormat::AuditRecords;
         let sent = self.forwarder.forward(leader, format, Bytes::from_owner(message), deadline);
         let verdicts: Vec<RemoteVerdict> = match sent.await {
@@ -164,7 +172,13 @@ pub async fn serve_audit_records<N: Node>(
     from: NodeId,
     payload: Bytes,
 ) -> Result<Bytes, DecodeError> {
-    let groups: Vec<RecordGroup> = Decoder::new(&payload).read()?;
+    let mut message = Decoder::new(&payload);
+    let groups: Vec<RecordGroup> = message.read()?;
+    if message.read::<u8>().unwrap_or(0) < GUARDS_VERSION {
+        // The follower then forwards these requests, so that this node's guards apply to them.
+        let count = groups.iter().map(|group| group.entries.len()).sum();
+        return Ok(Bytes::from_owner(encode(&vec![RemoteVerdict::Declined; count])));
+    }
     let groups = groups.into_iter().map(|group| FollowerRecords {
         credential: group.credential.to_verifiable(),
         source: group.source,

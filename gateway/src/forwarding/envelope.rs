@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model_types::{Action, Namespace, NodeId, OperationId};
-use pipeline::{Error, ErrorDetail, IdempotencyKey, Precondition, RequestContext};
+use pipeline::{Error, ErrorDetail, IdempotencyKey, Precondition, ProtocolHints, RequestContext};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -40,9 +40,9 @@ struct RequestHead {
     source: Option<IpAddr>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_forwarded: bool,
-    /// Unused. Kept because the released message format includes this field.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    signed: Option<Vec<u8>>,
+    /// The encoded [`ProtocolHints`]. Released nodes reject a new field, but ignore this one.
+    #[serde(default, skip_serializing_if = "Option::is_none", rename = "signed")]
+    hints: Option<Vec<u8>>,
     id: String,
     operation: OperationId,
     /// How many earlier attempts to forward this request got no response, and so may have been
@@ -109,7 +109,7 @@ fn request_head(
         credential: request.credential.clone(),
         source: request.source,
         is_forwarded: request.is_forwarded,
-        signed: None,
+        hints: (request.hints != ProtocolHints::default()).then(|| encode(&request.hints).to_vec()),
         id: request.id.clone(),
         operation: request.operation,
         repeats: attempt - 1,
@@ -139,7 +139,7 @@ pub(crate) fn decode_request(
         credential: head.credential,
         source: head.source,
         is_forwarded: head.is_forwarded,
-
+        hints: head.hints.and_then(|bytes| Decoder::new(&bytes).read().ok()).unwrap_or_default(),
         id: head.id,
         operation: head.operation,
         namespace: head.namespace,

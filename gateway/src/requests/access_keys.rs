@@ -5,8 +5,8 @@ use model_types::Action;
 use pipeline::{ChangeResponse, Error, Page, RequestAttributes, RequestContext, RequestTarget};
 use serde::{Deserialize, Serialize};
 
+use super::declare::requests;
 use super::execute::ServiceRequest;
-use crate::node::RequestKind;
 use crate::services::Services;
 
 /// Creates an access key.
@@ -18,7 +18,6 @@ pub struct CreateAccessKey {
 
 impl ServiceRequest for CreateAccessKey {
     const ACTION: Action = Action::CreateAccessKey;
-    const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<CreatedAccessKey>;
 
     fn attributes(&self) -> RequestAttributes {
@@ -38,53 +37,17 @@ impl ServiceRequest for CreateAccessKey {
     }
 }
 
-/// Lists the access keys of a namespace.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ListAccessKeys {
-    pub page: Page,
-}
+requests! {
+    |request, services, context|
 
-impl ServiceRequest for ListAccessKeys {
-    const ACTION: Action = Action::ListAccessKeys;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ListPage<values::AccessKey>;
+    /// Lists the access keys of a namespace.
+    ListAccessKeys { page: Page } -> ListPage<values::AccessKey>,
+        on RequestTarget::Namespace, services.access.list_access_keys(context, &request.page);
 
-    fn attributes(&self) -> RequestAttributes {
-        RequestTarget::Namespace.into()
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.list_access_keys(context, &self.page).await
-    }
-}
-
-/// Revokes an access key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct RevokeAccessKey {
-    /// The access key's id or its AWS id.
-    pub id: String,
-}
-
-impl ServiceRequest for RevokeAccessKey {
-    const ACTION: Action = Action::RevokeAccessKey;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<()>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestTarget::Namespace.into()
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.revoke_access_key(context, &self.id).await
-    }
+    /// Revokes an access key.
+    RevokeAccessKey {
+        /// The access key's id or its AWS id.
+        id: String,
+    } -> ChangeResponse<()>,
+        on RequestTarget::Namespace, services.access.revoke_access_key(context, &request.id);
 }

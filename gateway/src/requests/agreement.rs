@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use super::execute::ServiceRequest;
 use super::sealing::{OperationResult, Recipient, for_recipient, perform_one};
-use crate::node::RequestKind;
 use crate::services::Services;
 
 /// Computes a shared secret from the named key and a peer's public key.
@@ -21,7 +20,6 @@ pub struct Agree {
 
 impl ServiceRequest for Agree {
     const ACTION: Action = Action::Agree;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
     fn attributes(&self) -> RequestAttributes {
@@ -48,7 +46,6 @@ pub struct Decapsulate {
 
 impl ServiceRequest for Decapsulate {
     const ACTION: Action = Action::Decapsulate;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
     fn attributes(&self) -> RequestAttributes {
@@ -75,7 +72,6 @@ pub struct Derive {
 
 impl ServiceRequest for Derive {
     const ACTION: Action = Action::Derive;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
     fn attributes(&self) -> RequestAttributes {
@@ -101,7 +97,6 @@ pub struct Encapsulate {
 
 impl ServiceRequest for Encapsulate {
     const ACTION: Action = Action::Encapsulate;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
     fn attributes(&self) -> RequestAttributes {

@@ -2,35 +2,40 @@
 
 use access_service::{LoginRequest, messages};
 use model_types::Action;
-use pipeline::{ChangeResponse, Error, ReadResponse, RequestContext};
+use pipeline::{ChangeResponse, Error, ReadResponse, RequestContext, RequestTarget};
 use serde::{Deserialize, Serialize};
 use values::LoginMethod;
 
+use super::declare::requests;
 use super::execute::ServiceRequest;
 use super::sealing::{self, Recipient, SecretOutput};
 use crate::metadata::Credential;
-use crate::node::RequestKind;
 use crate::services::Services;
 
-/// Verifies the caller's credential and does nothing else. The gateway sends this, for example,
-/// before it reports an invalid request, so that a caller with a wrong credential gets an
-/// authentication error instead.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct Authenticate {}
+requests! {
+    |request, services, context|
 
-impl ServiceRequest for Authenticate {
-    const ACTION: Action = Action::Authenticate;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ();
+    /// Verifies the caller's credential and does nothing else. The gateway sends this, for example,
+    /// before it reports an invalid request, so that a caller with a wrong credential gets an
+    /// authentication error instead.
+    Authenticate {} -> (),
+        on RequestTarget::Cluster, services.access.authenticate(context);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.authenticate(context).await
-    }
+    /// Ends the caller's session.
+    Logout {} -> ChangeResponse<()>,
+        on RequestTarget::Cluster, services.access.log_out(context);
+
+    /// Reads the caller's own identity and roles.
+    ShowSelf {} -> ReadResponse<messages::Caller>,
+        on RequestTarget::Cluster, services.access.show_caller(context);
+
+    /// Revokes the existing credentials of a principal.
+    RevokePrincipal { asked: messages::RevokePrincipal } -> ChangeResponse<()>,
+        on RequestTarget::Cluster, services.access.revoke_principal(context, &request.asked);
+
+    /// Adds an externally issued credential to the deny list.
+    RefuseCredential { asked: messages::RefuseCredential } -> ChangeResponse<()>,
+        on RequestTarget::Cluster, services.access.refuse_credential(context, &request.asked);
 }
 
 /// Exchanges a JWT, machine secret or client certificate for a session token.
@@ -43,7 +48,6 @@ pub struct Login {
 
 impl ServiceRequest for Login {
     const ACTION: Action = Action::Login;
-    const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<(messages::Session, SecretOutput)>;
 
     fn login_credential(&self, connection: &Credential) -> Option<pipeline::Credential> {
@@ -74,7 +78,6 @@ pub struct CreateSignInLink {}
 
 impl ServiceRequest for CreateSignInLink {
     const ACTION: Action = Action::CreateSignInLink;
-    const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<(Option<model_types::Time>, SecretOutput)>;
 
     async fn handle(
@@ -84,85 +87,5 @@ impl ServiceRequest for CreateSignInLink {
     ) -> Result<Self::Response, Error> {
         let link = services.access.create_link(context).await?;
         sealing::seal_credential(link.map(|(link, code)| (link.expires_at, code)), None, context)
-    }
-}
-
-/// Ends the caller's session.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct Logout {}
-
-impl ServiceRequest for Logout {
-    const ACTION: Action = Action::Logout;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<()>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.log_out(context).await
-    }
-}
-
-/// Reads the caller's own identity and roles.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ShowSelf {}
-
-impl ServiceRequest for ShowSelf {
-    const ACTION: Action = Action::ShowSelf;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<messages::Caller>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.show_caller(context).await
-    }
-}
-
-/// Revokes the existing credentials of a principal.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct RevokePrincipal {
-    pub asked: messages::RevokePrincipal,
-}
-
-impl ServiceRequest for RevokePrincipal {
-    const ACTION: Action = Action::RevokePrincipal;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<()>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.revoke_principal(context, &self.asked).await
-    }
-}
-
-/// Adds an externally issued credential to the deny list.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct RefuseCredential {
-    pub asked: messages::RefuseCredential,
-}
-
-impl ServiceRequest for RefuseCredential {
-    const ACTION: Action = Action::RefuseCredential;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<()>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.refuse_credential(context, &self.asked).await
     }
 }

@@ -6,35 +6,25 @@ use model_types::{Action, KeyName, Version};
 use pipeline::{ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext};
 use serde::{Deserialize, Serialize};
 
+use super::declare::requests;
 use super::execute::ServiceRequest;
 use super::sealing::{OperationResult, perform_one, to_result};
-use crate::node::RequestKind;
 use crate::services::Services;
 
-/// Reads a public key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ShowPublicKey {
-    pub name: KeyName,
-    pub version: Option<Version>,
-}
+requests! {
+    |request, services, context|
 
-impl ServiceRequest for ShowPublicKey {
-    const ACTION: Action = Action::ShowPublicKey;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<PublicVersion>;
+    /// Reads a public key.
+    ShowPublicKey { name: KeyName, version: Option<Version> } -> ReadResponse<PublicVersion>,
+        on &request.name, services.keys.public_key(context, &request.name, request.version);
 
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
+    /// Stores a PEM certificate chain with a key.
+    StoreCertificate { name: KeyName, pem: String } -> ChangeResponse<StoredChain>,
+        on &request.name, services.keys.store_chain(context, &request.name, &request.pem);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.public_key(context, &self.name, self.version).await
-    }
+    /// Lists the certificate chains that are stored with a key.
+    ListCertificates { name: KeyName, page: Page } -> ListPage<StoredChain>,
+        on &request.name, services.keys.list_chains(context, &request.name, &request.page);
 }
 
 /// Creates a certificate signing request for a key.
@@ -47,7 +37,6 @@ pub struct MakeCsr {
 
 impl ServiceRequest for MakeCsr {
     const ACTION: Action = Action::MakeCsr;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
     fn attributes(&self) -> RequestAttributes {
@@ -73,7 +62,6 @@ pub struct SignCertificate {
 
 impl ServiceRequest for SignCertificate {
     const ACTION: Action = Action::SignCertificate;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
     fn attributes(&self) -> RequestAttributes {
@@ -90,57 +78,5 @@ impl ServiceRequest for SignCertificate {
             None,
             context,
         )
-    }
-}
-
-/// Stores a PEM certificate chain with a key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct StoreCertificate {
-    pub name: KeyName,
-    pub pem: String,
-}
-
-impl ServiceRequest for StoreCertificate {
-    const ACTION: Action = Action::StoreCertificate;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<StoredChain>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.store_chain(context, &self.name, &self.pem).await
-    }
-}
-
-/// Lists the certificate chains that are stored with a key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ListCertificates {
-    pub name: KeyName,
-    pub page: Page,
-}
-
-impl ServiceRequest for ListCertificates {
-    const ACTION: Action = Action::ListCertificates;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ListPage<StoredChain>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.list_chains(context, &self.name, &self.page).await
     }
 }

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use super::attributes::grant_attributes;
+use super::declare::requests;
 use super::execute::ServiceRequest;
-use crate::node::RequestKind;
 use crate::services::Services;
 
 /// A newly registered certificate, with what its holder needs to connect.
@@ -38,7 +38,6 @@ pub struct RegisterCertificate {
 
 impl ServiceRequest for RegisterCertificate {
     const ACTION: Action = Action::RegisterCertificate;
-    const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<CertificateBundle>;
 
     fn attributes(&self) -> RequestAttributes {
@@ -63,52 +62,16 @@ impl ServiceRequest for RegisterCertificate {
     }
 }
 
-/// Lists the registered client certificates.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ListClientCertificates {
-    pub page: Page,
-}
+requests! {
+    |request, services, context|
 
-impl ServiceRequest for ListClientCertificates {
-    const ACTION: Action = Action::ListClientCertificates;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ListPage<messages::ClientCertificate>;
+    /// Lists the registered client certificates.
+    ListClientCertificates { page: Page } -> ListPage<messages::ClientCertificate>,
+        on RequestTarget::Namespace,
+        services.access.list_certificates(context, &request.page);
 
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(RequestTarget::Namespace)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.list_certificates(context, &self.page).await
-    }
-}
-
-/// Revokes a registered client certificate.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct RevokeClientCertificate {
-    pub id: TokenId,
-}
-
-impl ServiceRequest for RevokeClientCertificate {
-    const ACTION: Action = Action::RevokeClientCertificate;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<()>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(RequestTarget::Namespace)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.revoke_certificate(context, self.id).await
-    }
+    /// Revokes a registered client certificate.
+    RevokeClientCertificate { id: TokenId } -> ChangeResponse<()>,
+        on RequestTarget::Namespace,
+        services.access.revoke_certificate(context, request.id);
 }

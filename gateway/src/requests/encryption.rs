@@ -10,7 +10,6 @@ use super::sealing::{
     self, BatchResults, OperationResult, Recipient, SecretOutput, all_sealed, as_operation_items,
     perform_batch, to_batch_results,
 };
-use crate::node::RequestKind;
 use crate::services::Services;
 
 /// Encrypts a batch of plaintexts with one key.
@@ -23,7 +22,6 @@ pub struct Encrypt {
 
 impl ServiceRequest for Encrypt {
     const ACTION: Action = Action::Encrypt;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
     fn attributes(&self) -> RequestAttributes {
@@ -51,7 +49,6 @@ pub struct Decrypt {
 
 impl ServiceRequest for Decrypt {
     const ACTION: Action = Action::Decrypt;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
     fn attributes(&self) -> RequestAttributes {
@@ -78,7 +75,6 @@ pub struct DecryptAny {
 
 impl ServiceRequest for DecryptAny {
     const ACTION: Action = Action::DecryptAny;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
     fn attributes(&self) -> RequestAttributes {
@@ -104,7 +100,6 @@ pub struct Reencrypt {
 
 impl ServiceRequest for Reencrypt {
     const ACTION: Action = Action::Reencrypt;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
     fn attributes(&self) -> RequestAttributes {
@@ -143,7 +138,6 @@ pub struct MakeDataKey {
 
 impl ServiceRequest for MakeDataKey {
     const ACTION: Action = Action::MakeDataKey;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
     fn attributes(&self) -> RequestAttributes {
@@ -182,7 +176,6 @@ pub struct MakeDataKeyPair {
 
 impl ServiceRequest for MakeDataKeyPair {
     const ACTION: Action = Action::MakeDataKeyPair;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
     fn attributes(&self) -> RequestAttributes {
@@ -211,7 +204,6 @@ pub struct DrawRandom {
 
 impl ServiceRequest for DrawRandom {
     const ACTION: Action = Action::DrawRandom;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = SecretOutput;
 
     async fn handle(

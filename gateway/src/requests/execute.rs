@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use crate::erased::{DynRequest, ErasedResponse};
 use crate::forwarding::encoding::{Encoded, encode_with};
 use crate::metadata::Credential;
-use crate::node::{RequestKind, ResponseFuture};
+use crate::node::{ResponseFuture, audit_kind};
 use crate::services::Services;
 
 /// A request that the leader can execute. `N` is the node implementation: the real services or a
@@ -21,7 +21,6 @@ pub trait ServiceRequest<N = Services>:
     DeserializeOwned + Serialize + Send + Sync + 'static
 {
     const ACTION: Action;
-    const KIND: RequestKind;
     type Response: DeserializeOwned + Serialize + Send + Sync + 'static;
 
     /// The request's resource, and the other attributes that access policies evaluate.
@@ -70,9 +69,8 @@ pub(crate) fn execute<'a>(
                 && matches!(result, Err(Error::ApprovalRequired(None)))
             {
                 // Boxed, because this future would otherwise enlarge that of every request.
-                let (Ok(error) | Err(error)) =
-                    Box::pin(services.approvals.store(context, *demand)).await;
-                result = Err(error);
+                let stored = Box::pin(services.approvals.store(context, *demand)).await;
+                result = stored.and_then(|pending| Err(Error::ApprovalRequired(pending)));
             }
             let Some(error) = result.as_ref().err() else { break result };
             if !Box::pin(retries.should_retry(services, context, error)).await? {
@@ -82,7 +80,7 @@ pub(crate) fn execute<'a>(
         // After a conflict with a concurrent change, `retries` may hold a lock. Release it now,
         // so that other requests are not blocked while the audit record is written.
         drop(retries);
-        let audit_kind = request.kind().audit_kind(context.action);
+        let audit_kind = audit_kind(context.action);
         services.recorder.record_response(context, audit_kind, result.as_ref().err()).await?;
         result
     })

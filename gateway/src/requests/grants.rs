@@ -1,169 +1,36 @@
 //! Requests that manage grants.
 
 use access_service::{GrantFilter, ListPage};
-use model_types::{Action, GrantId, KeyName};
-use pipeline::{
-    ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
-};
-use serde::{Deserialize, Serialize};
+use model_types::{GrantId, KeyName};
+use pipeline::{ChangeResponse, Page, ReadResponse, RequestTarget};
 
-use super::execute::ServiceRequest;
-use crate::node::RequestKind;
-use crate::services::Services;
+use super::declare::requests;
 
-/// Creates a grant on a key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct CreateGrant {
-    pub name: KeyName,
-    pub new: Box<values::CreateGrant>,
-}
+requests! {
+    |request, services, context|
 
-impl ServiceRequest for CreateGrant {
-    const ACTION: Action = Action::CreateGrant;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<values::Grant>;
+    /// Creates a grant on a key.
+    CreateGrant { name: KeyName, new: Box<values::CreateGrant> } -> ChangeResponse<values::Grant>,
+        on &request.name, services.access.create_grant(context, &request.new);
 
-    fn attributes(&self) -> RequestAttributes {
-        (&self.name).into()
-    }
+    /// Lists the grants on a key.
+    ListGrants { name: KeyName, filter: GrantFilter, page: Page } -> ListPage<values::Grant>,
+        on &request.name, services.access.list_grants(context, &request.filter, &request.page);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.create_grant(context, &self.new).await
-    }
-}
+    /// Shows a grant.
+    ShowGrant { name: KeyName, id: GrantId } -> ReadResponse<values::Grant>,
+        on &request.name, services.access.show_grant(context, request.id);
 
-/// Lists the grants on a key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ListGrants {
-    pub name: KeyName,
-    pub filter: GrantFilter,
-    pub page: Page,
-}
+    /// Lists the grants on all keys of a namespace.
+    FindGrants { filter: GrantFilter, page: Page } -> ListPage<values::Grant>,
+        on RequestTarget::Namespace,
+        services.access.find_grants(context, &request.filter, &request.page);
 
-impl ServiceRequest for ListGrants {
-    const ACTION: Action = Action::ListGrants;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ListPage<values::Grant>;
+    /// Revokes a grant, no matter who created it.
+    RevokeGrant { name: KeyName, id: GrantId } -> ChangeResponse<()>,
+        on &request.name, services.access.revoke_grant(context, request.id);
 
-    fn attributes(&self) -> RequestAttributes {
-        (&self.name).into()
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.list_grants(context, &self.filter, &self.page).await
-    }
-}
-
-/// Shows a grant.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ShowGrant {
-    pub name: KeyName,
-    pub id: GrantId,
-}
-
-impl ServiceRequest for ShowGrant {
-    const ACTION: Action = Action::ShowGrant;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<values::Grant>;
-
-    fn attributes(&self) -> RequestAttributes {
-        (&self.name).into()
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.show_grant(context, self.id).await
-    }
-}
-
-/// Lists the grants on all keys of a namespace.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct FindGrants {
-    pub filter: GrantFilter,
-    pub page: Page,
-}
-
-impl ServiceRequest for FindGrants {
-    const ACTION: Action = Action::FindGrants;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ListPage<values::Grant>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestTarget::Namespace.into()
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.find_grants(context, &self.filter, &self.page).await
-    }
-}
-
-/// Revokes a grant, no matter who created it.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct RevokeGrant {
-    pub name: KeyName,
-    pub id: GrantId,
-}
-
-impl ServiceRequest for RevokeGrant {
-    const ACTION: Action = Action::RevokeGrant;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<()>;
-
-    fn attributes(&self) -> RequestAttributes {
-        (&self.name).into()
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.revoke_grant(context, self.id).await
-    }
-}
-
-/// Retires a grant. The caller must be a party to it that may retire it.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct RetireGrant {
-    pub name: KeyName,
-    pub id: GrantId,
-}
-
-impl ServiceRequest for RetireGrant {
-    const ACTION: Action = Action::RetireGrant;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<()>;
-
-    fn attributes(&self) -> RequestAttributes {
-        (&self.name).into()
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.retire_grant(context, &self.name, self.id).await
-    }
+    /// Retires a grant. The caller must be a party to it that may retire it.
+    RetireGrant { name: KeyName, id: GrantId } -> ChangeResponse<()>,
+        on &request.name, services.access.retire_grant(context, &request.name, request.id);
 }

@@ -1,141 +1,46 @@
 //! Requests that manage the trusted issuers of JWTs and client certificates.
 
 use access_service::{ListPage, messages};
-use model_types::{Action, Name};
-use pipeline::{ChangeResponse, Error, Page, ReadResponse, RequestContext};
-use serde::{Deserialize, Serialize};
+use model_types::Name;
+use pipeline::{ChangeResponse, Page, ReadResponse, RequestTarget};
 
-use super::execute::ServiceRequest;
-use crate::node::RequestKind;
-use crate::services::Services;
+use super::declare::requests;
 
-/// Creates or replaces a trusted identity provider or CA. The `bool` in the response is true if it
-/// was created.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct PutIssuer {
-    pub name: Name,
-    pub asked: Box<messages::PutIssuer>,
-    #[serde(default, skip_serializing_if = "messages::IssuerOptions::is_default")]
-    pub options: messages::IssuerOptions,
-}
+requests! {
+    |request, services, context|
 
-impl ServiceRequest for PutIssuer {
-    const ACTION: Action = Action::PutIssuer;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<(messages::Issuer, bool)>;
+    /// Creates or replaces a trusted identity provider or CA. The `bool` in the response is true if it
+    /// was created.
+    PutIssuer {
+        name: Name,
+        asked: Box<messages::PutIssuer>,
+        #[serde(default, skip_serializing_if = "messages::IssuerOptions::is_default")]
+        options: messages::IssuerOptions,
+    } -> ChangeResponse<(messages::Issuer, bool)>,
+        on RequestTarget::Cluster,
+        services.access.put_issuer(context, &request.name, &request.asked, &request.options);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.put_issuer(context, &self.name, &self.asked, &self.options).await
-    }
-}
+    /// Lists the trusted identity providers and CAs.
+    ListIssuers { page: Page } -> ListPage<messages::Issuer>,
+        on RequestTarget::Cluster, services.access.list_issuers(context, &request.page);
 
-/// Lists the trusted identity providers and CAs.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ListIssuers {
-    pub page: Page,
-}
+    /// Reads the configuration of a trusted identity provider or CA.
+    ShowIssuer { name: Name } -> ReadResponse<messages::Issuer>,
+        on RequestTarget::Cluster, services.access.show_issuer(context, &request.name);
 
-impl ServiceRequest for ListIssuers {
-    const ACTION: Action = Action::ListIssuers;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ListPage<messages::Issuer>;
+    /// Reports whether an issuer's configuration would accept a credential.
+    CheckIssuer {
+        name: Name,
+        credential: messages::CheckCredential,
+    } -> ReadResponse<messages::CredentialCheck>,
+        on RequestTarget::Cluster,
+        services.access.check_credential(context, &request.name, &request.credential);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.list_issuers(context, &self.page).await
-    }
-}
+    /// Fetches an issuer's signing keys again.
+    RefreshIssuer { name: Name } -> ChangeResponse<messages::Issuer>,
+        on RequestTarget::Cluster, services.access.refresh_issuer(context, &request.name);
 
-/// Reads the configuration of a trusted identity provider or CA.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ShowIssuer {
-    pub name: Name,
-}
-
-impl ServiceRequest for ShowIssuer {
-    const ACTION: Action = Action::ShowIssuer;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<messages::Issuer>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.show_issuer(context, &self.name).await
-    }
-}
-
-/// Reports whether an issuer's configuration would accept a credential.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct CheckIssuer {
-    pub name: Name,
-    pub credential: messages::CheckCredential,
-}
-
-impl ServiceRequest for CheckIssuer {
-    const ACTION: Action = Action::CheckIssuer;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<messages::CredentialCheck>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.check_credential(context, &self.name, &self.credential).await
-    }
-}
-
-/// Fetches an issuer's signing keys again.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct RefreshIssuer {
-    pub name: Name,
-}
-
-impl ServiceRequest for RefreshIssuer {
-    const ACTION: Action = Action::RefreshIssuer;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<messages::Issuer>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.refresh_issuer(context, &self.name).await
-    }
-}
-
-/// Removes a trusted identity provider or CA.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct DeleteIssuer {
-    pub name: Name,
-}
-
-impl ServiceRequest for DeleteIssuer {
-    const ACTION: Action = Action::DeleteIssuer;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<()>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.delete_issuer(context, &self.name).await
-    }
+    /// Removes a trusted identity provider or CA.
+    DeleteIssuer { name: Name } -> ChangeResponse<()>,
+        on RequestTarget::Cluster, services.access.delete_issuer(context, &request.name);
 }

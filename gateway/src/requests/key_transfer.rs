@@ -2,12 +2,14 @@
 
 use key_service::{ExportItem, ImportItem, ImportParameters, KeyDetails, UnwrapItem, WrapItem};
 use model_types::{Action, KeyName, Scheme};
-use pipeline::{ChangeResponse, Error, ReadResponse, RequestAttributes, RequestContext};
+use pipeline::{
+    ChangeResponse, Error, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
+};
 use serde::{Deserialize, Serialize};
 
+use super::declare::requests;
 use super::execute::ServiceRequest;
 use super::sealing::{self, OperationResult, Recipient, for_recipient, perform_one, to_result};
-use crate::node::RequestKind;
 use crate::services::Services;
 
 /// Unwraps key material with the named key.
@@ -21,7 +23,6 @@ pub struct Unwrap {
 
 impl ServiceRequest for Unwrap {
     const ACTION: Action = Action::Unwrap;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
     fn attributes(&self) -> RequestAttributes {
@@ -47,7 +48,6 @@ pub struct Wrap {
 
 impl ServiceRequest for Wrap {
     const ACTION: Action = Action::Wrap;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
     fn attributes(&self) -> RequestAttributes {
@@ -63,58 +63,37 @@ impl ServiceRequest for Wrap {
     }
 }
 
-/// Creates the public wrapping key with which the caller encrypts key material for import.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct MakeImportParameters {
-    pub name: KeyName,
-    pub scheme: Scheme,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub options: Option<key_service::ImportKeyOptions>,
-}
+requests! {
+    |request, services, context|
 
-impl ServiceRequest for MakeImportParameters {
-    const ACTION: Action = Action::MakeImportParameters;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<ImportParameters>;
+    /// Creates the public wrapping key with which the caller encrypts key material for import.
+    MakeImportParameters {
+        name: KeyName,
+        scheme: Scheme,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        options: Option<key_service::ImportKeyOptions>,
+    } -> ChangeResponse<ImportParameters>,
+        on &request.name,
+        services.keys.import_parameters(context, &request.name, request.scheme, request.options);
 
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
+    /// Imports wrapped key material into a key.
+    ImportKey { name: KeyName, item: ImportItem } -> ChangeResponse<KeyDetails>,
+        on &request.name, services.keys.import(context, &request.name, &request.item);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.import_parameters(context, &self.name, self.scheme, self.options).await
-    }
-}
+    /// Restores a key from its backup, optionally under another name.
+    RestoreKey {
+        backup: Vec<u8>,
+        name: Option<KeyName>,
+        /// Fails if the key exists, instead of adding the versions that it lacks.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        must_be_new: bool,
+    } -> ChangeResponse<KeyDetails>,
+        on RequestTarget::Cluster,
+        services.keys.restore(context, &request.backup, request.name.as_ref(), request.must_be_new);
 
-/// Imports wrapped key material into a key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ImportKey {
-    pub name: KeyName,
-    pub item: ImportItem,
-}
-
-impl ServiceRequest for ImportKey {
-    const ACTION: Action = Action::ImportKey;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<KeyDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.import(context, &self.name, &self.item).await
-    }
+    /// Reads the public key to which key backups for this cluster are encrypted.
+    ShowBackupRecipient {} -> ReadResponse<Vec<u8>>,
+        on RequestTarget::Cluster, services.keys.backup_recipient(context);
 }
 
 /// Exports key material in one of three forms: wrapped by the key named in `under`, encrypted to
@@ -130,7 +109,6 @@ pub struct ExportKey {
 
 impl ServiceRequest for ExportKey {
     const ACTION: Action = Action::ExportKey;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
     fn attributes(&self) -> RequestAttributes {
@@ -161,7 +139,6 @@ pub struct BackUpKey {
 
 impl ServiceRequest for BackUpKey {
     const ACTION: Action = Action::BackUpKey;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = Vec<u8>;
 
     fn attributes(&self) -> RequestAttributes {
@@ -178,49 +155,5 @@ impl ServiceRequest for BackUpKey {
             .keys
             .back_up(context, &self.name, self.recipient.as_ref().map(|it| &it.public[..]))
             .await
-    }
-}
-
-/// Restores a key from its backup, optionally under another name.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct RestoreKey {
-    pub backup: Vec<u8>,
-    pub name: Option<KeyName>,
-    /// Fails if the key exists, instead of adding the versions that it lacks.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub must_be_new: bool,
-}
-
-impl ServiceRequest for RestoreKey {
-    const ACTION: Action = Action::RestoreKey;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<KeyDetails>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.restore(context, &self.backup, self.name.as_ref(), self.must_be_new).await
-    }
-}
-
-/// Reads the public key to which key backups for this cluster are encrypted.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ShowBackupRecipient {}
-
-impl ServiceRequest for ShowBackupRecipient {
-    const ACTION: Action = Action::ShowBackupRecipient;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<Vec<u8>>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.backup_recipient(context).await
     }
 }

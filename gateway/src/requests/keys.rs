@@ -4,59 +4,75 @@ use access_service::ListPage;
 use key_service::{CompromiseReport, KeyDetails, KeyFilter, NewKey};
 use model::{KeyPatch, LifecyclePatch, LifecycleStep};
 use model_types::{Action, KeyName, Span, Version};
-use pipeline::{ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext};
+use pipeline::{
+    ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
+};
 use serde::{Deserialize, Serialize};
 
 use super::attributes::creation_attributes;
+use super::declare::requests;
 use super::execute::ServiceRequest;
-use crate::node::RequestKind;
 use crate::services::Services;
 
-/// Creates a key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct CreateKey {
-    pub new: NewKey,
-}
+requests! {
+    |request, services, context|
 
-impl ServiceRequest for CreateKey {
-    const ACTION: Action = Action::CreateKey;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<KeyDetails>;
+    /// Creates a key.
+    CreateKey { new: NewKey } -> ChangeResponse<KeyDetails>,
+        on creation_attributes(&request.new), services.keys.create_key(context, &request.new);
 
-    fn attributes(&self) -> RequestAttributes {
-        creation_attributes(&self.new)
-    }
+    /// Lists the keys.
+    ListKeys { filter: KeyFilter, page: Page } -> ListPage<KeyDetails>,
+        on RequestTarget::Cluster, services.keys.list_keys(context, &request.filter, &request.page);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.create_key(context, &self.new).await
-    }
-}
+    /// Makes a key version the primary version.
+    SetPrimary { name: KeyName, version: Version } -> ChangeResponse<KeyDetails>,
+        on &request.name, services.keys.set_primary(context, &request.name, request.version);
 
-/// Lists the keys.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ListKeys {
-    pub filter: KeyFilter,
-    pub page: Page,
-}
+    /// Activates a key.
+    ActivateKey { name: KeyName } -> ChangeResponse<KeyDetails>,
+        on &request.name,
+        services.keys.transition_key(context, &request.name, LifecycleStep::Activate);
 
-impl ServiceRequest for ListKeys {
-    const ACTION: Action = Action::ListKeys;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ListPage<KeyDetails>;
+    /// Suspends a key.
+    SuspendKey { name: KeyName } -> ChangeResponse<KeyDetails>,
+        on &request.name,
+        services.keys.transition_key(context, &request.name, LifecycleStep::Suspend);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.list_keys(context, &self.filter, &self.page).await
-    }
+    /// Disables a key.
+    DisableKey { name: KeyName } -> ChangeResponse<KeyDetails>,
+        on &request.name,
+        services.keys.transition_key(context, &request.name, LifecycleStep::Disable);
+
+    /// Enables a key.
+    EnableKey { name: KeyName } -> ChangeResponse<KeyDetails>,
+        on &request.name,
+        services.keys.transition_key(context, &request.name, LifecycleStep::Enable);
+
+    /// Deactivates a key.
+    DeactivateKey { name: KeyName } -> ChangeResponse<KeyDetails>,
+        on &request.name,
+        services.keys.transition_key(context, &request.name, LifecycleStep::Deactivate);
+
+    /// Cancels the scheduled destruction of a key.
+    CancelKeyDestruction { name: KeyName } -> ChangeResponse<KeyDetails>,
+        on &request.name,
+        services.keys.transition_key(context, &request.name, LifecycleStep::CancelDestruction);
+
+    /// Marks a key as compromised.
+    CompromiseKey { name: KeyName, report: CompromiseReport } -> ChangeResponse<KeyDetails>,
+        on &request.name,
+        services.keys.transition_key(context, &request.name, request.report.step());
+
+    /// Schedules a key for destruction after a waiting period.
+    ScheduleKeyDestruction {
+        name: KeyName,
+        after: Option<Span>,
+        force: bool,
+    } -> ChangeResponse<KeyDetails>,
+        on &request.name,
+        services.keys.schedule_key_destruction(context, &request.name, request.after,
+            request.force);
 }
 
 /// Reads the metadata of a key.
@@ -68,7 +84,6 @@ pub struct ShowKey {
 
 impl ServiceRequest for ShowKey {
     const ACTION: Action = Action::ShowKey;
-    const KIND: RequestKind = RequestKind::Read;
     type Response = ReadResponse<KeyDetails>;
 
     fn attributes(&self) -> RequestAttributes {
@@ -100,7 +115,6 @@ pub struct UpdateKey {
 
 impl ServiceRequest for UpdateKey {
     const ACTION: Action = Action::UpdateKey;
-    const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<KeyDetails>;
 
     fn attributes(&self) -> RequestAttributes {
@@ -130,7 +144,6 @@ pub struct RotateKey {
 
 impl ServiceRequest for RotateKey {
     const ACTION: Action = Action::RotateKey;
-    const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<KeyDetails>;
 
     fn attributes(&self) -> RequestAttributes {
@@ -148,234 +161,5 @@ impl ServiceRequest for RotateKey {
         } else {
             keys.rotate_key(context, &self.name).await
         }
-    }
-}
-
-/// Makes a key version the primary version.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct SetPrimary {
-    pub name: KeyName,
-    pub version: Version,
-}
-
-impl ServiceRequest for SetPrimary {
-    const ACTION: Action = Action::SetPrimary;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<KeyDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.set_primary(context, &self.name, self.version).await
-    }
-}
-
-/// Activates a key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ActivateKey {
-    pub name: KeyName,
-}
-
-impl ServiceRequest for ActivateKey {
-    const ACTION: Action = Action::ActivateKey;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<KeyDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.transition_key(context, &self.name, LifecycleStep::Activate).await
-    }
-}
-
-/// Suspends a key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct SuspendKey {
-    pub name: KeyName,
-}
-
-impl ServiceRequest for SuspendKey {
-    const ACTION: Action = Action::SuspendKey;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<KeyDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.transition_key(context, &self.name, LifecycleStep::Suspend).await
-    }
-}
-
-/// Disables a key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct DisableKey {
-    pub name: KeyName,
-}
-
-impl ServiceRequest for DisableKey {
-    const ACTION: Action = Action::DisableKey;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<KeyDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.transition_key(context, &self.name, LifecycleStep::Disable).await
-    }
-}
-
-/// Enables a key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct EnableKey {
-    pub name: KeyName,
-}
-
-impl ServiceRequest for EnableKey {
-    const ACTION: Action = Action::EnableKey;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<KeyDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.transition_key(context, &self.name, LifecycleStep::Enable).await
-    }
-}
-
-/// Deactivates a key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct DeactivateKey {
-    pub name: KeyName,
-}
-
-impl ServiceRequest for DeactivateKey {
-    const ACTION: Action = Action::DeactivateKey;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<KeyDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.transition_key(context, &self.name, LifecycleStep::Deactivate).await
-    }
-}
-
-/// Cancels the scheduled destruction of a key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct CancelKeyDestruction {
-    pub name: KeyName,
-}
-
-impl ServiceRequest for CancelKeyDestruction {
-    const ACTION: Action = Action::CancelKeyDestruction;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<KeyDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.transition_key(context, &self.name, LifecycleStep::CancelDestruction).await
-    }
-}
-
-/// Marks a key as compromised.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct CompromiseKey {
-    pub name: KeyName,
-    pub report: CompromiseReport,
-}
-
-impl ServiceRequest for CompromiseKey {
-    const ACTION: Action = Action::CompromiseKey;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<KeyDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.transition_key(context, &self.name, self.report.step()).await
-    }
-}
-
-/// Schedules a key for destruction after a waiting period.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ScheduleKeyDestruction {
-    pub name: KeyName,
-    pub after: Option<Span>,
-    pub force: bool,
-}
-
-impl ServiceRequest for ScheduleKeyDestruction {
-    const ACTION: Action = Action::ScheduleKeyDestruction;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<KeyDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.schedule_key_destruction(context, &self.name, self.after, self.force).await
     }
 }

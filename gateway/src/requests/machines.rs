@@ -7,109 +7,38 @@ use pipeline::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::declare::requests;
 use super::execute::ServiceRequest;
 use super::sealing::{self, Recipient, SecretOutput};
-use crate::node::RequestKind;
 use crate::services::Services;
 
-/// Creates a machine identity, which is a workload that logs in with a secret.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct CreateMachine {
-    pub new: messages::CreateMachine,
-}
+requests! {
+    |request, services, context|
 
-impl ServiceRequest for CreateMachine {
-    const ACTION: Action = Action::CreateMachine;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<messages::Machine>;
+    /// Creates a machine identity, which is a workload that logs in with a secret.
+    CreateMachine { new: messages::CreateMachine } -> ChangeResponse<messages::Machine>,
+        on RequestTarget::Namespace,
+        services.access.create_machine(context, &request.new);
 
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(RequestTarget::Namespace)
-    }
+    /// Lists the machine identities (workloads that log in with a secret).
+    ListMachines { page: Page } -> ListPage<messages::Machine>,
+        on RequestTarget::Namespace,
+        services.access.list_machines(context, &request.page);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.create_machine(context, &self.new).await
-    }
-}
+    /// Reads a machine identity (a workload that logs in with a secret).
+    ShowMachine { name: Name } -> ReadResponse<messages::Machine>,
+        on RequestTarget::Namespace,
+        services.access.show_machine(context, &request.name);
 
-/// Lists the machine identities (workloads that log in with a secret).
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ListMachines {
-    pub page: Page,
-}
+    /// Revokes a machine identity, with its secrets, sessions and role bindings.
+    RevokeMachine { name: Name } -> ChangeResponse<()>,
+        on RequestTarget::Namespace,
+        services.access.revoke_machine(context, &request.name);
 
-impl ServiceRequest for ListMachines {
-    const ACTION: Action = Action::ListMachines;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ListPage<messages::Machine>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(RequestTarget::Namespace)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.list_machines(context, &self.page).await
-    }
-}
-
-/// Reads a machine identity (a workload that logs in with a secret).
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ShowMachine {
-    pub name: Name,
-}
-
-impl ServiceRequest for ShowMachine {
-    const ACTION: Action = Action::ShowMachine;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<messages::Machine>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(RequestTarget::Namespace)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.show_machine(context, &self.name).await
-    }
-}
-
-/// Revokes a machine identity, with its secrets, sessions and role bindings.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct RevokeMachine {
-    pub name: Name,
-}
-
-impl ServiceRequest for RevokeMachine {
-    const ACTION: Action = Action::RevokeMachine;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<()>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(RequestTarget::Namespace)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.revoke_machine(context, &self.name).await
-    }
+    /// Revokes a login secret of a machine identity.
+    RevokeMachineSecret { name: Name, id: TokenId } -> ChangeResponse<()>,
+        on RequestTarget::Namespace,
+        services.access.revoke_secret(context, &request.name, request.id);
 }
 
 /// Creates a login secret for a machine identity.
@@ -123,7 +52,6 @@ pub struct CreateMachineSecret {
 
 impl ServiceRequest for CreateMachineSecret {
     const ACTION: Action = Action::CreateMachineSecret;
-    const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<(TokenId, SecretOutput)>;
 
     fn attributes(&self) -> RequestAttributes {
@@ -138,31 +66,5 @@ impl ServiceRequest for CreateMachineSecret {
         sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
         let created = services.access.create_secret(context, &self.name, &self.new).await?;
         sealing::seal_credential(created, self.recipient.as_ref(), context)
-    }
-}
-
-/// Revokes a login secret of a machine identity.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct RevokeMachineSecret {
-    pub name: Name,
-    pub id: TokenId,
-}
-
-impl ServiceRequest for RevokeMachineSecret {
-    const ACTION: Action = Action::RevokeMachineSecret;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<()>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(RequestTarget::Namespace)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.revoke_secret(context, &self.name, self.id).await
     }
 }

@@ -4,12 +4,12 @@ use access_service::ListPage;
 use cluster_service::{ClusterStatus, ExposedVersion, NewJoinToken};
 use model::{Enrolment, Join, JoinToken, Member};
 use model_types::{Action, NodeId, TokenId};
-use pipeline::{ChangeResponse, Error, Page, ReadResponse, RequestContext};
+use pipeline::{ChangeResponse, Error, Page, ReadResponse, RequestContext, RequestTarget};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
+use super::declare::requests;
 use super::execute::ServiceRequest;
-use crate::node::RequestKind;
 use crate::services::Services;
 
 /// Reads the status of the cluster and its nodes.
@@ -19,7 +19,6 @@ pub struct ShowCluster {}
 
 impl ServiceRequest for ShowCluster {
     const ACTION: Action = Action::ShowCluster;
-    const KIND: RequestKind = RequestKind::Read;
     type Response = ReadResponse<ClusterStatus>;
 
     async fn handle(
@@ -27,71 +26,51 @@ impl ServiceRequest for ShowCluster {
         services: &Services,
         context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        let ReadResponse { value, index } = services.cluster.overview.show(context).await?;
+        let ReadResponse { mut value, index } = services.cluster.overview.show(context).await?;
+        for warning in services.access.key_policy_warnings().await? {
+            value.warnings.entry(services.local.node_id()).or_default().push(warning);
+        }
         Ok(ReadResponse { value: ClusterStatus { audit: services.audit.copies(), ..value }, index })
     }
 }
 
-/// Creates a token with which new nodes can ask to join the cluster.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct CreateJoinToken {
-    pub new: NewJoinToken,
-}
+requests! {
+    |request, services, context|
 
-impl ServiceRequest for CreateJoinToken {
-    const ACTION: Action = Action::CreateJoinToken;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<(JoinToken, Zeroizing<String>)>;
+    /// Creates a token with which new nodes can ask to join the cluster.
+    CreateJoinToken { new: NewJoinToken } -> ChangeResponse<(JoinToken, Zeroizing<String>)>,
+        on RequestTarget::Cluster,
+        services.cluster.join_tokens.create(context, request.new.clone());
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.cluster.join_tokens.create(context, self.new.clone()).await
-    }
-}
+    /// Lists the tokens with which nodes can join the cluster. Each is paired with a `bool` that is
+    /// true if its nodes need no individual operator approval.
+    ListJoinTokens {} -> ReadResponse<Vec<(JoinToken, bool)>>,
+        on RequestTarget::Cluster, services.cluster.join_tokens.list(context);
 
-/// Lists the tokens with which nodes can join the cluster. Each is paired with a `bool` that is
-/// true if its nodes need no individual operator approval.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ListJoinTokens {}
+    /// Revokes a join token.
+    RevokeJoinToken { id: TokenId } -> ChangeResponse<()>,
+        on RequestTarget::Cluster, services.cluster.join_tokens.revoke(context, request.id);
 
-impl ServiceRequest for ListJoinTokens {
-    const ACTION: Action = Action::ListJoinTokens;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<Vec<(JoinToken, bool)>>;
+    /// Lists the requests of nodes to join the cluster.
+    ListJoins {} -> ReadResponse<Vec<(Join, Option<Enrolment>)>>,
+        on RequestTarget::Cluster, services.cluster.approvals.list(context);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.cluster.join_tokens.list(context).await
-    }
-}
+    /// Lists the key versions that a node's lost HSM can unwrap.
+    ListExposedVersions { node: NodeId, page: Page } -> ListPage<ExposedVersion>,
+        on RequestTarget::Cluster,
+        services.cluster.exposures.versions(context, request.node, request.page.clone());
 
-/// Revokes a join token.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct RevokeJoinToken {
-    pub id: TokenId,
-}
+    /// Cordons a node so that it does not become leader.
+    CordonNode { node: NodeId } -> ChangeResponse<Member>,
+        on RequestTarget::Cluster, services.cluster.members.cordon(context, request.node);
 
-impl ServiceRequest for RevokeJoinToken {
-    const ACTION: Action = Action::RevokeJoinToken;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<()>;
+    /// Allows a cordoned node to become leader again.
+    UncordonNode { node: NodeId } -> ChangeResponse<Member>,
+        on RequestTarget::Cluster, services.cluster.members.uncordon(context, request.node);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.cluster.join_tokens.revoke(context, self.id).await
-    }
+    /// Transfers leadership to `to`, or to the most suitable voter.
+    TransferLeader { to: Option<NodeId> } -> ReadResponse<NodeId>,
+        on RequestTarget::Cluster, services.cluster.leadership.transfer(context, request.to);
 }
 
 /// Stores the operators' advance approval of the nodes that join with a token.
@@ -106,7 +85,6 @@ pub struct GrantJoins {
 
 impl ServiceRequest for GrantJoins {
     const ACTION: Action = Action::GrantJoins;
-    const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<()>;
 
     async fn handle(
@@ -116,25 +94,6 @@ impl ServiceRequest for GrantJoins {
     ) -> Result<Self::Response, Error> {
         let tokens = &services.cluster.join_tokens;
         tokens.grant(context, self.token, self.statement.clone(), &self.signatures).await
-    }
-}
-
-/// Lists the requests of nodes to join the cluster.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ListJoins {}
-
-impl ServiceRequest for ListJoins {
-    const ACTION: Action = Action::ListJoins;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<Vec<(Join, Option<Enrolment>)>>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.cluster.approvals.list(context).await
     }
 }
 
@@ -150,7 +109,6 @@ pub struct ApproveJoin {
 
 impl ServiceRequest for ApproveJoin {
     const ACTION: Action = Action::ApproveJoin;
-    const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<Member>;
 
     async fn handle(
@@ -174,7 +132,6 @@ pub struct RemoveNode {
 
 impl ServiceRequest for RemoveNode {
     const ACTION: Action = Action::RemoveNode;
-    const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<Member>;
 
     async fn handle(
@@ -191,90 +148,5 @@ impl ServiceRequest for RemoveNode {
         } else {
             members.remove(context, self.node, self.force).await
         }
-    }
-}
-
-/// Lists the key versions that a node's lost HSM can unwrap.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ListExposedVersions {
-    pub node: NodeId,
-    pub page: Page,
-}
-
-impl ServiceRequest for ListExposedVersions {
-    const ACTION: Action = Action::ListExposedVersions;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ListPage<ExposedVersion>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.cluster.exposures.versions(context, self.node, self.page.clone()).await
-    }
-}
-
-/// Cordons a node so that it does not become leader.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct CordonNode {
-    pub node: NodeId,
-}
-
-impl ServiceRequest for CordonNode {
-    const ACTION: Action = Action::CordonNode;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<Member>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.cluster.members.cordon(context, self.node).await
-    }
-}
-
-/// Allows a cordoned node to become leader again.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct UncordonNode {
-    pub node: NodeId,
-}
-
-impl ServiceRequest for UncordonNode {
-    const ACTION: Action = Action::UncordonNode;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<Member>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.cluster.members.uncordon(context, self.node).await
-    }
-}
-
-/// Transfers leadership to `to`, or to the most suitable voter.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct TransferLeader {
-    pub to: Option<NodeId>,
-}
-
-impl ServiceRequest for TransferLeader {
-    const ACTION: Action = Action::TransferLeader;
-    const KIND: RequestKind = RequestKind::NonIdempotent;
-    type Response = ReadResponse<NodeId>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.cluster.leadership.transfer(context, self.to).await
     }
 }

@@ -1,163 +1,41 @@
 //! Requests that manage namespaces. The request metadata names the namespace to read or change.
 
 use access_service::{ListPage, messages};
-use model_types::Action;
-use pipeline::{
-    ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
-};
-use serde::{Deserialize, Serialize};
+use pipeline::{ChangeResponse, Page, ReadResponse, RequestTarget};
 
-use super::execute::ServiceRequest;
-use crate::node::RequestKind;
-use crate::services::Services;
+use super::declare::requests;
 
-/// Creates a namespace.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct CreateNamespace {
-    pub new: messages::CreateNamespace,
-}
+requests! {
+    |request, services, context|
 
-impl ServiceRequest for CreateNamespace {
-    const ACTION: Action = Action::CreateNamespace;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<messages::Namespace>;
+    /// Creates a namespace.
+    CreateNamespace { new: messages::CreateNamespace } -> ChangeResponse<messages::Namespace>,
+        on RequestTarget::Cluster, services.access.create_namespace(context, &request.new);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.create_namespace(context, &self.new).await
-    }
-}
+    /// Lists the namespaces.
+    ListNamespaces { page: Page } -> ListPage<messages::Namespace>,
+        on RequestTarget::Cluster, services.access.list_namespaces(context, &request.page);
 
-/// Lists the namespaces.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ListNamespaces {
-    pub page: Page,
-}
+    /// Reads a namespace.
+    ShowNamespace {} -> ReadResponse<messages::Namespace>,
+        on RequestTarget::Namespace,
+        services.access.show_namespace(context);
 
-impl ServiceRequest for ListNamespaces {
-    const ACTION: Action = Action::ListNamespaces;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ListPage<messages::Namespace>;
+    /// Updates a namespace.
+    UpdateNamespace { patch: messages::UpdateNamespace } -> ChangeResponse<messages::Namespace>,
+        on RequestTarget::Namespace,
+        services.access.update_namespace(context, &request.patch);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.list_namespaces(context, &self.page).await
-    }
-}
+    /// Freezes a namespace, which blocks its cryptographic operations and all changes but revocations.
+    FreezeNamespace {} -> ChangeResponse<messages::Namespace>,
+        on RequestTarget::Namespace,
+        services.access.freeze_namespace(context, true);
 
-/// Reads a namespace.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ShowNamespace {}
+    /// Unfreezes a namespace.
+    ThawNamespace {} -> ChangeResponse<messages::Namespace>,
+        on RequestTarget::Cluster, services.access.freeze_namespace(context, false);
 
-impl ServiceRequest for ShowNamespace {
-    const ACTION: Action = Action::ShowNamespace;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<messages::Namespace>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(RequestTarget::Namespace)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.show_namespace(context).await
-    }
-}
-
-/// Updates a namespace.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct UpdateNamespace {
-    pub patch: messages::UpdateNamespace,
-}
-
-impl ServiceRequest for UpdateNamespace {
-    const ACTION: Action = Action::UpdateNamespace;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<messages::Namespace>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(RequestTarget::Namespace)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.update_namespace(context, &self.patch).await
-    }
-}
-
-/// Freezes a namespace, which blocks its cryptographic operations and all changes but revocations.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct FreezeNamespace {}
-
-impl ServiceRequest for FreezeNamespace {
-    const ACTION: Action = Action::FreezeNamespace;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<messages::Namespace>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(RequestTarget::Namespace)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.freeze_namespace(context, true).await
-    }
-}
-
-/// Unfreezes a namespace.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ThawNamespace {}
-
-impl ServiceRequest for ThawNamespace {
-    const ACTION: Action = Action::ThawNamespace;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<messages::Namespace>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.freeze_namespace(context, false).await
-    }
-}
-
-/// Deletes a namespace.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct DeleteNamespace {}
-
-impl ServiceRequest for DeleteNamespace {
-    const ACTION: Action = Action::DeleteNamespace;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<()>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.delete_namespace(context).await
-    }
+    /// Deletes a namespace.
+    DeleteNamespace {} -> ChangeResponse<()>,
+        on RequestTarget::Cluster, services.access.delete_namespace(context);
 }

@@ -5,95 +5,34 @@ use std::collections::BTreeMap;
 use access_service::messages::Permissions;
 use key_service::{InventoryFilter, InventoryPage};
 use model_types::{Action, KeyName};
-use pipeline::{Error, Page, ReadResponse, RequestContext};
+use pipeline::{Error, Page, ReadResponse, RequestContext, RequestTarget};
 use serde::{Deserialize, Serialize};
 use values::Statistics;
 
+use super::declare::requests;
 use super::execute::ServiceRequest;
-use crate::node::RequestKind;
 use crate::services::Services;
 
-/// Lists the keys of every namespace that the caller may read.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ListInventory {
-    pub filter: InventoryFilter,
-    pub page: Page,
-}
+requests! {
+    |request, services, context|
 
-impl ServiceRequest for ListInventory {
-    const ACTION: Action = Action::ListInventory;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<InventoryPage>;
+    /// Lists the keys of every namespace that the caller may read.
+    ListInventory { filter: InventoryFilter, page: Page } -> ReadResponse<InventoryPage>,
+        on RequestTarget::Cluster, services.keys.inventory(context, &request.filter, &request.page);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.inventory(context, &self.filter, &self.page).await
-    }
-}
+    /// Reads the last hour of operations, denials and latency.
+    ShowStatistics {} -> ReadResponse<Statistics>,
+        on RequestTarget::Cluster, services.audit.statistics(context);
 
-/// Reads the last hour of operations, denials and latency.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ShowStatistics {}
+    /// Lists what the caller may do.
+    ShowPermissions { key: Option<KeyName> } -> ReadResponse<Permissions>,
+        on RequestTarget::Cluster, services.access.permissions(context, request.key.as_ref());
 
-impl ServiceRequest for ShowStatistics {
-    const ACTION: Action = Action::ShowStatistics;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<Statistics>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.audit.statistics(context).await
-    }
-}
-
-/// Lists what the caller may do.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ShowPermissions {
-    pub key: Option<KeyName>,
-}
-
-impl ServiceRequest for ShowPermissions {
-    const ACTION: Action = Action::ShowPermissions;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<Permissions>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.permissions(context, self.key.as_ref()).await
-    }
-}
-
-/// Looks up the names of tokens and machines.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ShowPrincipalNames {
-    pub principals: Vec<String>,
-}
-
-impl ServiceRequest for ShowPrincipalNames {
-    const ACTION: Action = Action::ShowPrincipalNames;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<BTreeMap<String, (model_types::Namespace, String)>>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.principal_names(context, &self.principals).await
-    }
+    /// Looks up the names of tokens and machines.
+    ShowPrincipalNames {
+        principals: Vec<String>,
+    } -> ReadResponse<BTreeMap<String, (model_types::Namespace, String)>>,
+        on RequestTarget::Cluster, services.access.principal_names(context, &request.principals);
 }
 
 /// Writes the hashes of a report to the audit log. No route leads here: only the node that wrote the report
@@ -106,7 +45,6 @@ pub struct RecordReport {
 
 impl ServiceRequest for RecordReport {
     const ACTION: Action = Action::RecordReport;
-    const KIND: RequestKind = RequestKind::Change;
     type Response = ();
 
     async fn handle(&self, services: &Services, context: &mut RequestContext) -> Result<(), Error> {

@@ -1,303 +1,83 @@
 //! Requests that manage role bindings and Cedar policies, and explain access decisions.
 
 use access_service::{AccessService, ListPage, messages};
-use model_types::{Action, BindingId, Name, TokenRole};
-use pipeline::{
-    ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
-};
-use serde::{Deserialize, Serialize};
+use model_types::{BindingId, Name, TokenRole};
+use pipeline::{ChangeResponse, Page, ReadResponse, RequestTarget};
 
 use super::attributes::grant_attributes;
-use super::execute::ServiceRequest;
-use crate::node::RequestKind;
-use crate::services::Services;
+use super::declare::requests;
 
-/// Creates a role binding.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct CreateBinding {
-    pub place: RequestTarget,
-    pub new: messages::CreateBinding,
-}
+requests! {
+    |request, services, context|
 
-impl ServiceRequest for CreateBinding {
-    const ACTION: Action = Action::CreateBinding;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<messages::Binding>;
+    /// Creates a role binding.
+    CreateBinding {
+        place: RequestTarget,
+        new: messages::CreateBinding,
+    } -> ChangeResponse<messages::Binding>,
+        on grant_attributes(request.place.clone(), &[request.new.role]),
+        services.access.create_binding(context, &request.new);
 
-    fn attributes(&self) -> RequestAttributes {
-        grant_attributes(self.place.clone(), &[self.new.role])
-    }
+    /// Lists the role bindings.
+    ListBindings {
+        place: RequestTarget,
+        subject: Option<String>,
+        role: Option<TokenRole>,
+        page: Page,
+    } -> ListPage<messages::Binding>,
+        on &request.place,
+        services.access.list_bindings(context, (request.subject.as_deref(), request.role),
+            &request.page);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.create_binding(context, &self.new).await
-    }
-}
+    /// Deletes a role binding.
+    DeleteBinding { place: RequestTarget, id: BindingId } -> ChangeResponse<()>,
+        on &request.place, services.access.delete_binding(context, request.id);
 
-/// Lists the role bindings.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ListBindings {
-    pub place: RequestTarget,
-    pub subject: Option<String>,
-    pub role: Option<TokenRole>,
-    pub page: Page,
-}
+    /// Creates or replaces a policy. The `bool` in the response is true if it was created.
+    PutPolicy {
+        place: RequestTarget,
+        id: Name,
+        new: messages::PutPolicy,
+    } -> ChangeResponse<(messages::Policy, bool)>,
+        on &request.place, services.access.put_policy(context, &request.id, &request.new);
 
-impl ServiceRequest for ListBindings {
-    const ACTION: Action = Action::ListBindings;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ListPage<messages::Binding>;
+    /// Lists the Cedar access policies.
+    ListPolicies { place: RequestTarget, page: Page } -> ListPage<messages::Policy>,
+        on &request.place, services.access.list_policies(context, &request.page);
 
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.place)
-    }
+    /// Reads a Cedar access policy.
+    ShowPolicy { place: RequestTarget, id: Name } -> ReadResponse<messages::Policy>,
+        on &request.place, services.access.show_policy(context, &request.id);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services
-            .access
-            .list_bindings(context, (self.subject.as_deref(), self.role), &self.page)
-            .await
-    }
-}
+    /// Deletes a Cedar access policy.
+    DeletePolicy { place: RequestTarget, id: Name } -> ChangeResponse<()>,
+        on &request.place, services.access.delete_policy(context, &request.id);
 
-/// Deletes a role binding.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct DeleteBinding {
-    pub place: RequestTarget,
-    pub id: BindingId,
-}
+    /// Reads the Cedar schema that policies are validated against.
+    ShowPolicySchema {} -> messages::PolicySchema,
+        on RequestTarget::Cluster, services.access.policy_schema(context);
 
-impl ServiceRequest for DeleteBinding {
-    const ACTION: Action = Action::DeleteBinding;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<()>;
+    /// Evaluates proposed policies against requests from the audit log.
+    TestPolicy {
+        place: RequestTarget,
+        asked: messages::TestPolicy,
+    } -> ReadResponse<messages::PolicyTest>,
+        on &request.place,
+        services.access.test_policies(context, &request.asked, |permit,
+            newest| { services.audit.recent_entries(permit, newest,
+            AccessService::is_replayable) });
 
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.place)
-    }
+    /// Explains why an action would be permitted or denied.
+    Explain {
+        place: RequestTarget,
+        asked: Box<messages::Explain>,
+    } -> ReadResponse<messages::Explanation>,
+        on &request.place, services.access.explain(context, &request.asked);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.delete_binding(context, self.id).await
-    }
-}
-
-/// Creates or replaces a policy. The `bool` in the response is true if it was created.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct PutPolicy {
-    pub place: RequestTarget,
-    pub id: Name,
-    pub new: messages::PutPolicy,
-}
-
-impl ServiceRequest for PutPolicy {
-    const ACTION: Action = Action::PutPolicy;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<(messages::Policy, bool)>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.place)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.put_policy(context, &self.id, &self.new).await
-    }
-}
-
-/// Lists the Cedar access policies.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ListPolicies {
-    pub place: RequestTarget,
-    pub page: Page,
-}
-
-impl ServiceRequest for ListPolicies {
-    const ACTION: Action = Action::ListPolicies;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ListPage<messages::Policy>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.place)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.list_policies(context, &self.page).await
-    }
-}
-
-/// Reads a Cedar access policy.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ShowPolicy {
-    pub place: RequestTarget,
-    pub id: Name,
-}
-
-impl ServiceRequest for ShowPolicy {
-    const ACTION: Action = Action::ShowPolicy;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<messages::Policy>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.place)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.show_policy(context, &self.id).await
-    }
-}
-
-/// Deletes a Cedar access policy.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct DeletePolicy {
-    pub place: RequestTarget,
-    pub id: Name,
-}
-
-impl ServiceRequest for DeletePolicy {
-    const ACTION: Action = Action::DeletePolicy;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<()>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.place)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.delete_policy(context, &self.id).await
-    }
-}
-
-/// Reads the Cedar schema that policies are validated against.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ShowPolicySchema {}
-
-impl ServiceRequest for ShowPolicySchema {
-    const ACTION: Action = Action::ShowPolicySchema;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = messages::PolicySchema;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.policy_schema(context).await
-    }
-}
-
-/// Evaluates proposed policies against requests from the audit log.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct TestPolicy {
-    pub place: RequestTarget,
-    pub asked: messages::TestPolicy,
-}
-
-impl ServiceRequest for TestPolicy {
-    const ACTION: Action = Action::TestPolicy;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<messages::PolicyTest>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.place)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services
-            .access
-            .test_policies(context, &self.asked, |permit, newest| {
-                services.audit.recent_entries(permit, newest, AccessService::is_replayable)
-            })
-            .await
-    }
-}
-
-/// Explains why an action would be permitted or denied.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct Explain {
-    pub place: RequestTarget,
-    pub asked: Box<messages::Explain>,
-}
-
-impl ServiceRequest for Explain {
-    const ACTION: Action = Action::Explain;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<messages::Explanation>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.place)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.explain(context, &self.asked).await
-    }
-}
-
-/// Lists the principals that may perform an action.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct WhoCan {
-    pub place: RequestTarget,
-    pub asked: Box<messages::WhoCan>,
-}
-
-impl ServiceRequest for WhoCan {
-    const ACTION: Action = Action::WhoCan;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<messages::Permitted>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.place)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.who_can(context, &self.asked).await
-    }
+    /// Lists the principals that may perform an action.
+    WhoCan {
+        place: RequestTarget,
+        asked: Box<messages::WhoCan>,
+    } -> ReadResponse<messages::Permitted>,
+        on &request.place, services.access.who_can(context, &request.asked);
 }

@@ -7,37 +7,24 @@ use model_types::{Action, KeyName, KeyUse};
 use pipeline::{Error, RequestAttributes, RequestContext};
 use serde::{Deserialize, Serialize};
 
+use super::declare::requests;
 use super::execute::ServiceRequest;
 use super::sealing::{OperationResult, to_result};
-use crate::node::RequestKind;
 use crate::services::Services;
 
-/// Encrypts in the given cipher mode, with a random IV unless `cipher` has one.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct RawEncrypt {
-    pub name: KeyName,
-    #[serde(with = "crypto::between_members")]
-    pub plaintext: SecretBytes,
-    pub cipher: Cipher,
-}
+requests! {
+    |request, services, context|
 
-impl ServiceRequest for RawEncrypt {
-    const ACTION: Action = Action::RawEncrypt;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
-    type Response = RawCiphertext;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.raw_encrypt(context, &self.name, &self.plaintext, self.cipher.clone()).await
-    }
+    /// Encrypts in the given cipher mode, with a random IV unless `cipher` has one.
+    RawEncrypt {
+        name: KeyName,
+        #[serde(with = "crypto::between_members")]
+        plaintext: SecretBytes,
+        cipher: Cipher,
+    } -> RawCiphertext,
+        on &request.name,
+        services.keys.raw_encrypt(context, &request.name, &request.plaintext,
+            request.cipher.clone());
 }
 
 /// Decrypts a raw ciphertext.
@@ -50,7 +37,6 @@ pub struct RawDecrypt {
 
 impl ServiceRequest for RawDecrypt {
     const ACTION: Action = Action::RawDecrypt;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
     fn attributes(&self) -> RequestAttributes {
@@ -78,7 +64,6 @@ pub struct UnwrapObject {
 
 impl ServiceRequest for UnwrapObject {
     const ACTION: Action = Action::UnwrapObject;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = OperationResult;
 
     fn attributes(&self) -> RequestAttributes {

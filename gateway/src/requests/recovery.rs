@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use super::execute::ServiceRequest;
-use crate::node::RequestKind;
 use crate::services::Services;
 
 /// Creates an admin token, authorized by the operators' signatures instead of a credential. It is
@@ -20,7 +19,6 @@ pub(crate) struct RecoverAccess {
 
 impl ServiceRequest for RecoverAccess {
     const ACTION: Action = Action::RecoverAccess;
-    const KIND: RequestKind = RequestKind::NonIdempotent;
     type Response = (TokenId, Zeroizing<String>);
 
     async fn handle(

@@ -7,20 +7,11 @@ use super::recovery::RecoverAccess;
 #[allow(clippy::wildcard_imports, reason = "the list below names every request")]
 use super::*;
 use crate::erased::{DecodedRequest, EncodedRequest, typed_requests};
-use crate::node::{CatchUp, Record, RequestKind};
+use crate::node::{CatchUp, Record};
 use crate::services::Services;
 
 macro_rules! registry {
     (public: [$($public:ident,)*] local: [$($local:ident,)*] leader: [$($request:ident,)*]) => {
-        /// Returns where requests for `action` are served, and whether they may be retried.
-        pub const fn kind(action: Action) -> RequestKind {
-            match action {
-                $(Action::$public)|* => RequestKind::Public,
-                $(Action::$local)|* => RequestKind::Local,
-                $(Action::$request => <$request as ServiceRequest>::KIND,)*
-            }
-        }
-
         typed_requests!(Services: $($request),*);
 
         /// Decodes a forwarded request, whose type follows from its action.

@@ -2,34 +2,20 @@
 
 use key_service::{MacItem, SignItem, VerifyItem, VerifyMacItem};
 use model_types::{Action, HashFunction, KeyName};
-use pipeline::{Error, RequestAttributes, RequestContext};
+use pipeline::{Error, RequestAttributes, RequestContext, RequestTarget};
 use serde::{Deserialize, Serialize};
 
+use super::declare::requests;
 use super::execute::ServiceRequest;
 use super::sealing::{BatchResults, as_operation_items, perform_batch};
-use crate::node::RequestKind;
 use crate::services::Services;
 
-/// Hashes a message.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct Hash {
-    pub algorithm: HashFunction,
-    pub message: Vec<u8>,
-}
+requests! {
+    |request, services, context|
 
-impl ServiceRequest for Hash {
-    const ACTION: Action = Action::Hash;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
-    type Response = Vec<u8>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.hash(context, self.algorithm, &self.message).await
-    }
+    /// Hashes a message.
+    Hash { algorithm: HashFunction, message: Vec<u8> } -> Vec<u8>,
+        on RequestTarget::Cluster, services.keys.hash(context, request.algorithm, &request.message);
 }
 
 /// Signs a batch of messages or digests.
@@ -42,7 +28,6 @@ pub struct Sign {
 
 impl ServiceRequest for Sign {
     const ACTION: Action = Action::Sign;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
     fn attributes(&self) -> RequestAttributes {
@@ -68,7 +53,6 @@ pub struct Verify {
 
 impl ServiceRequest for Verify {
     const ACTION: Action = Action::Verify;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
     fn attributes(&self) -> RequestAttributes {
@@ -94,7 +78,6 @@ pub struct Mac {
 
 impl ServiceRequest for Mac {
     const ACTION: Action = Action::Mac;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
     fn attributes(&self) -> RequestAttributes {
@@ -120,7 +103,6 @@ pub struct VerifyMac {
 
 impl ServiceRequest for VerifyMac {
     const ACTION: Action = Action::VerifyMac;
-    const KIND: RequestKind = RequestKind::CryptoOperation;
     type Response = BatchResults;
 
     fn attributes(&self) -> RequestAttributes {

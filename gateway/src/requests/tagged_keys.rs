@@ -11,8 +11,8 @@ use pipeline::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::declare::requests;
 use super::execute::ServiceRequest;
-use crate::node::RequestKind;
 use crate::services::Services;
 
 /// Creates a key that is named by its id.
@@ -25,7 +25,6 @@ pub struct CreateUnnamedKey {
 
 impl ServiceRequest for CreateUnnamedKey {
     const ACTION: Action = Action::CreateUnnamedKey;
-    const KIND: RequestKind = RequestKind::Change;
     type Response = ChangeResponse<KeyDetails>;
 
     fn attributes(&self) -> RequestAttributes {
@@ -43,8 +42,9 @@ impl ServiceRequest for CreateUnnamedKey {
         let ((id, name), mut validated) = (services.keys.new_key_id()?, None);
         if let Some(policy) = &self.policy {
             services.requests.authorize::<ChangeKeys>(context).await?.spend();
+            let scope = Scope::Key(context.namespace.clone(), name.clone());
             validated =
-                Some(policy.validate(&Scope::Key(context.namespace.clone(), name.clone())).await?);
+                Some(policy.validate(&scope, (self.new.algorithm, self.new.purpose)).await?);
         }
         let policy = |authz: &AuthorizationContext<'_>| {
             validated.as_ref().map(|it| it.authorize(authz)).transpose()
@@ -53,105 +53,27 @@ impl ServiceRequest for CreateUnnamedKey {
     }
 }
 
-/// Removes and sets tags of a key.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct SetTags {
-    pub name: KeyName,
-    pub set: BTreeMap<String, String>,
-    pub remove: BTreeSet<String>,
-}
+requests! {
+    |request, services, context|
 
-impl ServiceRequest for SetTags {
-    const ACTION: Action = Action::SetTags;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<KeyDetails>;
+    /// Removes and sets tags of a key.
+    SetTags {
+        name: KeyName,
+        set: BTreeMap<String, String>,
+        remove: BTreeSet<String>,
+    } -> ChangeResponse<KeyDetails>,
+        on &request.name,
+        services.keys.set_tags(context, &request.name, &request.set, &request.remove);
 
-    fn attributes(&self) -> RequestAttributes {
-        (&self.name).into()
-    }
+    /// Replaces a key's AWS policy.
+    PutPolicyDocument { name: KeyName, policy: TranslatedPolicy } -> ChangeResponse<()>,
+        on &request.name, services.access.put_policy_document(context, &request.policy);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.set_tags(context, &self.name, &self.set, &self.remove).await
-    }
-}
+    /// Shows a key's AWS policy, if it has one.
+    ShowPolicyDocument { name: KeyName } -> ReadResponse<Option<String>>,
+        on &request.name, services.keys.show_policy_document(context, &request.name);
 
-/// Replaces a key's AWS policy.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct PutPolicyDocument {
-    pub name: KeyName,
-    pub policy: TranslatedPolicy,
-}
-
-impl ServiceRequest for PutPolicyDocument {
-    const ACTION: Action = Action::PutPolicyDocument;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<()>;
-
-    fn attributes(&self) -> RequestAttributes {
-        (&self.name).into()
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.put_policy_document(context, &self.policy).await
-    }
-}
-
-/// Shows a key's AWS policy, if it has one.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ShowPolicyDocument {
-    pub name: KeyName,
-}
-
-impl ServiceRequest for ShowPolicyDocument {
-    const ACTION: Action = Action::ShowPolicyDocument;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<Option<String>>;
-
-    fn attributes(&self) -> RequestAttributes {
-        (&self.name).into()
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.show_policy_document(context, &self.name).await
-    }
-}
-
-/// Deletes the imported material of a key's primary version.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct DeleteKeyMaterial {
-    pub name: KeyName,
-}
-
-impl ServiceRequest for DeleteKeyMaterial {
-    const ACTION: Action = Action::DeleteKeyMaterial;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<KeyDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        (&self.name).into()
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.delete_material(context, &self.name).await
-    }
+    /// Deletes the imported material of a key's primary version.
+    DeleteKeyMaterial { name: KeyName } -> ChangeResponse<KeyDetails>,
+        on &request.name, services.keys.delete_material(context, &request.name);
 }

@@ -1,162 +1,47 @@
 //! Requests that manage access tokens.
 
 use access_service::{ListPage, TokenInfo, TokenSelector, messages};
-use model_types::{Action, NodeId, TokenId};
-use pipeline::{
-    ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
-};
-use serde::{Deserialize, Serialize};
+use model_types::{NodeId, TokenId};
+use pipeline::{ChangeResponse, Page, ReadResponse, RequestTarget};
 use values::TokenKind;
 use zeroize::Zeroizing;
 
 use super::attributes::{grant_attributes, token_scope};
-use super::execute::ServiceRequest;
-use crate::node::RequestKind;
-use crate::services::Services;
+use super::declare::requests;
 
-/// Creates a bearer token. If `is_confined` is set, all its roles apply only in the request's
-/// namespace.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct CreateToken {
-    pub new: messages::CreateToken,
-    pub is_confined: bool,
-}
+requests! {
+    |request, services, context|
 
-impl ServiceRequest for CreateToken {
-    const ACTION: Action = Action::CreateToken;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<(TokenId, Zeroizing<String>)>;
+    /// Creates a bearer token. If `is_confined` is set, all its roles apply only in the request's
+    /// namespace.
+    CreateToken {
+        new: messages::CreateToken,
+        is_confined: bool,
+    } -> ChangeResponse<(TokenId, Zeroizing<String>)>,
+        on grant_attributes(token_scope(&request.new, request.is_confined), &request.new.roles),
+        services.access.create_token(context, &request.new, request.is_confined);
 
-    fn attributes(&self) -> RequestAttributes {
-        grant_attributes(token_scope(&self.new, self.is_confined), &self.new.roles)
-    }
+    /// Lists the bearer tokens.
+    ListTokens { kind: TokenKind, page: Page } -> ListPage<messages::Token>,
+        on RequestTarget::Namespace,
+        services.access.list_tokens(context, request.kind, &request.page);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.create_token(context, &self.new, self.is_confined).await
-    }
-}
+    /// Lists the bearer tokens that a node may have seen, so that they can be revoked if that node is
+    /// compromised.
+    ListSeenTokens { node: NodeId } -> ReadResponse<Vec<messages::Token>>,
+        on RequestTarget::Cluster, services.access.tokens_seen_by(context, request.node);
 
-/// Lists the bearer tokens.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ListTokens {
-    pub kind: TokenKind,
-    pub page: Page,
-}
+    /// Revokes a bearer token.
+    RevokeToken { id: TokenId } -> ChangeResponse<()>,
+        on RequestTarget::Namespace,
+        services.access.revoke_token(context, request.id);
 
-impl ServiceRequest for ListTokens {
-    const ACTION: Action = Action::ListTokens;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ListPage<messages::Token>;
+    /// Extends the lifetime of a bearer token.
+    RenewToken { id: TokenId, ttl: Option<values::Span> } -> ChangeResponse<messages::Token>,
+        on RequestTarget::Namespace,
+        services.access.renew_token(context, request.id, request.ttl);
 
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(RequestTarget::Namespace)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.list_tokens(context, self.kind, &self.page).await
-    }
-}
-
-/// Lists the bearer tokens that a node may have seen, so that they can be revoked if that node is
-/// compromised.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ListSeenTokens {
-    pub node: NodeId,
-}
-
-impl ServiceRequest for ListSeenTokens {
-    const ACTION: Action = Action::ListSeenTokens;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<Vec<messages::Token>>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.tokens_seen_by(context, self.node).await
-    }
-}
-
-/// Revokes a bearer token.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct RevokeToken {
-    pub id: TokenId,
-}
-
-impl ServiceRequest for RevokeToken {
-    const ACTION: Action = Action::RevokeToken;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<()>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(RequestTarget::Namespace)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.revoke_token(context, self.id).await
-    }
-}
-
-/// Extends the lifetime of a bearer token.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct RenewToken {
-    pub id: TokenId,
-    pub ttl: Option<values::Span>,
-}
-
-impl ServiceRequest for RenewToken {
-    const ACTION: Action = Action::RenewToken;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<messages::Token>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(RequestTarget::Namespace)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.renew_token(context, self.id, self.ttl).await
-    }
-}
-
-/// Describes one token or session.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ShowToken {
-    pub selector: TokenSelector,
-}
-
-impl ServiceRequest for ShowToken {
-    const ACTION: Action = Action::ShowToken;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ReadResponse<TokenInfo>;
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.access.show_token(context, &self.selector).await
-    }
+    /// Describes one token or session.
+    ShowToken { selector: TokenSelector } -> ReadResponse<TokenInfo>,
+        on RequestTarget::Cluster, services.access.show_token(context, &request.selector);
 }

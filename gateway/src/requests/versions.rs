@@ -3,276 +3,72 @@
 use access_service::ListPage;
 use key_service::{CompromiseReport, VersionDetails};
 use model::LifecycleStep;
-use model_types::{Action, KeyName, Span, Version};
-use pipeline::{ChangeResponse, Error, Page, RequestAttributes, RequestContext};
-use serde::{Deserialize, Serialize};
+use model_types::{KeyName, Span, Version};
+use pipeline::{ChangeResponse, Page};
 
-use super::execute::ServiceRequest;
-use crate::node::RequestKind;
-use crate::services::Services;
+use super::declare::requests;
 
-/// Lists the key versions.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ListVersions {
-    pub name: KeyName,
-    pub page: Page,
-}
+requests! {
+    |request, services, context|
 
-impl ServiceRequest for ListVersions {
-    const ACTION: Action = Action::ListVersions;
-    const KIND: RequestKind = RequestKind::Read;
-    type Response = ListPage<VersionDetails>;
+    /// Lists the key versions.
+    ListVersions { name: KeyName, page: Page } -> ListPage<VersionDetails>,
+        on &request.name, services.keys.list_versions(context, &request.name, &request.page);
 
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
+    /// Activates a key version.
+    ActivateVersion { name: KeyName, version: Version } -> ChangeResponse<VersionDetails>,
+        on &request.name,
+        services.keys.transition_version(context, &request.name, request.version,
+            LifecycleStep::Activate);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services.keys.list_versions(context, &self.name, &self.page).await
-    }
-}
+    /// Suspends a key version.
+    SuspendVersion { name: KeyName, version: Version } -> ChangeResponse<VersionDetails>,
+        on &request.name,
+        services.keys.transition_version(context, &request.name, request.version,
+            LifecycleStep::Suspend);
 
-/// Activates a key version.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ActivateVersion {
-    pub name: KeyName,
-    pub version: Version,
-}
+    /// Disables a key version.
+    DisableVersion { name: KeyName, version: Version } -> ChangeResponse<VersionDetails>,
+        on &request.name,
+        services.keys.transition_version(context, &request.name, request.version,
+            LifecycleStep::Disable);
 
-impl ServiceRequest for ActivateVersion {
-    const ACTION: Action = Action::ActivateVersion;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<VersionDetails>;
+    /// Enables a key version.
+    EnableVersion { name: KeyName, version: Version } -> ChangeResponse<VersionDetails>,
+        on &request.name,
+        services.keys.transition_version(context, &request.name, request.version,
+            LifecycleStep::Enable);
 
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
+    /// Deactivates a key version.
+    DeactivateVersion { name: KeyName, version: Version } -> ChangeResponse<VersionDetails>,
+        on &request.name,
+        services.keys.transition_version(context, &request.name, request.version,
+            LifecycleStep::Deactivate);
 
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services
-            .keys
-            .transition_version(context, &self.name, self.version, LifecycleStep::Activate)
-            .await
-    }
-}
+    /// Cancels the scheduled destruction of a key version.
+    CancelVersionDestruction { name: KeyName, version: Version } -> ChangeResponse<VersionDetails>,
+        on &request.name,
+        services.keys.transition_version(context, &request.name, request.version,
+            LifecycleStep::CancelDestruction);
 
-/// Suspends a key version.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct SuspendVersion {
-    pub name: KeyName,
-    pub version: Version,
-}
+    /// Marks a key version as compromised.
+    CompromiseVersion {
+        name: KeyName,
+        version: Version,
+        report: CompromiseReport,
+    } -> ChangeResponse<VersionDetails>,
+        on &request.name,
+        services.keys.transition_version(context, &request.name, request.version,
+            request.report.step());
 
-impl ServiceRequest for SuspendVersion {
-    const ACTION: Action = Action::SuspendVersion;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<VersionDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services
-            .keys
-            .transition_version(context, &self.name, self.version, LifecycleStep::Suspend)
-            .await
-    }
-}
-
-/// Disables a key version.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct DisableVersion {
-    pub name: KeyName,
-    pub version: Version,
-}
-
-impl ServiceRequest for DisableVersion {
-    const ACTION: Action = Action::DisableVersion;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<VersionDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services
-            .keys
-            .transition_version(context, &self.name, self.version, LifecycleStep::Disable)
-            .await
-    }
-}
-
-/// Enables a key version.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct EnableVersion {
-    pub name: KeyName,
-    pub version: Version,
-}
-
-impl ServiceRequest for EnableVersion {
-    const ACTION: Action = Action::EnableVersion;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<VersionDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services
-            .keys
-            .transition_version(context, &self.name, self.version, LifecycleStep::Enable)
-            .await
-    }
-}
-
-/// Deactivates a key version.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct DeactivateVersion {
-    pub name: KeyName,
-    pub version: Version,
-}
-
-impl ServiceRequest for DeactivateVersion {
-    const ACTION: Action = Action::DeactivateVersion;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<VersionDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services
-            .keys
-            .transition_version(context, &self.name, self.version, LifecycleStep::Deactivate)
-            .await
-    }
-}
-
-/// Cancels the scheduled destruction of a key version.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct CancelVersionDestruction {
-    pub name: KeyName,
-    pub version: Version,
-}
-
-impl ServiceRequest for CancelVersionDestruction {
-    const ACTION: Action = Action::CancelVersionDestruction;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<VersionDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services
-            .keys
-            .transition_version(context, &self.name, self.version, LifecycleStep::CancelDestruction)
-            .await
-    }
-}
-
-/// Marks a key version as compromised.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct CompromiseVersion {
-    pub name: KeyName,
-    pub version: Version,
-    pub report: CompromiseReport,
-}
-
-impl ServiceRequest for CompromiseVersion {
-    const ACTION: Action = Action::CompromiseVersion;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<VersionDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services
-            .keys
-            .transition_version(context, &self.name, self.version, self.report.step())
-            .await
-    }
-}
-
-/// Schedules a key version for destruction after a waiting period.
-#[derive(Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct ScheduleVersionDestruction {
-    pub name: KeyName,
-    pub version: Version,
-    pub after: Option<Span>,
-    pub force: bool,
-}
-
-impl ServiceRequest for ScheduleVersionDestruction {
-    const ACTION: Action = Action::ScheduleVersionDestruction;
-    const KIND: RequestKind = RequestKind::Change;
-    type Response = ChangeResponse<VersionDetails>;
-
-    fn attributes(&self) -> RequestAttributes {
-        RequestAttributes::from(&self.name)
-    }
-
-    async fn handle(
-        &self,
-        services: &Services,
-        context: &mut RequestContext,
-    ) -> Result<Self::Response, Error> {
-        services
-            .keys
-            .schedule_version_destruction(
-                context,
-                (&self.name, self.version),
-                self.after,
-                self.force,
-            )
-            .await
-    }
+    /// Schedules a key version for destruction after a waiting period.
+    ScheduleVersionDestruction {
+        name: KeyName,
+        version: Version,
+        after: Option<Span>,
+        force: bool,
+    } -> ChangeResponse<VersionDetails>,
+        on &request.name,
+        services.keys.schedule_version_destruction(context, (&request.name, request.version),
+            request.after, request.force);
 }

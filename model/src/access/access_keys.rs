@@ -211,9 +211,9 @@ impl ApplyContext<'_> {
         let principal = holder.principal();
         let others = self.access_keys_of(&principal)?;
         if others.len() >= PRINCIPAL_ACCESS_KEYS_MAX {
-            let message =
-                format!("access keys of {principal}: at most {PRINCIPAL_ACCESS_KEYS_MAX}");
-            return Err(Reject::QuotaExceeded(message).into());
+            return Err(
+                Reject::quota_of("access keys", principal, PRINCIPAL_ACCESS_KEYS_MAX).into()
+            );
         }
         let owns_machine = matches!(holder, CredentialHolder::NewMachine(..))
             || others.iter().any(|it| it.owns_machine);

@@ -6,7 +6,9 @@ use model_types::{BindingId, Scope, TokenRole};
 use super::change::{CreateBinding, DeleteBinding};
 use super::state::{Binding, BindingOrigin};
 use super::{record_keys as at, view};
-use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject, RoleHolder};
+use crate::machine::{
+    ApplyContext, ApplyError, Noun, Principal, Receipt, Records, Reject, RoleHolder,
+};
 use crate::namespaces::QuotaResource;
 
 impl ApplyContext<'_> {
@@ -14,7 +16,11 @@ impl ApplyContext<'_> {
         self.access()?;
         let CreateBinding { id, holder, role, scope } = new.clone();
         if self.draft.get(&at::binding_of(&holder, &scope, role))?.is_some() {
-            return Err(Reject::AlreadyExists(format!("a binding of `{role}` to {holder}")).into());
+            return Err(Reject::already_exists(
+                Noun::SOME_BINDING,
+                format_args!("of `{role}` to {holder}"),
+            )
+            .into());
         }
         if view::bindings_of(&self.draft, &holder)?.len() >= SUBJECT_BINDINGS_MAX {
             let message = format!("{holder} has {SUBJECT_BINDINGS_MAX} bindings");
@@ -26,7 +32,7 @@ impl ApplyContext<'_> {
 
     pub(super) fn delete_binding(&mut self, it: &DeleteBinding) -> Result<Receipt, ApplyError> {
         let binding = view::binding(&self.draft, &it.scope, it.id)?
-            .ok_or_else(|| Reject::NotFound(format!("the binding {}", it.id)))?;
+            .ok_or_else(|| Reject::not_found(Noun::BINDING, it.id))?;
         Reject::check_revision(it.expected, Some(binding.revision))?;
         self.unbind(&binding)?;
         Ok(Receipt::Done)

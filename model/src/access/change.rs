@@ -8,140 +8,48 @@ use model_types::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::state::{ACCESS_FORMAT, Binding, Machine, Token, TokenDetails};
-use super::{AWS_FORMAT, CreateAccessKey, PutGrant, RevokeAccessKey, RevokeGrant};
-use crate::keys::KMIP_FORMAT;
+use super::state::{Binding, Machine, Token, TokenDetails};
+use super::{CreateAccessKey, PutGrant, RevokeAccessKey, RevokeGrant};
+use crate::machine::details::{SensitiveFields, field};
 use crate::machine::{Principal, RoleHolder, changes};
 
-const RENEWABLE_TOKEN_FORMAT: u16 = 5;
-
 changes! {
+    // Allow enabling access control and recovering admin access on a nearly full disk. An
+    // administrator may have to do these before they can revoke a credential.
     /// A change to tokens, role bindings or machine identities.
-    AccessChange {
-        CreateToken -> Token,
-        RevokeToken -> (),
-        RecordFounding -> (),
-        ReplaceFirstToken -> Token,
-        ClaimFirstToken -> (),
-        BeginAccess -> (),
-        IssueToken -> Token,
-        RenewToken -> (),
-        RecoverAccess -> Token,
-        CreateBinding -> Binding,
-        DeleteBinding -> (),
-        RevokePrincipal -> (),
-        RefuseCredential -> (),
-        NoteGroups -> (),
-        CreateMachine -> Machine,
-        RevokeMachine -> (),
-        CreateSecret -> TokenId,
-        RevokeSecret -> (),
-        RegisterCertificate -> TokenId,
-        RevokeCertificate -> (),
-        RedeemLink -> Token,
-        CreateAdministrator -> Token,
-        IssueRenewableToken -> Token,
-        CreateAccessKey -> TokenId,
-        RevokeAccessKey -> (),
-        PutGrant -> (),
-        RevokeGrant -> (),
-    }
-}
-
-impl AccessChange {
-    /// Returns the version of the replicated state's format that introduced this change. The
-    /// cluster must be upgraded to at least that version before the change is accepted.
-    pub(crate) fn format(&self) -> u16 {
-        if matches!(self, Self::CreateToken(_) | Self::RevokeToken(_)) {
-            1
-        } else if matches!(self, Self::RegisterCertificate(_) | Self::RevokeCertificate(_)) {
-            KMIP_FORMAT
-        } else if matches!(self, Self::CreateAdministrator(_)) {
-            crate::APPROVAL_FORMAT
-        } else if matches!(self, Self::IssueRenewableToken(_)) {
-            RENEWABLE_TOKEN_FORMAT
-        } else if matches!(
-            self,
-            Self::CreateAccessKey(_)
-                | Self::RevokeAccessKey(_)
-                | Self::PutGrant(_)
-                | Self::RevokeGrant(_)
-        ) {
-            AWS_FORMAT
-        } else if matches!(self, Self::RedeemLink(_)) {
-            super::DERIVED_SESSION_FORMAT
-        } else {
-            ACCESS_FORMAT
-        }
-    }
-
-    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
-    pub(crate) fn may_use_reserve(&self) -> bool {
-        match self {
-            Self::RevokeToken(_)
-            | Self::DeleteBinding(_)
-            | Self::RevokePrincipal(_)
-            | Self::RefuseCredential(_)
-            | Self::RevokeMachine(_)
-            | Self::RevokeSecret(_)
-            | Self::RevokeCertificate(_)
-            | Self::RevokeAccessKey(_)
-            | Self::RevokeGrant(_)
-            // Allow enabling access control and recovering admin access on a nearly full disk. An
-            // administrator may have to do these before they can revoke a credential.
-            | Self::BeginAccess(_)
-            | Self::CreateAdministrator(_)
-            | Self::RecoverAccess(_) => true,
-            Self::CreateToken(_)
-            | Self::RecordFounding(_)
-            | Self::ReplaceFirstToken(_)
-            | Self::ClaimFirstToken(_)
-            | Self::IssueToken(_)
-            | Self::IssueRenewableToken(_)
-            | Self::RedeemLink(_)
-            | Self::RenewToken(_)
-            | Self::CreateBinding(_)
-            | Self::NoteGroups(_)
-            | Self::CreateMachine(_)
-            | Self::RegisterCertificate(_)
-            | Self::CreateAccessKey(_)
-            | Self::PutGrant(_)
-            | Self::CreateSecret(_) => false,
-        }
-    }
-
-    /// Whether this change stores text supplied by a client. If so, the state machine checks that
-    /// the records it writes stay within the size limit.
-    pub(crate) fn stores_caller_text(&self) -> bool {
-        match self {
-            Self::CreateToken(_)
-            | Self::IssueToken(_)
-            | Self::IssueRenewableToken(_)
-            | Self::RedeemLink(_)
-            | Self::CreateBinding(_)
-            | Self::NoteGroups(_)
-            | Self::CreateMachine(_)
-            | Self::RegisterCertificate(_)
-            | Self::CreateAccessKey(_)
-            | Self::PutGrant(_)
-            | Self::CreateSecret(_) => true,
-            Self::RevokeToken(_)
-            | Self::RecordFounding(_)
-            | Self::ReplaceFirstToken(_)
-            | Self::ClaimFirstToken(_)
-            | Self::BeginAccess(_)
-            | Self::RenewToken(_)
-            | Self::CreateAdministrator(_)
-            | Self::RecoverAccess(_)
-            | Self::DeleteBinding(_)
-            | Self::RevokePrincipal(_)
-            | Self::RefuseCredential(_)
-            | Self::RevokeMachine(_)
-            | Self::RevokeCertificate(_)
-            | Self::RevokeAccessKey(_)
-            | Self::RevokeGrant(_)
-            | Self::RevokeSecret(_) => false,
-        }
+    AccessChange(change) {
+        CreateToken -> Token, since 1, reserve false, text true,
+            sensitive [field("name", &change.name)];
+        RevokeToken -> (), since 1, reserve true, text false, sensitive [];
+        RecordFounding -> (), since 4, reserve false, text false, sensitive [];
+        ReplaceFirstToken -> Token, since 4, reserve false, text false, sensitive [];
+        ClaimFirstToken -> (), since 4, reserve false, text false, sensitive [];
+        BeginAccess -> (), since 4, reserve true, text false, sensitive [];
+        IssueToken -> Token, since 4, reserve false, text true,
+            sensitive [change.sensitive_fields()];
+        RenewToken -> (), since 4, reserve false, text false, sensitive [];
+        RecoverAccess -> Token, since 4, reserve true, text false, sensitive [];
+        CreateBinding -> Binding, since 4, reserve false, text true, sensitive [];
+        DeleteBinding -> (), since 4, reserve true, text false, sensitive [];
+        RevokePrincipal -> (), since 4, reserve true, text false, sensitive [];
+        RefuseCredential -> (), since 4, reserve true, text false, sensitive [];
+        NoteGroups -> (), since 4, reserve false, text true, sensitive [];
+        CreateMachine -> Machine, since 4, reserve false, text true, sensitive [];
+        RevokeMachine -> (), since 4, reserve true, text false, sensitive [];
+        CreateSecret -> TokenId, since 4, reserve false, text true, sensitive [];
+        RevokeSecret -> (), since 4, reserve true, text false, sensitive [];
+        RegisterCertificate -> TokenId, since 5, reserve false, text true,
+            sensitive [field("name", &change.name)];
+        RevokeCertificate -> (), since 5, reserve true, text false, sensitive [];
+        RedeemLink -> Token, since 5, reserve false, text true, sensitive [];
+        CreateAdministrator -> Token, since 5, reserve true, text false, sensitive [];
+        IssueRenewableToken -> Token, since 5, reserve false, text true,
+            sensitive [change.0.sensitive_fields()];
+        CreateAccessKey -> TokenId, since 5, reserve false, text true,
+            sensitive [field("name", &change.name)];
+        RevokeAccessKey -> (), since 5, reserve true, text false, sensitive [];
+        PutGrant -> (), since 5, reserve false, text true, sensitive [];
+        RevokeGrant -> (), since 5, reserve true, text false, sensitive [];
     }
 }
 
@@ -198,6 +106,13 @@ pub struct IssueToken {
     /// The token's latest possible expiry, regardless of its `ttl`.
     pub until: Option<Time>,
     pub roles: BTreeSet<(Scope, TokenRole)>,
+}
+
+impl IssueToken {
+    /// The cluster chooses the name of a session.
+    fn sensitive_fields(&self) -> SensitiveFields<'_> {
+        if self.details.session.is_some() { Vec::new() } else { field("name", &self.name) }
+    }
 }
 
 /// Issues a token that may renew itself.

@@ -7,7 +7,7 @@ use model_types::{TokenId, TokenRole};
 use super::record_keys as at;
 use super::state::{BootstrapRecord, Token};
 use crate::machine::records::read;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Noun, Receipt, Records, Reject};
 
 impl ApplyContext<'_> {
     pub(super) fn record_bootstrap(&mut self, first_token: TokenId) -> Result<Receipt, ApplyError> {
@@ -15,7 +15,7 @@ impl ApplyContext<'_> {
             return Err(Reject::AlreadyExists("the auto-bootstrap record".into()).into());
         }
         if self.draft.get(&at::token(first_token))?.is_none() {
-            return Err(Reject::NotFound(format!("the token {first_token}")).into());
+            return Err(Reject::not_found(Noun::TOKEN, first_token).into());
         }
         self.draft.put(at::bootstrap_record(), &BootstrapRecord { first_token, used: false });
         Ok(Receipt::Done)

@@ -10,10 +10,11 @@ use model_types::{
 use serde::{Deserialize, Serialize};
 
 use crate::keys::KeyChangeTarget;
+use crate::machine::details::{non_empty_list, text};
 use crate::machine::records::{parse, range, read};
 use crate::machine::tables::{self, record_key};
 use crate::machine::{
-    ApplyContext, ApplyError, Principal, Receipt, Records, Reject, StateReadError,
+    ApplyContext, ApplyError, Noun, Principal, Receipt, Records, Reject, StateReadError,
 };
 
 /// Lets a principal perform some operations with one key, for as long as the grantor is allowed to
@@ -55,6 +56,30 @@ pub struct GrantConstraints {
     pub aad_sha256: Option<[u8; 32]>,
     pub source: Vec<Network>,
     pub is_sealed_only: bool,
+}
+
+impl Grant {
+    /// The parts of the grant that its audit record leaves out.
+    pub(crate) fn approval_details(&self) -> Vec<(String, String)> {
+        let GrantConstraints { aad_equal, aad_include, aad_sha256, source, is_sealed_only } =
+            &self.constraints;
+        let members = |members: &BTreeMap<String, String>| {
+            let quoted = members.iter().map(|(name, value)| {
+                format!("\"{}\"=\"{}\"", name.escape_default(), value.escape_default())
+            });
+            format!("{{{}}}", quoted.collect::<Vec<_>>().join(", "))
+        };
+        let details = [
+            ("aad_equal", aad_equal.as_ref().map(members)),
+            ("aad_include", aad_include.as_ref().map(members)),
+            ("aad_sha256", aad_sha256.map(hex::encode)),
+            ("source", non_empty_list(source)),
+            ("sealed_only", is_sealed_only.then(|| true.to_string())),
+            ("not_before", self.not_before.and_then(|at| text(at.0))),
+            ("retiring", self.retiring.as_ref().and_then(text)),
+        ];
+        details.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+    }
 }
 
 /// The field of a grant in which a principal appears.
@@ -221,10 +246,11 @@ impl ApplyContext<'_> {
         if self.draft.scan(&prefix(&new.namespace, Some(&new.key)), None, KEY_GRANTS_MAX)?.len()
             == KEY_GRANTS_MAX
         {
-            return Err(Reject::QuotaExceeded(format!(
-                "grants of the key {}: at most {KEY_GRANTS_MAX}",
-                new.key
-            ))
+            return Err(Reject::quota_of(
+                "grants",
+                format_args!("the key {}", new.key),
+                KEY_GRANTS_MAX,
+            )
             .into());
         }
         let grant = Grant { revision: self.revision, ..new.clone() };
@@ -242,7 +268,7 @@ impl ApplyContext<'_> {
 
     pub(super) fn revoke_grant(&mut self, it: &RevokeGrant) -> Result<Receipt, ApplyError> {
         let grant = key_grant(&self.draft, &it.namespace, &it.key, it.id)?;
-        self.remove_grant(&grant.ok_or_else(|| Reject::NotFound(format!("the grant {}", it.id)))?)?;
+        self.remove_grant(&grant.ok_or_else(|| Reject::not_found(Noun::GRANT, it.id))?)?;
         Ok(Receipt::Done)
     }
 

@@ -6,7 +6,7 @@ use model_types::{Namespace, Scope, TokenId, TokenRole};
 use super::change::{CreateAdministrator, IssueToken, RecoverAccess, RedeemLink, RenewToken};
 use super::state::{AccessState, BindingOrigin, Session, Token, TokenDetails};
 use super::{record_keys as at, view};
-use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Reject};
+use crate::machine::{ApplyContext, ApplyError, Noun, Principal, Receipt, Reject};
 
 /// The maximum number of child tokens without roles that can derive from one login session of an
 /// external identity provider. The limit is low because creating them needs no permission, so any
@@ -64,7 +64,7 @@ impl ApplyContext<'_> {
     /// Extends a token's lifetime. Its expiry only moves later, so requests that were already
     /// authorized with the token need not be checked again.
     pub(super) fn renew_token(&mut self, it: &RenewToken) -> Result<Receipt, ApplyError> {
-        let missing = || Reject::NotFound(format!("the token {}", it.id));
+        let missing = || Reject::not_found(Noun::TOKEN, it.id);
         let mut token = view::token(&self.draft, it.id)?.ok_or_else(missing)?;
         let details = view::token_details(&self.draft, it.id)?.ok_or_else(missing)?;
         if token.expires_at.is_some_and(|end| end <= self.now) {

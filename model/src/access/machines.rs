@@ -9,7 +9,9 @@ use super::change::{CreateMachine, CreateSecret, CredentialHolder, RevokeMachine
 use super::state::{BindingOrigin, Machine, MachineSecret};
 use super::{record_keys as at, view};
 use crate::machine::records::read;
-use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject, RoleHolder};
+use crate::machine::{
+    ApplyContext, ApplyError, Noun, Principal, Receipt, Records, Reject, RoleHolder,
+};
 use crate::namespaces::QuotaResource;
 
 impl ApplyContext<'_> {
@@ -18,7 +20,7 @@ impl ApplyContext<'_> {
         let CreateMachine { id, namespace, name, session_ttl, source, persons } = new.clone();
         let name_key = at::machine_name(&namespace, &name);
         if self.draft.get(&name_key)?.is_some() {
-            return Err(Reject::AlreadyExists(format!("the machine {name}")).into());
+            return Err(Reject::already_exists(Noun::MACHINE, name).into());
         }
         self.count(&Scope::Namespace(namespace.clone()), QuotaResource::Machines, 1)?;
         let (revision, owner, created_at) = (self.revision, self.by.clone(), self.now);
@@ -41,7 +43,7 @@ impl ApplyContext<'_> {
 
     pub(super) fn revoke_machine(&mut self, it: &RevokeMachine) -> Result<Receipt, ApplyError> {
         let machine = view::machine_named(&self.draft, &it.namespace, &it.name)?
-            .ok_or_else(|| Reject::NotFound(format!("the machine {}", it.name)))?;
+            .ok_or_else(|| Reject::not_found(Noun::MACHINE, &it.name))?;
         Reject::check_revision(it.expected, Some(machine.revision))?;
         for secret in view::secrets(&self.draft, machine.id)? {
             self.remove_secret(&secret);
@@ -60,7 +62,7 @@ impl ApplyContext<'_> {
         let CreateSecret { id, machine, digest, ttl, uses, source, persons, expected } =
             new.clone();
         let stored = view::machine(&self.draft, machine)?
-            .ok_or_else(|| Reject::NotFound("the machine".into()))?;
+            .ok_or_else(|| Reject::not_found(Noun::MACHINE, ""))?;
         Reject::check_revision(expected, Some(stored.revision))?;
         if view::secrets(&self.draft, machine)?.len() >= MACHINE_SECRETS_MAX {
             let message = format!("the machine has {MACHINE_SECRETS_MAX} secrets");
@@ -100,7 +102,7 @@ impl ApplyContext<'_> {
         }
         if let Principal::Machine(machine) = principal {
             let machine = view::machine(&self.draft, machine)?
-                .ok_or_else(|| Reject::NotFound("the machine".into()))?;
+                .ok_or_else(|| Reject::not_found(Noun::MACHINE, ""))?;
             self.add_keepers(machine, persons, expires_at.unwrap_or(Time(u64::MAX)));
         }
         Ok(())
@@ -128,7 +130,7 @@ impl ApplyContext<'_> {
             details.session.as_ref().is_some_and(|details| details.secret == Some(it.id))
         });
         if secret.is_none() && sessions.is_empty() {
-            return Err(Reject::NotFound(format!("the secret {}", it.id)).into());
+            return Err(Reject::not_found(Noun::SECRET, it.id).into());
         }
         if let Some(secret) = &secret {
             self.remove_secret(secret);

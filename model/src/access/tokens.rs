@@ -10,7 +10,9 @@ use super::state::{BindingOrigin, Token, TokenDetails};
 use super::view;
 use crate::cluster::Cluster;
 use crate::machine::records::{range, read};
-use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject, RoleHolder};
+use crate::machine::{
+    ApplyContext, ApplyError, Noun, Principal, Receipt, Records, Reject, RoleHolder,
+};
 use crate::namespaces::QuotaResource;
 
 /// Starting with this version of the state format, the state machine rejects commands whose caller
@@ -77,7 +79,7 @@ impl ApplyContext<'_> {
         if self.draft.get(&at::token(token.id))?.is_some()
             || self.draft.get(&at::token_digest(&token.digest))?.is_some()
         {
-            return Err(Reject::AlreadyExists(format!("the token {}", token.id)).into());
+            return Err(Reject::already_exists(Noun::TOKEN, token.id).into());
         }
         self.put_token(token);
         Ok(())
@@ -124,7 +126,7 @@ impl ApplyContext<'_> {
 
     pub(crate) fn revoke_token(&mut self, id: TokenId) -> Result<Receipt, ApplyError> {
         let token = read::<Token>(&self.draft, &at::token(id))?
-            .ok_or_else(|| Reject::NotFound(format!("the token {id}")))?;
+            .ok_or_else(|| Reject::not_found(Noun::TOKEN, id))?;
         if let Some(details) = view::token_details(&self.draft, id)? {
             let first = Principal::Token(details.parents.first().copied().unwrap_or(id));
             for (child, _) in

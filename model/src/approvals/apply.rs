@@ -86,10 +86,7 @@ impl ApplyContext<'_> {
             .into());
         }
         if before.is_none() && view::approval_rules(&self.draft, scope)?.len() >= RULES_MAX {
-            return Err(Reject::QuotaExceeded(format!(
-                "approval rules of {scope}: at most {RULES_MAX}"
-            ))
-            .into());
+            return Err(Reject::quota_of("approval rules", scope, RULES_MAX).into());
         }
         self.draft.put(
             rule_record(scope, &rule.id),
@@ -136,11 +133,7 @@ impl ApplyContext<'_> {
             );
         }
         if open >= OPEN_MAX {
-            return Err(Reject::QuotaExceeded(format!(
-                "open requests of {}: at most {OPEN_MAX}",
-                request.requester
-            ))
-            .into());
+            return Err(Reject::quota_of("open requests", &request.requester, OPEN_MAX).into());
         }
         for (number, part) in (0_u16..).zip(description.as_bytes().chunks(PART_BYTES)) {
             self.draft.put(
@@ -162,9 +155,7 @@ impl ApplyContext<'_> {
         let number = u8::try_from(view::approval_votes(&self.draft, *id)?.len())
             .ok()
             .filter(|it| *it < VOTES_MAX);
-        let number = number.ok_or_else(|| {
-            Reject::QuotaExceeded(format!("approvals of a request: at most {VOTES_MAX}"))
-        })?;
+        let number = number.ok_or_else(|| Reject::quota_of("approvals", "a request", VOTES_MAX))?;
         self.draft.put(part_record(*id, &[VOTE, number]), vote);
         Ok(())
     }

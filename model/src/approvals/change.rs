@@ -12,12 +12,12 @@ use crate::machine::details::{Details, list, non_empty_list, span, text};
 
 changes! {
     /// A change to an approval rule, or to a request that needs approval.
-    ApprovalChange {
-        PutApprovalRule -> PutOutcome,
-        DeleteApprovalRule -> (),
-        RequestApproval -> (),
-        CastVote -> (),
-        CloseApproval -> (),
+    ApprovalChange(change) {
+        PutApprovalRule -> PutOutcome, since 5, reserve false, text true, sensitive [];
+        DeleteApprovalRule -> (), since 5, reserve true, text false, sensitive [];
+        RequestApproval -> (), since 5, reserve true, text false, sensitive [];
+        CastVote -> (), since 5, reserve true, text false, sensitive [];
+        CloseApproval -> (), since 5, reserve true, text false, sensitive [];
     }
 }
 
@@ -62,21 +62,7 @@ pub struct CloseApproval {
     pub comment: String,
 }
 
-#[expect(clippy::unused_self, reason = "all change enums have the same methods")]
 impl ApprovalChange {
-    pub(crate) fn format(&self) -> u16 {
-        super::APPROVAL_FORMAT
-    }
-
-    /// Freeing disk space can need an approval, so requests may use the reserved space.
-    pub(crate) fn may_use_reserve(&self) -> bool {
-        !matches!(self, Self::PutApprovalRule(_))
-    }
-
-    pub(crate) fn stores_caller_text(&self) -> bool {
-        matches!(self, Self::PutApprovalRule(_))
-    }
-
     /// The namespace whose auditors must see this change.
     pub(crate) fn namespace(&self) -> Option<&Namespace> {
         match self {

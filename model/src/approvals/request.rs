@@ -4,15 +4,15 @@ use std::net::IpAddr;
 
 use model_types::{
     Action, ApprovalId, ApprovalState, AuthMethod, KeyName, MachineId, Name, Namespace,
-    OperationId, Revision, Right, Scope, Time,
+    OperationId, Revision, Scope, Time,
 };
 use serde::{Deserialize, Serialize};
 
 use super::change::ApprovalChange;
 use super::rule::ApprovalSubject;
-use crate::keys::{Edit, KeyChange, LifecyclePatch};
+use crate::keys::KeyChange;
 use crate::machine::{Change, Principal, Records, StateReadError};
-use crate::{AccessChange, CredentialHolder, SinkChange, view};
+use crate::{AccessChange, ChangeEffects, CredentialHolder, PolicyChange, SinkChange, view};
 
 /// The part of a request for approval that never changes.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -75,6 +75,12 @@ pub enum ApprovalTarget {
 }
 
 impl ApprovalTarget {
+    /// Whether this is a key that is named by its id. Unless the key exists, the name is random,
+    /// and differs between a request and its execution.
+    pub fn has_generated_name(&self) -> bool {
+        matches!(self, Self::Key(_, name) if model_types::KeyId::parse_any(name).is_some())
+    }
+
     /// The target's current revision, or zero if it does not exist.
     pub fn revision(&self, records: &dyn Records) -> Result<Revision, StateReadError> {
         let revision = match self {
@@ -111,44 +117,53 @@ impl Approval {
     reason = "the permission and the scope say all about other changes"
 )]
 impl Change {
-    /// Adds to `subject` the effects of this change that its permissions do not reveal. For
-    /// example, setting a key's expiry also schedules its destruction.
-    pub fn complete_subject(&self, subject: &mut ApprovalSubject) {
-        let effects = |life: &LifecyclePatch| {
-            let destroys = matches!(life.expires_at, Edit::Set(_))
-                || matches!(life.material_expires_at, Edit::Set(_));
-            (destroys, life.policy_only != Edit::Keep)
-        };
-        if let Some(token) = self.issued_token().filter(|_| !subject.uses.is_empty()) {
-            return subject.namespace = Some(token.details.namespace.clone());
+    /// Adds to `subject` what this change does, as far as its permissions do not show that.
+    pub fn complete_subject(&self, subject: &mut ApprovalSubject, effects: &ChangeEffects) {
+        // The route that issues a token may be cluster-wide although its roles are not.
+        if let Some(token) = self.issued_token() {
+            subject.namespace = Some(token.details.namespace.clone());
+            subject.uses.clear();
         }
-        let (destroys, changes_access) = match self {
-            Self::Key(KeyChange::CreateKeyWith(it)) => (effects(&it.life).0, false),
-            Self::Key(KeyChange::AmendKey(it)) => effects(&it.life),
-            Self::Key(KeyChange::SetAttributes(it)) => effects(&it.life),
-            Self::Key(KeyChange::ImportMaterial(it)) => (it.imported.expires_at.is_some(), false),
-            Self::Approval(ApprovalChange::PutApprovalRule(it)) => {
-                return subject.changes_rules_of = Some(it.scope.clone());
-            }
-            Self::Approval(ApprovalChange::DeleteApprovalRule(it)) => {
-                return subject.changes_rules_of = Some(it.scope.clone());
-            }
-            _ => return,
+        subject.changes_rules_of = match self {
+            Self::Approval(ApprovalChange::PutApprovalRule(it)) => Some(it.scope.clone()),
+            Self::Approval(ApprovalChange::DeleteApprovalRule(it)) => Some(it.scope.clone()),
+            _ => None,
         };
-        for (applies, right) in
-            [(destroys, Right::ScheduleKeyDestruction), (changes_access, Right::PutPolicy)]
-        {
-            subject
-                .uses
-                .extend(self.scope().filter(|_| applies).map(|scope| (right.to_string(), scope)));
+        for (scope, effect) in &effects.effects {
+            if let Some(right) = effect.direct_right().filter(|_| effect.can_need_approval()) {
+                let used = (right.to_string(), scope.clone());
+                if !subject.uses.contains(&used) {
+                    subject.uses.push(used);
+                }
+            }
         }
+    }
+
+    /// What approvers see of this change if it has no HTTP request of the native API.
+    pub fn approval_details(&self) -> Vec<(String, String)> {
+        let mut details = self.audit_details();
+        let texts = self.sensitive_fields().into_iter();
+        details.extend(texts.map(|(name, text)| (name, text.to_owned())));
+        let document = match self {
+            Self::Access(AccessChange::PutGrant(grant)) => {
+                details.extend(grant.0.approval_details());
+                None
+            }
+            Self::Policy(PolicyChange::PutPolicyDocument(put)) => Some(&put.document),
+            Self::Key(KeyChange::CreateTaggedKey(new)) => new.policy.as_ref(),
+            _ => None,
+        };
+        if let Some(document) = document {
+            // The document decides, and its translation would only distract from it.
+            details.retain(|(name, _)| name != "text");
+            details.push(("document".into(), document.text.clone()));
+        }
+        details
     }
 
     /// The resource that this change modifies or depends on, if any.
     pub fn approval_target(&self) -> Option<ApprovalTarget> {
         Some(match self {
-            // The key's name is random, so it differs between the request and its execution.
-            Self::Key(KeyChange::CreateTaggedKey(_)) => return None,
             Self::Key(change) => ApprovalTarget::Key(
                 change.affected_key().0.clone(),
                 change.affected_key().1.clone(),

@@ -1,5 +1,7 @@
 //! Approval rules, and which of them apply to a request.
 
+use std::collections::BTreeSet;
+
 use model_types::{AuthMethod, Name, Namespace, Revision, Right, Scope, Span, TokenRole};
 use serde::{Deserialize, Serialize};
 
@@ -33,9 +35,10 @@ pub struct Quorum {
 /// The properties of a request that decide which approval rules apply to it.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct ApprovalSubject {
-    /// The namespace whose rules apply besides those of the cluster.
+    /// The namespace that the request is addressed to, if any.
     pub namespace: Option<Namespace>,
-    /// The permissions that the request uses, by name, and the resources that it uses them on.
+    /// The permissions that the request uses, by name, and the resources that it uses them on. An
+    /// effect counts as a use of the permission of its most direct route.
     pub uses: Vec<(String, Scope)>,
     /// The scope whose approval rules the request changes.
     pub changes_rules_of: Option<Scope>,
@@ -77,9 +80,11 @@ impl ApprovalRule {
 }
 
 impl ApprovalSubject {
-    /// The scope in which approvers must have their role.
+    /// The scope in which approvers must have their role. It contains all that the request affects.
     pub fn scope(&self) -> Scope {
-        self.namespace.clone().map_or(Scope::Cluster, Scope::Namespace)
+        let own = self.namespace.clone().map(Scope::Namespace);
+        own.filter(|own| self.uses.iter().all(|(_, scope)| own.contains(scope)))
+            .unwrap_or(Scope::Cluster)
     }
 
     /// The quorums that must all approve the request under the current rules.
@@ -90,8 +95,10 @@ impl ApprovalSubject {
     ) -> Result<Vec<Quorum>, StateReadError> {
         let mut quorums: Vec<_> =
             self.needs_second_admin.then_some(Quorum::SECOND_ADMIN).into_iter().collect();
+        let affected = self.uses.iter().filter_map(|(_, scope)| scope.namespace());
+        let namespaces: BTreeSet<_> = affected.chain(&self.namespace).cloned().collect();
         for scope in
-            [Scope::Cluster].into_iter().chain(self.namespace.clone().map(Scope::Namespace))
+            [Scope::Cluster].into_iter().chain(namespaces.into_iter().map(Scope::Namespace))
         {
             let rules = view::approval_rules(records, &scope)?;
             // A change to the rules must satisfy the strictest rule. Otherwise one person could

@@ -25,6 +25,11 @@ pub fn approval_rules(
     range(records, &rule_record(scope, ""), None, usize::MAX)
 }
 
+/// Whether the cluster or any namespace has a rule.
+pub fn has_approval_rules(records: &dyn Records) -> Result<bool, StateReadError> {
+    Ok(!records.scan(&[tables::APPROVAL_RULE], None, 1)?.is_empty())
+}
+
 pub fn approval(records: &dyn Records, id: ApprovalId) -> Result<Option<Approval>, StateReadError> {
     read(records, &approval_record(id))
 }

@@ -5,42 +5,21 @@ use std::collections::BTreeMap;
 use model_types::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::state::{AUDIT_FORMAT, PruneCause, RequestTally};
+use super::state::{PruneCause, RequestTally};
 use crate::keys::CreateKey;
 use crate::machine::changes;
 
 changes! {
+    // Allow checkpoint signing on a nearly full disk, because it helps to free space: expired audit
+    // files are deleted only after their pruning is included in a signed and cosigned checkpoint.
     /// A maintenance change to the audit log.
-    AuditChange {
-        BeginAudit -> (),
-        AddAuditKey -> (),
-        SealHead -> (),
-        Cosign -> (),
-        Tally -> (),
-        PruneAudit -> (),
-    }
-}
-
-impl AuditChange {
-    /// Returns the version of the replicated state's format that introduced this change. The
-    /// cluster must be upgraded to at least that version before the change is accepted.
-    #[expect(clippy::unused_self, reason = "all change enums have the same methods")]
-    pub(crate) fn format(&self) -> u16 {
-        AUDIT_FORMAT
-    }
-
-    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
-    pub(crate) fn may_use_reserve(&self) -> bool {
-        // Allow checkpoint signing on a nearly full disk, because it helps to free space: expired
-        // audit files are deleted only after their pruning is included in a signed and cosigned
-        // checkpoint.
-        !matches!(self, Self::Tally(_))
-    }
-
-    /// Whether this change stores text supplied by a client. If so, the state machine checks that
-    /// the records it writes stay within the size limit.
-    pub(crate) fn stores_caller_text(&self) -> bool {
-        matches!(self, Self::BeginAudit(_))
+    AuditChange(change) {
+        BeginAudit -> (), since 4, reserve true, text true, sensitive [];
+        AddAuditKey -> (), since 4, reserve true, text false, sensitive [];
+        SealHead -> (), since 4, reserve true, text false, sensitive [];
+        Cosign -> (), since 4, reserve true, text false, sensitive [];
+        Tally -> (), since 4, reserve false, text false, sensitive [];
+        PruneAudit -> (), since 4, reserve true, text false, sensitive [];
     }
 }
 

@@ -4,16 +4,16 @@
 //! uses `Debug` output or error messages, and golden files pin the leaves.
 
 use merkle_log::{KeyUseOf, Leaf, LeafText, Outcome};
-use model_types::{Label, Namespace, Retention, Roles, Version};
+use model_types::{Namespace, Retention, Roles, Version};
 
 use super::change::AuditChange;
-use crate::access::{self, AccessChange};
+use crate::access::{self};
 use crate::cluster::{
     ClusterChange, KekPolicyPatch, PatchAuditSettings, PatchKeySettings, PatchSafeguards,
     SettingsPatch,
 };
 use crate::joins::JoinChange;
-use crate::keys::{self, CreateKey, Edit, KeyChange, KeyPatch, LifecyclePatch, LifecycleStep};
+use crate::keys::{self, CreateKey, Edit, KeyChange, KeyPatch, LifecyclePatch};
 use crate::kits::KitChange;
 use crate::machine::details::{Details, list, non_empty_list, span, text};
 use crate::machine::{ApplyContext, Change, Command, Principal, Receipt, StateReadError};
@@ -99,65 +99,6 @@ impl Change {
             .into_iter()
             .filter_map(|(name, value)| Some((name.to_owned(), value?)))
             .collect()
-    }
-
-    /// Returns the change's sensitive caller-supplied fields as name-value pairs. The audit leaf
-    /// stores only HMACs of the values.
-    pub fn sensitive_fields(&self) -> Vec<(String, &str)> {
-        let label = |name: &Label| format!("label {}", name.as_str());
-        let mut texts = Vec::new();
-        let (new, patch) =
-            if let Self::Key(change) = self { key_metadata(change) } else { (None, None) };
-        if let Some(it) = new {
-            texts.push(("description".into(), it.description.as_str()));
-            texts.extend(it.labels.iter().map(|(name, value)| (label(name), value.as_str())));
-        } else if let Some(patch) = patch {
-            texts.extend(patch.description.as_deref().map(|text| ("description".into(), text)));
-            let set = patch.labels.iter();
-            texts.extend(
-                set.filter_map(|(name, value)| Some((label(name), value.as_ref()?.as_str()))),
-            );
-        } else if let Self::Key(KeyChange::TakeStep(it)) = self
-            && let LifecycleStep::Compromise { reason, .. } = &it.step
-        {
-            texts.push(("reason".into(), reason));
-        } else if let Self::Key(KeyChange::AcceptExposure(it)) = self {
-            texts.push(("reason".into(), &it.reason));
-        } else if let Self::Key(KeyChange::CreateObject(it)) = self {
-            texts.extend(attribute_texts(&it.object.attributes));
-        } else if let Self::Key(KeyChange::SetAttributes(it)) = self {
-            texts.extend(attribute_texts(&it.attributes));
-        } else if let Self::Access(AccessChange::RegisterCertificate(it)) = self {
-            texts.push(("name".into(), &it.name));
-        } else if let Self::Access(AccessChange::CreateAccessKey(it)) = self {
-            texts.push(("name".into(), &it.name));
-        } else if let Self::Key(KeyChange::SetTags(it)) = self {
-            texts.extend(it.set.iter().map(|(name, value)| (format!("tag {name}"), &value[..])));
-        } else if let Self::Access(AccessChange::CreateToken(it)) = self {
-            texts.push(("name".into(), &it.name));
-        } else if let Some(it) = self.issued_token()
-            && it.details.session.is_none()
-        {
-            texts.push(("name".into(), &it.name));
-        }
-        texts.retain(|(_, text)| !text.is_empty());
-        texts
-    }
-}
-
-fn attribute_texts(attributes: &[keys::Attribute]) -> impl Iterator<Item = (String, &str)> {
-    attributes.iter().filter_map(|it| Some((format!("attribute {}", it.name), it.value.text()?)))
-}
-
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others have no description and no labels")]
-fn key_metadata(change: &KeyChange) -> (Option<&CreateKey>, Option<&KeyPatch>) {
-    match change {
-        KeyChange::CreateKey(it) => (Some(it), None),
-        KeyChange::CreateTaggedKey(it) => (Some(&it.key), None),
-        KeyChange::CreateKeyWith(it) => (Some(&it.key), None),
-        KeyChange::UpdateKey(it) => (None, Some(&it.patch)),
-        KeyChange::AmendKey(it) => (None, Some(&it.patch)),
-        _ => (None, None),
     }
 }
 

@@ -9,39 +9,10 @@ use crate::machine::changes;
 
 changes! {
     /// A change to the cluster's CA.
-    AuthorityChange {
-        RotateAuthority -> (),
-        AdvanceAuthority -> (),
-        DropFormerAuthority -> (),
-    }
-}
-
-impl AuthorityChange {
-    /// Returns the version of the replicated state's format that introduced this change. The
-    /// cluster must be upgraded to at least that version before the change is accepted.
-    pub(crate) fn format(&self) -> u16 {
-        match self {
-            Self::RotateAuthority(_) | Self::AdvanceAuthority(_) | Self::DropFormerAuthority(_) => {
-                3
-            }
-        }
-    }
-
-    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
-    pub(crate) fn may_use_reserve(&self) -> bool {
-        match self {
-            Self::DropFormerAuthority(_) => true,
-            Self::RotateAuthority(_) | Self::AdvanceAuthority(_) => false,
-        }
-    }
-
-    /// Whether this change stores text supplied by a client. If so, the state machine checks that
-    /// the records it writes stay within the size limit.
-    pub(crate) fn stores_caller_text(&self) -> bool {
-        match self {
-            Self::RotateAuthority(_) => true,
-            Self::AdvanceAuthority(_) | Self::DropFormerAuthority(_) => false,
-        }
+    AuthorityChange(change) {
+        RotateAuthority -> (), since 3, reserve false, text true, sensitive [];
+        AdvanceAuthority -> (), since 3, reserve false, text false, sensitive [];
+        DropFormerAuthority -> (), since 3, reserve true, text false, sensitive [];
     }
 }
 

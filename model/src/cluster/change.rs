@@ -7,91 +7,41 @@ use serde::{Deserialize, Serialize};
 use trust::Operators;
 
 use super::settings::{
-    CertificateNames, KekPolicy, KekPolicyPatch, ProtocolSettingsPatch, SAFEGUARDS_FORMAT,
-    SERVE_ON_FORMAT, SafeguardsPatch, Settings, SettingsPatch,
+    CertificateNames, KekPolicy, KekPolicyPatch, ProtocolSettingsPatch, SafeguardsPatch, Settings,
+    SettingsPatch,
 };
-use crate::access::{ACCESS_FORMAT, Token};
-use crate::audit::{AUDIT_FORMAT, AuditSettingsPatch};
+use crate::access::Token;
+use crate::audit::AuditSettingsPatch;
 use crate::authority::Authority;
 use crate::kek::NewEpoch;
-use crate::keys::{CreateKey, KMIP_FORMAT, KeySettingsPatch, LIFECYCLE_FORMAT};
+use crate::keys::{CreateKey, KeySettingsPatch};
 use crate::machine::changes;
 use crate::members::Member;
 
 changes! {
+    // Allow state format upgrades on a nearly full disk, because an upgrade must be able to finish.
+    // Allow changes to audit settings too, because a shorter retention frees space.
     /// A cluster-wide change.
-    ClusterChange {
-        Initialise -> (),
-        Tick -> (),
-        PatchSettings -> (Settings, Revision),
-        PatchKekPolicy -> (Settings, KekPolicy, Revision),
-        SwitchFormat -> (),
-        BeginCertificateNames -> (),
-        PatchSafeguards -> (Settings, KekPolicy, Revision),
-        PatchAuditSettings -> (Settings, KekPolicy, Revision),
-        PatchKeySettings -> (Settings, KekPolicy, Revision),
-        PatchMinting -> (Settings, KekPolicy, Revision),
-        PatchServeOn -> (Settings, KekPolicy, Revision),
-        PatchProtocolSettings -> (Settings, KekPolicy, Revision),
-    }
-}
-
-impl ClusterChange {
-    /// Returns the version of the replicated state's format that introduced this change. The
-    /// cluster must be upgraded to at least that version before the change is accepted.
-    pub(crate) fn format(&self) -> u16 {
-        match self {
-            Self::Initialise(_)
-            | Self::Tick(_)
-            | Self::PatchSettings(_)
-            | Self::SwitchFormat(_) => 1,
-            Self::PatchKekPolicy(_) => 3,
-            Self::BeginCertificateNames(_) | Self::PatchSafeguards(_) => SAFEGUARDS_FORMAT,
-            Self::PatchAuditSettings(_) => AUDIT_FORMAT,
-            Self::PatchKeySettings(_) => LIFECYCLE_FORMAT,
-            Self::PatchMinting(_) => ACCESS_FORMAT,
-            Self::PatchServeOn(_) => SERVE_ON_FORMAT,
-            Self::PatchProtocolSettings(_) => KMIP_FORMAT,
-        }
-    }
-
-    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
-    pub(crate) fn may_use_reserve(&self) -> bool {
-        match self {
-            // Allow state format upgrades on a nearly full disk, because an upgrade must be able to
-            // finish. Allow changes to audit settings too, because a shorter retention frees space.
-            Self::SwitchFormat(_)
-            | Self::PatchAuditSettings(_)
-            | Self::Initialise(_)
-            | Self::Tick(_)
-            | Self::BeginCertificateNames(_) => true,
-            Self::PatchKeySettings(_)
-            | Self::PatchServeOn(_)
-            | Self::PatchProtocolSettings(_)
-            | Self::PatchMinting(_)
-            | Self::PatchSafeguards(_)
-            | Self::PatchSettings(_)
-            | Self::PatchKekPolicy(_) => false,
-        }
-    }
-
-    /// Whether this change stores text supplied by a client. If so, the state machine checks that
-    /// the records it writes stay within the size limit.
-    pub(crate) fn stores_caller_text(&self) -> bool {
-        match self {
-            Self::Initialise(_)
-            | Self::Tick(_)
-            | Self::PatchSettings(_)
-            | Self::PatchKekPolicy(_)
-            | Self::BeginCertificateNames(_)
-            | Self::SwitchFormat(_) => false,
-            Self::PatchSafeguards(_)
-            | Self::PatchAuditSettings(_)
-            | Self::PatchKeySettings(_)
-            | Self::PatchServeOn(_)
-            | Self::PatchProtocolSettings(_)
-            | Self::PatchMinting(_) => true,
-        }
+    ClusterChange(change) {
+        Initialise -> (), since 1, reserve true, text false, sensitive [];
+        Tick -> (), since 1, reserve true, text false, sensitive [];
+        PatchSettings -> (Settings, Revision), since 1, reserve false, text false, sensitive [];
+        PatchKekPolicy -> (Settings, KekPolicy, Revision), since 3, reserve false, text false,
+            sensitive [];
+        SwitchFormat -> (), since 1, reserve true, text false, sensitive [];
+        BeginCertificateNames -> (), since 4, reserve true, text false, sensitive [];
+        PatchSafeguards -> (Settings, KekPolicy, Revision), since 4, reserve false, text true,
+            sensitive [];
+        PatchAuditSettings -> (Settings, KekPolicy, Revision), since 4, reserve true, text true,
+            sensitive [];
+        PatchKeySettings -> (Settings, KekPolicy, Revision), since 4, reserve false, text true,
+            sensitive [];
+        PatchMinting -> (Settings, KekPolicy, Revision), since 4, reserve false, text true,
+            sensitive [];
+        PatchServeOn -> (Settings, KekPolicy, Revision), since 5, reserve false, text true,
+            sensitive [];
+        PatchProtocolSettings -> (Settings, KekPolicy, Revision), since 5, reserve false, text true,
+            sensitive [];
     }
 }
 

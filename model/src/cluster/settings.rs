@@ -78,9 +78,6 @@ pub struct KekPolicyPatch {
 /// their signatures.
 pub const SAFEGUARDS_FORMAT: u16 = 4;
 
-/// The first version of the state format in which followers can compute cryptographic operations.
-pub(super) const SERVE_ON_FORMAT: u16 = 5;
-
 /// The settings that restrict what clients of other protocols, such as KMIP, may do with keys.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct ProtocolSettings {

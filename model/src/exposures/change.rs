@@ -9,35 +9,9 @@ use crate::members::Member;
 
 changes! {
     /// A change in response to a lost or stolen HSM.
-    ExposureChange {
-        EvictLost -> Member,
-        RotateExposed -> (),
-    }
-}
-
-impl ExposureChange {
-    /// Returns the version of the replicated state's format that introduced this change. The
-    /// cluster must be upgraded to at least that version before the change is accepted.
-    pub(crate) fn format(&self) -> u16 {
-        match self {
-            Self::EvictLost(_) | Self::RotateExposed(_) => 3,
-        }
-    }
-
-    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
-    pub(crate) fn may_use_reserve(&self) -> bool {
-        match self {
-            Self::EvictLost(_) => true,
-            Self::RotateExposed(_) => false,
-        }
-    }
-
-    /// Whether this change stores text supplied by a client. If so, the state machine checks that
-    /// the records it writes stay within the size limit.
-    pub(crate) fn stores_caller_text(&self) -> bool {
-        match self {
-            Self::EvictLost(_) | Self::RotateExposed(_) => false,
-        }
+    ExposureChange(change) {
+        EvictLost -> Member, since 3, reserve true, text false, sensitive [];
+        RotateExposed -> (), since 3, reserve false, text false, sensitive [];
     }
 }
 

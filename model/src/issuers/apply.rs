@@ -8,13 +8,13 @@ use super::change::{IssuerChange, JwksFetchAttempt, NoteKeys, PutIssuer};
 use super::state::{Issuer, IssuerBody, JwksFetchStatus};
 use super::{record_keys as at, view};
 use crate::access::PutOutcome;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Noun, Receipt, Records, Reject};
 
 impl ApplyContext<'_> {
     pub(crate) fn change_issuers(&mut self, change: &IssuerChange) -> Result<Receipt, ApplyError> {
         self.access()?;
         let before = view::issuer(&self.draft, change.name())?;
-        let missing = || Reject::NotFound(format!("the issuer {}", change.name()));
+        let missing = || Reject::not_found(Noun::ISSUER, change.name());
         match change {
             IssuerChange::PutIssuer(it) => return self.put_issuer(it, before),
             IssuerChange::DeleteIssuer(it) => {
@@ -42,7 +42,7 @@ impl ApplyContext<'_> {
         Reject::check_revision(expected, before.as_ref().map(|it| it.revision))?;
         let is_new = before.is_none();
         if is_new && view::issuers(&self.draft)?.len() >= ISSUERS_MAX {
-            return Err(Reject::QuotaExceeded(format!("issuers: at most {ISSUERS_MAX}")).into());
+            return Err(Reject::quota("issuers", ISSUERS_MAX).into());
         }
         let body = before.as_ref().map(|it| view::issuer_body(&self.draft, it)).transpose()?;
         let revision = match before.zip(body).filter(|(_, body)| body.config == config) {

@@ -11,39 +11,17 @@ use crate::machine::changes;
 use crate::machine::details::{Details, non_empty_list, span, text};
 
 changes! {
+    // Revocations must work on a nearly full disk, and any change to a credential issuer may revoke
+    // one of its signing keys. So all of these changes are allowed.
     /// A change to a credential issuer.
-    IssuerChange {
-        PutIssuer -> PutOutcome,
-        DeleteIssuer -> (),
-        NoteKeys -> (),
+    IssuerChange(change) {
+        PutIssuer -> PutOutcome, since change.format(), reserve true, text true, sensitive [];
+        DeleteIssuer -> (), since 4, reserve true, text false, sensitive [];
+        NoteKeys -> (), since 4, reserve true, text true, sensitive [];
     }
 }
 
 impl IssuerChange {
-    /// Returns the version of the replicated state's format that introduced this change. The
-    /// cluster must be upgraded to at least that version before the change is accepted.
-    pub(crate) fn format(&self) -> u16 {
-        let Self::PutIssuer(put) = self else { return ACCESS_FORMAT };
-        match put.config.vouches {
-            CredentialRules::Jwts(_) | CredentialRules::Certificates(_) => ACCESS_FORMAT,
-            CredentialRules::JwtsWithOptions(..) => ISSUER_OPTIONS_FORMAT,
-        }
-    }
-
-    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
-    #[expect(clippy::unused_self, reason = "all change enums have the same methods")]
-    pub(crate) fn may_use_reserve(&self) -> bool {
-        // Revocations must work on a nearly full disk, and any change to a credential issuer may
-        // revoke one of its signing keys. So all of these changes are allowed.
-        true
-    }
-
-    /// Whether this change stores text supplied by a client. If so, the state machine checks that
-    /// the records it writes stay within the size limit.
-    pub(crate) fn stores_caller_text(&self) -> bool {
-        matches!(self, Self::PutIssuer(_) | Self::NoteKeys(_))
-    }
-
     pub(crate) fn name(&self) -> &Name {
         match self {
             Self::PutIssuer(it) => &it.name,
@@ -143,4 +121,13 @@ pub struct NoteKeys {
     /// The fetched keys, or `None` if they are unchanged or the fetch failed.
     pub keys: Option<Vec<JwtKey>>,
     pub fetch: JwksFetchAttempt,
+}
+
+impl PutIssuer {
+    fn format(&self) -> u16 {
+        match self.config.vouches {
+            CredentialRules::Jwts(_) | CredentialRules::Certificates(_) => ACCESS_FORMAT,
+            CredentialRules::JwtsWithOptions(..) => ISSUER_OPTIONS_FORMAT,
+        }
+    }
 }

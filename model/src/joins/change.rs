@@ -10,55 +10,14 @@ use crate::members::Member;
 
 changes! {
     /// A change to join tokens or join requests.
-    JoinChange {
-        CreateJoinToken -> JoinToken,
-        RequestJoin -> Join,
-        ApplyToJoin -> Join,
-        ApproveJoin -> Member,
-        GrantJoins -> (),
-        AdmitGranted -> Member,
-        RevokeJoinToken -> (),
-    }
-}
-
-impl JoinChange {
-    /// Returns the version of the replicated state's format that introduced this change. The
-    /// cluster must be upgraded to at least that version before the change is accepted.
-    pub(crate) fn format(&self) -> u16 {
-        match self {
-            Self::CreateJoinToken(_) | Self::RequestJoin(_) | Self::ApproveJoin(_) => 1,
-            Self::ApplyToJoin(_)
-            | Self::GrantJoins(_)
-            | Self::AdmitGranted(_)
-            | Self::RevokeJoinToken(_) => 3,
-        }
-    }
-
-    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
-    pub(crate) fn may_use_reserve(&self) -> bool {
-        match self {
-            Self::CreateJoinToken(_)
-            | Self::RequestJoin(_)
-            | Self::ApplyToJoin(_)
-            | Self::ApproveJoin(_)
-            | Self::GrantJoins(_)
-            | Self::AdmitGranted(_)
-            | Self::RevokeJoinToken(_) => true,
-        }
-    }
-
-    /// Whether this change stores text supplied by a client. If so, the state machine checks that
-    /// the records it writes stay within the size limit.
-    pub(crate) fn stores_caller_text(&self) -> bool {
-        match self {
-            Self::CreateJoinToken(_)
-            | Self::RequestJoin(_)
-            | Self::ApplyToJoin(_)
-            | Self::ApproveJoin(_)
-            | Self::GrantJoins(_)
-            | Self::AdmitGranted(_) => true,
-            Self::RevokeJoinToken(_) => false,
-        }
+    JoinChange(change) {
+        CreateJoinToken -> JoinToken, since 1, reserve true, text true, sensitive [];
+        RequestJoin -> Join, since 1, reserve true, text true, sensitive [];
+        ApplyToJoin -> Join, since 3, reserve true, text true, sensitive [];
+        ApproveJoin -> Member, since 1, reserve true, text true, sensitive [];
+        GrantJoins -> (), since 3, reserve true, text true, sensitive [];
+        AdmitGranted -> Member, since 3, reserve true, text true, sensitive [];
+        RevokeJoinToken -> (), since 3, reserve true, text false, sensitive [];
     }
 }
 

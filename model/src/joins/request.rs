@@ -7,7 +7,7 @@ use super::change::{JoinApplication, RequestJoin};
 use super::state::{Enrolment, Join, JoinStatus, JoinToken};
 use super::{record_keys as at, view};
 use crate::machine::records::read;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
+use crate::machine::{ApplyContext, ApplyError, Noun, Receipt, Reject};
 use crate::members::{self, Member, MembershipState};
 
 impl ApplyContext<'_> {
@@ -39,7 +39,7 @@ impl ApplyContext<'_> {
         let taken = members.iter().any(|member| member.name == request.name)
             || joins.iter().any(|join| join.statement.name == request.name);
         if taken {
-            return Err(Reject::AlreadyExists(format!("the node {}", request.name)).into());
+            return Err(Reject::already_exists(Noun::NAMED_NODE, &request.name).into());
         }
         if members.iter().any(|member| request.shares_a_key(member))
             || joins.iter().any(|join| request.has_a_key_of(&join.statement))
@@ -74,7 +74,7 @@ impl ApplyContext<'_> {
         if let Some(replaced) = request.replaces {
             let position = members.iter().position(|member| member.node == replaced);
             let Some(position) = position else {
-                return Err(Reject::NotFound(format!("node {replaced}")).into());
+                return Err(Reject::not_found(Noun::NODE, replaced).into());
             };
             let member = members.swap_remove(position);
             if member.name != request.name {
@@ -84,7 +84,7 @@ impl ApplyContext<'_> {
             }
         }
         if members.iter().any(|member| member.name == request.name) {
-            return Err(Reject::AlreadyExists(format!("the node {}", request.name)).into());
+            return Err(Reject::already_exists(Noun::NAMED_NODE, &request.name).into());
         }
         // Reject a node that has the same HSM key as an existing member. The two would count as
         // independent holders of the KEK, although one HSM failure would take out both.

@@ -11,53 +11,13 @@ use crate::machine::changes;
 
 changes! {
     /// A change to a KEK epoch.
-    KekChange {
-        ProposeEpoch -> KekEpoch,
-        ProposeEscrowedEpoch -> KekEpoch,
-        AcknowledgeEpoch -> KekEpoch,
-        Rewrap -> u32,
-        RetireEpoch -> KekEpoch,
-        ForgetEpoch -> KekEpoch,
-    }
-}
-
-impl KekChange {
-    /// Returns the version of the replicated state's format that introduced this change. The
-    /// cluster must be upgraded to at least that version before the change is accepted.
-    pub(crate) fn format(&self) -> u16 {
-        match self {
-            Self::ProposeEpoch(_)
-            | Self::AcknowledgeEpoch(_)
-            | Self::Rewrap(_)
-            | Self::RetireEpoch(_)
-            | Self::ForgetEpoch(_) => 1,
-            Self::ProposeEscrowedEpoch(_) => 2,
-        }
-    }
-
-    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
-    pub(crate) fn may_use_reserve(&self) -> bool {
-        match self {
-            Self::ProposeEpoch(_)
-            | Self::ProposeEscrowedEpoch(_)
-            | Self::AcknowledgeEpoch(_)
-            | Self::RetireEpoch(_)
-            | Self::ForgetEpoch(_) => true,
-            Self::Rewrap(_) => false,
-        }
-    }
-
-    /// Whether this change stores text supplied by a client. If so, the state machine checks that
-    /// the records it writes stay within the size limit.
-    pub(crate) fn stores_caller_text(&self) -> bool {
-        match self {
-            Self::ProposeEpoch(_)
-            | Self::ProposeEscrowedEpoch(_)
-            | Self::AcknowledgeEpoch(_)
-            | Self::Rewrap(_)
-            | Self::RetireEpoch(_)
-            | Self::ForgetEpoch(_) => false,
-        }
+    KekChange(change) {
+        ProposeEpoch -> KekEpoch, since 1, reserve true, text false, sensitive [];
+        ProposeEscrowedEpoch -> KekEpoch, since 2, reserve true, text false, sensitive [];
+        AcknowledgeEpoch -> KekEpoch, since 1, reserve true, text false, sensitive [];
+        Rewrap -> u32, since 1, reserve false, text false, sensitive [];
+        RetireEpoch -> KekEpoch, since 1, reserve true, text false, sensitive [];
+        ForgetEpoch -> KekEpoch, since 1, reserve true, text false, sensitive [];
     }
 }
 

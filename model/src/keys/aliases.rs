@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{Key, KeyChangeTarget, view};
 use crate::machine::records::{range, read};
 use crate::machine::tables::{self, record_key};
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject, StateReadError};
+use crate::machine::{ApplyContext, ApplyError, Noun, Receipt, Records, Reject, StateReadError};
 
 /// An alias, which is unique among the aliases and the keys of its namespace.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -89,17 +89,18 @@ impl ApplyContext<'_> {
             (_, None) => {
                 return Err(Reject::AlreadyExists(format!("an alias or key named {name}")).into());
             }
-            (None, Some(_)) => return Err(Reject::NotFound(format!("the alias {name}")).into()),
+            (None, Some(_)) => return Err(Reject::not_found(Noun::ALIAS, name).into()),
             (Some(before), Some(previous)) if before.key == *previous => {
                 self.draft.remove(index(before.key_id, name));
             }
             (Some(_), Some(_)) => return Err(Reject::StaleVersion { current: key.latest() }.into()),
         }
         if alias_names(&self.draft, key.id)?.len() >= KEY_ALIASES_MAX {
-            return Err(Reject::QuotaExceeded(format!(
-                "aliases of the key {}: at most {KEY_ALIASES_MAX}",
-                key.name
-            ))
+            return Err(Reject::quota_of(
+                "aliases",
+                format_args!("the key {}", key.name),
+                KEY_ALIASES_MAX,
+            )
             .into());
         }
         let created_at = before.map_or(self.now, |it| it.created_at);
@@ -120,7 +121,7 @@ impl ApplyContext<'_> {
         DeleteAlias { target, name }: &DeleteAlias,
     ) -> Result<Receipt, ApplyError> {
         let alias = alias(&self.draft, &target.namespace, name)?;
-        let alias = alias.ok_or_else(|| Reject::NotFound(format!("the alias {name}")))?;
+        let alias = alias.ok_or_else(|| Reject::not_found(Noun::ALIAS, name))?;
         if alias.key != target.name {
             return Err(
                 Reject::StaleVersion { current: self.load_key(alias.key_id)?.latest() }.into()

@@ -7,170 +7,68 @@ use serde::{Deserialize, Serialize};
 
 use super::attributes::{Attribute, KMIP_FORMAT, KeyAttributes, KmipProperties, Restrictions};
 use super::given;
-use super::lifecycle::{ImportMetadata, LIFECYCLE_FORMAT, LifecyclePatch, STAGING_FORMAT};
+use super::lifecycle::{ImportMetadata, LIFECYCLE_FORMAT, LifecyclePatch};
 use super::state::{Key, KeyTraits, KeyVersion, WrappedMaterial};
 use super::step::LifecycleStep;
-use super::transit::{TRANSIT_FORMAT, TransitProperties};
+use super::transit::TransitProperties;
 use super::{CreateTaggedKey, DeleteAlias, PutAlias, SetTags};
+use crate::machine::details::field;
 use crate::machine::{Receipt, changes};
 use crate::operations::Usage;
 
 changes! {
+    // `TakeStep` can store caller-supplied text: the reason why a key is marked as compromised. It
+    // still needs no record size check, because every key record has space reserved for that text.
     /// A change to a key or key version.
-    KeyChange {
-        CreateKey -> Key,
-        UpdateKey -> Key,
-        RotateKey -> Key,
-        EnableKey -> Key,
-        DisableKey -> Key,
-        ScheduleKeyDestruction -> Key,
-        CancelKeyDestruction -> Key,
-        EnableVersion -> (KeyId, KeyVersion),
-        DisableVersion -> (KeyId, KeyVersion),
-        ScheduleVersionDestruction -> (KeyId, KeyVersion),
-        CancelVersionDestruction -> (KeyId, KeyVersion),
-        CreateKeyWith -> Key,
-        AmendKey -> Key,
-        TakeStep -> Receipt,
-        SetPrimary -> Key,
-        BeginImport -> Key,
-        ImportMaterial -> Key,
-        RestoreKey -> Key,
-        StoreChain -> (KeyId, KeyVersion),
-        StageVersion -> Key,
-        AcceptExposure -> Key,
-        CreateObject -> Key,
-        SetAttributes -> Key,
-        RevokeObject -> Key,
-        RestoreKeyWith -> Key,
-        PutTransitKey -> Key,
-        PutAlias -> Key,
-        DeleteAlias -> Key,
-        SetTags -> Key,
-        CreateTaggedKey -> Key,
-        DeleteMaterial -> Key,
+    KeyChange(change) {
+        CreateKey -> Key, since change.format(), reserve false, text true,
+            sensitive [change.sensitive_fields()];
+        UpdateKey -> Key, since 1, reserve false, text true,
+            sensitive [change.patch.sensitive_fields()];
+        RotateKey -> Key, since 1, reserve false, text false, sensitive [];
+        EnableKey -> Key, since 1, reserve false, text false, sensitive [];
+        DisableKey -> Key, since 1, reserve true, text false, sensitive [];
+        ScheduleKeyDestruction -> Key, since 1, reserve true, text false, sensitive [];
+        CancelKeyDestruction -> Key, since 1, reserve true, text false, sensitive [];
+        EnableVersion -> (KeyId, KeyVersion), since 1, reserve false, text false, sensitive [];
+        DisableVersion -> (KeyId, KeyVersion), since 1, reserve true, text false, sensitive [];
+        ScheduleVersionDestruction -> (KeyId, KeyVersion), since 1, reserve true, text false,
+            sensitive [];
+        CancelVersionDestruction -> (KeyId, KeyVersion), since 1, reserve true, text false,
+            sensitive [];
+        CreateKeyWith -> Key, since change.key.format().max(4), reserve false, text true,
+            sensitive [change.key.sensitive_fields()];
+        AmendKey -> Key, since 4, reserve false, text true,
+            sensitive [change.patch.sensitive_fields()];
+        TakeStep -> Receipt, since 4,
+            reserve !matches!(change.step, LifecycleStep::Activate | LifecycleStep::Enable),
+            text false, sensitive [change.step.sensitive_fields()];
+        SetPrimary -> Key, since 4, reserve false, text false, sensitive [];
+        BeginImport -> Key, since 4, reserve false, text false, sensitive [];
+        ImportMaterial -> Key, since 4, reserve false, text false, sensitive [];
+        RestoreKey -> Key, since change.key.since_format().max(4), reserve false, text true,
+            sensitive [];
+        StoreChain -> (KeyId, KeyVersion), since 4, reserve false, text false, sensitive [];
+        StageVersion -> Key, since 5, reserve false, text false, sensitive [];
+        AcceptExposure -> Key, since 5, reserve false, text false,
+            sensitive [field("reason", &change.reason)];
+        CreateObject -> Key, since 5, reserve false, text true,
+            sensitive [Attribute::sensitive_fields(&change.object.attributes)];
+        SetAttributes -> Key, since 5, reserve false, text true,
+            sensitive [Attribute::sensitive_fields(&change.attributes)];
+        RevokeObject -> Key, since 5, reserve true, text false, sensitive [];
+        RestoreKeyWith -> Key, since 5, reserve false, text true, sensitive [];
+        PutTransitKey -> Key, since 5, reserve false, text true, sensitive [];
+        PutAlias -> Key, since 5, reserve false, text false, sensitive [];
+        DeleteAlias -> Key, since 5, reserve false, text false, sensitive [];
+        SetTags -> Key, since 5, reserve false, text false, sensitive [change.sensitive_fields()];
+        CreateTaggedKey -> Key, since 5, reserve false, text true,
+            sensitive [change.key.sensitive_fields()];
+        DeleteMaterial -> Key, since 5, reserve true, text false, sensitive [];
     }
 }
 
 impl KeyChange {
-    /// Returns the version of the replicated state's format that introduced this change. The
-    /// cluster must be upgraded to at least that version before the change is accepted.
-    pub(crate) fn format(&self) -> u16 {
-        match self {
-            Self::CreateKey(it) => it.format(),
-            Self::UpdateKey(_)
-            | Self::RotateKey(_)
-            | Self::EnableKey(_)
-            | Self::DisableKey(_)
-            | Self::ScheduleKeyDestruction(_)
-            | Self::CancelKeyDestruction(_)
-            | Self::EnableVersion(_)
-            | Self::DisableVersion(_)
-            | Self::ScheduleVersionDestruction(_)
-            | Self::CancelVersionDestruction(_) => 1,
-            Self::CreateKeyWith(it) => it.key.format().max(LIFECYCLE_FORMAT),
-            Self::RestoreKey(it) => it.key.since_format().max(LIFECYCLE_FORMAT),
-            Self::CreateObject(_)
-            | Self::SetAttributes(_)
-            | Self::RevokeObject(_)
-            | Self::RestoreKeyWith(_) => KMIP_FORMAT,
-            Self::AmendKey(_)
-            | Self::TakeStep(_)
-            | Self::SetPrimary(_)
-            | Self::BeginImport(_)
-            | Self::ImportMaterial(_)
-            | Self::StoreChain(_) => LIFECYCLE_FORMAT,
-            Self::StageVersion(_) => STAGING_FORMAT,
-            Self::AcceptExposure(_) => 5,
-            Self::PutTransitKey(_) => TRANSIT_FORMAT,
-            Self::PutAlias(_)
-            | Self::DeleteAlias(_)
-            | Self::SetTags(_)
-            | Self::CreateTaggedKey(_)
-            | Self::DeleteMaterial(_) => crate::AWS_FORMAT,
-        }
-    }
-
-    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
-    pub(crate) fn may_use_reserve(&self) -> bool {
-        match self {
-            Self::DisableKey(_)
-            | Self::ScheduleKeyDestruction(_)
-            | Self::CancelKeyDestruction(_)
-            | Self::DisableVersion(_)
-            | Self::ScheduleVersionDestruction(_)
-            | Self::RevokeObject(_)
-            | Self::DeleteMaterial(_)
-            | Self::CancelVersionDestruction(_) => true,
-            Self::TakeStep(it) => {
-                !matches!(it.step, LifecycleStep::Activate | LifecycleStep::Enable)
-            }
-            Self::CreateKey(_)
-            | Self::CreateKeyWith(_)
-            | Self::AmendKey(_)
-            | Self::SetPrimary(_)
-            | Self::BeginImport(_)
-            | Self::ImportMaterial(_)
-            | Self::RestoreKey(_)
-            | Self::StoreChain(_)
-            | Self::UpdateKey(_)
-            | Self::RotateKey(_)
-            | Self::EnableKey(_)
-            | Self::StageVersion(_)
-            | Self::AcceptExposure(_)
-            | Self::CreateObject(_)
-            | Self::SetAttributes(_)
-            | Self::RestoreKeyWith(_)
-            | Self::PutTransitKey(_)
-            | Self::PutAlias(_)
-            | Self::DeleteAlias(_)
-            | Self::SetTags(_)
-            | Self::CreateTaggedKey(_)
-            | Self::EnableVersion(_) => false,
-        }
-    }
-
-    /// Whether this change stores text supplied by a client. If so, the state machine checks that
-    /// the records it writes stay within the size limit.
-    pub(crate) fn stores_caller_text(&self) -> bool {
-        match self {
-            Self::CreateKey(_)
-            | Self::CreateKeyWith(_)
-            | Self::UpdateKey(_)
-            | Self::AmendKey(_)
-            | Self::CreateObject(_)
-            | Self::SetAttributes(_)
-            | Self::RestoreKeyWith(_)
-            | Self::PutTransitKey(_)
-            | Self::CreateTaggedKey(_)
-            | Self::RestoreKey(_) => true,
-            // `TakeStep` can store caller-supplied text: the reason why a key is marked as
-            // compromised. It still needs no record size check, because every key record has space
-            // reserved for that text.
-            Self::TakeStep(_)
-            | Self::SetPrimary(_)
-            | Self::BeginImport(_)
-            | Self::ImportMaterial(_)
-            | Self::StoreChain(_)
-            | Self::RotateKey(_)
-            | Self::EnableKey(_)
-            | Self::DisableKey(_)
-            | Self::ScheduleKeyDestruction(_)
-            | Self::CancelKeyDestruction(_)
-            | Self::EnableVersion(_)
-            | Self::DisableVersion(_)
-            | Self::ScheduleVersionDestruction(_)
-            | Self::StageVersion(_)
-            | Self::AcceptExposure(_)
-            | Self::RevokeObject(_)
-            | Self::PutAlias(_)
-            | Self::DeleteAlias(_)
-            | Self::SetTags(_)
-            | Self::DeleteMaterial(_)
-            | Self::CancelVersionDestruction(_) => false,
-        }
-    }
-
     /// Returns the namespace and name of the affected key, and the version if the change targets
     /// one.
     pub(crate) fn affected_key(&self) -> (&Namespace, &KeyName, Option<Version>) {

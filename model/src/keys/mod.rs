@@ -14,6 +14,7 @@ mod notification;
 mod progress;
 pub(crate) mod record_keys;
 mod residual_copies;
+mod sensitive_fields;
 mod settings;
 mod state;
 mod step;

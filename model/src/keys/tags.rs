@@ -75,9 +75,7 @@ impl ApplyContext<'_> {
             self.draft.put(record(key, name), &(name, value));
         }
         if tags(&self.draft, key)?.len() > KEY_TAGS_MAX {
-            return Err(
-                Reject::QuotaExceeded(format!("tags of a key: at most {KEY_TAGS_MAX}")).into()
-            );
+            return Err(Reject::quota_of("tags", "a key", KEY_TAGS_MAX).into());
         }
         Ok(())
     }

@@ -8,36 +8,9 @@ use crate::machine::changes;
 
 changes! {
     /// A change to the set of recovery kits.
-    KitChange {
-        PinKit -> Kit,
-        DropKit -> Kit,
-    }
-}
-
-impl KitChange {
-    /// Returns the version of the replicated state's format that introduced this change. The
-    /// cluster must be upgraded to at least that version before the change is accepted.
-    pub(crate) fn format(&self) -> u16 {
-        match self {
-            Self::PinKit(_) | Self::DropKit(_) => 2,
-        }
-    }
-
-    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
-    pub(crate) fn may_use_reserve(&self) -> bool {
-        match self {
-            Self::DropKit(_) => true,
-            Self::PinKit(_) => false,
-        }
-    }
-
-    /// Whether this change stores text supplied by a client. If so, the state machine checks that
-    /// the records it writes stay within the size limit.
-    pub(crate) fn stores_caller_text(&self) -> bool {
-        match self {
-            Self::PinKit(_) => true,
-            Self::DropKit(_) => false,
-        }
+    KitChange(change) {
+        PinKit -> Kit, since 2, reserve false, text true, sensitive [];
+        DropKit -> Kit, since 2, reserve true, text false, sensitive [];
     }
 }
 

@@ -44,6 +44,15 @@ macro_rules! nouns {
                     $(Self::$noun(change) => change.stores_caller_text(),)+
                 }
             }
+
+            /// Returns the caller's texts in this change. The audit leaf stores only their HMACs.
+            pub fn sensitive_fields(&self) -> crate::SensitiveFields<'_> {
+                let mut fields = match self {
+                    $(Self::$noun(change) => change.sensitive_fields(),)+
+                };
+                fields.retain(|(_, text)| !text.is_empty());
+                fields
+            }
         }
 
         $(

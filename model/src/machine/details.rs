@@ -5,6 +5,13 @@ use model_types::Span;
 /// The name-value details of an audit leaf. Entries whose value is `None` are omitted.
 pub(crate) type Details = Vec<(&'static str, Option<String>)>;
 
+/// The names and values of texts that a caller supplied, which must not appear in the audit log.
+pub type SensitiveFields<'a> = Vec<(String, &'a str)>;
+
+pub(crate) fn field<'a>(name: &str, text: &'a str) -> SensitiveFields<'a> {
+    vec![(name.to_owned(), text)]
+}
+
 #[expect(clippy::unnecessary_wraps, reason = "matches the type of optional details")]
 pub(crate) fn text(value: impl std::fmt::Display) -> Option<String> {
     Some(format!("{value}"))

@@ -1,9 +1,13 @@
 //! The reasons for which the state machine rejects a command.
 
+mod detail;
+
 use model_types::{Epoch, Revision, Time, TokenId, Version};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+pub use self::detail::{EntityKind, RejectDetail};
+pub(crate) use self::detail::{GROUP_BINDINGS_QUOTA, Noun, VERSIONS_QUOTA};
 use crate::keys::KeyState;
 
 /// Why a command was rejected. Variant indexes are stored, so add new variants at the end.

@@ -8,7 +8,7 @@ use super::change::MemberChange;
 use super::state::{Member, MembershipState};
 use super::{record_keys as at, view};
 use crate::machine::records::read;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
+use crate::machine::{ApplyContext, ApplyError, Noun, Receipt, Reject};
 
 impl ApplyContext<'_> {
     pub(crate) fn change_members(&mut self, change: &MemberChange) -> Result<Receipt, ApplyError> {
@@ -57,7 +57,7 @@ impl ApplyContext<'_> {
 
     pub(crate) fn member(&self, node: NodeId) -> Result<Member, ApplyError> {
         Ok(read(&self.draft, &at::member(node))?
-            .ok_or_else(|| Reject::NotFound(format!("node {node}")))?)
+            .ok_or_else(|| Reject::not_found(Noun::NODE, node))?)
     }
 
     pub(crate) fn put_member(&mut self, member: &Member) -> Result<Receipt, ApplyError> {

@@ -11,40 +11,11 @@ use crate::machine::changes;
 
 changes! {
     /// A change to a cluster member or to the set of operators.
-    MemberChange {
-        SetStanding -> Member,
-        MoveMember -> Member,
-        RotateOperators -> (),
-        NameOperators -> (),
-    }
-}
-
-impl MemberChange {
-    /// Returns the version of the replicated state's format that introduced this change. The
-    /// cluster must be upgraded to at least that version before the change is accepted.
-    pub(crate) fn format(&self) -> u16 {
-        match self {
-            Self::SetStanding(_) | Self::MoveMember(_) => 1,
-            Self::RotateOperators(_) => 3,
-            Self::NameOperators(_) => crate::APPROVAL_FORMAT,
-        }
-    }
-
-    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
-    pub(crate) fn may_use_reserve(&self) -> bool {
-        match self {
-            Self::SetStanding(_) | Self::MoveMember(_) | Self::RotateOperators(_) => true,
-            Self::NameOperators(_) => false,
-        }
-    }
-
-    /// Whether this change stores text supplied by a client. If so, the state machine checks that
-    /// the records it writes stay within the size limit.
-    pub(crate) fn stores_caller_text(&self) -> bool {
-        match self {
-            Self::MoveMember(_) | Self::RotateOperators(_) | Self::NameOperators(_) => true,
-            Self::SetStanding(_) => false,
-        }
+    MemberChange(change) {
+        SetStanding -> Member, since 1, reserve true, text false, sensitive [];
+        MoveMember -> Member, since 1, reserve true, text true, sensitive [];
+        RotateOperators -> (), since 3, reserve true, text true, sensitive [];
+        NameOperators -> (), since 5, reserve false, text true, sensitive [];
     }
 }
 

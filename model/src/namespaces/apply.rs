@@ -8,7 +8,7 @@ use super::state::{
 };
 use super::{record_keys as at, view};
 use crate::access;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Noun, Receipt, Records, Reject};
 
 impl ApplyContext<'_> {
     pub(crate) fn change_namespaces(
@@ -44,7 +44,7 @@ impl ApplyContext<'_> {
     fn new_namespace(&mut self, new: &CreateNamespace) -> Result<NamespaceRecord, ApplyError> {
         let CreateNamespace { name, labels, quotas } = new.clone();
         if self.draft.get(&at::namespace(&name))?.is_some() {
-            return Err(Reject::AlreadyExists(format!("the namespace {name}")).into());
+            return Err(Reject::already_exists(Noun::NAMESPACE, name).into());
         }
         self.count(&Scope::Cluster, QuotaResource::Namespaces, 1)?;
         let (state, created_at, revision) = (NamespaceState::Active, self.now, self.revision);

@@ -6,40 +6,22 @@ use model_types::{Label, Namespace, Revision};
 use serde::{Deserialize, Serialize};
 
 use super::state::{NamespaceRecord, Quotas};
-use crate::access::ACCESS_FORMAT;
 use crate::machine::changes;
 use crate::machine::details::{Details, non_empty_list, text};
 
 changes! {
     /// A change to a namespace.
-    NamespaceChange {
-        CreateNamespace -> NamespaceRecord,
-        UpdateNamespace -> NamespaceRecord,
-        FreezeNamespace -> NamespaceRecord,
-        DeleteNamespace -> (),
-        CountKeys -> (),
+    NamespaceChange(change) {
+        CreateNamespace -> NamespaceRecord, since 4, reserve false, text true, sensitive [];
+        UpdateNamespace -> NamespaceRecord, since 4, reserve false, text true, sensitive [];
+        FreezeNamespace -> NamespaceRecord, since 4, reserve change.is_frozen, text false,
+            sensitive [];
+        DeleteNamespace -> (), since 4, reserve false, text false, sensitive [];
+        CountKeys -> (), since 4, reserve false, text false, sensitive [];
     }
 }
 
 impl NamespaceChange {
-    /// Returns the version of the replicated state's format that introduced this change. The
-    /// cluster must be upgraded to at least that version before the change is accepted.
-    #[expect(clippy::unused_self, reason = "all change enums have the same methods")]
-    pub(crate) fn format(&self) -> u16 {
-        ACCESS_FORMAT
-    }
-
-    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
-    pub(crate) fn may_use_reserve(&self) -> bool {
-        matches!(self, Self::FreezeNamespace(it) if it.is_frozen)
-    }
-
-    /// Whether this change stores text supplied by a client. If so, the state machine checks that
-    /// the records it writes stay within the size limit.
-    pub(crate) fn stores_caller_text(&self) -> bool {
-        matches!(self, Self::CreateNamespace(_) | Self::UpdateNamespace(_))
-    }
-
     pub(crate) fn name(&self) -> Option<&Namespace> {
         match self {
             Self::CreateNamespace(it) => Some(&it.name),

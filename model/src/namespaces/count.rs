@@ -7,7 +7,9 @@ use super::state::{KeyCountCursor, QuotaResource, Quotas};
 use super::{record_keys as at, view};
 use crate::keys::{self, Key};
 use crate::machine::records::read;
-use crate::machine::{ApplyContext, ApplyError, Principal, Reject};
+use crate::machine::{
+    ApplyContext, ApplyError, GROUP_BINDINGS_QUOTA, Principal, Reject, VERSIONS_QUOTA,
+};
 
 const COUNT_BATCH_SIZE: usize = 2_000;
 
@@ -32,7 +34,7 @@ impl ApplyContext<'_> {
                 ("bindings", &mut counts.bindings, quotas.bindings, Some(BINDINGS_MAX))
             }
             QuotaResource::GroupBindings => {
-                ("bindings of groups", &mut counts.group_bindings, None, Some(GROUP_BINDINGS_MAX))
+                (GROUP_BINDINGS_QUOTA, &mut counts.group_bindings, None, Some(GROUP_BINDINGS_MAX))
             }
             QuotaResource::Namespaces => {
                 ("namespaces", &mut counts.namespaces, None, Some(NAMESPACES_MAX))
@@ -44,7 +46,7 @@ impl ApplyContext<'_> {
         if let Some(max) = max.filter(|max| *count > *max && delta > 0)
             && self.by != Principal::Cluster
         {
-            return Err(Reject::QuotaExceeded(format!("{name} of {scope}: at most {max}")).into());
+            return Err(Reject::quota_of(name, scope, max).into());
         }
         self.draft.put(at::counts(&scope), &counts);
         Ok(())
@@ -65,8 +67,7 @@ impl ApplyContext<'_> {
             && key.latest().0 > max
             && self.by != Principal::Cluster
         {
-            let message = format!("versions of a key of {scope}: at most {max}");
-            return Err(Reject::QuotaExceeded(message).into());
+            return Err(Reject::quota_of(VERSIONS_QUOTA, scope, max).into());
         }
         let is_after_cursor = key.namespace == Namespace::DEFAULT
             && read::<KeyCountCursor>(&self.draft, &at::key_count())?

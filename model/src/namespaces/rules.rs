@@ -5,7 +5,7 @@ use model_types::{Namespace, Revision, Scope};
 use super::state::NamespaceRecord;
 use super::{record_keys as at, view};
 use crate::access;
-use crate::machine::{ApplyContext, ApplyError, Reject};
+use crate::machine::{ApplyContext, ApplyError, Noun, Reject};
 
 impl ApplyContext<'_> {
     /// Bumps the revision of the access rules of `scope`. Requests in that scope that were
@@ -31,7 +31,7 @@ impl ApplyContext<'_> {
         expected: Option<Revision>,
     ) -> Result<NamespaceRecord, ApplyError> {
         let record = view::namespace(&self.draft, name)?
-            .ok_or_else(|| Reject::NotFound(format!("the namespace {name}")))?;
+            .ok_or_else(|| Reject::not_found(Noun::NAMESPACE, name))?;
         Reject::check_revision(expected, Some(record.revision))?;
         Ok(record)
     }

@@ -5,33 +5,12 @@ use model_types::{KeyId, NodeId, OperationId, Time, Version};
 use serde::{Deserialize, Serialize};
 
 use super::read_set::ReadSet;
-use crate::audit::AUDIT_FORMAT;
 use crate::machine::{Attribution, changes};
 
 changes! {
     /// A command that is committed to write audit records for a batch of operations.
-    UseChange {
-        Uses -> CommitVerdicts,
-    }
-}
-
-#[expect(clippy::unused_self, reason = "all change enums have the same methods")]
-impl UseChange {
-    /// Returns the version of the replicated state's format that introduced this change. The
-    /// cluster must be upgraded to at least that version before the change is accepted.
-    pub(crate) fn format(&self) -> u16 {
-        AUDIT_FORMAT
-    }
-
-    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
-    pub(crate) fn may_use_reserve(&self) -> bool {
-        false
-    }
-
-    /// Whether this change stores text supplied by a client. If so, the state machine checks that
-    /// the records it writes stay within the size limit.
-    pub(crate) fn stores_caller_text(&self) -> bool {
-        false
+    UseChange(change) {
+        Uses -> CommitVerdicts, since 4, reserve false, text false, sensitive [];
     }
 }
 

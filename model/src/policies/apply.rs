@@ -10,7 +10,7 @@ use super::{record_keys as at, view};
 use crate::access::{self, PutOutcome};
 use crate::keys;
 use crate::machine::records::parse;
-use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Noun, Principal, Receipt, Records, Reject};
 use crate::namespaces::QuotaResource;
 
 impl ApplyContext<'_> {
@@ -40,7 +40,7 @@ impl ApplyContext<'_> {
             }
             PolicyChange::DeletePolicy(it) => {
                 let revision = self.take_policy(scope, id)?;
-                revision.ok_or_else(|| Reject::NotFound(format!("the policy {id}")))?;
+                revision.ok_or_else(|| Reject::not_found(Noun::POLICY, id))?;
                 Reject::check_revision(it.expected, revision)?;
                 self.count(scope, QuotaResource::Policies, -1)?;
                 if self.is_from_document(scope, id)? {
@@ -72,7 +72,7 @@ impl ApplyContext<'_> {
             return Err(Reject::Invalid(format!("{scope} is not a key")).into());
         };
         Ok(keys::view::key(&self.draft, namespace, name)?
-            .ok_or_else(|| Reject::NotFound(format!("the key {name}")))?)
+            .ok_or_else(|| Reject::not_found(Noun::KEY, name))?)
     }
 
     pub(super) fn save_key_rules(
@@ -108,8 +108,7 @@ impl ApplyContext<'_> {
                 Scope::Key(..) => KEY_POLICIES_MAX,
             } as usize;
             if self.draft.scan(&at::policies(&scope), None, max)?.len() == max {
-                let message = format!("policies of {scope}: at most {max}");
-                return Err(Reject::QuotaExceeded(message).into());
+                return Err(Reject::quota_of("policies", scope, max).into());
             }
             self.count(&scope, QuotaResource::Policies, 1)?;
         }

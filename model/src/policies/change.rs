@@ -4,41 +4,20 @@ use model_types::{Name, Revision, Scope};
 use serde::{Deserialize, Serialize};
 
 use super::PutPolicyDocument;
-use crate::access::{ACCESS_FORMAT, PutOutcome};
+use crate::access::PutOutcome;
 use crate::machine::changes;
 use crate::machine::details::{Details, text};
 
 changes! {
     /// A change to a Cedar policy.
-    PolicyChange {
-        PutPolicy -> PutOutcome,
-        DeletePolicy -> (),
-        PutPolicyDocument -> (),
+    PolicyChange(change) {
+        PutPolicy -> PutOutcome, since 4, reserve change.only_forbids, text true, sensitive [];
+        DeletePolicy -> (), since 4, reserve true, text false, sensitive [];
+        PutPolicyDocument -> (), since 5, reserve false, text true, sensitive [];
     }
 }
 
 impl PolicyChange {
-    /// Returns the version of the replicated state's format that introduced this change. The
-    /// cluster must be upgraded to at least that version before the change is accepted.
-    pub(crate) fn format(&self) -> u16 {
-        if matches!(self, Self::PutPolicyDocument(_)) { crate::AWS_FORMAT } else { ACCESS_FORMAT }
-    }
-
-    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
-    pub(crate) fn may_use_reserve(&self) -> bool {
-        match self {
-            Self::PutPolicy(it) => it.only_forbids,
-            Self::DeletePolicy(_) => true,
-            Self::PutPolicyDocument(_) => false,
-        }
-    }
-
-    /// Whether this change stores text supplied by a client. If so, the state machine checks that
-    /// the records it writes stay within the size limit.
-    pub(crate) fn stores_caller_text(&self) -> bool {
-        !matches!(self, Self::DeletePolicy(_))
-    }
-
     pub(crate) fn scope_and_id(&self) -> (&Scope, &Name) {
         match self {
             Self::PutPolicy(it) => (&it.scope, &it.id),

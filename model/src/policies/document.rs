@@ -44,6 +44,11 @@ impl PolicyDocument {
         Name::new(format!("{POLICY_PREFIX}{}", position + 1)).expect("the id is plain")
     }
 
+    /// Whether a key that has a document got the policy `id` from it.
+    pub fn is_policy_id(id: &str) -> bool {
+        id.starts_with(POLICY_PREFIX)
+    }
+
     pub(crate) fn details(&self) -> Details {
         let texts: Vec<_> = self.policies.iter().map(|it| &it.text[..]).collect();
         vec![("policy_only", text(self.is_policy_only)), ("text", text(texts.join("\n")))]
@@ -64,6 +69,19 @@ pub fn policy_document(
 ) -> Result<Option<String>, StateReadError> {
     let bytes: Vec<_> = parts(records, key)?.into_iter().flat_map(|(_, bytes)| bytes).collect();
     Ok(Some(String::from_utf8_lossy(&bytes).into_owned()).filter(|it| !it.is_empty()))
+}
+
+/// Returns the id of the first key after `after` that has a document.
+pub fn next_key_with_document(
+    records: &dyn Records,
+    after: Option<KeyId>,
+) -> Result<Option<KeyId>, StateReadError> {
+    let after = after.map(|key| part_record(key, usize::MAX));
+    let next = records.scan(&[tables::POLICY_DOCUMENT], after.as_deref(), 1)?.pop();
+    let key_of = |(record, _): (Vec<u8>, _)| {
+        record[1..].first_chunk().copied().map(KeyId).ok_or_else(|| tables::malformed(&record))
+    };
+    next.map(key_of).transpose()
 }
 
 impl ApplyContext<'_> {

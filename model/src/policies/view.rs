@@ -2,7 +2,7 @@
 
 use model_types::{MachineId, Name, Namespace, Scope};
 
-pub use super::document::policy_document;
+pub use super::document::{next_key_with_document, policy_document};
 use super::record_keys as at;
 use super::state::Policy;
 use crate::machine::records::{FULL_SCAN_LIMIT, parse, range, read};

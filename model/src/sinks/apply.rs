@@ -7,7 +7,7 @@ use model_types::limits::SINKS_MAX;
 use super::change::{MoveSinks, PutSink, SinkChange};
 use super::state::{Destination, Sender, Sink};
 use super::view;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
+use crate::machine::{ApplyContext, ApplyError, Noun, Receipt, Reject};
 use crate::{audit, members};
 
 impl ApplyContext<'_> {
@@ -63,12 +63,12 @@ impl ApplyContext<'_> {
             view::sinks(&self.draft)?.into_iter().partition(|it| it.id == put.id);
         let shares_file = others.iter().any(|it| shares_file(&it.destination, &put.destination));
         let reject = match (same.pop(), put.replaces) {
-            (Some(_), None) => Reject::AlreadyExists(format!("the sink {}", put.id)),
+            (Some(_), None) => Reject::already_exists(Noun::SINK, &put.id),
             (None, Some(_)) => not_found(&put.id),
             (Some(old), Some(seen)) if old.revision != seen => {
                 Reject::WrongState("the sink changed at the same time, try again".into())
             }
-            _ if shares_file => Reject::AlreadyExists("a sink with this path".into()),
+            _ if shares_file => Reject::already_exists(Noun::SOME_SINK, "with this path"),
             _ if others.len() >= SINKS_MAX => {
                 Reject::Invalid(format!("a cluster has at most {SINKS_MAX} sinks"))
             }
@@ -107,7 +107,7 @@ impl ApplyContext<'_> {
 }
 
 fn not_found(id: &str) -> Reject {
-    Reject::NotFound(format!("the sink {id}"))
+    Reject::not_found(Noun::SINK, id)
 }
 
 /// Whether two sinks would write to the same file, including through a rotated name such as

@@ -13,41 +13,13 @@ use crate::machine::changes;
 const SINK_TRANSPORT_FORMAT: u16 = 5;
 
 changes! {
+    // Audit records that a sink has not received yet can block pruning. Deleting the sink or
+    // recording its progress can therefore free space, and is allowed on a nearly full disk.
     /// A change to an audit sink.
-    SinkChange {
-        PutSink -> Sink,
-        DeleteSink -> (),
-        MoveSinks -> (),
-    }
-}
-
-impl SinkChange {
-    /// Returns the version of the replicated state's format that introduced this change. The
-    /// cluster must be upgraded to at least that version before the change is accepted.
-    pub(crate) fn format(&self) -> u16 {
-        let Self::PutSink(put) = self else { return AUDIT_FORMAT };
-        match put.destination {
-            Destination::File { .. }
-            | Destination::Syslog { .. }
-            | Destination::Webhook { .. }
-            | Destination::Otlp { .. } => AUDIT_FORMAT,
-            Destination::SyslogWithNewlines { .. }
-            | Destination::WebhookWithHeader { .. }
-            | Destination::OtlpWithHeader { .. } => SINK_TRANSPORT_FORMAT,
-        }
-    }
-
-    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
-    pub(crate) fn may_use_reserve(&self) -> bool {
-        // Audit records that a sink has not received yet can block pruning. Deleting the sink or
-        // recording its progress can therefore free space, and is allowed on a nearly full disk.
-        matches!(self, Self::DeleteSink(_) | Self::MoveSinks(_))
-    }
-
-    /// Whether this change stores text supplied by a client. If so, the state machine checks that
-    /// the records it writes stay within the size limit.
-    pub(crate) fn stores_caller_text(&self) -> bool {
-        matches!(self, Self::PutSink(_))
+    SinkChange(change) {
+        PutSink -> Sink, since change.format(), reserve false, text true, sensitive [];
+        DeleteSink -> (), since 4, reserve true, text false, sensitive [];
+        MoveSinks -> (), since 4, reserve true, text false, sensitive [];
     }
 }
 
@@ -85,4 +57,18 @@ pub struct SinkMove {
     pub positioned: Revision,
     pub sender: Sender,
     pub position: u64,
+}
+
+impl PutSink {
+    fn format(&self) -> u16 {
+        match self.destination {
+            Destination::File { .. }
+            | Destination::Syslog { .. }
+            | Destination::Webhook { .. }
+            | Destination::Otlp { .. } => AUDIT_FORMAT,
+            Destination::SyslogWithNewlines { .. }
+            | Destination::WebhookWithHeader { .. }
+            | Destination::OtlpWithHeader { .. } => SINK_TRANSPORT_FORMAT,
+        }
+    }
 }

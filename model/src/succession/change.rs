@@ -8,33 +8,8 @@ use crate::machine::changes;
 
 changes! {
     /// A follow-up change after a restore or recovery.
-    SuccessionChange {
-        RotateSucceeded -> (),
-    }
-}
-
-impl SuccessionChange {
-    /// Returns the version of the replicated state's format that introduced this change. The
-    /// cluster must be upgraded to at least that version before the change is accepted.
-    pub(crate) fn format(&self) -> u16 {
-        match self {
-            Self::RotateSucceeded(_) => 2,
-        }
-    }
-
-    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
-    pub(crate) fn may_use_reserve(&self) -> bool {
-        match self {
-            Self::RotateSucceeded(_) => false,
-        }
-    }
-
-    /// Whether this change stores text supplied by a client. If so, the state machine checks that
-    /// the records it writes stay within the size limit.
-    pub(crate) fn stores_caller_text(&self) -> bool {
-        match self {
-            Self::RotateSucceeded(_) => false,
-        }
+    SuccessionChange(change) {
+        RotateSucceeded -> (), since 2, reserve false, text false, sensitive [];
     }
 }
 

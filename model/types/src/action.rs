@@ -1,254 +1,79 @@
 //! Actions: the kinds of request that a caller can make, independent of the protocol.
-//!
-//! An action's name must never change, because it is an OpenAPI operation id and is stored with
-//! each `Idempotency-Key`. Raft commands store the variant index, so add new variants at the end.
 
-use crate::words;
+mod table;
 
-words! {
-    /// A kind of request that a node can serve.
-    Action {
-        Live = "live",
-        Ready = "ready",
-        Settled = "settled",
-        Health = "health",
-        ShowCluster = "show_cluster",
-        CreateJoinToken = "create_join_token",
-        ListJoinTokens = "list_join_tokens",
-        RevokeJoinToken = "revoke_join_token",
-        GrantJoins = "grant_joins",
-        ListJoins = "list_joins",
-        ApproveJoin = "approve_join",
-        RemoveNode = "remove_node",
-        ListExposedVersions = "list_exposed_versions",
-        CordonNode = "cordon_node",
-        UncordonNode = "uncordon_node",
-        TransferLeader = "transfer_leader",
-        RotateKek = "rotate_kek",
-        ShowCa = "show_ca",
-        RotateCa = "rotate_ca",
-        DropFormerCa = "drop_former_ca",
-        ShowOperators = "show_operators",
-        RotateOperators = "rotate_operators",
-        MakeSnapshot = "make_snapshot",
-        MakeBackup = "make_backup",
-        ListTombstones = "list_tombstones",
-        ShowSettings = "show_settings",
-        UpdateSettings = "update_settings",
-        ListRecoveryKits = "list_recovery_kits",
-        PinRecoveryKit = "pin_recovery_kit",
-        DropRecoveryKit = "drop_recovery_kit",
-        CreateToken = "create_token",
-        ListTokens = "list_tokens",
-        RevokeToken = "revoke_token",
-        CreateKey = "create_key",
-        ListKeys = "list_keys",
-        ShowKey = "show_key",
-        UpdateKey = "update_key",
-        RotateKey = "rotate_key",
-        DisableKey = "disable_key",
-        EnableKey = "enable_key",
-        ScheduleKeyDestruction = "schedule_key_destruction",
-        CancelKeyDestruction = "cancel_key_destruction",
-        ListVersions = "list_versions",
-        DisableVersion = "disable_version",
-        EnableVersion = "enable_version",
-        ScheduleVersionDestruction = "schedule_version_destruction",
-        CancelVersionDestruction = "cancel_version_destruction",
-        Encrypt = "encrypt",
-        Decrypt = "decrypt",
-        DecryptAny = "decrypt_any",
-        Reencrypt = "reencrypt",
-        MakeDataKey = "make_data_key",
-        DrawRandom = "draw_random",
-        Openapi = "openapi",
-        Authenticate = "authenticate",
-        Record = "record",
-        ShowAudit = "show_audit",
-        SearchAudit = "search_audit",
-        ShowAuditEntry = "show_audit_entry",
-        ProveAuditEntry = "prove_audit_entry",
-        TailAudit = "tail_audit",
-        ShowCheckpoint = "show_checkpoint",
-        ShowTile = "show_tile",
-        ProveConsistency = "prove_consistency",
-        ShowAuditSigners = "show_audit_signers",
-        TagText = "tag_text",
-        ListSeenTokens = "list_seen_tokens",
-        CreateSink = "create_audit_sink",
-        ListSinks = "list_audit_sinks",
-        ShowSink = "show_audit_sink",
-        UpdateSink = "update_audit_sink",
-        DeleteSink = "delete_audit_sink",
-        ListWitnesses = "list_audit_witnesses",
-        UpdateWitnesses = "update_audit_witnesses",
-        PruneAudit = "prune_audit",
-        ActivateKey = "activate_key",
-        SuspendKey = "suspend_key",
-        DeactivateKey = "deactivate_key",
-        CompromiseKey = "compromise_key",
-        ActivateVersion = "activate_version",
-        SuspendVersion = "suspend_version",
-        DeactivateVersion = "deactivate_version",
-        CompromiseVersion = "compromise_version",
-        SetPrimary = "set_primary",
-        ShowPublicKey = "show_public_key",
-        Sign = "sign",
-        Verify = "verify",
-        Mac = "mac",
-        VerifyMac = "verify_mac",
-        Agree = "agree",
-        Encapsulate = "encapsulate",
-        Decapsulate = "decapsulate",
-        Derive = "derive",
-        MakeDataKeyPair = "make_data_key_pair",
-        Wrap = "wrap",
-        Unwrap = "unwrap",
-        Hash = "hash",
-        MakeCsr = "make_csr",
-        SignCertificate = "sign_certificate",
-        StoreCertificate = "store_certificate",
-        ListCertificates = "list_certificates",
-        ShowJwks = "show_jwks",
-        MakeImportParameters = "make_import_parameters",
-        ImportKey = "import_key",
-        ExportKey = "export_key",
-        BackUpKey = "back_up_key",
-        RestoreKey = "restore_key",
-        ShowBackupRecipient = "show_backup_recipient",
-        ShowSelf = "show_self",
-        Login = "login",
-        Logout = "logout",
-        ListLoginIssuers = "list_login_issuers",
-        RenewToken = "renew_token",
-        CreateBinding = "create_binding",
-        ListBindings = "list_bindings",
-        DeleteBinding = "delete_binding",
-        PutPolicy = "put_policy",
-        ListPolicies = "list_policies",
-        ShowPolicy = "show_policy",
-        DeletePolicy = "delete_policy",
-        ShowPolicySchema = "show_policy_schema",
-        TestPolicy = "test_policy",
-        Explain = "explain",
-        WhoCan = "who_can",
-        CreateNamespace = "create_namespace",
-        ListNamespaces = "list_namespaces",
-        ShowNamespace = "show_namespace",
-        UpdateNamespace = "update_namespace",
-        DeleteNamespace = "delete_namespace",
-        FreezeNamespace = "freeze_namespace",
-        ThawNamespace = "thaw_namespace",
-        PutIssuer = "put_issuer",
-        ListIssuers = "list_issuers",
-        ShowIssuer = "show_issuer",
-        DeleteIssuer = "delete_issuer",
-        RefreshIssuer = "refresh_issuer",
-        RevokePrincipal = "revoke_principal",
-        RefuseCredential = "refuse_credential",
-        CreateMachine = "create_machine",
-        ListMachines = "list_machines",
-        ShowMachine = "show_machine",
-        RevokeMachine = "revoke_machine",
-        CreateMachineSecret = "create_machine_secret",
-        RevokeMachineSecret = "revoke_machine_secret",
-        RecoverAccess = "recover_access",
-        CatchUp = "catch_up",
-        CheckIssuer = "check_issuer",
-        RegisterCertificate = "register_certificate",
-        ListClientCertificates = "list_client_certificates",
-        RevokeClientCertificate = "revoke_client_certificate",
-        ShowAttributes = "show_attributes",
-        SetAttributes = "set_attributes",
-        RawEncrypt = "raw_encrypt",
-        RawDecrypt = "raw_decrypt",
-        CreateObject = "create_object",
-        FindObjects = "find_objects",
-        FetchObject = "fetch_object",
-        DeactivateObject = "deactivate_object",
-        CompromiseObject = "compromise_object",
-        UnwrapObject = "unwrap_object",
-        DeriveObject = "derive_object",
-        ListInventory = "list_inventory",
-        ShowStatistics = "show_statistics",
-        ShowActivity = "show_activity",
-        CreateSignInLink = "create_sign_in_link",
-        ShowPermissions = "show_permissions",
-        ShowPrincipalNames = "show_principal_names",
-        PutApprovalRule = "put_approval_rule",
-        ListApprovalRules = "list_approval_rules",
-        ShowApprovalRule = "show_approval_rule",
-        DeleteApprovalRule = "delete_approval_rule",
-        RequestApproval = "request_approval",
-        ListApprovals = "list_approvals",
-        ShowApproval = "show_approval",
-        ApproveRequest = "approve",
-        RejectRequest = "reject",
-        CancelApproval = "cancel_approval",
-        ExecuteApproval = "execute_approval",
-        NameOperators = "name_operators",
-        MakeReport = "make_report",
-        RecordReport = "record_report",
-        CreateTransitKey = "create_transit_key",
-        ShowTransitKey = "show_transit_key",
-        ConfigureTransitKey = "configure_transit_key",
-        TrimTransitKey = "trim_transit_key",
-        ImportTransitVersion = "import_transit_version",
-        ShowWrappingKey = "show_wrapping_key",
-        MigrateKey = "migrate_key",
-        ShowToken = "show_token",
-        CreateAccessKey = "create_access_key",
-        ListAccessKeys = "list_access_keys",
-        RevokeAccessKey = "revoke_access_key",
-        PutAlias = "put_alias",
-        ListAliases = "list_aliases",
-        ShowAlias = "show_alias",
-        DeleteAlias = "delete_alias",
-        SetTags = "set_tags",
-        CreateGrant = "create_grant",
-        ListGrants = "list_grants",
-        ShowGrant = "show_grant",
-        FindGrants = "find_grants",
-        RevokeGrant = "revoke_grant",
-        RetireGrant = "retire_grant",
-        CreateUnnamedKey = "create_unnamed_key",
-        PutPolicyDocument = "put_policy_document",
-        ShowPolicyDocument = "show_policy_document",
-        DeleteKeyMaterial = "delete_key_material",
-    }
+pub use self::table::Action;
+use self::table::{DECLARATIONS, Declaration};
+use crate::{Effect, Right};
+
+/// The format that introduced the audit log. Older formats store no actions.
+const FIRST_AUDITED_FORMAT: u16 = 4;
+
+/// Where a request is served, and whether it may be retried.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum RequestKind {
+    /// Served by the receiving node, without authentication.
+    Public,
+    /// Served by the receiving node, after it has caught up with the leader.
+    Local,
+    /// A read, which is always safe to retry.
+    Read,
+    /// A cryptographic operation. It is safe to retry; the retry's audit record refers to the
+    /// earlier attempt.
+    CryptoOperation,
+    /// A change to the replicated state. It is safe to retry, because all attempts carry the same
+    /// operation id and the state machine ignores duplicates.
+    Change,
+    /// A request that is not idempotent. It is not retried once it may have started.
+    NonIdempotent,
 }
 
 impl Action {
+    const fn declaration(self) -> &'static Declaration {
+        &DECLARATIONS[self as usize]
+    }
+
     /// The minimum state format version that the cluster must have upgraded to before it serves
     /// this action. Auditing a request, even a denied one, writes its action to the Raft log, and
     /// nodes on older releases cannot decode an unknown action.
     pub const fn required_format(self) -> Option<u16> {
-        if self as usize > Self::CatchUp as usize { Some(5) } else { None }
+        let since = self.declaration().since;
+        if since > FIRST_AUDITED_FORMAT { Some(since) } else { None }
+    }
+
+    pub const fn kind(self) -> RequestKind {
+        self.declaration().kind
+    }
+
+    /// The permission that this action requires. `None` if it is public or open to every
+    /// authenticated caller.
+    pub const fn right(self) -> Option<Right> {
+        self.declaration().right
     }
 
     /// Returns the action's name in the audit log. Actions with the same effect share a name, so
     /// that one search finds them in every protocol.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "all others keep their name")]
     pub const fn audit_name(self) -> &'static str {
-        match self {
-            Self::DecryptAny | Self::RawDecrypt => Self::Decrypt.as_str(),
-            Self::RawEncrypt => Self::Encrypt.as_str(),
-            Self::CreateObject | Self::CreateTransitKey | Self::CreateUnnamedKey => {
-                Self::CreateKey.as_str()
-            }
-            Self::PutPolicyDocument => Self::PutPolicy.as_str(),
-            Self::ShowTransitKey => Self::ShowKey.as_str(),
-            Self::ConfigureTransitKey => Self::UpdateKey.as_str(),
-            Self::TrimTransitKey => Self::ScheduleVersionDestruction.as_str(),
-            Self::ImportTransitVersion | Self::MigrateKey => Self::ImportKey.as_str(),
-            Self::FindObjects => Self::ListKeys.as_str(),
-            Self::FetchObject => Self::ExportKey.as_str(),
-            Self::DeactivateObject => Self::DeactivateKey.as_str(),
-            Self::CompromiseObject => Self::CompromiseKey.as_str(),
-            Self::UnwrapObject => Self::Unwrap.as_str(),
-            Self::DeriveObject => Self::Derive.as_str(),
-            other => other.as_str(),
+        match self.declaration().audited_as {
+            Some(other) => other.as_str(),
+            None => self.as_str(),
         }
+    }
+
+    /// The effects that some requests have besides those of the action's permission. The effects
+    /// of a change to a key are not listed, because they follow from the key's records.
+    pub const fn further_effects(self) -> &'static [Effect] {
+        self.declaration().further_effects
+    }
+
+    /// Whether the response can contain a plaintext, key material or a credential.
+    pub const fn returns_secret(self) -> bool {
+        self.declaration().returns_secret
+    }
+
+    /// Whether the action is available without authentication.
+    pub const fn is_public(self) -> bool {
+        matches!(self.kind(), RequestKind::Public) || matches!(self, Self::Login)
     }
 }
 

@@ -8,6 +8,7 @@ mod access;
 mod action;
 mod algorithm;
 mod attributes;
+pub mod aws_specs;
 pub mod host;
 mod ids;
 pub mod issuer;
@@ -30,11 +31,13 @@ mod time;
 mod words;
 
 pub use access::approval::ApprovalState;
+pub use access::aws_action::AwsAction;
+pub use access::effect::Effect;
 pub use access::grant::{GrantId, GrantOperation};
 pub use access::right::{Right, RightGroup, ScopeLevel};
 pub use access::roles::{AuthMethod, MemberRole, Minting, Roles, TokenRole};
 pub use access::scope::Scope;
-pub use action::Action;
+pub use action::{Action, RequestKind};
 pub use algorithm::{Algorithm, Family, Material, Protection, Purpose};
 pub use attributes::{LinkKind, UsageMask};
 pub use ids::{

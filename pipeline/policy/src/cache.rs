@@ -70,12 +70,16 @@ impl VerdictCache {
     /// Authorizes a request using the cache. If the cluster, namespace and key have no policies,
     /// this takes no lock and does not allocate.
     pub fn decide(&self, query: &AccessQuery<'_>) -> Verdict {
+        self.decide_by_cedar(query).with_key_policy(query)
+    }
+
+    fn decide_by_cedar(&self, query: &AccessQuery<'_>) -> Verdict {
         if !query.has_policies() {
             return Verdict::by_roles(query);
         }
         let mut key = CacheKey { bytes: [0; KEY_BYTES], length: 0 };
         if self.is_disabled.load(Relaxed) || key.push_query(query).is_none() {
-            return slice::decide(query);
+            return slice::decide_by_cedar(query);
         }
         let (plan_length, reads_aad) =
             (key.length, |item: &Statement| item.mentions().contains(AttributeSet::AAD));
@@ -91,7 +95,7 @@ impl VerdictCache {
             self.plans.insert(key.as_bytes(), plan, bytes)
         });
         if key.push_context(&query.context, plan.projected).is_none() {
-            return slice::decide(query);
+            return slice::decide_by_cedar(query);
         }
         let entities = || self.cached_entities(&key.bytes[..plan_length], query, plan.needs);
 

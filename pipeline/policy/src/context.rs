@@ -8,7 +8,9 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use cedar_policy_core::ast::{self, ExtensionFunction, Value};
 use cedar_policy_core::extensions::Extensions;
-use model_types::{Algorithm, Export, Purpose, Right, RightGroup, Roles, ScopeLevel, Time};
+use model_types::{
+    Algorithm, AwsAction, Export, Purpose, Right, RightGroup, Roles, ScopeLevel, Time,
+};
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use sha2::{Digest, Sha256};
 
@@ -36,6 +38,9 @@ pub struct Context<'a> {
     /// strings.
     pub new_key: Option<(Algorithm, Purpose, Export)>,
     pub granted_roles: Roles,
+    /// The action by which a key's AWS policy decides, if the permission has several. Cedar policies
+    /// cannot read it.
+    pub aws_action: Option<AwsAction>,
 }
 
 /// Omits the additional authenticated data (AAD), which must not appear in logs.

@@ -10,7 +10,7 @@ use model_types::{KeyId, Right, ScopeLevel};
 
 use crate::caller::{Caller, PrincipalKind};
 use crate::entities::{CLUSTER_ID, EntityKind, parts};
-use crate::groups::{is_effect_group, is_in};
+use crate::groups::{effect_group, is_in};
 use crate::resource::{LEVELS, Resource};
 use crate::rights::Rights;
 
@@ -82,8 +82,10 @@ pub(crate) fn rights(head: &ActionConstraint) -> Rights {
     }
 }
 
-pub(crate) fn has_effect_group(head: &ActionConstraint) -> bool {
-    matches!(head, ActionConstraint::In(uids) if uids.iter().filter_map(|uid| action(uid)).any(is_effect_group))
+/// Returns the groups of effects that a Cedar action constraint names.
+pub(crate) fn effect_groups(head: &ActionConstraint) -> Vec<&'static str> {
+    let ActionConstraint::In(uids) = head else { return Vec::new() };
+    uids.iter().filter_map(|uid| effect_group(action(uid)?)).collect()
 }
 
 fn action(uid: &EntityUID) -> Option<&str> {

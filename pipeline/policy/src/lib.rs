@@ -13,10 +13,12 @@ mod cache;
 mod caller;
 mod check;
 mod context;
+mod effects;
 mod entities;
 mod generations;
 mod groups;
 mod head;
+mod key_policy;
 mod lint;
 mod policy;
 mod query;
@@ -36,7 +38,12 @@ pub use cache::VerdictCache;
 pub use caller::{Caller, PrincipalKind};
 pub use check::{SCHEMA, check};
 pub use context::{Context, aad_members};
+pub use effects::{EffectDenial, check_effect};
 pub use head::PrincipalMatcher;
+pub use key_policy::{
+    Document, InvalidKeyPolicy, KeyPolicy, KeyPolicyDecision, KeyPolicyRuling, Translation,
+    stored_document_problem,
+};
 pub use lint::{LintReport, Reference, Referent, lint};
 pub use policy::Policy;
 pub use query::{AccessQuery, Ownership};

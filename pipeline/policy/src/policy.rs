@@ -23,14 +23,19 @@ impl Policy {
     /// Parses a policy without validating it, so that policies stored under an older schema are
     /// still evaluated.
     pub fn parse(scope: Scope, id: Name, text: &str) -> Self {
+        let statements = syntax::parse(text).into_iter().flatten().map(Statement::new).collect();
+        Self { statements, ..Self::document(scope, id, text) }
+    }
+
+    /// A policy without Cedar statements, which stands for a document among a decision's reasons.
+    pub(crate) fn document(scope: Scope, id: Name, text: &str) -> Self {
         let audit_name = match scope {
             Scope::Cluster => format!("cluster/{id}"),
             Scope::Namespace(_) => id.to_string(),
             Scope::Key(..) => format!("key/{id}"),
         };
-        let statements = syntax::parse(text).into_iter().flatten().map(Statement::new).collect();
         let digest = Sha256::digest(text).into();
-        Self { scope, id, audit_name, text: text.into(), digest, statements }
+        Self { scope, id, audit_name, text: text.into(), digest, statements: Vec::new() }
     }
 
     pub fn id(&self) -> &Name {
@@ -60,7 +65,8 @@ impl Policy {
     /// policy. This is `None` unless the policy uses a feature that nodes on older releases would
     /// evaluate incorrectly.
     pub fn required_format(&self) -> Option<u16> {
-        self.statements.iter().any(|it| it.has_effect_group).then_some(EFFECT_GROUPS_FORMAT)
+        let has_groups = self.statements.iter().any(|it| !it.effect_groups.is_empty());
+        has_groups.then_some(EFFECT_GROUPS_FORMAT)
     }
 
     /// Returns the name that identifies this policy in audit records.

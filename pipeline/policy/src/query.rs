@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cedar_policy_core::ast::{EntityUID, EntityUIDEntry, Request};
 use cedar_policy_core::evaluator::Evaluator;
 use cedar_policy_core::extensions::Extensions;
-use model_types::{Right, Roles, ScopeLevel, TokenRole};
+use model_types::{Effect, Right, Roles, ScopeLevel, TokenRole};
 
 use crate::attributes::AttributeSet;
 use crate::caller::Caller;
@@ -34,10 +34,10 @@ pub struct AccessQuery<'a> {
     pub context: Context<'a>,
 }
 
-/// Whether a caller who is connected by KMIP owns the key. This changes what their roles allow.
+/// Whether a caller with a registered certificate owns the key. This changes what their roles allow.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Ownership {
-    /// The caller uses another protocol, or the resource is not a key.
+    /// The caller has another kind of credential, or the resource is not a key.
     Irrelevant,
     /// The caller's principal created or registered the key through KMIP.
     Owner,
@@ -50,10 +50,13 @@ impl Ownership {
         match self {
             Self::Irrelevant => role.has(right),
             Self::Owner => role.has(right) || (role, right) == (TokenRole::User, Right::ExportKey),
-            Self::Other => {
-                role.has(right) && !right.revokes() && right != Right::ScheduleKeyDestruction
-            }
+            Self::Other => role.has(right) && !Self::is_needed_for(right),
         }
+    }
+
+    /// Whether roles give `right` to the holder of a registered certificate only on its own keys.
+    pub(crate) fn is_needed_for(right: Right) -> bool {
+        right.revokes() || right.has_effect(Effect::Destroy)
     }
 }
 

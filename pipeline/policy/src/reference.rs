@@ -90,7 +90,8 @@ fn authorize<'a>(
             }
         }
     }
-    let removes_key = query.right.revokes() || query.right == Right::ScheduleKeyDestruction;
+    let removes_key = query.right.revokes()
+        || matches!(query.right, Right::ScheduleKeyDestruction | Right::ScheduleVersionDestruction);
     let ignores_roles =
         query.is_policy_only() || (query.ownership == Ownership::Other && removes_key);
     if !is_forbid && !ignores_roles {

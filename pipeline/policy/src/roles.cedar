@@ -50,6 +50,6 @@ permit (
 );
 
 // Linked in addition to `role.user` for a KMIP client's request on an object that it owns. On other
-// objects, the client's roles do not apply to revocation and destruction.
+// keys, the client's roles do not apply to revocation and destruction.
 @id("role.user.owner")
 permit (principal in ?principal, action == Action::"export_key", resource in ?resource);

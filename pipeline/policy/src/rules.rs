@@ -3,10 +3,12 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use model::PolicyDocument;
 use model_types::{Revision, Roles, TokenRole};
 use sha2::{Digest, Sha256};
 
 use crate::caller::Caller;
+use crate::key_policy::KeyPolicy;
 use crate::policy::Policy;
 use crate::statement::Effect;
 
@@ -16,6 +18,9 @@ use crate::statement::Effect;
 pub struct Rules {
     revision: Revision,
     policies: Vec<Arc<Policy>>,
+    key_policy: Option<Arc<KeyPolicy>>,
+    /// The stored translation of `key_policy`. It is not evaluated.
+    translation: Vec<Arc<Policy>>,
     pub(crate) groups: HashMap<String, Roles>,
     pub(crate) matches: Matches,
     /// A hash of these rules' revision and of their policy texts in order, for use in cache keys.
@@ -75,7 +80,36 @@ impl Rules {
                 })
             })
             .collect();
-        Self { revision, policies, groups: bound, matches, digest: rules_digest }
+        Self {
+            revision,
+            policies,
+            key_policy: None,
+            translation: Vec::new(),
+            groups: bound,
+            matches,
+            digest: rules_digest,
+        }
+    }
+
+    /// Builds the access rules of a key whose AWS policy takes the place of its translation among
+    /// the stored `policies`.
+    pub fn with_key_policy(
+        revision: Revision,
+        policies: Vec<Arc<Policy>>,
+        key_policy: Arc<KeyPolicy>,
+    ) -> Self {
+        let (translation, own) =
+            policies.into_iter().partition(|policy| PolicyDocument::is_policy_id(policy.id()));
+        Self { key_policy: Some(key_policy), translation, ..Self::new(revision, own, Vec::new()) }
+    }
+
+    pub fn key_policy(&self) -> Option<&Arc<KeyPolicy>> {
+        self.key_policy.as_ref()
+    }
+
+    /// The policies that are evaluated, and then the translation of the key's AWS policy.
+    pub fn stored_policies(&self) -> impl Iterator<Item = &Arc<Policy>> {
+        self.policies.iter().chain(&self.translation)
     }
 
     pub fn revision(&self) -> Revision {

@@ -13,6 +13,11 @@ use crate::verdict::{MatchEntry, MatchSet, Verdict};
 
 /// Authorizes a request without using the decision cache.
 pub fn decide(query: &AccessQuery<'_>) -> Verdict {
+    decide_by_cedar(query).with_key_policy(query)
+}
+
+/// Authorizes a request by roles and Cedar policies alone, without using the decision cache.
+pub(crate) fn decide_by_cedar(query: &AccessQuery<'_>) -> Verdict {
     if !query.has_policies() {
         return Verdict::by_roles(query);
     }
@@ -120,7 +125,7 @@ impl Slice {
     }
 }
 
-fn heads_match(statement: &Statement, query: &AccessQuery<'_>) -> bool {
+pub(crate) fn heads_match(statement: &Statement, query: &AccessQuery<'_>) -> bool {
     statement.matches_action(query.right)
         && statement.matches_resource(&query.resource)
         && statement.matches_principal(query.caller)

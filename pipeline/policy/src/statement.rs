@@ -9,7 +9,7 @@ use model_types::{Right, Scope, ScopeLevel};
 use crate::attributes::AttributeSet;
 use crate::caller::Caller;
 use crate::entities::{EntityKind, parts};
-use crate::groups::is_effect_group;
+use crate::groups::effect_group;
 use crate::head::{self, PrincipalMatcher, ResourceMatcher};
 use crate::resource::Resource;
 use crate::rights::Rights;
@@ -30,7 +30,8 @@ pub struct Statement {
     resources: ResourceMatcher,
     /// The principals and groups that appear as literals in the statement's conditions.
     literals: Vec<PrincipalMatcher>,
-    pub(crate) has_effect_group: bool,
+    /// The groups of effects that the statement names, in its action constraint or its conditions.
+    pub(crate) effect_groups: Vec<&'static str>,
     pub(crate) needs: EvaluationNeeds,
     pub(crate) cedar: ast::Policy,
 }
@@ -59,7 +60,7 @@ impl Statement {
     pub(crate) fn new(ParsedStatement { cedar, depth }: ParsedStatement) -> Self {
         let mut needs = EvaluationNeeds { depth, ..EvaluationNeeds::default() };
         let mut literals = Vec::new();
-        let mut has_effect_group = head::has_effect_group(cedar.action_constraint());
+        let mut effect_groups = head::effect_groups(cedar.action_constraint());
         let mut open = Vec::from_iter(cedar.non_scope_constraints());
         while let Some(expression) = open.pop() {
             if let Some(mentions) = mention(expression) {
@@ -73,7 +74,7 @@ impl Statement {
                         literals.push(PrincipalMatcher::Group(None, id.into()));
                     }
                     (Some(EntityKind::Action), id) => {
-                        has_effect_group |= is_effect_group(id);
+                        effect_groups.extend(effect_group(id));
                         needs.actions = needs.actions.union(id.parse().into_iter().collect());
                     }
                     (Some(EntityKind::Resource(_)) | None, _) => {}
@@ -91,7 +92,7 @@ impl Statement {
             rights: head::rights(cedar.action_constraint()),
             resources: ResourceMatcher::new(cedar.resource_constraint().as_inner()),
             literals,
-            has_effect_group,
+            effect_groups,
             needs,
             cedar,
         }

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use model_types::{Roles, ScopeLevel, TokenRole};
 
 use crate::attributes::AttributeSet;
+use crate::key_policy::{KeyPolicy, KeyPolicyRuling};
 use crate::query::AccessQuery;
 use crate::resource::LEVELS;
-use crate::rules::{MatchKind, Matches, PolicyMatch};
+use crate::rules::{MatchKind, Matches, PolicyMatch, Rules};
 
 /// The policies that match a request. This is independent of roles, so cached values stay valid
 /// when role bindings change.
@@ -67,6 +68,8 @@ pub struct Verdict {
     /// Whether a cross-check with Cedar's full authorizer contradicted the cached result. The
     /// request is then denied.
     pub is_mismatch: bool,
+    /// The key's AWS policy, and what it says about the request.
+    key_policy: Option<(Arc<KeyPolicy>, KeyPolicyRuling)>,
     outcome: Option<Arc<MatchSet>>,
     matches: [Option<Matches>; 3],
     /// For each scope level (cluster, namespace, key), whether a `permit` takes effect.
@@ -116,6 +119,7 @@ impl Verdict {
             evaluated,
             erred: outcome.as_ref().map_or(0, |outcome| outcome.erred),
             is_mismatch: false,
+            key_policy: None,
             outcome,
             matches,
             permits,
@@ -123,15 +127,55 @@ impl Verdict {
         }
     }
 
+    /// Adds the ruling of the key's AWS policy, if it has one.
+    pub(crate) fn with_key_policy(mut self, query: &AccessQuery<'_>) -> Self {
+        let Some(key_policy) = query.rules_at(ScopeLevel::Key).and_then(Rules::key_policy) else {
+            return self;
+        };
+        let decision = key_policy.decide(query);
+        let is_unforbidden = !self.is_mismatch && !self.forbids.contains(&true);
+        match decision.ruling {
+            KeyPolicyRuling::Denied => self.is_allowed = false,
+            KeyPolicyRuling::Allowed => self.is_allowed = is_unforbidden,
+            KeyPolicyRuling::Deferred => {}
+            KeyPolicyRuling::NotAllowed => {
+                // Without a statement for the root, the key is `policy_only`, so its own Cedar
+                // policies can still permit the request.
+                let is_permitted =
+                    self.permits[ScopeLevel::Key as usize] && !key_policy.allows_root;
+                self.permits = [false, false, is_permitted];
+                self.is_allowed = is_permitted && is_unforbidden;
+            }
+        }
+        self.mentions = self.mentions | decision.mentions;
+        self.evaluated += decision.evaluated;
+        self.key_policy = Some((Arc::clone(key_policy), decision.ruling));
+        self
+    }
+
+    /// Whether the key has an AWS policy in which no `Allow` covers the request.
+    pub fn is_outside_key_policy(&self) -> bool {
+        self.key_policy_with(KeyPolicyRuling::NotAllowed).is_some()
+    }
+
+    fn key_policy_with(&self, wanted: KeyPolicyRuling) -> Option<&KeyPolicy> {
+        self.key_policy
+            .as_ref()
+            .filter(|(_, ruling)| *ruling == wanted)
+            .map(|(policy, _)| &**policy)
+    }
+
     /// Returns the policies that forbid the request, each once, widest scope first.
     pub fn forbids(&self) -> impl Iterator<Item = &PolicyMatch> {
         self.matching(|item| item.kind != MatchKind::Permits && self.forbids[item.level as usize])
+            .chain(self.key_policy_with(KeyPolicyRuling::Denied).map(|policy| &policy.forbid))
     }
 
     /// Returns the policies that permit the request, each once, widest scope first, even if a
     /// `forbid` overrides them.
     pub fn permits(&self) -> impl Iterator<Item = &PolicyMatch> {
         self.matching(|item| item.kind == MatchKind::Permits && self.permits[item.level as usize])
+            .chain(self.key_policy_with(KeyPolicyRuling::Allowed).map(|policy| &policy.permit))
     }
 
     fn matching(

@@ -143,43 +143,49 @@ impl AuditCommitter {
         returns_result: bool,
     ) -> Result<oneshot::Receiver<CommitResult>, Error> {
         let (operation, attempt) = (record.entry.operation, record.entry.attribution.attempt);
+        let mut checked = 0;
         loop {
             let completed = self.completed.notified();
             let unchecked = {
                 let mut queue = self.queue_for_term(term)?;
-                let (
-                    active_attempt,
-                    AttemptHistory { attempt: last_attempt, success_leaf: released },
-                ) = (queue.active_attempts.get(&operation), self.recent.history(operation));
-                if attempt <= last_attempt.max(active_attempt.copied().unwrap_or(0)) {
+                let active_attempt = queue.active_attempts.get(&operation);
+                let history: AttemptHistory = self.recent.history(operation);
+                if attempt <= history.attempt.max(active_attempt.copied().unwrap_or(0)) {
                     return Err(Error::OutcomeUnknown);
                 }
-                if active_attempt.is_none() && record.entry.again.unwrap_or(0) >= released {
+                let earlier = history.predecessor(attempt);
+                if active_attempt.is_none() && checked >= earlier {
                     let (reply, result) = oneshot::channel();
                     queue.active_attempts.insert(operation, attempt);
                     queue.push(record, Some(WaitingRequest { operation, returns_result, reply }));
                     self.start_batch_if_ready(queue);
                     return Ok(result);
                 }
-                active_attempt.is_none().then_some(released)
+                active_attempt.is_none().then_some((earlier, history.success_leaf))
             };
             match unchecked {
-                Some(earlier) => {
-                    record.entry.again = Some(self.check_same_request(earlier, &record).await?);
+                Some((earlier, success_leaf)) => {
+                    checked = earlier;
+                    if self.is_same_request(earlier, &record).await? {
+                        record.entry.again = Some(earlier);
+                    } else if success_leaf > 0 {
+                        let message = "two different requests have the same operation id";
+                        return Err(Error::Internal(message.into()));
+                    }
                 }
                 None => completed.await,
             }
         }
     }
 
-    /// Checks that a retry really is the same request as the one in the `earlier` audit leaf. A
+    /// Whether a retry really is the same request as the one in the `earlier` audit leaf. A
     /// retry marks that leaf's response as lost, so without this check a malicious node could
     /// falsify another caller's audit trail by reusing their operation id.
-    async fn check_same_request(
+    async fn is_same_request(
         &self,
         earlier: u64,
         AuditRecord { read_set, entry }: &AuditRecord,
-    ) -> Result<u64, Error> {
+    ) -> Result<bool, Error> {
         let files = self.replica.audit();
         let read =
             tokio::task::spawn_blocking(move || Leaf::parse(&files.leaf(earlier).ok()?).ok());
@@ -187,16 +193,11 @@ impl AuditCommitter {
         let has_key = |name: &model_types::KeyName| {
             leaf.keys.iter().any(|key| key.name.is_empty() || key.name == name.as_str())
         };
-        let is_same = (leaf.stamp.operation, &leaf.request_id)
+        Ok((leaf.stamp.operation, &leaf.request_id)
             == (entry.operation.0, &entry.attribution.request_id)
             && (&leaf.who, leaf.edge) == (&read_set.by.audit_actor(), entry.attribution.edge.0)
             && leaf.action == entry.attribution.action.audit_name()
-            && read_set.key.as_ref().is_none_or(has_key);
-        if is_same {
-            Ok(earlier)
-        } else {
-            Err(Error::Internal("two different requests have the same operation id".into()))
-        }
+            && read_set.key.as_ref().is_none_or(has_key))
     }
 
     /// Locks and returns the queue of audit records for this Raft term, or fails if it is full.

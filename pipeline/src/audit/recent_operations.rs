@@ -24,6 +24,17 @@ pub(crate) struct AttemptHistory {
     /// The index of the latest audit leaf that records a success of this operation, or 0 if there
     /// is none. 0 is unambiguous, because leaf 0 always records the creation of the audit log.
     pub(crate) success_leaf: u64,
+    /// The index and the attempt number of the latest leaf that records a failure or a denial.
+    pub(crate) failure: (u64, u16),
+}
+
+impl AttemptHistory {
+    /// The leaf that the record of `attempt` must name as its predecessor, or 0 if there is none.
+    /// A protocol may send another request after a failure, with the same id and attempt number.
+    pub(crate) fn predecessor(self, attempt: u16) -> u64 {
+        let (leaf, failed_attempt) = self.failure;
+        self.success_leaf.max(if failed_attempt < attempt { leaf } else { 0 })
+    }
 }
 
 #[derive(Debug)]
@@ -31,7 +42,7 @@ pub(crate) struct RecentOperations(Mutex<RetryWindow>);
 
 #[derive(Debug)]
 struct RetryWindow {
-    /// One item per recent audit leaf of a successful cryptographic operation or of a retry, in
+    /// One item per recent audit leaf of a cryptographic operation, a denial or a retry, in
     /// insertion order: 64 bits of its 128-bit operation id, its outcome, and the time when it was
     /// added. Truncated ids can collide, so a match must be confirmed by reading the audit leaf.
     order: VecDeque<(u64, AttemptHistory, u64)>,
@@ -69,6 +80,7 @@ impl RecentOperations {
             *history = AttemptHistory {
                 attempt: history.attempt.max(entry.attempt),
                 success_leaf: history.success_leaf.max(entry.success_leaf),
+                failure: history.failure.max(entry.failure),
             };
         }
         *indexed = order.len();
@@ -135,15 +147,19 @@ impl Subscriber for RecentOperations {
 }
 
 impl RetryWindow {
-    /// Adds the operation in an audit leaf to the index of recent operations, if it is a successful
-    /// cryptographic operation or a retry that was not superseded by a concurrent change. Leaves
-    /// may be added in any order and more than once.
+    /// Adds the operation in an audit leaf to the index of recent operations, if it is a finished
+    /// cryptographic operation, a denial, or a retry that was not superseded by a concurrent change.
+    /// Leaves may be added in any order and more than once.
     fn insert(&mut self, index: u64, header: &LeafHeader) {
         let is_success = header.outcome == Outcome::Released;
-        if is_success || (header.attempt > 1 && header.outcome != Outcome::Superseded) {
+        let is_failure = matches!(header.outcome, Outcome::Failed | Outcome::Denied);
+        let ends_attempt =
+            is_success || (header.attempt > 1 && header.outcome != Outcome::Superseded);
+        if ends_attempt || is_failure {
             let history = AttemptHistory {
-                attempt: header.attempt,
+                attempt: if ends_attempt { header.attempt } else { 0 },
                 success_leaf: if is_success { index } else { 0 },
+                failure: if is_failure { (index, header.attempt) } else { (0, 0) },
             };
             self.order.push_back((id_prefix(header.operation), history, self.clock.0));
         }
@@ -189,6 +205,19 @@ mod tests {
     }
 
     #[test]
+    fn only_a_later_attempt_names_a_failure_or_a_denial() {
+        for outcome in [Outcome::Failed, Outcome::Denied] {
+            let recent = RecentOperations::default();
+            recent.appended(5, &leaf(1, 1, 0, outcome));
+            let history = recent.history(OperationId([1; 16]));
+            assert_eq!(
+                (history.attempt, history.predecessor(1), history.predecessor(2)),
+                (0, 0, 5)
+            );
+        }
+    }
+
+    #[test]
     fn an_operation_is_known_for_the_window_however_the_clock_jumps() {
         let recent = RecentOperations::default();
         let attempts = [(1, Outcome::Released), (2, Outcome::Failed), (3, Outcome::Superseded)];
@@ -197,7 +226,7 @@ mod tests {
         for hour in 1..=21 {
             assert_eq!(
                 recent.history(OperationId([1; 16])),
-                AttemptHistory { attempt: 2, success_leaf: 5 }
+                AttemptHistory { attempt: 2, success_leaf: 5, failure: (6, 2) }
             );
             recent.appended(7 + hour, &leaf(2, 1, hour * 3_600_000, Outcome::Noted));
         }

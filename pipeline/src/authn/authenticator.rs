@@ -69,10 +69,8 @@ impl Authenticator<'_> {
                     .token_caller(&require_present(view::token_by_digest(self.view, digest)?)?);
             }
             Credential::Secret { digest } => return self.machine_caller(digest),
-            Credential::KmipCertificate { fingerprint } => {
-                return Ok(Caller { is_kmip: true, ..self.certificate_caller(fingerprint)? });
-            }
-            Credential::RegisteredCertificate { fingerprint } => {
+            Credential::KmipCertificate { fingerprint }
+            | Credential::RegisteredCertificate { fingerprint } => {
                 return self.certificate_caller(fingerprint);
             }
             Credential::AccessKey(handle) => return self.access_key_caller(*handle),
@@ -154,7 +152,7 @@ impl Authenticator<'_> {
             token: None,
             verified: None,
             credential: None,
-            is_kmip: false,
+            has_registered_certificate: false,
             parent: None,
             expires_at: None,
             bound_roles,
@@ -180,7 +178,8 @@ impl Authenticator<'_> {
             AuthMethod::Certificate,
             (it.created_at, it.expires_at),
         )?;
-        Ok(Caller { credential: Some(("certificate", it.id.to_string())), ..caller })
+        let credential = Some(("certificate", it.id.to_string()));
+        Ok(Caller { credential, has_registered_certificate: true, ..caller })
     }
 
     fn access_key_caller(
@@ -418,7 +417,7 @@ fn legacy_token_caller(token: &Token) -> Caller {
         subject: token_subject(token, &details),
         token: Some((token.id, Arc::new(details))),
         credential: None,
-        is_kmip: false,
+        has_registered_certificate: false,
         verified: None,
         parent: None,
         expires_at: token.expires_at,

@@ -21,7 +21,9 @@ pub struct Caller {
     pub verified: Option<Arc<VerifiedCredential>>,
     /// The kind and the id of the registered certificate or access key that the caller presented.
     pub credential: Option<(&'static str, String)>,
-    pub is_kmip: bool,
+    /// Whether the caller presented a registered certificate, as KMIP clients do. Its restrictions
+    /// apply in every protocol.
+    pub has_registered_certificate: bool,
     /// If the caller presented a child token, the identity of the token that it was derived from. A
     /// request is allowed only if that parent would be allowed too.
     pub parent: Option<Arc<Caller>>,

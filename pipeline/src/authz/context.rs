@@ -5,6 +5,7 @@
 
 mod admit;
 mod approval;
+mod effects;
 mod grants;
 
 pub use approval::{ApprovalTally, approval_not_found};
@@ -21,6 +22,7 @@ use model::{
 use model_types::{AuthMethod, KeyId, KeyName, Namespace, Right, Roles, Scope, Time, Version};
 use policy::{AttributeSet, Context, Verdict};
 
+use self::grants::GrantSearch;
 use crate::authn::authenticator::{AuthenticationFailure, Authenticator, SourceCheck, auth_method};
 use crate::authn::caller::{Caller, subject};
 use crate::authz::resource::ProtectedResource;
@@ -45,6 +47,7 @@ pub struct AuthorizationContext<'a> {
     caller: Arc<Caller>,
     resource: ProtectedResource,
     checks: RefCell<CheckResults>,
+    grants: GrantSearch,
 }
 
 /// The accumulated results of one request's permission checks.
@@ -56,6 +59,9 @@ struct CheckResults {
     evaluated: u32,
     /// The granted permissions that an approval rule can cover.
     guarded: Vec<(String, Scope)>,
+    /// Whether a policy or ownership applies to a resource whose use can need approval, so that it
+    /// may forbid one of the request's further effects.
+    has_effect_guards: bool,
     /// Caches the latest successful check, because the items of a batch usually need the same
     /// permission.
     last_permitted: Option<AllowedCheck>,
@@ -80,7 +86,7 @@ impl<'a> AuthorizationContext<'a> {
         let resource = ProtectedResource::load(cache, view, request.scope())?;
         let checks =
             CheckResults { roles: resource.roles_of(&caller), ..CheckResults::default() }.into();
-        Ok(Self { view, cache, request, caller, resource, checks })
+        Ok(Self { view, cache, request, caller, resource, checks, grants: GrantSearch::default() })
     }
 
     /// The time at which the request is authorized: the later of this node's clock and the state
@@ -153,6 +159,7 @@ impl<'a> AuthorizationContext<'a> {
             is_sealed: attributes.is_sealed,
             new_key: attributes.making,
             granted_roles: attributes.giving,
+            aws_action: self.request.aws_action(),
             ..Context::default()
         }
     }
@@ -288,9 +295,9 @@ impl<'a> AuthorizationContext<'a> {
         let subject = subject(principal, ("", groups), method.unwrap_or(default_method), mfa);
         let caller = authenticator.principal_caller(principal.clone(), subject, Time(u64::MAX));
         // A machine with a certificate is usually a KMIP client.
-        let is_kmip =
+        let has_registered_certificate =
             default_method == AuthMethod::Machine && method == Some(AuthMethod::Certificate);
-        optional_caller(caller.map(|caller| Caller { is_kmip, ..caller }))
+        optional_caller(caller.map(|caller| Caller { has_registered_certificate, ..caller }))
     }
 
     fn require_on(
@@ -332,6 +339,8 @@ impl<'a> AuthorizationContext<'a> {
                 && resource.ownership(&self.caller) == policy::Ownership::Owner
         };
         if right.can_need_approval() && !is_own_get() {
+            checks.has_effect_guards |=
+                self.caller.has_registered_certificate || !resource.is_role_based();
             let used = (right.to_string(), resource.scope.clone());
             if !checks.guarded.contains(&used) {
                 checks.guarded.push(used);
@@ -364,6 +373,10 @@ impl<'a> AuthorizationContext<'a> {
                  now disabled");
         }
         verdict
+    }
+
+    pub(crate) fn has_effect_guards(&self) -> bool {
+        self.checks.borrow().has_effect_guards
     }
 
     /// What the permission checks so far mean for approval rules.
@@ -415,17 +428,17 @@ impl CheckResults {
             self.add_source(matched.policy.audit_name());
         }
         self.evaluated += verdict.evaluated;
-        if self.evaluated > EVALUATED_MAX {
-            return Err(Error::Invalid(
-                format!(
-                    "the request needs more than {EVALUATED_MAX} policy evaluations: split the \
-                     batch"
-                )
-                .into(),
-            ));
-        }
-        Ok(())
+        check_evaluated(self.evaluated)
     }
+}
+
+fn check_evaluated(count: u32) -> Result<(), Error> {
+    if count <= EVALUATED_MAX {
+        return Ok(());
+    }
+    let message =
+        format!("the request needs more than {EVALUATED_MAX} policy evaluations: split the batch");
+    Err(Error::Invalid(message.into()))
 }
 
 /// Fails if the namespace is missing or frozen. Call this after authorization, so that the error

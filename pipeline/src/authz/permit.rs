@@ -105,11 +105,14 @@ pub(crate) struct Authorization {
     pub(crate) term: Option<u64>,
     /// What the authorized request does, for the approval rules.
     pub(crate) subject: model::ApprovalSubject,
+    /// Whether a policy or ownership may forbid one of the change's effects.
+    pub(crate) has_effect_guards: bool,
 }
 
 impl Authorization {
     pub(crate) fn new(caller: Arc<Caller>, scope: Scope, read_set: Option<Box<ReadSet>>) -> Self {
-        Self { caller, scope, read_set, term: None, subject: model::ApprovalSubject::default() }
+        let subject = model::ApprovalSubject::default();
+        Self { caller, scope, read_set, term: None, subject, has_effect_guards: false }
     }
 }
 

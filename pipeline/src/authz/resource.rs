@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{Key, NamespaceRecord, NamespaceState, Quotas, StateReadError, view};
-use model_types::{Label, Namespace, Revision, Right, Roles, Scope};
-use policy::{AccessQuery, Context, KeyFacts, NamespaceFacts, Ownership, Resource, Rules};
+use model_types::{Label, Namespace, Right, Roles, Scope};
+use policy::{
+    AccessQuery, Context, KeyFacts, KeyPolicy, NamespaceFacts, Ownership, Resource, Rules,
+};
 
 use crate::authn::caller::Caller;
 use crate::authz::tracking_view::TrackingView;
@@ -34,7 +36,7 @@ impl ProtectedResource {
         view: &TrackingView<'_>,
         scope: Scope,
     ) -> Result<Self, StateReadError> {
-        let rules = |scope: &Scope, revision| cache.rules(&view.untracked(), scope, revision);
+        let rules = |scope: &Scope, revision| cache.rules(&view.untracked(), scope, revision, None);
         let access = view::access(view)?;
         let namespace =
             scope.namespace().map(|it| view::namespace(view, it)).transpose()?.flatten();
@@ -72,6 +74,14 @@ impl ProtectedResource {
         Ok(Self { key: Some(Arc::clone(key)), ..resource })
     }
 
+    /// Describes a key that a request is about to create in the namespace of `self`.
+    pub(crate) fn for_new_key(&self, key: &Key) -> Self {
+        let mut resource = self.clone();
+        resource.scope = Scope::Key(key.namespace.clone(), key.name.clone());
+        resource.rules[2] = None;
+        Self { key: Some(Arc::new(key.clone())), ..resource }
+    }
+
     pub fn namespace_exists(&self) -> bool {
         let is_implicit_default =
             |name: &Namespace| !self.has_access_control && *name == Namespace::DEFAULT;
@@ -89,7 +99,12 @@ impl ProtectedResource {
     /// All policies that apply to the resource: the cluster's first, then the namespace's, then the
     /// key's.
     pub fn policies(&self) -> impl Iterator<Item = &Arc<policy::Policy>> {
-        self.rules.iter().flatten().flat_map(|rules| rules.policies())
+        self.rules.iter().flatten().flat_map(|rules| rules.stored_policies())
+    }
+
+    /// The key's AWS policy. Its translation is among [`Self::policies`], but is not evaluated.
+    pub fn key_policy(&self) -> Option<&Arc<KeyPolicy>> {
+        self.rules[2].as_ref()?.key_policy()
     }
 
     /// Whether no policy applies to the resource, so that roles alone decide access.
@@ -123,11 +138,18 @@ impl ProtectedResource {
         }
     }
 
-    /// Whether the caller owns the key, if they are connected by KMIP.
+    /// Whether the caller owns the key, if they have a registered certificate.
     pub fn ownership(&self, caller: &Caller) -> Ownership {
-        match self.key.as_deref().filter(|_| caller.is_kmip) {
+        match self.key.as_deref().filter(|_| caller.has_registered_certificate) {
             None => Ownership::Irrelevant,
             Some(key) if key.kmip_owner() == Some(&caller.principal) => Ownership::Owner,
+            // The caller created this key through the AWS API. That gives no right to export it.
+            Some(key)
+                if key.lifecycle.owner.as_ref() == Some(&caller.principal)
+                    && *key.name == *key.id.to_uuid() =>
+            {
+                Ownership::Irrelevant
+            }
             Some(_) => Ownership::Other,
         }
     }
@@ -159,10 +181,8 @@ fn key_rules(
     scope: &Scope,
     key: Option<&Key>,
 ) -> Result<Option<Arc<Rules>>, StateReadError> {
-    let revision = |key: &Key| -> Option<Revision> {
-        Some(key.lifecycle.rules.revision).filter(|_| key.lifecycle.rules.has_policies)
-    };
-    key.and_then(revision).map(|it| cache.rules(&view.untracked(), scope, it)).transpose()
+    let rules = key.map(|key| key.lifecycle.rules).filter(|rules| !rules.is_empty());
+    rules.map(|rules| cache.rules(&view.untracked(), scope, rules.revision, key)).transpose()
 }
 
 fn facts(key: &Key) -> KeyFacts<'_> {

@@ -81,6 +81,9 @@ impl AuditRecorder {
             None => self.authenticate(request).await?,
         };
         let RequestContext { action, dry_run, stale, deadline, .. } = *request;
+        let is_final =
+            request.origin.hints.is_permission_check && error.is_some_and(Error::is_denial);
+        let dry_run = dry_run && !is_final;
         let response = ResponseSummary { kind, error, dry_run, stale };
         if response.counts_toward_denial_limit() && self.count_excess_denial(request, &caller) {
             return Ok(());

@@ -1,7 +1,7 @@
 //! Authenticates and authorizes a request, and reads the data that it needs, all on one state view.
 
-mod approval;
 pub(crate) mod commit;
+mod guards;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -254,6 +254,7 @@ impl CallerRequests {
         request.with_progress(|request, progress| {
             let mut authz = self.authenticate(&tracking, request, progress)?;
             let decision = decide(&mut authz, progress);
+            let has_effect_guards = authz.has_effect_guards();
             let subject = authz.take_approval_subject();
             let read_set = authz.take_read_set()?;
             let to_validate = rules.changes.then(|| Box::new(read_set.clone()));
@@ -262,7 +263,8 @@ impl CallerRequests {
             self.notice_first_token(view, authz.caller());
             let caller = Arc::clone(authz.caller());
             let scope = authz.resource().scope.clone();
-            Ok(Authorization { subject, ..Authorization::new(caller, scope, to_validate) })
+            let authorization = Authorization::new(caller, scope, to_validate);
+            Ok(Authorization { subject, has_effect_guards, ..authorization })
         })
     }
 

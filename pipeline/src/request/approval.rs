@@ -1,7 +1,7 @@
 //! The approval state that accompanies a request through the gateway and the pipeline.
 
 use model::{ApprovalRequest, ApprovalSubject, ApprovalTarget, Quorum};
-use model_types::{ApprovalId, Revision, Time};
+use model_types::{ApprovalId, Effect, Revision, Time};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -31,6 +31,9 @@ pub struct ApprovalProgress {
     pub request_digest: Option<[u8; 32]>,
     /// Set by a service if the request needs a second admin's approval although no rule says so.
     pub needs_second_admin: bool,
+    /// Set by a service to what approvers must see of a cryptographic operation, if it has no HTTP
+    /// request of the native API.
+    pub details: Vec<(String, String)>,
     /// Set if the request was held back, and must now be stored for its approvers.
     pub demand: Option<Box<ApprovalDemand>>,
     /// The executed approval and its approvers, for the audit record.
@@ -44,8 +47,12 @@ pub struct ApprovalDemand {
     pub targets: Vec<(ApprovalTarget, Revision)>,
     pub fingerprint: [u8; 16],
     pub quorums: Vec<Quorum>,
-    /// The details that the audit record of the change would have.
+    /// What approvers see if the request has no HTTP request of the native API.
     pub details: Vec<(String, String)>,
+    /// The effects that can need approval, and that the request's name does not reveal.
+    pub effects: Vec<Effect>,
+    /// When the key would expire.
+    pub key_expires_at: Option<Time>,
 }
 
 /// A stored request that lacks approvals.

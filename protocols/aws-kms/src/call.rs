@@ -126,7 +126,7 @@ impl Call<'_> {
         typed: &R,
     ) -> Result<R::Response, AwsError> {
         let Some(problem) = problem else { return self.dispatch(typed).await };
-        self.request.set_dry_run();
+        self.request.set_permission_check();
         match self.dispatch(typed).await {
             Err(error) if !error.service().is_some_and(implies_authorization) => Err(error),
             Ok(_) | Err(_) => Err(problem),

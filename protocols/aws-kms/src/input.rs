@@ -105,7 +105,7 @@ pub(crate) fn aad(context: EncryptionContext) -> Result<Vec<u8>, AwsError> {
 }
 
 /// Writes a JSON string as RFC 8785 does.
-pub(crate) fn quote(text: &str) -> String {
+fn quote(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 

@@ -15,8 +15,8 @@ use gateway::{
     AuditTarget, CompletedRequest, Credential, Gateway, IncomingRequest, Protocol, RequestError,
     RequestIds, RequestKind, RequestOptions, ScreenedRequest, Services,
 };
-use model_types::Action;
 use model_types::limits::BODY_MAX;
+use model_types::{Action, AwsAction};
 use pipeline::{Error, IdempotencyKey, RequestTarget};
 use tokio::time::Instant;
 
@@ -128,7 +128,7 @@ async fn handle(
     let invocation = head
         .headers
         .get("amz-sdk-invocation-id")
-        .filter(|_| gateway::kind(operation.action) == RequestKind::Change);
+        .filter(|_| operation.action.kind() == RequestKind::Change);
     let idempotency = invocation.map(|id| {
         let fingerprint = gateway::idempotency_fingerprint(
             operation.name,
@@ -141,11 +141,12 @@ async fn handle(
         }
     });
     let account = dispatcher.aws_account(&namespace)?;
-    let request = request.with_options(RequestOptions {
+    let mut request = request.with_options(RequestOptions {
         namespace: namespace.clone(),
         idempotency,
         ..RequestOptions::default()
     });
+    request.set_aws_action(AwsAction::from_name(operation.name));
     let mut call =
         Call { gateway, operation, request, body: &body, account, principal, resource: None };
     let result = (operation.handler)(&mut call).await;

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use values::LoginMethod;
 use zeroize::Zeroizing;
 
-use crate::call::{Call, HandlerResult};
+use crate::call::{Call, HandlerResult, Mode};
 use crate::error::VaultError;
 use crate::reply::{Datum, Object, Reply, plain};
 use crate::routes::Endpoint;
@@ -56,7 +56,7 @@ async fn log_in(call: &Call<'_>, shown: LoginRequest, metadata: Value) -> Handle
     );
     let session = Credential::new(Some(text.as_bytes()), &[]);
     let info = call
-        .dispatch_separately(&session, false, &ShowToken { selector: TokenSelector::Own })
+        .dispatch_separately(&session, Mode::Execute, &ShowToken { selector: TokenSelector::Own })
         .await?
         .value;
     Ok(Reply::auth(auth_object(text, &info, metadata, call.now())))

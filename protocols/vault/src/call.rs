@@ -37,6 +37,16 @@ pub(crate) struct NamedKey {
     pub(crate) key: Option<Key>,
 }
 
+/// How far the leader takes a request.
+#[derive(Clone, Copy)]
+pub(crate) enum Mode {
+    Execute,
+    /// Only validates it, because the client's real request follows.
+    DryRun,
+    /// Only validates it, because the client gets an error in any case.
+    PermissionCheck,
+}
+
 impl Call<'_> {
     pub(crate) async fn dispatch<R: TypedRequest<Services>>(
         &self,
@@ -49,16 +59,16 @@ impl Call<'_> {
     pub(crate) async fn dispatch_separately<R: TypedRequest<Services>>(
         &self,
         credential: &Credential,
-        dry_run: bool,
+        mode: Mode,
         typed: &R,
     ) -> Result<R::Response, VaultError> {
-        Ok(self.admit_and_dispatch(credential, dry_run, typed.erase()).await?.downcast())
+        Ok(self.admit_and_dispatch(credential, mode, typed.erase()).await?.downcast())
     }
 
     async fn admit_and_dispatch(
         &self,
         credential: &Credential,
-        dry_run: bool,
+        mode: Mode,
         body: ErasedRequest<'_, Services>,
     ) -> Result<ErasedResponse, VaultError> {
         let ids = self.gateway.request_ids(Some(self.request.id.as_bytes()));
@@ -74,14 +84,15 @@ impl Call<'_> {
                 .await?;
             let options = RequestOptions {
                 namespace: self.request.namespace.clone(),
-                dry_run,
                 ..RequestOptions::default()
             };
-            Ok(self
-                .gateway
-                .dispatcher()
-                .dispatch_erased(&request.with_options(options), body)
-                .await?)
+            let mut request = request.with_options(options);
+            match mode {
+                Mode::Execute => {}
+                Mode::DryRun => request.set_dry_run(),
+                Mode::PermissionCheck => request.set_permission_check(),
+            }
+            Ok(self.gateway.dispatcher().dispatch_erased(&request, body).await?)
         };
         Box::pin(self.gateway.serve(incoming, handle)).await.result
     }
@@ -92,7 +103,8 @@ impl Call<'_> {
         typed: &R,
         text: &str,
     ) -> VaultError {
-        match self.dispatch_separately(&self.request.credential, true, typed).await {
+        match self.dispatch_separately(&self.request.credential, Mode::PermissionCheck, typed).await
+        {
             Err(error) if error.service() != Some(&Error::DryRun) => error,
             Ok(_) | Err(_) => VaultError::rejected(text),
         }

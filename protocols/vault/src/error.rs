@@ -339,6 +339,7 @@ impl KeyContext<'_> {
         let (name, kind) = (self.name, type_name(key));
         let lacks =
             |key_use: model_types::KeyUse| !key_use.is_supported_by(key.algorithm, key.purpose);
+        let is_export_limit = |limit: &_| *cause == Error::export_not_allowed(&key.name, *limit);
         Some(match (self.operation, cause) {
             (Op::Decrypt, Error::Cryptographic) => match self.version {
                 Some(version) if version > key.latest() => self.too_new(),
@@ -351,9 +352,7 @@ impl KeyContext<'_> {
             (Op::Decrypt, Error::UnsupportedForKey(_)) if lacks(model_types::KeyUse::Decrypt) => {
                 format!("message decryption not supported for key type {kind}")
             }
-            (Op::Encrypt | Op::Decrypt, Error::UnsupportedForKey(text))
-                if text.starts_with("`aad`") =>
-            {
+            (Op::Encrypt | Op::Decrypt, _) if *cause == Error::aad_for_rsa_key() => {
                 format!("'associated_data' provided for non-AEAD cipher suite {kind}")
             }
             (Op::Sign, Error::UnsupportedForKey(_)) if lacks(model_types::KeyUse::Sign) => {
@@ -374,7 +373,7 @@ impl KeyContext<'_> {
             (Op::ImportVersion, Error::UnsupportedForKey(_)) if !key.traits.is_imported() => {
                 "the import_version endpoint can only be used with an imported key".into()
             }
-            (Op::Export, Error::UnsupportedForKey(text)) if text.starts_with("`export`") => {
+            (Op::Export, _) if model_types::Export::ALL.iter().any(is_export_limit) => {
                 "private key material is not exportable".into()
             }
             _ => return None,

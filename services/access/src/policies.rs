@@ -99,6 +99,10 @@ impl AccessService {
         id: &Name,
         text: &str,
     ) -> Result<Vec<messages::PolicyError>, Error> {
+        // The translation of an AWS key policy is not evaluated, and cannot be edited.
+        if model::PolicyDocument::is_policy_id(id) {
+            return Ok(Vec::new());
+        }
         let linting = tokio::task::spawn_blocking({
             let (scope, id, text) = (scope.clone(), id.clone(), text.to_owned());
             move || policy::lint(&Policy::parse(scope, id, &text))

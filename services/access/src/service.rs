@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use trust::TrustRoot;
 
 use crate::issuers::review_limiter::ReviewLimiter;
+use crate::policies::document::FaultyDocuments;
 
 /// One page of a list, and the cursor for the next page.
 pub type ListPage<T> = ReadResponse<(Vec<T>, Option<String>)>;
@@ -55,6 +56,7 @@ pub struct AccessService {
     /// One lock per issuer, held from fetching its keys until they are committed, so that older
     /// keys cannot overwrite newer ones.
     pub(crate) fetches: Arc<std::sync::Mutex<BTreeMap<Name, Arc<Mutex<FetchTimes>>>>>,
+    pub(crate) faulty_documents: Arc<std::sync::Mutex<FaultyDocuments>>,
     pub(crate) reviews: Arc<ReviewLimiter>,
     /// The same limits, for the console's calls to identity providers.
     pub(crate) browser_logins: Arc<ReviewLimiter>,
@@ -89,6 +91,7 @@ impl AccessService {
             options: Arc::new(options),
             operators,
             fetches: Arc::default(),
+            faulty_documents: Arc::default(),
             reviews,
             browser_logins: Arc::default(),
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use model_types::{Effect, Time};
 use pipeline::{Error, OriginalRequest};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -18,6 +19,7 @@ const SECRET_FIELDS: [&str; 6] = [
 ];
 
 /// A stored request. One that came through REST has `method` and `path`, and any other has `details`.
+/// The detail `effects` lists what either does besides what its name says.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
 pub struct RequestDescription {
     pub method: Option<String>,
@@ -32,12 +34,18 @@ pub struct RequestDescription {
 pub(crate) fn describe(
     original: Option<&OriginalRequest>,
     details: Vec<(String, String)>,
+    effects: &[Effect],
+    key_expires_at: Option<Time>,
 ) -> Result<String, Error> {
-    let description = match original {
-        None => RequestDescription {
-            details: details.into_iter().collect(),
-            ..RequestDescription::default()
-        },
+    let mut description = match original {
+        None => {
+            // A KMIP attribute can have several values.
+            let mut joined = BTreeMap::<String, String>::new();
+            for (name, value) in details {
+                joined.entry(name).and_modify(|all| all.extend([", ", &value])).or_insert(value);
+            }
+            RequestDescription { details: joined, ..RequestDescription::default() }
+        }
         Some(OriginalRequest { method, path, body, .. }) => {
             let text = Some(body.trim_start_matches('\u{feff}').trim()).filter(|it| !it.is_empty());
             let mut body = text
@@ -60,6 +68,13 @@ pub(crate) fn describe(
             }
         }
     };
+    if !effects.is_empty() {
+        let names: Vec<_> = effects.iter().map(|effect| effect.as_str()).collect();
+        description.details.insert("effects".into(), names.join(", "));
+    }
+    if let Some(at) = key_expires_at {
+        description.details.insert("key_expires_at".into(), values::Time(at.0).to_string());
+    }
     let text =
         serde_json::to_string(&description).map_err(|error| Error::Internal(error.to_string()))?;
     if text.len() > BYTES_MAX {
@@ -83,7 +98,7 @@ fn secrets_are_left_out_and_everything_else_is_kept() {
         body: body.to_owned().into(),
         approval: None,
     };
-    let text = describe(Some(&original), Vec::new()).unwrap();
+    let text = describe(Some(&original), Vec::new(), &[], None).unwrap();
     let described: RequestDescription = serde_json::from_str(&text).unwrap();
     assert_eq!(described.secret_fields, ["/options/secret"]);
     let expected = serde_json::json!({"kind": "webhook", "options": {"url": "u", "secret": "(secret)", "authorization": null}});

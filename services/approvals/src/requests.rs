@@ -49,14 +49,23 @@ pub struct VoteDetails {
 }
 
 impl ApprovalService {
-    /// Stores a request that the pipeline has held back. Returns the error for its caller.
+    /// Stores a request that the pipeline has held back. Returns what its caller needs to know.
     pub async fn store(
         &self,
         held: &RequestContext,
         demand: ApprovalDemand,
-    ) -> Result<Error, Error> {
-        let ApprovalDemand { subject, targets, fingerprint, quorums, details } = demand;
-        let description = describe(held.origin.original.as_deref(), details)?;
+    ) -> Result<Option<Box<PendingApproval>>, Error> {
+        let ApprovalDemand {
+            subject,
+            targets,
+            fingerprint,
+            quorums,
+            details,
+            effects,
+            key_expires_at,
+        } = demand;
+        let description =
+            describe(held.origin.original.as_deref(), details, &effects, key_expires_at)?;
         let environment = self.local.environment();
         // Use a new operation id. With the original one, a retry of the original request would be
         // treated as already applied.
@@ -98,7 +107,7 @@ impl ApprovalService {
             Ok(RequestApproval { request, description })
         };
         self.requests.commit_self_service(&mut request, build).await?;
-        Ok(Error::ApprovalRequired(pending))
+        Ok(pending)
     }
 
     /// Lists the requests that the caller made, may approve or may read, newest first.

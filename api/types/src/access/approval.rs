@@ -49,16 +49,7 @@ pub struct Approval {
 impl Approval {
     /// Whether executing the request returns key material or a credential.
     pub fn returns_secret(&self) -> bool {
-        matches!(
-            self.operation.as_str(),
-            "export_key"
-                | "back_up_key"
-                | "wrap"
-                | "create_token"
-                | "create_access_key"
-                | "create_machine_secret"
-                | "register_certificate"
-        )
+        self.operation.parse().is_ok_and(model_types::Action::returns_secret)
     }
 }
 

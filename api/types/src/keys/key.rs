@@ -68,6 +68,10 @@ pub struct Key {
     /// The tags that AWS clients see. Unlike labels, they have no effect on access.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tags: BTreeMap<String, String>,
+    /// Problems that the key's owner should correct, such as an AWS key policy that is not enforced
+    /// in full. Only `show_key` returns them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotation: Option<Rotation>,
     /// Whether requests to destroy the key are rejected.

@@ -22,6 +22,8 @@ pub(super) struct LogComparison<'a> {
     pub(super) computed_by_followers: usize,
     /// The operation id and index of each record of a released use or an applied change.
     effects: Vec<([u8; 16], u64)>,
+    /// The operation id and index of each record of a failed or denied request.
+    failures: Vec<([u8; 16], u64)>,
     /// Records whose response, according to a later record, never reached the client.
     undelivered: BTreeSet<u64>,
     /// The history's changes, by key name and audit action.
@@ -69,6 +71,11 @@ impl<'a> LogComparison<'a> {
                     describe(leaf)
                 );
                 self.report(message, &[revoked_at, index]);
+            }
+        } else if matches!(leaf.stamp.outcome, RecordOutcome::Failed | RecordOutcome::Denied) {
+            // A record that only counts denials belongs to no single request.
+            if leaf.stamp.attempt > 0 && leaf.detail("count").is_none() {
+                self.failures.push((leaf.stamp.operation, index));
             }
         } else if leaf.stamp.outcome == RecordOutcome::Done {
             self.revocations.apply(index, leaf);
@@ -128,22 +135,29 @@ impl<'a> LogComparison<'a> {
     }
 
     fn check_effective_records(&mut self) {
-        let mut effects = std::mem::take(&mut self.effects);
-        effects.retain(|(_, index)| !self.undelivered.contains(index));
-        effects.sort_unstable();
-        for attempts in effects.chunk_by(|a, b| a.0 == b.0) {
-            if let [(_, first), (_, second), ..] = *attempts {
-                let message =
-                    format!("One request took effect twice: audit records {first} and {second}.");
-                self.report(message, &[first, second]);
-            }
-        }
+        let effects = std::mem::take(&mut self.effects);
+        self.report_repeats(effects, "took effect twice");
+        let failures = std::mem::take(&mut self.failures);
+        self.report_repeats(failures, "has two unrelated records of a failure");
         for index in std::mem::take(&mut self.undelivered) {
             let outcome = self.operation_at(index).map(|operation| &operation.outcome);
-            if let Some(Outcome::Ok(ObservedResponse::Used { .. })) = outcome {
+            if let Some(Outcome::Ok(ObservedResponse::Used { .. }) | Outcome::Refused(_)) = outcome
+            {
                 let message =
                     format!("Audit record {index} is marked as lost, but its result arrived.");
                 self.report(message, &[index]);
+            }
+        }
+    }
+
+    /// Reports each request that has several of `records`, unless a later one names the earlier.
+    fn report_repeats(&mut self, mut records: Vec<([u8; 16], u64)>, finding: &str) {
+        records.retain(|(_, index)| !self.undelivered.contains(index));
+        records.sort_unstable();
+        for attempts in records.chunk_by(|a, b| a.0 == b.0) {
+            if let [(_, first), (_, second), ..] = *attempts {
+                let message = format!("One request {finding}: audit records {first} and {second}.");
+                self.report(message, &[first, second]);
             }
         }
     }
@@ -191,7 +205,9 @@ fn is_record_of(leaf: &Leaf, operation: &Operation) -> bool {
                 recorded == RecordOutcome::Done
                     || (recorded == RecordOutcome::Replayed && operation.attempts > 1)
             }
-            Outcome::Refused(code) => leaf.reason == *code,
+            Outcome::Refused(code) => {
+                leaf.reason == *code && (code != "forbidden" || recorded == RecordOutcome::Denied)
+            }
             Outcome::Unknown => true,
         }
 }

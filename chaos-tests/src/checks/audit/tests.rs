@@ -88,6 +88,34 @@ fn a_retry_takes_effect_once() {
 }
 
 #[test]
+fn a_failure_or_denial_is_recorded_once() {
+    fn refuse(history: &mut [Operation], log: &mut [Leaf], code: &str, recorded: RecordOutcome) {
+        history[0].outcome = Outcome::Refused(code.into());
+        (log[0].stamp.outcome, log[0].stamp.attempt, log[0].reason) = (recorded, 1, code.into());
+    }
+    let cases: [(&str, Edit); 5] = [
+        ("", |history, log| refuse(history, log, "forbidden", RecordOutcome::Denied)),
+        ("not match", |history, log| refuse(history, log, "forbidden", RecordOutcome::Noted)),
+        ("two unrelated records", |history, log| {
+            refuse(history, log, "cryptographic_failure", RecordOutcome::Failed);
+            log.push(log[0].clone());
+        }),
+        ("marked as lost", |history, log| {
+            refuse(history, log, "forbidden", RecordOutcome::Denied);
+            log.push(Leaf { again: Some(0), ..log[0].clone() });
+        }),
+        ("", |history, log| {
+            refuse(history, log, "forbidden", RecordOutcome::Denied);
+            log.push(Leaf { again: Some(0), ..log[0].clone() });
+            history[0].receipt = Some(1);
+        }),
+    ];
+    for (expected, edit) in cases {
+        assert_finds(expected, &[Encrypt], edit);
+    }
+}
+
+#[test]
 fn no_use_is_released_while_revoked() {
     for revocation in [Disable, DisableVersion(1), ScheduleDestruction, RevokeToken] {
         assert_finds("revocation", &[revocation, Encrypt], |history, _| history.clear());

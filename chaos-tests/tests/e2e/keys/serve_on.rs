@@ -140,7 +140,7 @@ async fn the_leader_commits_only_records_that_carry_their_callers_credential() {
     let root = TestCaller::root(&cluster);
     let other = root.mint("default", &["user"]).await.ok();
     let member = FaultyMember::impersonate(&cluster, follower).await;
-    let send = async |token: &str| {
+    let send_with = async |token: &str, guards_version: &[u8]| {
         let attribution = json!({
             "action": "draw_random", "attempt": 1, "request_id": "r", "details": [],
             "edge": cluster.nodes[follower].id, "source": null, "basis": null,
@@ -157,9 +157,12 @@ async fn the_leader_commits_only_records_that_carry_their_callers_credential() {
             "credential": {"Bearer": token.as_bytes()}, "source": null, "read_set": read_set,
             "entries": [entry],
         });
-        let message = [vec![6], rmp_serde::to_vec(&[group]).unwrap()].concat();
+        let message = [&[6], &*rmp_serde::to_vec(&[group]).unwrap(), guards_version].concat();
         member.send_for_text(leader, Channel::Forward, message).await
     };
+    let send = async |token: &str| send_with(token, &[1]).await;
+    let of_release_0_3 = send_with(&cluster.token, &[]).await;
+    assert!(of_release_0_3.contains("Declined"), "{of_release_0_3}");
     for token in ["sr.unknown", other["token"].as_str().unwrap()] {
         let verdict = send(token).await;
         assert!(verdict.contains("Declined"), "{verdict}");

@@ -105,6 +105,7 @@ fn details(key: &Key) -> Vec<(&'static str, Option<String>)> {
         ("last used", text(used)),
         ("wrapped material", key.remains.as_ref().map(crate::display::remains::describe)),
         ("policy only", text(key.policy_only.then_some(true))),
+        ("warnings", (!key.warnings.is_empty()).then(|| key.warnings.join("\n"))),
     ]
 }
 

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use golden::{Codec, Decoded, Suite};
-use model_types::{Action, NodeId};
+use model_types::{Action, NodeId, RequestKind};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -16,7 +16,7 @@ use super::{
 };
 use crate::forwarding::audit_records::RecordGroup;
 use crate::forwarding::encoding;
-use crate::node::{Record, RequestKind};
+use crate::node::Record;
 use crate::requests::execute::ServiceRequest;
 use crate::requests::registry;
 use crate::services::Services;
@@ -82,8 +82,8 @@ fn add_framing(suite: &mut Suite<MessagePack>) {
     let head = request_head(&request, Action::Record, 2, now);
     let sent = encode_request::<Services>(&request, &body, 2, now);
     assert_eq!(sent, encoding::encode_pair(&head, &body)[..]);
-    // Also set the unused `signed` field. Nodes never send it, but must still be able to decode it.
-    let bytes = encoding::encode_pair(&RequestHead { signed: Some(vec![200; 3]), ..head }, &body);
+    // Hints that cannot be decoded are ignored.
+    let bytes = encoding::encode_pair(&RequestHead { hints: Some(vec![200; 3]), ..head }, &body);
     let (mut decoder, _) = decode_request(NodeId(1), &bytes, now).unwrap();
     let decoded_body: Record = decoder.read().unwrap();
     assert_eq!(MessagePack::encode(&decoded_body), MessagePack::encode(&body));
@@ -100,7 +100,7 @@ fn forwarded_messages_match_the_golden_file() {
 
     let Requests { mut suite, actions } = requests;
     for action in Action::ALL {
-        let is_local = matches!(registry::kind(*action), RequestKind::Public | RequestKind::Local);
+        let is_local = matches!(action.kind(), RequestKind::Public | RequestKind::Local);
         assert!(is_local || actions.contains(action), "add the request of `{action}` to this test");
     }
 

@@ -7,7 +7,7 @@ use crate::keys::change::SetAttributes;
 use crate::keys::state::Key;
 use crate::keys::{record_keys as at, view};
 use crate::machine::records::FULL_SCAN_LIMIT;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
+use crate::machine::{ApplyContext, ApplyError, Noun, Receipt, Reject};
 
 impl ApplyContext<'_> {
     pub(crate) fn set_attributes(&mut self, it: &SetAttributes) -> Result<Receipt, ApplyError> {
@@ -68,7 +68,7 @@ impl ApplyContext<'_> {
                 !matches!(it.state.kind(), State::DestructionScheduled | State::Destroyed)
             };
             if holders.iter().any(|it| it.id != key.id && is_live(it)) {
-                return Err(Reject::AlreadyExists("the key with this name".into()).into());
+                return Err(Reject::already_exists(Noun::KEY, "with this name").into());
             }
         }
         Ok(())

@@ -6,7 +6,7 @@ use crate::keys::change::CreateKey;
 use crate::keys::lifecycle::{KeyLifecycle, LifecyclePatch, Phase};
 use crate::keys::record_keys::{self as at};
 use crate::keys::state::{Key, KeyState, KeyVersion, Rotation};
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::machine::{ApplyContext, ApplyError, Noun, Receipt, Records, Reject};
 
 impl ApplyContext<'_> {
     pub(crate) fn create_key(&mut self, new: &CreateKey) -> Result<Receipt, ApplyError> {
@@ -91,13 +91,13 @@ impl ApplyContext<'_> {
     pub(crate) fn register_key_name(&mut self, key: &Key) -> Result<(), ApplyError> {
         self.cluster()?;
         if self.draft.get(&at::key(&key.namespace, &key.name))?.is_some() {
-            return Err(Reject::AlreadyExists(format!("the key {}", key.name)).into());
+            return Err(Reject::already_exists(Noun::KEY, &key.name).into());
         }
         if self.draft.get(&crate::keys::aliases::record(&key.namespace, &key.name))?.is_some() {
             return Err(Reject::AlreadyExists(format!("an alias named {}", key.name)).into());
         }
         if self.draft.get(&at::key_name(key.id))?.is_some() {
-            return Err(Reject::AlreadyExists(format!("the key id {}", key.id)).into());
+            return Err(Reject::already_exists(Noun::KEY, format_args!("id {}", key.id)).into());
         }
         Label::check_count(key.labels.len()).map_err(|error| Reject::Invalid(error.to_string()))?;
         self.draft.put(at::key_name(key.id), &(&key.namespace, &key.name));

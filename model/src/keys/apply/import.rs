@@ -9,7 +9,7 @@ use crate::keys::lifecycle::{Edit, ImportMetadata, LifecyclePatch};
 use crate::keys::record_keys::WHOLE_KEY;
 use crate::keys::state::{Key, KeyState, KeyVersion};
 use crate::keys::view;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
+use crate::machine::{ApplyContext, ApplyError, Noun, Receipt, Reject};
 use crate::operations::{self, Usage};
 
 const IMPORT_KEY_TTL: Span = Span::from_hours(24);
@@ -159,7 +159,7 @@ impl ApplyContext<'_> {
     }
 
     fn check_backup_matches(&mut self, key: Key, it: &RestoreKey) -> Result<Key, ApplyError> {
-        let exists = |how| Reject::AlreadyExists(format!("the key of the backup, {how},"));
+        let exists = |how| Reject::already_exists(Noun::KEY, format_args!("of the backup, {how},"));
         if key.namespace != it.key.namespace {
             return Err(exists("in another namespace".to_owned()).into());
         }

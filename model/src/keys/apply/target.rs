@@ -8,7 +8,7 @@ use crate::keys::lifecycle::Phase;
 use crate::keys::record_keys::WHOLE_KEY;
 use crate::keys::state::Key;
 use crate::keys::view;
-use crate::machine::{ApplyContext, ApplyError, Principal, Reject};
+use crate::machine::{ApplyContext, ApplyError, Noun, Principal, Reject};
 
 impl ApplyContext<'_> {
     /// Loads the key that a command modifies, and checks that it has the revision that the caller
@@ -16,7 +16,7 @@ impl ApplyContext<'_> {
     /// come.
     pub(crate) fn load_target(&mut self, target: &KeyChangeTarget) -> Result<Key, ApplyError> {
         let key = view::key(&self.draft, &target.namespace, &target.name)?
-            .ok_or_else(|| Reject::NotFound(format!("the key {}", target.name)))?;
+            .ok_or_else(|| Reject::not_found(Noun::KEY, &target.name))?;
         if target.revision.is_some_and(|revision| revision != key.revision) {
             return Err(Reject::RevisionMismatch { current: key.revision }.into());
         }

@@ -11,7 +11,7 @@ use crate::keys::residual_copies::Deletion;
 use crate::keys::state::{Key, KeyVersion, WrappedMaterial};
 use crate::keys::view;
 use crate::machine::records::read;
-use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject, StateReadError};
+use crate::machine::{ApplyContext, ApplyError, Noun, Receipt, Records, Reject, StateReadError};
 
 const TRANSITIONS_MAX: usize = 16;
 
@@ -99,7 +99,8 @@ impl ApplyContext<'_> {
         key: &Key,
         version: Version,
     ) -> Result<KeyVersion, ApplyError> {
-        let missing = || Reject::NotFound(format!("version {version} of the key {}", key.name));
+        let missing =
+            || Reject::not_found(Noun::VERSION, format_args!("{version} of the key {}", key.name));
         Ok(view::version(&self.draft, key.id, version)?.ok_or_else(missing)?)
     }
 
@@ -291,7 +292,7 @@ pub(crate) fn check_version_state(stored: &KeyVersion, operation: Operation) -> 
     if state.allows(operation) {
         return Ok(());
     }
-    let rejection = Reject::WrongState(state.rejection_message(&subject));
+    let rejection = Reject::wrong_version_state(stored.version, state);
     Err(nothing_to_cancel(&subject, state, operation).unwrap_or(rejection))
 }
 

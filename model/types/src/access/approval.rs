@@ -1,4 +1,4 @@
-//! Which operations can be put under an approval rule, and which of them have the same effect.
+//! Which operations can be put under an approval rule.
 
 use crate::{Action, Right, RightGroup, words};
 
@@ -14,27 +14,6 @@ words! {
         Expired = "expired",
     }
 }
-
-/// The permissions that lead to the same effect. A rule for one of them covers the others.
-const EQUIVALENT: [&[Right]; 7] = [
-    &[Right::ScheduleKeyDestruction, Right::ScheduleVersionDestruction],
-    &[Right::ExportKey, Right::BackUpKey],
-    &[
-        Right::CreateBinding,
-        Right::CreateToken,
-        Right::CreateMachineSecret,
-        Right::RegisterCertificate,
-        Right::CreateAccessKey,
-        Right::PutPolicy,
-        Right::DeletePolicy,
-        Right::PutIssuer,
-        Right::CreateGrant,
-    ],
-    &[Right::ImportKey, Right::RestoreKey],
-    &[Right::RotateKey, Right::SetPrimary],
-    &[Right::EnableKey, Right::EnableVersion],
-    &[Right::ActivateKey, Right::ActivateVersion],
-];
 
 impl Right {
     /// Whether a rule can require approval for this permission. Reads, revocations, cryptographic
@@ -55,15 +34,16 @@ impl Right {
     }
 
     /// The permissions that a rule covers if it lists `operation`, which is a permission or a group of
-    /// them. Empty if `operation` is unknown, or cannot need approval.
+    /// them: those, and all others that share an effect with one. Empty if `operation` is unknown, or
+    /// cannot need approval.
     pub fn covered_by(operation: &str) -> impl Iterator<Item = Self> {
         let (right, group) = (operation.parse::<Self>().ok(), operation.parse::<RightGroup>().ok());
         let is_named =
             move |it: &Self| Some(*it) == right || group.is_some_and(|group| it.is_in(&[group]));
-        let is_covered = move |it: &Self| {
-            is_named(it)
-                || EQUIVALENT.iter().any(|same| same.contains(it) && same.iter().any(is_named))
-        };
+        let effects: Vec<_> =
+            Self::ALL.iter().copied().filter(is_named).flat_map(Self::effects).collect();
+        let is_covered =
+            move |it: &Self| is_named(it) || effects.iter().any(|effect| it.has_effect(**effect));
         Self::ALL.iter().copied().filter(move |it| it.can_need_approval() && is_covered(it))
     }
 }
@@ -71,9 +51,8 @@ impl Right {
 impl Action {
     /// Whether some request with this action can need approval.
     pub fn can_need_approval(self) -> bool {
-        // These can export the material of a key.
-        matches!(self, Self::Wrap | Self::DeriveObject | Self::UnwrapObject)
-            || self.right().is_some_and(Right::can_need_approval)
+        self.right().is_some_and(Right::can_need_approval)
+            || self.further_effects().iter().any(|effect| effect.can_need_approval())
     }
 }
 

@@ -4,7 +4,7 @@
 //! A right is named after the route that requires it. The `policy` crate has the same table as a
 //! Cedar schema, and a test there compares the two.
 
-use crate::{TokenRole, words};
+use crate::{Effect, TokenRole, words};
 
 words! {
     /// A group of related permissions, which policies can refer to as one action.
@@ -35,7 +35,10 @@ pub enum ScopeLevel {
 }
 
 macro_rules! rights {
-    ($($($group:ident)&+ on $($level:ident)|+: $($right:ident = $word:literal),+;)+) => {
+    ($(
+        $($group:ident)&+ on $($level:ident)|+:
+        $($right:ident = $word:literal [$($effect:ident),*]),+;
+    )+) => {
         words! {
             /// A permission that a role or policy can grant.
             Right { $($($right = $word,)+)+ }
@@ -49,6 +52,13 @@ macro_rules! rights {
                 }
             }
 
+            /// The effects of every request that uses this permission.
+            pub const fn effects(self) -> &'static [Effect] {
+                match self {
+                    $($(Self::$right => &[$(Effect::$effect),*],)+)+
+                }
+            }
+
             /// The kinds of resource that this permission applies to.
             pub const fn levels(self) -> &'static [ScopeLevel] {
                 match self {
@@ -59,96 +69,119 @@ macro_rules! rights {
     };
 }
 
+// The brackets list the effects of every request that uses the permission. A policy that permits an
+// `any_*` group permits the rights with its effect, so a released right must not gain such an effect.
 rights! {
     UseKeys on Key:
-        Encrypt = "encrypt", Decrypt = "decrypt", ReencryptFrom = "reencrypt_from",
-        ReencryptTo = "reencrypt_to", MakeDataKey = "make_data_key",
-        MakeDataKeyPair = "make_data_key_pair", Sign = "sign", Verify = "verify", Mac = "mac",
-        VerifyMac = "verify_mac", Agree = "agree", Encapsulate = "encapsulate",
-        Decapsulate = "decapsulate", Derive = "derive", Wrap = "wrap", Unwrap = "unwrap",
-        MakeCsr = "make_csr", SignCertificate = "sign_certificate";
+        Encrypt = "encrypt" [Encrypt], Decrypt = "decrypt" [Decrypt],
+        ReencryptFrom = "reencrypt_from" [Decrypt], ReencryptTo = "reencrypt_to" [Encrypt],
+        MakeDataKey = "make_data_key" [Encrypt, ReturnSecret],
+        MakeDataKeyPair = "make_data_key_pair" [Encrypt, ReturnSecret], Sign = "sign" [Sign],
+        Verify = "verify" [], Mac = "mac" [], VerifyMac = "verify_mac" [],
+        Agree = "agree" [ReturnSecret], Encapsulate = "encapsulate" [ReturnSecret],
+        Decapsulate = "decapsulate" [ReturnSecret], Derive = "derive" [ReturnSecret],
+        Wrap = "wrap" [Encrypt], Unwrap = "unwrap" [Decrypt], MakeCsr = "make_csr" [Sign],
+        SignCertificate = "sign_certificate" [Sign];
     UseKeys on Namespace:
-        Hash = "hash";
+        Hash = "hash" [];
     UseKeys & ManageKeys on Namespace:
-        DrawRandom = "draw_random";
+        DrawRandom = "draw_random" [];
     DelegateKeys on Key:
-        CreateGrant = "create_grant";
+        CreateGrant = "create_grant" [WidenAccess];
     ExportKeys on Key:
-        ExportKey = "export_key", BackUpKey = "back_up_key";
+        ExportKey = "export_key" [ReleaseMaterial], BackUpKey = "back_up_key" [ReleaseMaterial];
     ManageKeys on Key:
-        ImportKey = "import_key", ImportParameters = "import_parameters", UpdateKey = "update_key",
-        RotateKey = "rotate_key", EnableKey = "enable_key",
-        ScheduleKeyDestruction = "schedule_key_destruction", EnableVersion = "enable_version",
-        ScheduleVersionDestruction = "schedule_version_destruction", ActivateKey = "activate_key",
-        ActivateVersion = "activate_version", SetPrimary = "set_primary",
-        StoreCertificate = "store_certificate";
+        ImportKey = "import_key" [Import], ImportParameters = "import_parameters" [],
+        UpdateKey = "update_key" [], RotateKey = "rotate_key" [Rotate],
+        EnableKey = "enable_key" [Enable],
+        ScheduleKeyDestruction = "schedule_key_destruction" [Destroy],
+        EnableVersion = "enable_version" [Enable],
+        ScheduleVersionDestruction = "schedule_version_destruction" [Destroy],
+        ActivateKey = "activate_key" [Activate], ActivateVersion = "activate_version" [Activate],
+        SetPrimary = "set_primary" [Rotate], StoreCertificate = "store_certificate" [];
     ManageKeys on Namespace:
-        CreateKey = "create_key", RestoreKey = "restore_key";
+        CreateKey = "create_key" [], RestoreKey = "restore_key" [Import];
     RevokeKeys on Key:
-        DisableKey = "disable_key", CancelKeyDestruction = "cancel_key_destruction",
-        DisableVersion = "disable_version", CancelVersionDestruction = "cancel_version_destruction",
-        SuspendKey = "suspend_key", SuspendVersion = "suspend_version",
-        DeactivateKey = "deactivate_key", DeactivateVersion = "deactivate_version",
-        CompromiseKey = "compromise_key", CompromiseVersion = "compromise_version";
+        DisableKey = "disable_key" [Disable],
+        CancelKeyDestruction = "cancel_key_destruction" [CancelDestruction],
+        DisableVersion = "disable_version" [Disable],
+        CancelVersionDestruction = "cancel_version_destruction" [CancelDestruction],
+        SuspendKey = "suspend_key" [Suspend], SuspendVersion = "suspend_version" [Suspend],
+        DeactivateKey = "deactivate_key" [Deactivate],
+        DeactivateVersion = "deactivate_version" [Deactivate],
+        CompromiseKey = "compromise_key" [Compromise],
+        CompromiseVersion = "compromise_version" [Compromise];
     RevokeKeys & RevokeAccess on Key:
-        RevokeGrant = "revoke_grant";
+        RevokeGrant = "revoke_grant" [];
     ReadKeys on Key:
-        ShowKey = "show_key", ListVersions = "list_versions", ShowPublicKey = "show_public_key",
-        ListCertificates = "list_certificates", ListGrants = "list_grants";
+        ShowKey = "show_key" [], ListVersions = "list_versions" [],
+        ShowPublicKey = "show_public_key" [], ListCertificates = "list_certificates" [],
+        ListGrants = "list_grants" [];
     ReadKeys on Namespace:
-        ListKeys = "list_keys", ShowBackupRecipient = "show_backup_recipient";
+        ListKeys = "list_keys" [], ShowBackupRecipient = "show_backup_recipient" [];
     ManageAccess on Cluster | Namespace | Key:
-        CreateToken = "create_token", CreateBinding = "create_binding",
-        CreateMachine = "create_machine", CreateMachineSecret = "create_machine_secret",
-        PutPolicy = "put_policy", UpdateNamespace = "update_namespace",
-        ThawNamespace = "thaw_namespace", PutApprovalRule = "put_approval_rule",
-        DeleteApprovalRule = "delete_approval_rule", DeletePolicy = "delete_policy",
-        RegisterCertificate = "register_certificate", CreateAccessKey = "create_access_key";
+        CreateToken = "create_token" [AssignRole, WidenAccess],
+        CreateBinding = "create_binding" [AssignRole, WidenAccess],
+        CreateMachine = "create_machine" [],
+        CreateMachineSecret = "create_machine_secret" [WidenAccess],
+        PutPolicy = "put_policy" [WidenAccess], UpdateNamespace = "update_namespace" [],
+        ThawNamespace = "thaw_namespace" [], PutApprovalRule = "put_approval_rule" [],
+        DeleteApprovalRule = "delete_approval_rule" [],
+        DeletePolicy = "delete_policy" [WidenAccess],
+        RegisterCertificate = "register_certificate" [WidenAccess],
+        CreateAccessKey = "create_access_key" [WidenAccess];
     ManageAccess on Cluster:
-        CreateNamespace = "create_namespace", DeleteNamespace = "delete_namespace",
-        PutIssuer = "put_issuer", DeleteIssuer = "delete_issuer", RefreshIssuer = "refresh_issuer";
+        CreateNamespace = "create_namespace" [], DeleteNamespace = "delete_namespace" [],
+        PutIssuer = "put_issuer" [WidenAccess], DeleteIssuer = "delete_issuer" [],
+        RefreshIssuer = "refresh_issuer" [];
     RevokeAccess on Cluster | Namespace:
-        RevokeToken = "revoke_token", DeleteBinding = "delete_binding",
-        RevokeMachine = "revoke_machine", RevokePrincipal = "revoke_principal",
-        FreezeNamespace = "freeze_namespace";
+        RevokeToken = "revoke_token" [], DeleteBinding = "delete_binding" [],
+        RevokeMachine = "revoke_machine" [], RevokePrincipal = "revoke_principal" [],
+        FreezeNamespace = "freeze_namespace" [];
     RevokeAccess on Cluster:
-        RefuseCredential = "refuse_credential";
+        RefuseCredential = "refuse_credential" [];
     ReadAccess on Cluster | Namespace | Key:
-        ListTokens = "list_tokens", ListBindings = "list_bindings", ListMachines = "list_machines",
-        ListPolicies = "list_policies", ShowPolicy = "show_policy", TestPolicy = "test_policy",
-        Explain = "explain", WhoCan = "who_can", ShowNamespace = "show_namespace",
-        ListNamespaces = "list_namespaces", ListApprovalRules = "list_approval_rules",
-        ListIssuers = "list_issuers";
+        ListTokens = "list_tokens" [], ListBindings = "list_bindings" [],
+        ListMachines = "list_machines" [], ListPolicies = "list_policies" [],
+        ShowPolicy = "show_policy" [], TestPolicy = "test_policy" [], Explain = "explain" [],
+        WhoCan = "who_can" [], ShowNamespace = "show_namespace" [],
+        ListNamespaces = "list_namespaces" [], ListApprovalRules = "list_approval_rules" [],
+        ListIssuers = "list_issuers" [];
     ApproveChanges on Cluster | Namespace:
-        Approve = "approve", Reject = "reject", ListApprovals = "list_approvals",
-        ShowApproval = "show_approval", CancelApproval = "cancel_approval";
+        Approve = "approve" [], Reject = "reject" [], ListApprovals = "list_approvals" [],
+        ShowApproval = "show_approval" [], CancelApproval = "cancel_approval" [];
     ReadCluster on Cluster:
-        ShowCluster = "show_cluster", ListJoins = "list_joins", ListJoinTokens = "list_join_tokens",
-        ListExposedVersions = "list_exposed_versions", ShowCa = "show_ca",
-        ShowOperators = "show_operators", ListTombstones = "list_tombstones",
-        ShowSettings = "show_settings";
+        ShowCluster = "show_cluster" [], ListJoins = "list_joins" [],
+        ListJoinTokens = "list_join_tokens" [], ListExposedVersions = "list_exposed_versions" [],
+        ShowCa = "show_ca" [], ShowOperators = "show_operators" [],
+        ListTombstones = "list_tombstones" [], ShowSettings = "show_settings" [];
     RunCluster on Cluster:
-        CreateJoinToken = "create_join_token", RevokeJoinToken = "revoke_join_token",
-        GrantJoins = "grant_joins", ApproveJoin = "approve_join", RemoveNode = "remove_node",
-        CordonNode = "cordon_node", UncordonNode = "uncordon_node",
-        TransferLeader = "transfer_leader", RotateKek = "rotate_kek", RotateCa = "rotate_ca",
-        DropFormerCa = "drop_former_ca", RotateOperators = "rotate_operators",
-        MakeSnapshot = "make_snapshot", MakeBackup = "make_backup",
-        UpdateSettings = "update_settings", PinRecoveryKit = "pin_recovery_kit",
-        ListRecoveryKits = "list_recovery_kits", DropRecoveryKit = "drop_recovery_kit";
+        CreateJoinToken = "create_join_token" [], RevokeJoinToken = "revoke_join_token" [],
+        GrantJoins = "grant_joins" [], ApproveJoin = "approve_join" [],
+        RemoveNode = "remove_node" [], CordonNode = "cordon_node" [],
+        UncordonNode = "uncordon_node" [], TransferLeader = "transfer_leader" [],
+        RotateKek = "rotate_kek" [], RotateCa = "rotate_ca" [], DropFormerCa = "drop_former_ca" [],
+        RotateOperators = "rotate_operators" [], MakeSnapshot = "make_snapshot" [],
+        MakeBackup = "make_backup" [], UpdateSettings = "update_settings" [],
+        PinRecoveryKit = "pin_recovery_kit" [], ListRecoveryKits = "list_recovery_kits" [],
+        DropRecoveryKit = "drop_recovery_kit" [];
     ReadAuditLog on Cluster | Namespace:
-        ReadAudit = "read_audit", ExportAudit = "export_audit", MakeReport = "make_report";
+        ReadAudit = "read_audit" [], ExportAudit = "export_audit" [], MakeReport = "make_report" [];
     ReadAuditLog on Cluster:
-        TagText = "tag_text";
+        TagText = "tag_text" [];
     ManageAudit on Cluster:
-        PutAuditSink = "put_audit_sink", DeleteAuditSink = "delete_audit_sink",
-        ListAuditSinks = "list_audit_sinks", ListAuditWitnesses = "list_audit_witnesses",
-        UpdateAuditWitnesses = "update_audit_witnesses", PruneAudit = "prune_audit";
+        PutAuditSink = "put_audit_sink" [], DeleteAuditSink = "delete_audit_sink" [],
+        ListAuditSinks = "list_audit_sinks" [], ListAuditWitnesses = "list_audit_witnesses" [],
+        UpdateAuditWitnesses = "update_audit_witnesses" [], PruneAudit = "prune_audit" [];
 }
 
 impl Right {
     pub fn is_in(self, groups: &[RightGroup]) -> bool {
         self.groups().iter().any(|group| groups.contains(group))
+    }
+
+    pub fn has_effect(self, effect: Effect) -> bool {
+        self.effects().contains(&effect)
     }
 
     /// Whether this permission manages, revokes or reads access control data.

@@ -6,30 +6,31 @@ use model_types::{Right, RightGroup};
 use super::expression::{elements, entity, evaluate, variable};
 use crate::attributes::AttributeSet;
 use crate::entities::parts;
-use crate::groups::{ASSIGN_ROLE, EFFECT_GROUPS, is_in};
+use crate::groups::{effect_groups, is_in};
 use crate::head::PrincipalMatcher;
 use crate::policy::Policy;
 use crate::statement::{Effect, Statement};
 use crate::syntax::{PolicyDiagnostic, start};
 
-/// More sets of actions with the same effect, which a policy should forbid together. They are not
-/// in `EFFECT_GROUPS`, because a Cedar action group that defines a role already contains each set.
+/// More sets of actions with the same effect, which a policy should forbid together. They have no
+/// group of effects, because a Cedar action group that defines a role already contains each set.
 const ROLE_GROUPS: [(&str, &[Right]); 2] = [
     (RightGroup::ExportKeys.as_str(), &[Right::ExportKey, Right::BackUpKey]),
     (RightGroup::ReadAuditLog.as_str(), &[Right::ReadAudit, Right::ExportAudit]),
 ];
 
 /// Actions that a caller can also trigger by setting a field with `update_key`, each with that
-/// field's name. `update_key` is not in Cedar action groups such as `any_rotate`, because
-/// permitting the group would then permit every key update.
-const SCHEDULED: [(Right, &str); 3] = [
-    (Right::ActivateKey, "activate_at"),
-    (Right::DeactivateKey, "deactivate_at"),
-    (Right::RotateKey, "rotation"),
+/// field's name and the group that covers both.
+const SCHEDULED: [(Right, &str, &str); 3] = [
+    (Right::ActivateKey, "activate_at", "any_activate"),
+    (Right::DeactivateKey, "deactivate_at", "any_deactivate"),
+    (Right::RotateKey, "rotation", "any_rotate"),
 ];
 
 pub(super) fn check(policy: &Policy) -> Vec<PolicyDiagnostic> {
     let forbids = || policy.statements().iter().filter(|it| it.effect() == Effect::Forbid);
+    let mut groups = effect_groups();
+    groups.extend(ROLE_GROUPS.map(|(group, members)| (group, members.to_vec())));
     let mut warnings = Vec::new();
     for statement in forbids() {
         let mut warn =
@@ -41,11 +42,11 @@ pub(super) fn check(policy: &Policy) -> Vec<PolicyDiagnostic> {
                 && !statement.needs.actions.has(right)
                 && !forbids().any(|other| covers(other, right) && is_as_broad(other, statement))
         };
-        for (group, members) in EFFECT_GROUPS.into_iter().chain(ROLE_GROUPS) {
+        for (group, members) in &groups {
             // Both `create_token` and `create_binding` can grant roles, but there are other good
             // reasons to forbid only `create_token`. Warn about this pair only if the `forbid`
             // reads the granted roles or applies to `create_binding`.
-            let is_relevant = group != ASSIGN_ROLE
+            let is_relevant = Some(*group) != model_types::Effect::AssignRole.policy_group()
                 || statement.mentions().contains(AttributeSet::ROLES)
                 || covers(statement, Right::CreateBinding);
             let covered = list(members, |right| covers(statement, right));
@@ -57,11 +58,15 @@ pub(super) fn check(policy: &Policy) -> Vec<PolicyDiagnostic> {
                 ));
             }
         }
-        for (right, field) in SCHEDULED {
-            if covers(statement, right) && is_open(Right::UpdateKey) {
+        for (right, field, group) in SCHEDULED {
+            let names_group = |other: &Statement| {
+                other.effect_groups.contains(&group) && is_as_broad(other, statement)
+            };
+            if covers(statement, right) && is_open(Right::UpdateKey) && !forbids().any(names_group)
+            {
                 warn(format!(
                     "this forbids `{right}` but not `update_key`, which can schedule the same \
-                     change with `{field}`; to prevent that, add Action::\"update_key\""
+                     change with `{field}`; to cover both, write `action in Action::\"{group}\"`"
                 ));
             }
         }

@@ -281,6 +281,7 @@ impl State {
                 is_sealed: choices[13] % 2 == 1,
                 new_key: (!choices[15].is_multiple_of(5)).then_some(new_key),
                 granted_roles: [Roles::default(), only(TokenRole::User)][choices[16] % 2],
+                aws_action: None,
             },
         }
     }

@@ -6,5 +6,6 @@ mod case;
 mod checks;
 mod decisions;
 mod differential;
+mod key_policies;
 mod tables;
 mod warnings;

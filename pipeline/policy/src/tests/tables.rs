@@ -12,7 +12,7 @@ use model_types::{Right, RightGroup, ScopeLevel, TokenRole};
 use super::case::{Case, only};
 use crate::check::VALIDATOR;
 use crate::entities::{EntityKind, parts};
-use crate::groups::{EFFECT_GROUPS, groups_of};
+use crate::groups::{effect_groups, groups_of};
 use crate::statement::EvaluationNeeds;
 use crate::{AccessQuery, AttributeSet, Caller, Policy, Rules, Verdict, VerdictCache};
 
@@ -25,7 +25,7 @@ fn the_schema_has_exactly_the_rights_with_their_groups_and_levels() {
     let schema = VALIDATOR.schema();
     let rights = Right::ALL.iter().map(|right| right.as_str());
     let expected = rights.chain(RightGroup::ALL.iter().map(|group| group.as_str()));
-    let expected = expected.chain(EFFECT_GROUPS.map(|(name, _)| name));
+    let expected = expected.chain(effect_groups().into_keys());
     assert_eq!(ids(schema.action_ids().map(ValidatorActionId::name)), expected.collect());
 
     let actions = schema.action_entities().unwrap();
@@ -88,12 +88,11 @@ fn ownership_changes_only_exports_by_users_and_revocations_by_officers() {
             changed.extend((native != other).then_some((*role, *right)));
         }
     }
-    for right in [Right::DeactivateKey, Right::CompromiseKey, Right::ScheduleKeyDestruction] {
+    for right in [Right::DeactivateKey, Right::CompromiseKey, Right::ScheduleVersionDestruction] {
         assert!(changed.contains(&(TokenRole::Officer, right)), "{right}");
     }
-    assert!(
-        changed.iter().all(|(_, right)| right.revokes() || *right == Right::ScheduleKeyDestruction)
-    );
+    let destroys = [Right::ScheduleKeyDestruction, Right::ScheduleVersionDestruction];
+    assert!(changed.iter().all(|(_, right)| right.revokes() || destroys.contains(right)));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use model_types::{Name, ScopeLevel};
 
 use super::case::scope;
-use crate::groups::EFFECT_GROUPS;
+use crate::groups::effect_groups;
 use crate::{Policy, check, lint};
 
 fn valid(text: &str) -> Policy {
@@ -35,12 +35,13 @@ fn a_forbid_that_leaves_an_equivalent_action_open_names_it() {
     assert_warnings([
         (forbid("schedule_key_destruction", mfa), "not `schedule_version_destruction`"),
         (forbid("disable_version", ""), "not `disable_key`"),
-        (forbid("encrypt", ""), "not `make_data_key`"),
+        (forbid("encrypt", ""), "not `reencrypt_to`, `make_data_key`"),
         (forbid("decrypt", ""), "not `reencrypt_from`, `unwrap`"),
         (forbid("sign", ""), r#"Action::"any_sign""#),
         (forbid("export_key", ""), "not `back_up_key`"),
         (forbid("import_key", ""), "not `restore_key`"),
-        (forbid("any_deactivate", ""), "`deactivate_at`"),
+        (forbid("deactivate_key", "") + &forbid("deactivate_version", ""), "`deactivate_at`"),
+        (forbid("any_deactivate", ""), ""),
         (forbid("create_token", admin), "not `create_binding`"),
         (forbid("use_keys", r#"when { action == Action::"encrypt" }"#), "any_encrypt"),
         (forbid("enable_key", "") + &forbid("enable_version", mfa), "not `enable_version`"),
@@ -103,7 +104,7 @@ fn a_condition_that_no_request_satisfies_is_explained() {
 
 #[test]
 fn an_effect_group_needs_format_5_wherever_it_is_written() {
-    for (group, members) in EFFECT_GROUPS {
+    for (group, members) in effect_groups() {
         let policy = valid(&forbid(group, ""));
         assert_eq!(policy.required_format(), Some(5));
         assert_eq!(policy.statements()[0].rights().count(), members.len());

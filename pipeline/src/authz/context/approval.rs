@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use merkle_log::Tag;
 use model::{
-    Approval, ApprovalSubject, ApprovalTarget, ApprovalVote, Person, Principal, Quorum,
-    ReadSetEntry, view,
+    Approval, ApprovalRequest, ApprovalSubject, ApprovalTarget, ApprovalVote, Person, Principal,
+    Quorum, ReadSetEntry, view,
 };
-use model_types::{Action, ApprovalId, ApprovalState, Right, Scope};
+use model_types::{Action, ApprovalId, ApprovalState, Revision, Right, Scope};
 use policy::Context;
 
 use super::AuthorizationContext;
@@ -61,7 +61,8 @@ impl AuthorizationContext<'_> {
         let mut targets = Vec::new();
         for target in target.into_iter().chain(keys) {
             let entry = (target.clone(), target.revision(records)?);
-            if !targets.contains(&entry) {
+            let is_random = target.has_generated_name() && entry.1 == Revision::default();
+            if !is_random && !targets.contains(&entry) {
                 targets.push(entry);
             }
         }
@@ -84,7 +85,15 @@ impl AuthorizationContext<'_> {
             match self.check_open(&approval).and_then(|()| {
                 if request.targets == targets { Ok(()) } else { Err(target_changed()) }
             }) {
-                Ok(()) => return self.use_approval(&approval, &quorums, progress),
+                Ok(()) => {
+                    // An earlier release may have stored a subject with a narrower scope.
+                    let request = ApprovalRequest { subject, ..request.clone() };
+                    return self.use_approval(
+                        &Approval { request, ..approval },
+                        &quorums,
+                        progress,
+                    );
+                }
                 Err(error) if named.is_some() => return Err(error),
                 Err(_) => {}
             }
@@ -94,7 +103,9 @@ impl AuthorizationContext<'_> {
             targets,
             fingerprint,
             quorums,
-            details: Vec::new(),
+            details: progress.approval.details.clone(),
+            effects: Vec::new(),
+            key_expires_at: None,
         }));
         Err(Error::ApprovalRequired(None))
     }

@@ -106,13 +106,11 @@ impl CallerRequests {
     async fn propose_change(
         &self,
         request: &mut RequestContext,
-        authorization: Authorization,
+        mut authorization: Authorization,
         change: Change,
     ) -> Result<Result<ChangeResponse<Receipt>, Reject>, Error> {
-        let Authorization { caller, scope, mut read_set, term, subject: approval_subject } =
-            authorization;
-        let by = caller.principal.clone();
-        if change.scope().is_some_and(|changed| !scope.contains(&changed)) {
+        let by = authorization.caller.principal.clone();
+        if change.scope().is_some_and(|changed| !authorization.scope.contains(&changed)) {
             return Err(Error::Internal("the change is outside the scope of its permit".into()));
         }
         let (change_name, subject) = (change.name(), change.subject());
@@ -125,13 +123,12 @@ impl CallerRequests {
             attribution: None,
         };
         request.progress.approval.audit_details.clear();
-        let submitted =
-            match Box::pin(self.check_approval(request, approval_subject, &command, &mut read_set))
-                .await?
-            {
-                Some((outcome, index)) => outcome.map(|it| to_response(it, index)),
-                None => self.submit(request, (&caller, read_set, term), command).await?,
-            };
+        let known = Box::pin(self.check_guards(request, &mut authorization, &command)).await?;
+        let Authorization { caller, read_set, term, .. } = authorization;
+        let submitted = match known {
+            Some((outcome, index)) => outcome.map(|it| to_response(it, index)),
+            None => self.submit(request, (&caller, read_set, term), command).await?,
+        };
         if let Ok(ChangeResponse { replayed, index, .. }) = submitted {
             let leaf = request.progress.leaf;
             let (request_id, operation) = (&*request.request_id, request.operation);

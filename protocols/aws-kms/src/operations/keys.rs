@@ -76,12 +76,10 @@ pub(super) async fn create(call: &mut Call<'_>) -> HandlerResult {
     };
     let (algorithm, purpose) =
         specs::parse(spec.as_deref().unwrap_or(specs::SYMMETRIC), input.key_usage.as_deref())?;
-    let context = policy::KeyContext::new(
-        call,
-        (algorithm, purpose),
-        input.bypass_policy_lockout_safety_check,
-    );
-    let policy = input.policy.map(|it| policy::translate(it, &context)).transpose()?;
+    let allows_lockout = input.bypass_policy_lockout_safety_check;
+    let policy = input
+        .policy
+        .map(|document| policy::translate(call, document, (algorithm, purpose), allows_lockout));
     let tags = parse_tags(input.tags.unwrap_or_default())?;
     let new = UnnamedKey {
         algorithm,
@@ -90,10 +88,14 @@ pub(super) async fn create(call: &mut Call<'_>) -> HandlerResult {
         description: input.description.unwrap_or_default(),
         tags,
     };
+    let (policy, problem) = match policy.transpose() {
+        Ok(policy) => (policy, None),
+        Err(problem) => (None, Some(problem)),
+    };
     let created = call
-        .dispatch(&CreateUnnamedKey { new, policy })
+        .dispatch_unless(problem, &CreateUnnamedKey { new, policy })
         .await
-        .map_err(|it| it.for_fields(&["tags"], Code::Tag))?;
+        .map_err(|error| policy::explain(error).for_fields(&["tags"], Code::Tag))?;
     Ok(metadata(call, &created.value))
 }
 

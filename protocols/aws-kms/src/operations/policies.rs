@@ -39,11 +39,17 @@ pub(super) async fn put(call: &mut Call<'_>) -> HandlerResult {
     let kind = target
         .key
         .map_or((Algorithm::Aes256Gcm, Purpose::EncryptDecrypt), |it| (it.algorithm, it.purpose));
-    let policy = policy::translate(
-        input.policy,
-        &policy::KeyContext::new(call, kind, input.bypass_policy_lockout_safety_check),
-    )?;
-    call.dispatch(&PutPolicyDocument { name: target.name, policy }).await.map(|_| Reply::Empty)
+    let allows_lockout = input.bypass_policy_lockout_safety_check;
+    let (policy, problem) = match policy::translate(call, input.policy, kind, allows_lockout) {
+        Ok(policy) => (policy, None),
+        // Only an authorized caller learns what is wrong, so check the request with another policy.
+        Err(problem) => {
+            let document = policy::default_document(&call.account);
+            (policy::translate(call, document, kind, Some(true))?, Some(problem))
+        }
+    };
+    let request = PutPolicyDocument { name: target.name, policy };
+    call.dispatch_unless(problem, &request).await.map(|_| Reply::Empty).map_err(policy::explain)
 }
 
 pub(super) async fn list(call: &mut Call<'_>) -> HandlerResult {

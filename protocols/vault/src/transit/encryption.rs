@@ -9,7 +9,7 @@ use pipeline::{EntityKind, Error};
 
 use super::batch::{Batch, partial_failure_status, run, split_versioned, versioned};
 use super::key_type::{algorithm, new_key};
-use crate::call::{Call, HandlerResult, NamedKey};
+use crate::call::{Call, HandlerResult, Mode, NamedKey};
 use crate::error::{KeyOperation, VaultError};
 use crate::fields::{Fields, decode_base64};
 use crate::reply::{Datum, Object, Reply, plain};
@@ -72,14 +72,19 @@ async fn create_on_first_use(
                     allows_old_version: false,
                 }],
             };
-            return match call.dispatch_separately(&call.request.credential, true, &probe).await {
+            return match call
+                .dispatch_separately(&call.request.credential, Mode::DryRun, &probe)
+                .await
+            {
                 Err(missing) if missing.is_missing(EntityKind::Key) => Err(error),
                 // The encryption itself reports anything else.
                 Ok(_) | Err(_) => Ok(()),
             };
         }
     };
-    match call.dispatch_separately(&call.request.credential, false, &CreateTransitKey { new }).await
+    match call
+        .dispatch_separately(&call.request.credential, Mode::Execute, &CreateTransitKey { new })
+        .await
     {
         Err(error)
             if !matches!(error.service(), Some(Error::Forbidden | Error::AlreadyExists(_))) =>

@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 
 use super::key_type::{public_key_text, type_name};
 use super::keys::show;
-use crate::call::{Call, HandlerResult};
+use crate::call::{Call, HandlerResult, Mode};
 use crate::error::{KeyOperation, VaultError};
 use crate::reply::{Datum, Object, Reply, plain};
 
@@ -98,7 +98,11 @@ async fn export_secret(
     if selected == Versions::All {
         for version in (key.decrypt_from().0..exported[0].version.0).map(Version) {
             match call
-                .dispatch_separately(&call.request.credential, false, &request(Some(version)))
+                .dispatch_separately(
+                    &call.request.credential,
+                    Mode::Execute,
+                    &request(Some(version)),
+                )
                 .await
             {
                 Ok(result) => exported.push(result),

@@ -102,6 +102,7 @@ impl<'a> HypotheticalRequest<'a> {
                 input.export.unwrap_or_default(),
             )),
             granted_roles: input.roles.iter().flatten().copied().collect(),
+            aws_action: None,
         };
         let can_read_cluster_policies = authz.is_allowed(required_right, &Scope::Cluster)?;
         Ok(Self {
@@ -254,7 +255,9 @@ fn explain(
         authz.find_grant(&call.resource, (caller, &verdict), call.right, call.context)?.0
     };
     let is_allowed = verdict.is_allowed || grant.is_some();
-    let note = if !is_allowed {
+    let note = if !is_allowed && verdict.is_outside_key_policy() {
+        Some("the key's AWS policy does not allow this")
+    } else if !is_allowed {
         (by.is_empty() && !call.accepts_grants_from(&Scope::Cluster))
             .then_some("the key is policy_only")
     } else if !caller.with_ancestors().skip(1).all(|parent| decide(parent).is_allowed) {

@@ -42,10 +42,11 @@ impl AccessService {
         let read = |authz: &AuthorizationContext<'_>| {
             let scope = &authz.resource().scope;
             let current = authz.resource().policies().filter(|it| it.scope() == scope).cloned();
-            require_access_control(authz)
-                .and(Ok((current.collect::<Vec<_>>(), view::group_bindings(authz, scope)?)))
+            let key_policy = authz.resource().key_policy().cloned();
+            require_access_control(authz)?;
+            Ok((current.collect::<Vec<_>>(), key_policy, view::group_bindings(authz, scope)?))
         };
-        let (permit, ReadResponse { value: (current, groups), index }) =
+        let (permit, ReadResponse { value: (current, key_policy, groups), index }) =
             self.requests.decide::<ReadAccess, _>(request, read).await?;
         let last = params.last.unwrap_or(TESTED_CALLS_DEFAULT);
         if !(1..=TESTED_CALLS_MAX).contains(&last) {
@@ -58,11 +59,14 @@ impl AccessService {
             let RoleHolder::Group(issuer, name) = it.holder else { return None };
             Some((format!("{issuer}/{name}"), it.role))
         });
-        let draft = Arc::new(Rules::new(
-            Revision(0),
-            apply_drafts(request, current, params).await?,
-            groups.collect(),
-        ));
+        let policies = apply_drafts(request, current, params).await?;
+        // Deleting a part of the translation deletes the key's AWS policy.
+        let keeps_document =
+            !params.delete.iter().any(|id| model::PolicyDocument::is_policy_id(id));
+        let draft = Arc::new(match key_policy.filter(|_| keeps_document) {
+            Some(key_policy) => Rules::with_key_policy(Revision(0), policies, key_policy),
+            None => Rules::new(Revision(0), policies, groups.collect()),
+        });
         let calls =
             fetch_records(permit, (Time(params.since.map_or(0, |it| it.0)), last as usize)).await?;
         let (mut test, mut calls) = (PolicyTest::default(), calls.iter());

@@ -4,12 +4,14 @@
 use std::cell::Cell;
 use std::collections::HashMap;
 
-use model::{Binding, GroupObservation, Principal, RoleHolder, view};
+use model::{Binding, GroupObservation, PolicyDocument, Principal, RoleHolder, view};
 use model_types::{AuthMethod, Scope, TokenRole};
 use pipeline::{
     AuthorizationContext, Caller, Error, ReadResponse, RequestContext, parse_policy_principal,
 };
-use policy::{AttributeSet, Effect, Policy, PrincipalKind, PrincipalMatcher, Statement};
+use policy::{
+    AttributeSet, Effect, KeyPolicyRuling, Policy, PrincipalKind, PrincipalMatcher, Statement,
+};
 
 use crate::analysis::explain::{HypotheticalRequest, last_groups};
 use crate::messages::{self, PermittedSubject};
@@ -95,7 +97,13 @@ impl<'a> SubjectSearch<'a> {
     /// too many role bindings to scan them all.
     fn run(&mut self) -> Result<bool, Error> {
         let call = self.call;
-        let forbids = self.statements(Effect::Forbid);
+        // `list` asks a key's AWS policy itself, instead of the `forbid` statements of its translation.
+        let is_translation = |policy: &Policy| {
+            call.resource.key_policy().is_some()
+                && *policy.scope() == call.resource.scope
+                && PolicyDocument::is_policy_id(policy.id())
+        };
+        let forbids = self.statements(Effect::Forbid).filter(|(policy, _)| !is_translation(policy));
         // Most policy conditions can be evaluated once for all principals. Those that read the
         // authentication method or MFA status cannot, because API tokens have their own fixed
         // values for both.
@@ -232,6 +240,10 @@ impl<'a> SubjectSearch<'a> {
                 (policy.id().to_string(), policy.scope(), None, self.call.visible_text(policy))
             }
         };
+        match self.passes_key_policy(source, caller.as_ref()) {
+            Some(false) => return Ok(()),
+            passes => is_certain &= passes.is_some(),
+        }
         for (policy, forbid, common_result) in &self.forbids {
             let applies = admin_level.is_none_or(|level| level >= policy.scope().level());
             let Some(is_complete) = covers(forbid, grantee, caller.as_ref()).filter(|_| applies)
@@ -254,6 +266,32 @@ impl<'a> SubjectSearch<'a> {
         let (via, scope, conditional) = (via.to_owned(), scope.to_string(), !is_certain);
         self.subjects.push(PermittedSubject { subject, via, by, scope, role, conditional, text });
         Ok(())
+    }
+
+    /// Whether the key's AWS policy lets `source` give access to `caller`, or to the members of a
+    /// group. Returns `None` if that depends on the request or on the member.
+    fn passes_key_policy(&self, source: GrantSource<'_>, caller: Option<&Caller>) -> Option<bool> {
+        let HypotheticalRequest { resource, right, context, supplied_attributes, .. } = self.call;
+        let Some(key_policy) = resource.key_policy() else { return Some(true) };
+        if caller.is_none() && key_policy.names_principals() {
+            return None;
+        }
+        let mut query =
+            resource.policy_query(caller.unwrap_or(self.authz.caller()), *right, *context);
+        query.is_recovery &= caller.is_some();
+        let decision = key_policy.decide(&query);
+        self.spend(EVALUATION_STEPS * (1 + decision.evaluated as usize));
+        supplied_attributes.contains(decision.mentions).then_some(match (decision.ruling, source) {
+            (KeyPolicyRuling::Allowed | KeyPolicyRuling::Deferred, _)
+            | (KeyPolicyRuling::NotAllowed, GrantSource::Grant(..)) => true,
+            (KeyPolicyRuling::NotAllowed, GrantSource::Permit(policy, _)) => {
+                resource.is_policy_only()
+                    && *policy.scope() == resource.scope
+                    && !PolicyDocument::is_policy_id(policy.id())
+            }
+            (KeyPolicyRuling::Denied, _)
+            | (KeyPolicyRuling::NotAllowed, GrantSource::Binding(_)) => false,
+        })
     }
 
     /// Returns the policy statements with this effect that cover the requested action and resource.

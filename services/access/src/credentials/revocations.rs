@@ -1,7 +1,7 @@
 //! Revokes externally issued JWTs and certificates, of which the cluster has no list.
 
-use model::{RefuseCredential, RevokePrincipal, RoleHolder};
-use model_types::{Right, Scope, Time};
+use model::{RefuseCredential, RevokePrincipal, RoleHolder, view};
+use model_types::{Right, Scope, Span, Time};
 use pipeline::{AuthorizationContext, ChangeResponse, Error, RequestContext};
 
 use crate::messages;
@@ -22,8 +22,10 @@ impl AccessService {
             // Credentials issued before `not_before` are rejected. Replacing a `not_before` that is
             // still in the future with an earlier one gives the principal access again, so it
             // requires permission to grant roles.
-            let may_shorten =
-                not_before.is_some() && authz.is_allowed(Right::CreateBinding, &Scope::Cluster)?;
+            let current = view::account(authz, &principal)?.not_before;
+            let may_shorten = current > authz.now().plus(Span(1))
+                && not_before.is_some_and(|new| new < current)
+                && authz.is_allowed(Right::CreateBinding, &Scope::Cluster)?;
             Ok(RevokePrincipal { principal, not_before, may_shorten })
         };
         self.change_rules(request, decide).await

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use merkle_log::{Leaf, LeafHeader, LeafOf, Outcome};
-use model_types::{Action, Namespace, RightGroup};
+use model_types::{Action, Effect, Namespace, Right, RightGroup};
 use pipeline::Error;
 use raft_store::{LeafBatch, LeafError};
 use values::report::{QuotedRecords, ReportPeriod};
@@ -22,12 +22,6 @@ const APPROVALS: [&str; 6] = [
     "put_approval_rule",
     "delete_approval_rule",
 ];
-const SCHEDULING: [&str; 4] = [
-    "schedule_key_destruction",
-    "schedule_version_destruction",
-    "cancel_key_destruction",
-    "cancel_version_destruction",
-];
 const DESTRUCTIONS: [&str; 3] = ["destroy_key", "destroy_version", "expire_material"];
 const GAPS: [&str; 2] = ["pruned", "succeeded"];
 /// Operator actions that have no permission of their own.
@@ -36,6 +30,8 @@ const SIGNED_ACTIONS: [&str; 3] = ["recover_access", "admit_granted", "succeeded
 struct RecordFilter {
     period: ReportPeriod,
     operator_actions: BTreeSet<&'static str>,
+    /// The actions that schedule or cancel a destruction.
+    scheduling: BTreeSet<&'static str>,
     /// Every action whose records may be quoted.
     actions: BTreeSet<&'static str>,
 }
@@ -81,14 +77,19 @@ impl RecordFilter {
                 .is_some_and(|it| it.is_in(&[RightGroup::RunCluster, RightGroup::ManageAudit]))
         };
         let operator_actions: BTreeSet<_> = names(runs_cluster).chain(SIGNED_ACTIONS).collect();
+        let schedules = |action: Action| {
+            let effects = action.right().map_or(&[][..], Right::effects);
+            effects.contains(&Effect::Destroy) || effects.contains(&Effect::CancelDestruction)
+        };
+        let scheduling: BTreeSet<_> = names(schedules).collect();
         let actions = names(Action::can_need_approval)
             .chain(APPROVALS)
-            .chain(SCHEDULING)
+            .chain(scheduling.clone())
             .chain(DESTRUCTIONS)
             .chain(GAPS)
             .chain(operator_actions.clone())
             .collect();
-        Self { period, operator_actions, actions }
+        Self { period, operator_actions, scheduling, actions }
     }
 
     fn overlaps(&self, (first, last): (u64, u64)) -> bool {
@@ -130,7 +131,7 @@ impl RecordFilter {
                     &mut quoted.operator_actions,
                     is_in_period && !is_backup && self.operator_actions.contains(leaf.action),
                 ),
-                (&mut quoted.scheduling, is_in_period && SCHEDULING.contains(&leaf.action)),
+                (&mut quoted.scheduling, is_in_period && self.scheduling.contains(leaf.action)),
                 (
                     &mut quoted.destructions,
                     is_in_period

@@ -134,7 +134,7 @@ pub(super) fn encryption_scheme(
         return Ok(None);
     }
     if !supported.is_empty() && !aad.is_empty() {
-        return Err(Error::UnsupportedForKey("`aad` must be empty for RSA keys".into()));
+        return Err(Error::aad_for_rsa_key());
     }
     one_of("scheme", key, supported, requested).map(Some)
 }

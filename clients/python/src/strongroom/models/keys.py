@@ -139,6 +139,8 @@ class Key:
     aliases: list[str] = field(default_factory=list)
     tags: dict[str, str] = field(default_factory=dict)
     """The tags that AWS clients see."""
+    warnings: list[str] = field(default_factory=list)
+    """Problems that the key's owner should correct. Set only when you read one key."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -199,9 +199,7 @@ impl KeyService {
         let read = |authz: &AuthorizationContext<'_>| {
             authorize_restore(authz, &change.key)?;
             if must_be_new && authz.key(&change.key.name)?.is_some() {
-                return Err(
-                    model::Reject::AlreadyExists(format!("the key {}", change.key.name)).into()
-                );
+                return Err(model::Reject::key_exists(&change.key.name).into());
             }
             Ok(())
         };

@@ -26,6 +26,9 @@ pub struct KeyDetails {
     pub aliases: Vec<String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tags: BTreeMap<String, String>,
+    /// Problems that the key's owner should correct. Set only by `show_key`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A key version's metadata and usage counters.
@@ -52,7 +55,17 @@ impl KeyDetails {
             primary.transpose()?.flatten().and_then(|it| it.material_expires_at());
         let usage = view::key_usage(records, key.id)?;
         let (aliases, tags) = (view::alias_names(records, key.id)?, view::tags(records, key.id)?);
-        Ok(Self { key, usage, transitions, material_expires_at, remains: None, aliases, tags })
+        let warnings = Vec::new();
+        Ok(Self {
+            key,
+            usage,
+            transitions,
+            material_expires_at,
+            remains: None,
+            aliases,
+            tags,
+            warnings,
+        })
     }
 }
 
@@ -65,8 +78,18 @@ impl KeyService {
         name: &KeyName,
         find_remains: impl FnOnce(Key) -> F,
     ) -> Result<ReadResponse<KeyDetails>, Error> {
-        let read =
-            |authz: &AuthorizationContext<'_>| KeyDetails::load(authz, load_key(authz, name)?);
+        let read = |authz: &AuthorizationContext<'_>| {
+            let key = load_key(authz, name)?;
+            let problem = view::policy_document(authz, key.id)?.and_then(|document| {
+                let has_rules = !key.lifecycle.rules.is_empty();
+                pipeline::stored_document_problem(
+                    &document,
+                    (key.algorithm, key.purpose),
+                    has_rules,
+                )
+            });
+            Ok(KeyDetails { warnings: Vec::from_iter(problem), ..KeyDetails::load(authz, key)? })
+        };
         let mut response = self.requests.read::<ReadKeys, _>(request, read).await?;
         if response.value.key.state.destroyed_at().is_some() {
             response.value.remains = find_remains(response.value.key.clone()).await;

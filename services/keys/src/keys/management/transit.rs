@@ -5,7 +5,7 @@ use model::{
     CreateKey, Edit, Key, KeyChangeTarget, KeyPatch, KeyVersion, LifecyclePatch, PutTransitKey,
     TransitProperties, view,
 };
-use model_types::{KeyId, KeyName, Operation, Revision, Right, Span, Time, Version};
+use model_types::{Export, KeyId, KeyName, Operation, Revision, Right, Span, Time, Version};
 use pipeline::{
     AuthorizationContext, ChangeKeys, ChangeResponse, Error, Permit, ReadKeys, ReadResponse,
     RequestContext, active_epoch,
@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::change::{at_revision, handle_rejection, target};
 use super::rotate::random_mac_key;
 use super::transit_import::WrappedImport;
+use crate::keys::operations::restrictions::export_limit;
 use crate::keys::{KeyService, NewKey, check, load_key};
 
 /// The most versions that a read returns, counted from the newest. It bounds the response's size.
@@ -169,7 +170,8 @@ impl KeyService {
     ) -> Result<ChangeResponse<Key>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
             check::rotation(authz, config.rotation_period.value(), &LifecyclePatch::default())?;
-            config.to_change(&load_live_key(authz, name)?)
+            let key = load_live_key(authz, name)?;
+            config.to_change(&key, export_limit(authz, &key)?)
         };
         let (permit, change) = self.requests.decide_change::<ChangeKeys, _>(request, read).await?;
         self.put_transit_key(request, permit, change).await
@@ -213,7 +215,7 @@ impl KeyService {
 }
 
 impl TransitConfig {
-    fn to_change(&self, key: &Key) -> Result<PutTransitKey, Error> {
+    fn to_change(&self, key: &Key, export_limit: Export) -> Result<PutTransitKey, Error> {
         let decryption = self.min_decryption_version.unwrap_or(key.decrypt_from());
         let encryption = match self.min_encryption_version {
             Edit::Keep => key.lifecycle.protect_from,
@@ -242,7 +244,7 @@ impl TransitConfig {
             None if available > Version::FIRST => {
                 "min encryption version should not be less than min available version".into()
             }
-            _ if self.must_be_exportable && key.traits.export != model_types::Export::Plaintext => {
+            _ if self.must_be_exportable && export_limit != Export::Plaintext => {
                 "exportable can only be set when the key is created".into()
             }
             Some(_) | None => String::new(),

@@ -93,7 +93,7 @@ impl KeyService {
         Attribute::check_all(attributes)
             .map_err(|it| Error::invalid_field("attributes", it.to_string()))?;
         let read = |authz: &AuthorizationContext<'_>| {
-            if !authz.caller().is_kmip {
+            if !authz.caller().has_registered_certificate {
                 return Ok(());
             }
             // Removing a name or setting a date can take an object away from its owner as surely as

@@ -2,7 +2,7 @@
 
 use crypto::SecretBytes;
 use crypto::kdf::Kdf;
-use model_types::{Export, KeyName, KeyUse, Right};
+use model_types::{Algorithm, Export, KeyName, KeyUse, Right};
 use pipeline::{
     AuthorizationContext, Error, OperationInput, PendingResult, Permit, RequestContext, UseKeys,
 };
@@ -12,6 +12,9 @@ use wrapping::internal;
 use super::fetch::check_export_limit;
 use crate::keys::operations::select_versions::{CandidateVersions, VersionFinder, VersionSelector};
 use crate::keys::{KeyService, load_shared_key};
+
+/// The number of bytes that no caller can guess at once.
+const UNGUESSABLE_BYTES: usize = 16;
 
 /// How to derive an object.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -29,6 +32,9 @@ impl KeyService {
     /// Derived material can be as good as the base key: a hash replaces a long HMAC key, and lets
     /// anyone guess a password. So the new object may be exported only as far as the caller could
     /// export the base key.
+    ///
+    /// A shorter output is a prefix of a longer one. With lengths in small steps, a caller could
+    /// guess each step from one MAC, so such lengths count as an export in plaintext.
     pub async fn derive_object(
         &self,
         request: &mut RequestContext,
@@ -36,6 +42,12 @@ impl KeyService {
         derivation: &Derivation,
     ) -> Result<SecretBytes, Error> {
         let Derivation { kdf, export } = derivation;
+        let export =
+            if kdf.bytes.is_multiple_of(UNGUESSABLE_BYTES) { *export } else { Export::Plaintext };
+        request.progress.approval.details = vec![
+            ("derived_bytes".into(), kdf.bytes.to_string()),
+            ("protection".into(), export.to_string()),
+        ];
         let read = |authz: &AuthorizationContext<'_>| {
             let key = load_shared_key(authz, name)?;
             let finder = VersionFinder::new(authz);
@@ -48,10 +60,11 @@ impl KeyService {
             if !key.traits.is_kmip_object {
                 return Err(Error::UnsupportedForKey("the base key must be a KMIP object".into()));
             }
-            if *export != Export::None {
+            // Secret data can be a password, which any derived key lets its user guess.
+            if export != Export::None || key.algorithm == Algorithm::Opaque {
                 authz.require_key_use(Right::ExportKey, &key, key.primary, &[])?;
-                check_export_limit(authz, &key, *export)?;
             }
+            check_export_limit(authz, &key, export)?;
             kdf.check().map_err(|error| Error::invalid_field("kdf", error.to_string()))?;
             Ok(candidates)
         };

@@ -15,7 +15,7 @@ use wrapping::internal;
 use zeroize::Zeroizing;
 
 use crate::keys::operations::perform::OperationItem;
-use crate::keys::operations::raw::{RawEncryption, check_mode};
+use crate::keys::operations::raw::{RawEncryption, check_encryption};
 use crate::keys::operations::restrictions::export_limit;
 use crate::keys::operations::select_versions::{
     CandidateVersions, UsableVersion, VersionFinder, VersionSelector, load_version, state_at,
@@ -29,6 +29,19 @@ pub struct FetchOptions {
     /// Encode a private key as PKCS#1 or SEC 1 instead of PKCS#8.
     pub is_traditional: bool,
     pub wrapping: Option<KeyWrapping>,
+}
+
+impl FetchOptions {
+    fn approval_details(&self) -> Vec<(String, String)> {
+        let Some(KeyWrapping { key, cipher, .. }) = &self.wrapping else {
+            return vec![("protection".into(), "plaintext".into())];
+        };
+        vec![
+            ("protection".into(), "wrapped".into()),
+            ("wrapping_key".into(), key.to_string()),
+            ("wrapping_mode".into(), cipher.mode.to_string()),
+        ]
+    }
 }
 
 /// How to wrap released material.
@@ -66,6 +79,7 @@ impl KeyService {
         name: &KeyName,
         options: &FetchOptions,
     ) -> Result<FetchedObject, Error> {
+        request.progress.approval.details = options.approval_details();
         let read = |authz: &AuthorizationContext<'_>| {
             let key = load_shared_key(authz, name)?;
             authz.require_key_use(Right::ExportKey, &key, key.primary, &[])?;
@@ -167,7 +181,7 @@ fn find_wrapping_key(
         VersionSelector::default(),
         permission,
     )?;
-    check_mode(authz, wrapping.cipher.mode).map(|()| candidates)
+    check_encryption(authz, Right::Wrap, &key, &wrapping.cipher).map(|()| candidates)
 }
 
 /// Encodes a Key Value structure that holds `material` as its Key Material. This cannot be left to

@@ -26,6 +26,23 @@ pub struct ExportItem {
     pub is_transit_mac_key: bool,
 }
 
+impl ExportItem {
+    fn approval_details(&self, protection: ExportProtection<'_>) -> Vec<(String, String)> {
+        let protection = match protection {
+            ExportProtection::Plaintext => "plaintext".to_owned(),
+            ExportProtection::Sealed => "sealed".to_owned(),
+            ExportProtection::Wrapped(key, _) => format!("wrapped under {key}"),
+        };
+        let version = self.version.map_or("primary".to_owned(), |version| version.to_string());
+        let material = if self.is_transit_mac_key { "HMAC key" } else { "key" };
+        vec![
+            ("version".into(), version),
+            ("material".into(), material.into()),
+            ("protection".into(), protection),
+        ]
+    }
+}
+
 /// How exported key material is protected.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ExportProtection<'a> {
@@ -52,6 +69,7 @@ impl KeyService {
             None if has_recipient => ExportProtection::Sealed,
             None => ExportProtection::Plaintext,
         };
+        request.progress.approval.details = item.approval_details(protection);
         let read = |authz: &AuthorizationContext<'_>| {
             let (key, finder) = (load_shared_key(authz, name)?, VersionFinder::new(authz));
             check_export(authz, &key, protection)?;
@@ -127,11 +145,11 @@ pub(crate) fn check_export(
     key: &Key,
     protection: ExportProtection<'_>,
 ) -> Result<(), Error> {
-    let message = match (export_limit(authz, key)?, protection) {
-        (Export::None, _) => "none, which cannot be changed",
-        (Export::Sealed, ExportProtection::Plaintext) => "sealed: name a `recipient`",
+    match (export_limit(authz, key)?, protection) {
+        (limit @ Export::None, _) | (limit @ Export::Sealed, ExportProtection::Plaintext) => {
+            Err(Error::export_not_allowed(&key.name, limit))
+        }
         (Export::Sealed, ExportProtection::Sealed | ExportProtection::Wrapped(..))
-        | (Export::Plaintext, _) => return Ok(()),
-    };
-    Err(Error::UnsupportedForKey(format!("`export` of the key {} is {message}", key.name)))
+        | (Export::Plaintext, _) => Ok(()),
+    }
 }

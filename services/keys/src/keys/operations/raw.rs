@@ -7,8 +7,8 @@ use crypto::key::Key;
 use crypto::raw_aes::{Cipher, CipherError};
 use model::view;
 use model_types::limits::{AAD_MAX, PLAINTEXT_MAX};
-use model_types::{CipherMode, KeyName, KeyUse, Version};
-use pipeline::{AuthorizationContext, Error, RequestContext};
+use model_types::{CipherMode, Effect, KeyName, KeyUse, Right, Scope, Version};
+use pipeline::{AuthorizationContext, Context, Error, RequestContext};
 use serde::{Deserialize, Serialize};
 use wrapping::internal;
 
@@ -56,10 +56,12 @@ impl KeyService {
         plaintext: &SecretBytes,
         mut cipher: Cipher,
     ) -> Result<RawCiphertext, Error> {
+        let requested = cipher.clone();
         cipher.ensure_iv().map_err(|error| internal(error.into()))?;
         let item = RawEncryption { plaintext, cipher: &cipher };
-        let condition =
-            |authz: &AuthorizationContext<'_>, _: &model::Key| check_mode(authz, cipher.mode);
+        let condition = |authz: &AuthorizationContext<'_>, key: &model::Key| {
+            check_encryption(authz, Right::Encrypt, key, &requested)
+        };
         let done = self.perform_if(request, name, &[&item], &condition).await?.remove(0)?;
         Ok(RawCiphertext { ciphertext: done.output.bytes, iv: cipher.iv, version: done.version })
     }
@@ -93,8 +95,36 @@ impl KeyService {
     }
 }
 
+/// Checks that the caller may use `right` to encrypt with `cipher`, which has an IV only if the
+/// caller chose one.
+///
+/// A caller who chooses the block cipher's input can compute the key stream of any `ctr` or `gcm`
+/// ciphertext, and so decrypt it.
+pub(crate) fn check_encryption(
+    authz: &AuthorizationContext<'_>,
+    right: Right,
+    key: &model::Key,
+    cipher: &Cipher,
+) -> Result<(), Error> {
+    check_mode(authz, cipher.mode)?;
+    if cipher.iv.is_empty() && cipher.mode != CipherMode::Ecb {
+        return Ok(());
+    }
+    let scope = Scope::Key(key.namespace.clone(), key.name.clone());
+    // The key stream does not depend on the AAD, so a permission for one AAD is not enough.
+    let context = Context { version: key.primary.0, ..authz.policy_context() };
+    match cipher.mode {
+        // Encrypting a ciphertext again with its IV is the same operation as decrypting it.
+        CipherMode::Ctr | CipherMode::Gcm => authz.require(Right::Decrypt, &scope, context),
+        CipherMode::Cbc | CipherMode::Ecb => {
+            authz.check_effect((right, Effect::Decrypt), &scope, context)
+        }
+        CipherMode::Kw | CipherMode::Kwp => Ok(()),
+    }
+}
+
 /// Rejects ECB, which reveals equal blocks, unless the cluster allows it.
-pub(crate) fn check_mode(authz: &AuthorizationContext<'_>, mode: CipherMode) -> Result<(), Error> {
+fn check_mode(authz: &AuthorizationContext<'_>, mode: CipherMode) -> Result<(), Error> {
     if mode != CipherMode::Ecb || view::protocol_settings(authz)?.allows_ecb {
         return Ok(());
     }

@@ -40,7 +40,9 @@ pub(crate) fn export_limit(records: &dyn Records, key: &Key) -> Result<Export, E
 /// Checks that a compromised key may be used. KMIP has no field like `accept_compromised`, so a
 /// cluster setting decides for its clients.
 pub(crate) fn check_compromised(authz: &AuthorizationContext<'_>) -> Result<(), Error> {
-    if !authz.caller().is_kmip || view::protocol_settings(authz)?.processes_compromised {
+    if !authz.caller().has_registered_certificate
+        || view::protocol_settings(authz)?.processes_compromised
+    {
         return Ok(());
     }
     let message =

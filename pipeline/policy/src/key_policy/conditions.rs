@@ -3,12 +3,16 @@
 //! Conditions on the encryption context match its canonical JSON. A quote inside a string is escaped
 //! there, so `{"name":"` or `,"name":"` can only be the start of a member.
 
-use model_types::{Algorithm, Network, Purpose};
+use model_types::limits::POLICY_TEXT_MAX;
+use model_types::{Algorithm, Network, Purpose, aws_specs};
 use serde_json::Value;
 
-use super::{InvalidPolicy, one_or_many, strings};
-use crate::input::quote;
-use crate::specs;
+use super::InvalidKeyPolicy;
+use super::document::{one_or_many, strings};
+
+/// A test of the context's names grows with the square of their number. This many can never fit
+/// into one Cedar policy, so they are rejected before the test is built.
+const CONTEXT_NAMES_MAX: usize = 32;
 
 /// A Cedar expression, or its value if that is the same for every request.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -58,6 +62,14 @@ impl Expression {
         }
     }
 
+    /// Fails if the expression cannot fit into one Cedar policy.
+    pub(super) fn check_size(self) -> Result<Self, InvalidKeyPolicy> {
+        match self {
+            Self::Cedar(text) if text.len() > POLICY_TEXT_MAX => Err(InvalidKeyPolicy::TooLarge),
+            Self::Cedar(_) | Self::Known(_) => Ok(self),
+        }
+    }
+
     fn text(&self) -> String {
         match self {
             Self::Known(value) => value.to_string(),
@@ -72,16 +84,17 @@ impl Condition {
         key: &str,
         values: &Value,
         (algorithm, purpose): (Algorithm, Purpose),
-    ) -> Result<Self, InvalidPolicy> {
-        let unsupported =
-            || InvalidPolicy(format!("The condition {operator} on {key} is not supported."));
+    ) -> Result<Self, InvalidKeyPolicy> {
+        let unsupported = || {
+            InvalidKeyPolicy::from(format!("The condition {operator} on {key} is not supported."))
+        };
         let lower = key.to_ascii_lowercase();
         let member = lower
             .starts_with("kms:encryptioncontext:")
             .then(|| &key["kms:encryptioncontext:".len()..]);
         let fixed = match &lower[..] {
-            "kms:keyspec" => Some(specs::spec_name(algorithm)),
-            "kms:keyusage" => Some(specs::usage_name(purpose)),
+            "kms:keyspec" => Some(aws_specs::spec_name(algorithm)),
+            "kms:keyusage" => Some(aws_specs::usage_name(purpose)),
             _ => None,
         };
         let is_names = lower == "kms:encryptioncontextkeys";
@@ -122,7 +135,7 @@ impl Condition {
         let patterns = values
             .iter()
             .map(|it| parse_pattern(comparison, it).ok_or_else(unsupported)?)
-            .collect::<Result<Vec<_>, InvalidPolicy>>()?;
+            .collect::<Result<Vec<_>, InvalidKeyPolicy>>()?;
         if let Some(own) = fixed {
             let matches = |(text, is_prefix): &(&str, bool)| {
                 if *is_prefix { own.starts_with(text) } else { own == *text }
@@ -130,6 +143,10 @@ impl Condition {
             return Ok(Self::Plain(Expression::Known(patterns.iter().any(matches))));
         }
         let test = match member {
+            // The test repeats the name for each value.
+            Some(name) if name.len() * patterns.len() > POLICY_TEXT_MAX => {
+                return Err(InvalidKeyPolicy::TooLarge);
+            }
             Some(name) => {
                 let tests =
                     patterns.iter().map(|(text, is_prefix)| has_member(name, text, !is_prefix));
@@ -139,6 +156,9 @@ impl Condition {
             }
             None if is_names && patterns.iter().all(|(_, is_prefix)| !is_prefix) => {
                 let names = std::collections::BTreeSet::from_iter(values);
+                if is_for_all && names.len() > CONTEXT_NAMES_MAX {
+                    return Err(InvalidKeyPolicy::TooLarge);
+                }
                 let tests = names
                     .iter()
                     .map(|it| has_member(it, "", false))
@@ -148,6 +168,16 @@ impl Condition {
             None => return Err(unsupported()),
         };
         Ok(Self::OnContext(test, is_for_all))
+    }
+
+    /// The length of the test in Cedar.
+    pub(super) fn bytes(&self) -> usize {
+        match self {
+            Self::Plain(Expression::Cedar(text)) | Self::OnContext(Expression::Cedar(text), _) => {
+                text.len()
+            }
+            Self::Plain(_) | Self::OnContext(..) => 0,
+        }
     }
 
     /// `if_unreadable` is the result for an encryption context that is too large for policies to read.
@@ -167,7 +197,7 @@ impl Condition {
 fn parse_pattern<'a>(
     comparison: &str,
     value: &'a str,
-) -> Option<Result<(&'a str, bool), InvalidPolicy>> {
+) -> Option<Result<(&'a str, bool), InvalidKeyPolicy>> {
     let (text, is_prefix) = match comparison {
         "StringEquals" => (value, false),
         "StringLike" => value.strip_suffix('*').map_or((value, false), |it| (it, true)),
@@ -183,14 +213,14 @@ fn parse_pattern<'a>(
 }
 
 /// Tests for a member whose value starts with `value`, or with `is_whole` equals it.
-fn has_member(name: &str, value: &str, is_whole: bool) -> Result<Expression, InvalidPolicy> {
+fn has_member(name: &str, value: &str, is_whole: bool) -> Result<Expression, InvalidKeyPolicy> {
     // After a string's closing quote comes one of these, so such a name could match across two strings.
     if name.starts_with([':', ',', '}']) {
         return Err(
             "The name of an encryption context key must not start with :, a comma or }.".into()
         );
     }
-    let mut text = [quote(name), quote(value)].join(":");
+    let mut text = format!("{}:{}", Value::from(name), Value::from(value));
     if !is_whole {
         text.pop();
     }

@@ -1,0 +1,59 @@
+//! Determines the effects of a change before it is proposed, for the guards that read them.
+
+mod access;
+mod keys;
+
+use std::collections::BTreeSet;
+
+use model_types::{Effect, Scope, Time};
+
+use crate::{Change, Key, Principal, ReadSetEntry, Records, Reject, StateReadError};
+
+/// What a change would do to the current state.
+#[derive(Clone, Debug, Default)]
+pub struct ChangeEffects {
+    /// Each effect, with the cluster, namespace or key that it applies to.
+    pub effects: BTreeSet<(Scope, Effect)>,
+    /// The key that the change creates, which policies cannot find in the state yet.
+    pub new_key: Option<Key>,
+    /// The key record from which the effects were computed. It must be unchanged at commit.
+    pub basis: Option<ReadSetEntry>,
+    /// When the changed key would expire, which approvers of a destruction must know.
+    pub expires_at: Option<Time>,
+    /// Why the change would be rejected now. Its effects at another time are then unknown.
+    pub rejection: Option<Reject>,
+}
+
+impl Change {
+    /// Returns the effects that this change would have if `by` made it at `now`. They may leave out
+    /// the [effects of its permission](model_types::Right::effects).
+    pub fn effects(
+        &self,
+        records: &dyn Records,
+        by: &Principal,
+        now: Time,
+    ) -> Result<ChangeEffects, StateReadError> {
+        let effects = match self {
+            Self::Key(change) => return keys::effects(records, change, by, now),
+            Self::Access(change) => access::effects(records, change)?,
+            Self::Namespace(change) => access::namespace_effects(change),
+            // Their permissions and scopes say all that these changes do.
+            Self::Policy(_)
+            | Self::Issuer(_)
+            | Self::Approval(_)
+            | Self::Sink(_)
+            | Self::Witness(_)
+            | Self::Audit(_)
+            | Self::Use(_)
+            | Self::Cluster(_)
+            | Self::Kek(_)
+            | Self::Member(_)
+            | Self::Join(_)
+            | Self::Kit(_)
+            | Self::Authority(_)
+            | Self::Exposure(_)
+            | Self::Succession(_) => BTreeSet::new(),
+        };
+        Ok(ChangeEffects { effects, ..ChangeEffects::default() })
+    }
+}

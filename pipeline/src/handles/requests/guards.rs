@@ -1,0 +1,164 @@
+//! Applies the guards that read a change's effects: policies, ownership and approval rules. Every
+//! client's change passes through here before it is proposed, whatever its protocol.
+
+use model::{ChangeEffects, Command, Outcome, ReadSet, view};
+use model_types::Effect;
+use raft_store::View;
+
+use crate::authz::permit::Authorization;
+use crate::{
+    AuthorizationContext, CallerRequests, ChangeAccess, Error, PermitKind, RequestContext,
+    RequestProgress,
+};
+
+impl CallerRequests {
+    /// Fails if one of the command's effects is forbidden, or if it lacks an approval. Otherwise adds
+    /// what that depends on to the read set. Returns an outcome and its log index if the command
+    /// must not be proposed, because it is invalid or has been applied before.
+    pub(super) async fn check_guards(
+        &self,
+        request: &mut RequestContext,
+        authorization: &mut Authorization,
+        command: &Command,
+    ) -> Result<Option<(Outcome, u64)>, Error> {
+        let subject = &mut authorization.subject;
+        subject.needs_second_admin = request.progress.approval.needs_second_admin;
+        let needs_approval = subject.needs_second_admin || request.named_approval().is_some();
+        // Revocations and the changes that need no permission have no further effects, and never wait.
+        let is_exempt = subject.uses.is_empty() && request.action.further_effects().is_empty();
+        if request.action.right().is_none() || (is_exempt && !needs_approval) {
+            return Ok(None);
+        }
+        let may_need_approval =
+            needs_approval || self.local.read(|view| view::has_approval_rules(view))?;
+        if !may_need_approval && !authorization.has_effect_guards {
+            return Ok(None);
+        }
+        let mut checked = self.check_effects(request, authorization, command);
+        if !checked.as_ref().is_ok_and(|effects| effects.rejection.is_none()) {
+            // A deposed leader must not reject a request because of its outdated state.
+            self.local.barrier().await?;
+            checked = self.check_effects(request, authorization, command);
+        }
+        let effects = checked?;
+        if request.dry_run {
+            return Ok(None);
+        }
+        if let Some(reject) = effects.rejection {
+            // A moment later the command might succeed, with effects that no guard has seen.
+            return self.local.read(|state| {
+                let known = known_outcome(state, request, command)?;
+                Ok(known.or(Some((Err(reject), state.index()))))
+            });
+        }
+        if !may_need_approval {
+            return Ok(None);
+        }
+        command.change.complete_subject(&mut authorization.subject, &effects);
+        self.check_approval(request, authorization, command, &effects).await
+    }
+
+    fn check_effects(
+        &self,
+        request: &mut RequestContext,
+        authorization: &mut Authorization,
+        command: &Command,
+    ) -> Result<ChangeEffects, Error> {
+        self.local.read(|state| {
+            let effects = command.change.effects(state, &command.by, self.decision_time(state)?)?;
+            if let Some(read_set) = &mut authorization.read_set {
+                read_set.anchors.extend(effects.basis.clone());
+            }
+            if !effects.effects.is_empty() {
+                self.extend_decision(
+                    state,
+                    request,
+                    &mut authorization.read_set,
+                    &mut |authz, _| authz.check_change_effects(&effects),
+                )?;
+            }
+            Ok(effects)
+        })
+    }
+
+    async fn check_approval(
+        &self,
+        request: &mut RequestContext,
+        Authorization { subject, read_set, .. }: &mut Authorization,
+        command: &Command,
+        effects: &ChangeEffects,
+    ) -> Result<Option<(Outcome, u64)>, Error> {
+        if request.named_approval().is_none()
+            && self.local.read(|view| subject.quorums(view, &command.by))?.is_empty()
+        {
+            return Ok(None);
+        }
+        // Without the audit log, the command would be proposed without its read set.
+        if !self.system.ensure_audit_log(request.deadline).await? {
+            return Err(model::Reject::no_audit_log().into());
+        }
+        self.local.barrier().await?;
+        self.local.read(|state| {
+            // People should not be asked to approve a change that would fail.
+            if let Some(known) = known_outcome(state, request, command)? {
+                return Ok(Some(known));
+            }
+            let target = command.change.approval_target();
+            let checked = self.extend_decision(state, request, read_set, &mut |authz, progress| {
+                authz.require_approval(subject.clone(), target.clone(), &self.shared.tags, progress)
+            });
+            if let Some(demand) = &mut request.progress.approval.demand {
+                demand.details = command.change.approval_details();
+                demand.key_expires_at = effects.expires_at;
+                let right = request.action.right();
+                let is_hidden = |effect: &Effect| {
+                    effect.can_need_approval() && right.is_none_or(|own| !own.has_effect(*effect))
+                };
+                demand.effects =
+                    effects.effects.iter().map(|(_, effect)| *effect).filter(is_hidden).collect();
+            }
+            checked.map(|()| None)
+        })
+    }
+
+    /// Runs a further check of an authorized request, and adds the records that it read to
+    /// `read_set`. The audit record shows the first decision, unless this check denies the request.
+    fn extend_decision(
+        &self,
+        state: &View<'_>,
+        request: &mut RequestContext,
+        read_set: &mut Option<Box<ReadSet>>,
+        check: &mut dyn FnMut(
+            &mut AuthorizationContext<'_>,
+            &mut RequestProgress,
+        ) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let first = request.progress.read_set.clone();
+        let checked = self.decide_with(ChangeAccess::RULES, state, request, check);
+        if !checked.as_ref().is_err_and(Error::is_denial) {
+            request.progress.read_set = first;
+        }
+        if let (Some(all), Some(more)) = (read_set, checked?.read_set) {
+            all.anchors.extend(more.anchors);
+            all.anchors.sort_unstable();
+            all.anchors.dedup();
+            all.valid_until = all.valid_until.into_iter().chain(more.valid_until).min();
+        }
+        Ok(())
+    }
+}
+
+/// Returns the outcome and the log index of a command that is invalid or has been applied before.
+fn known_outcome(
+    state: &View<'_>,
+    request: &mut RequestContext,
+    command: &Command,
+) -> Result<Option<(Outcome, u64)>, Error> {
+    let trial = Command { at: view::now(state)?, ..command.clone() };
+    let (tried, outcome) = model::apply(state, (0, state.index() + 1), &trial)?;
+    if tried.is_applied {
+        return Ok(None);
+    }
+    request.progress.leaf = tried.recorded.filter(|_| tried.leaves.is_empty());
+    Ok(Some((outcome, state.index())))
+}
