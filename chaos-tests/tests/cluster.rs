@@ -16,6 +16,7 @@ mod e2e {
     mod console;
     mod deployment;
     mod faults;
+    mod guards;
     mod interfaces;
     mod keys;
     mod kmip;

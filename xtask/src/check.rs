@@ -45,6 +45,7 @@ const CHECKS: [Step; 11] = [
             "chaos-tests/tlog",
             "chaos-tests/kmip",
             "chaos-tests/aws",
+            "chaos-tests/guards",
             "chaos-tests/vault",
             "clients/rust/tests/released_api",
             "docs/using",

@@ -245,12 +245,11 @@ pub(crate) fn vault() -> Outcome<PathBuf> {
     conda_program(&("vault", VAULT_VERSION, "vault"))
 }
 
-/// Installs boto3, hvac and the packages of their tests. Returns the environment variables that
-/// name their interpreter.
-pub(crate) fn protocol_python() -> Outcome<[(&'static str, PathBuf); 2]> {
+/// Installs boto3, hvac and the packages of their tests. Returns the environment variable that
+/// names their interpreter.
+pub(crate) fn protocol_python() -> Outcome<(&'static str, PathBuf)> {
     let requirements = ["chaos-tests/aws/requirements.txt", "chaos-tests/vault/requirements.txt"];
-    let python = venv_of("venv-protocols", &requirements)?;
-    Ok([("STRONGROOM_AWS_PYTHON", python.clone()), ("STRONGROOM_VAULT_PYTHON", python)])
+    Ok(("STRONGROOM_PROTOCOL_PYTHON", venv_of("venv-protocols", &requirements)?))
 }
 
 /// A package of conda-forge, its version and its program.

@@ -56,6 +56,7 @@ impl<'a> TestRunner<'a> {
         if needs_server {
             tools::system_packages(&tools::TEST_PACKAGES)?;
             environment.extend(tools::audit_readers()?);
+            environment.push(tools::protocol_python()?);
             build.args(SERVER_ARGUMENTS);
         }
         run_and_capture(&mut build, |line| binaries.extend(test_binary(line)))?;

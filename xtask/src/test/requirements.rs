@@ -264,6 +264,7 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
             "e2e::faults::scenarios::write_contention",
             "e2e::faults::scenarios::zone_loss",
             "e2e::faults::voter_down::",
+            "e2e::guards::sequences::",
             "e2e::keys::kek_rotation::a_rotation_under_load",
             "e2e::keys::lifecycle::every_operation_follows_the_key_state_table",
             "e2e::operations::bootstrap::scale_down::",
@@ -393,8 +394,8 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
     },
     Requirement {
         tier: Tier::Default,
-        tests: &["e2e::aws::", "e2e::vault::clients::"],
-        provide: |_| Ok(variables(tools::protocol_python()?)),
+        tests: &["e2e::aws::", "e2e::guards::", "e2e::vault::clients::"],
+        provide: |_| Ok(variables([tools::protocol_python()?])),
     },
     Requirement {
         tier: Tier::Default,

@@ -7,7 +7,7 @@ use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary, reserve_addre
 use chaos_tests::joining_node::output_text;
 use chaos_tests::requirements::tool;
 
-/// Runs one file in `chaos-tests/PROTOCOL` against a new cluster.
+/// Runs one file in `chaos-tests/PROTOCOL`, or one `FILE::TEST`, against a new cluster.
 pub(crate) async fn pytest(protocol: &str, file: &str, nodes: usize) {
     pytest_with(protocol, file, &ClusterOptions { nodes, ..ClusterOptions::default() }).await;
 }
@@ -15,7 +15,7 @@ pub(crate) async fn pytest(protocol: &str, file: &str, nodes: usize) {
 pub(crate) async fn pytest_with(protocol: &str, file: &str, options: &ClusterOptions) {
     let cluster = DevCluster::start(options).await;
     let script = r#". "$0/env" && . "$0/vault.env" && . "$0/aws.env" && exec "$1" -B -m pytest -p no:cacheprovider -q --tb=short "$2""#;
-    let python = tool(&format!("STRONGROOM_{}_PYTHON", protocol.to_uppercase()));
+    let python = tool("STRONGROOM_PROTOCOL_PYTHON");
     let mut tests = Command::new("sh");
     tests.args(["-c", script]).arg(cluster.ca.parent().unwrap()).arg(python).arg(file);
     tests.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(protocol));

@@ -1,0 +1,250 @@
+"""A namespace with callers and keys, and what can be observed of it from outside."""
+
+import base64
+import json
+import os
+import secrets
+import tempfile
+import time
+import uuid
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from functools import cached_property
+from pathlib import Path
+
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import padding
+from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
+
+import kmip
+from protocols import Aws, Kmip, Native, Vault, b64
+
+PLAINTEXT = b"only for those who may decrypt!!"
+MATERIAL = b"only for those who may export!!!"
+IV = bytes(range(16))
+DAY = 86_400
+ROOT_TOKEN = os.environ["STRONGROOM_TOKEN"]
+ALGORITHMS = {
+    "rsa": {"algorithm": "rsa-2048", "purpose": "encrypt_decrypt"},
+    "signing": {"algorithm": "ecdsa-p256"},
+    "hmac": {"algorithm": "hmac-sha256"},
+    "deriving": {"algorithm": "hmac-sha256", "purpose": "derive"},
+    "agreeing": {"algorithm": "ecdh-p256"},
+    "kem": {"algorithm": "ml-kem-768"},
+    "wrapping": {"algorithm": "aes-256-kwp"},
+    "pending": {"origin": "external"},
+    "imported": {"origin": "external", "export": "plaintext"},
+}
+
+
+def unique(prefix):
+    return f"{prefix}-{secrets.token_hex(4)}"
+
+
+def in_days(days):
+    return datetime.fromtimestamp(time.time() + days * DAY, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def seal(public_key, material=MATERIAL):
+    """Encrypts key material for an import with RSA-OAEP."""
+    oaep = padding.OAEP(padding.MGF1(hashes.SHA256()), hashes.SHA256(), None)
+    return b64(serialization.load_der_public_key(base64.b64decode(public_key)).encrypt(material, oaep))
+
+
+@dataclass
+class Key:
+    name: str
+    id: str
+    kind: str
+    # An encryption of PLAINTEXT, if the key can make one.
+    ciphertext: str = ""
+
+
+class Caller:
+    """A machine with a credential for each protocol."""
+
+    def __init__(self, world, roles):
+        self.name = unique("caller")
+        self.principal = "machine:" + world.setup("create_machine", {"name": self.name})["id"]
+        self.world = world
+        for role in roles:
+            world.setup("create_binding", {"subject": self.principal, "role": role})
+
+    @property
+    def arn(self):
+        return f"arn:aws:iam::{self.world.account}:user/{self.principal}"
+
+    @property
+    def cedar(self):
+        return f'Service::"{self.principal.replace(":", "/")}"'
+
+    @cached_property
+    def secret(self):
+        return self.world.setup("create_machine_secret", {"{machine}": self.name})["secret"]
+
+    def log_in(self):
+        return self.world.root.send("login", {"method": "machine", "secret": self.secret}).checked().json["token"]
+
+    @cached_property
+    def native(self):
+        return Native(self.log_in(), self.world.name)
+
+    @cached_property
+    def vault(self):
+        return Vault(self.native.token, self.world.name)
+
+    @cached_property
+    def aws(self):
+        return Aws(self.world.setup("create_access_key", {"name": "test", "principal": self.principal}))
+
+    @cached_property
+    def certificate(self):
+        registered = self.world.setup("register_certificate", {"name": "test", "principal": self.principal})
+        files = [Path(self.world.folder.name, unique(part)) for part in ["certificate", "key"]]
+        for file, part in zip(files, ["certificate", "private_key"], strict=True):
+            file.write_text(registered[part])
+        return tuple(map(str, files))
+
+    @cached_property
+    def kmip(self):
+        return Kmip(self.certificate)
+
+
+class World:
+    def __init__(self):
+        self.name, self.folder = unique("guards"), tempfile.TemporaryDirectory()
+        self.root, self.cluster = Native(ROOT_TOKEN, self.name), Native(ROOT_TOKEN, None)
+        # The statement that the AWS policy of each new key has besides that for the root.
+        self.key_policy = None
+        self.cluster_rules = []
+        self.setup("create_namespace", {"name": self.name})
+        self.setup("create_binding", {"subject": self.root.send("show_self").json["principal"], "role": "officer"})
+        self.setup("create_binding", {"subject": self.root.send("show_self").json["principal"], "role": "user"})
+        self.approver = Native(
+            self.setup("create_token", {"name": "bob", "roles": ["admin"]}, self.cluster)["token"], None
+        )
+        access_key = self.setup("create_access_key", {"name": "root", "roles": ["admin", "officer", "user"]})
+        self.aws, self.account = Aws(access_key), access_key["arn"].split(":")[4]
+        self.owner = Caller(self, ["officer", "user"])
+
+    def close(self):
+        for rule in self.cluster_rules:
+            self.setup("delete_approval_rule_at_cluster", {"{rule}": rule})
+        self.folder.cleanup()
+
+    def setup(self, operation, fields=None, client=None):
+        """Makes a request that must succeed, with an approval if it needs one."""
+        reply = (client or self.root).send(operation, fields)
+        if reply.is_held:
+            self.approve(self.approver, reply).checked()
+            reply = (client or self.root).send(operation, fields)
+        return reply.checked().json if reply.raw else None
+
+    def pending(self, reply):
+        """The stored request whose id is in `reply`."""
+        listed = self.root.send("list_approvals", {"?state": "pending"}).checked().json["approvals"]
+        return next(it for it in listed if it["id"] in reply.error)
+
+    def approve(self, approver, reply):
+        request = self.pending(reply)
+        return approver.send("approve", {"{id}": request["id"], "hash": request["hash"]})
+
+    def add_rule(self, *operations, is_cluster=False):
+        fields = {"{rule}": unique("rule"), "operations": operations, "approvals": 1}
+        self.setup("put_approval_rule_at_cluster" if is_cluster else "put_approval_rule", fields)
+        self.cluster_rules += [fields["{rule}"]] * is_cluster
+
+    def add_policy(self, effect, caller, *actions):
+        listed = ", ".join(f'Action::"{action}"' for action in actions)
+        text = f"{effect}(principal == {caller.cedar}, action in [{listed}], resource);"
+        self.setup("put_policy", {"{policy}": unique(effect), "text": text})
+
+    def document(self, *statements, root=True):
+        account = {"Principal": {"AWS": f"arn:aws:iam::{self.account}:root"}, "Action": "kms:*"}
+        complete = [{"Effect": "Allow", "Resource": "*"} | it for it in [account] * root + list(statements)]
+        return json.dumps({"Version": "2012-10-17", "Statement": complete})
+
+    def put_document(self, key, *statements, root=True):
+        fields = {"KeyId": key.id, "Policy": self.document(*statements, root=root)}
+        return self.aws.send("PutKeyPolicy", fields | {"BypassPolicyLockoutSafetyCheck": True})
+
+    def token(self, *roles):
+        """A new token in the namespace."""
+        created = self.setup("create_token", {"name": "test", "roles": roles, "ttl": "1h"})
+        return created["id"], Native(created["token"], self.name)
+
+    def key(self, kind="plain"):
+        key = self.kmip_object(kind) if kind.startswith("kmip") else self.native_key(kind)
+        if self.key_policy:
+            self.put_document(key, self.key_policy).checked()
+        return key
+
+    def native_key(self, kind):
+        name = unique(kind)
+        on_key = {"{name}": name}
+        fields = ALGORITHMS.get(kind) or {
+            "expiring": {"expires_at": in_days(60), "deletion_protection": True},
+            "rotating": {"rotation": {"period": "365d"}},
+            "preactive": {"activate_at": in_days(1)},
+        }.get(kind, {})
+        key = Key(name, str(uuid.UUID(self.setup("create_key", {"name": name} | fields)["id"])), kind)
+        if kind == "imported":
+            self.setup("import_key", on_key | self.import_fields(key))
+        if kind in ["plain", "trimmable", "worn"]:
+            self.setup("rotate_key", on_key)
+        if kind in ["plain", "expiring", "imported", "rsa"]:
+            key.ciphertext = self.setup("encrypt", on_key | {"plaintext": b64(PLAINTEXT)})["ciphertext"]
+        follow_up = {
+            "trimmable": ("update_key", {"decrypt_from": 2, "protect_from": 2}),
+            "disabled": ("disable_key", {}),
+            "doomed": ("schedule_key_destruction", {}),
+            "worn": ("schedule_version_destruction", {"{version}": 1}),
+        }.get(kind)
+        if follow_up:
+            self.setup(follow_up[0], on_key | follow_up[1])
+        return key
+
+    def import_fields(self, key, material=MATERIAL):
+        parameters = self.setup("make_import_parameters", {"{name}": key.name, "scheme": "rsa-oaep-sha256"})
+        return {"import_id": parameters["import_id"], "sealed": seal(parameters["public_key"], material)}
+
+    def kmip_object(self, kind):
+        """An object of `owner`. Its name is its identifier."""
+        client = self.owner.kmip
+        if kind == "kmip-pair":
+            name = client.create("CreateKeyPair", [kmip.template(kmip.RSA, 2048, tag=0x1F)], kmip.PRIVATE_IDENTIFIER)
+        elif kind == "kmip-preactive":
+            attributes = [
+                ("Cryptographic Algorithm", kmip.enumeration, kmip.AES),
+                ("Cryptographic Length", kmip.integer, 256),
+            ]
+            template = kmip.structure(0x91, *(kmip.attribute(*it) for it in attributes))
+            name = client.create("Create", [kmip.enumeration(0x57, kmip.SYMMETRIC_KEY), template])
+        else:
+            name = client.create(
+                "Register", kmip.register(kmip.HMAC_SHA256 if kind == "kmip-hmac" else kmip.AES, MATERIAL)
+            )
+        if kind == "kmip-revoked":
+            self.setup("deactivate_key", {"{name}": name})
+        return Key(name, name, kind, b64(Cipher(algorithms.AES(MATERIAL), modes.CTR(IV)).encryptor().update(PLAINTEXT)))
+
+    def observe(self, key):
+        """The facts about a key that show each effect. A request has the effect if it adds a fact."""
+        shown = self.setup("show_key", {"{name}": key.name})
+        versions = self.setup("list_versions", {"{name}": key.name})["versions"]
+        parts = [("key", shown)] + [(it["version"], it) for it in versions]
+        dates = ["destroy_at"] + ["expires_at", "material_expires_at"] * (not shown["deletion_protection"])
+        rotation = shown.get("rotation") or {}
+        stopped = ["disabled", "suspended", "deactivated", "compromised"]
+        return {
+            "revision": shown["revision"],
+            "destroys": {(part, date) for part, it in parts for date in dates if it.get(date)}
+            | {(part, it["state"]) for part, it in parts if it["state"] in ["destroyed", "pending_import"]},
+            # Cancelling a destruction leaves a key disabled, which takes nothing away.
+            "disables": {(part, "stopped") for part, it in parts if it["state"] in [*stopped, "destruction_scheduled"]}
+            | {(name, str(shown[name])) for name in ["deactivate_at", "limits"] if shown.get(name)}
+            | {("too old", version) for version in range(1, shown["decrypt_from"])}
+            | ({"retirement"} if rotation.get("retire_after") else set()),
+            "rotates": {shown["latest_version"], ("primary", shown["primary_version"]), rotation.get("next_at")}
+            - {None},
+        }
