@@ -22,14 +22,21 @@ pub(crate) fn check() -> Outcome {
 
     let mut findings = dependencies::findings(&dependencies::of_workspace()?);
     let mut sources = Sources::new();
-    for file in files.iter().filter(|file| Path::new(file).extension() == Some("rs".as_ref())) {
+    let with_extension = |extension: &'static str| {
+        files.iter().filter(move |file| Path::new(file).extension() == Some(extension.as_ref()))
+    };
+    for file in with_extension("rs") {
         let text = fs::read_to_string(root().join(file))?;
         findings.extend(string_errors::findings(file, &text));
         sources.insert(file.clone(), text);
     }
-    for page in pages::PAGES {
+    let scripts = with_extension("py").map(|file| fs::read_to_string(root().join(file)));
+    let scripts = scripts.collect::<Result<Vec<_>, _>>()?;
+    let words = pages::words(sources.values().chain(&scripts));
+    for page in with_extension("md") {
         let text = fs::read_to_string(root().join(page))?;
         findings.extend(pages::findings(page, &text, &files, &sources));
+        findings.extend(pages::unknown_names(page, &text, &words));
     }
     for finding in &findings {
         println!("{finding}");

@@ -1,14 +1,18 @@
-//! Checks that the files and Rust symbols mentioned in the contributor documentation exist.
+//! Checks that the files, Rust symbols and tests mentioned in the documentation exist.
 //!
 //! A path is recognized in backticks, either in full or without its leading folders
 //! (`authorize.rs`). A symbol is recognized as `path:symbol`, as `` `symbol` in `path` `` or as ``
-//! `symbol` (`path`) ``.
+//! `symbol` (`path`) ``. A name of four or more words, such as that of a test, must occur in the
+//! source.
+
+use std::collections::HashSet;
 
 use super::Sources;
 use super::definitions::definitions;
 use super::finding::Finding;
 
-pub(super) const PAGES: [&str; 3] =
+/// Every path on these pages is one in the repository. Other pages also name the reader's files.
+const CONTRIBUTOR_PAGES: [&str; 3] =
     ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/internals/design.md"];
 
 /// Reports each file or symbol that a documentation page mentions but that does not exist. `files`
@@ -21,6 +25,9 @@ pub(super) fn findings(
 ) -> Vec<Finding> {
     let mut findings = Vec::new();
     for Mention { line, path, symbol } in mentions(text) {
+        if !CONTRIBUTOR_PAGES.contains(&page) && !is_in_repository(path, files) {
+            continue;
+        }
         let named: Vec<_> = files.iter().filter(|file| is_named(file, path)).collect();
         if named.is_empty() {
             findings.push(Finding::at(page, line, format!("there is no {path}")));
@@ -32,6 +39,35 @@ pub(super) fn findings(
         }
     }
     findings
+}
+
+/// Reports each long name on a page that is not among the `words` of the source.
+pub(super) fn unknown_names(page: &str, text: &str, words: &HashSet<&str>) -> Vec<Finding> {
+    let is_long_name = |part: &&str| {
+        part.matches('_').count() >= 3
+            && part.chars().all(|it| it.is_ascii_lowercase() || it.is_ascii_digit() || it == '_')
+    };
+    let mut findings = Vec::new();
+    for (line, text) in (1..).zip(text.lines()) {
+        let names = text.split('`').filter(is_long_name).filter(|name| !words.contains(name));
+        findings.extend(names.map(|name| Finding::at(page, line, format!("there is no {name}"))));
+    }
+    findings
+}
+
+/// The identifiers of the source, and the words of its strings and comments.
+pub(super) fn words<'a>(sources: impl Iterator<Item = &'a String>) -> HashSet<&'a str> {
+    let is_separator = |it: char| !it.is_ascii_alphanumeric() && it != '_';
+    sources.flat_map(|text| text.split(is_separator)).collect()
+}
+
+/// Whether `path` is a Rust file, or a file or `folder/` below one of the repository's folders.
+fn is_in_repository(path: &str, files: &[String]) -> bool {
+    let is_below = |(top, rest): (&str, &str)| {
+        (rest.contains('.') || path.ends_with('/'))
+            && files.iter().any(|file| file.split_once('/').is_some_and(|it| it.0 == top))
+    };
+    path.rsplit('.').next() == Some("rs") || path.split_once('/').is_some_and(is_below)
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -107,10 +143,27 @@ mod tests {
             `steps.rs:gone` and `lost` in `steps.rs`, not `it` of `steps.rs`
             `services/keys/src/gone.rs`";
         let expected = [
-            Finding::at("PAGE.md", 3, "steps.rs defines no gone"),
-            Finding::at("PAGE.md", 3, "steps.rs defines no lost"),
-            Finding::at("PAGE.md", 4, "there is no services/keys/src/gone.rs"),
+            Finding::at("ARCHITECTURE.md", 3, "steps.rs defines no gone"),
+            Finding::at("ARCHITECTURE.md", 3, "steps.rs defines no lost"),
+            Finding::at("ARCHITECTURE.md", 4, "there is no services/keys/src/gone.rs"),
         ];
-        assert_eq!(findings("PAGE.md", page, &files, &sources), expected);
+        assert_eq!(findings("ARCHITECTURE.md", page, &files, &sources), expected);
+    }
+
+    #[test]
+    fn other_pages_may_name_the_readers_files() {
+        let page = "`server.toml`, `data/node.json`, `services/gone.py`, `gone.rs`";
+        let files = ["services/lib.rs".to_owned()];
+        let expected = ["there is no services/gone.py", "there is no gone.rs"]
+            .map(|message| Finding::at("README.md", 1, message));
+        assert_eq!(findings("README.md", page, &files, &Sources::new()), expected);
+    }
+
+    #[test]
+    fn a_test_that_does_not_exist_is_reported() {
+        let sources = Sources::from([("a.rs".into(), "fn a_key_is_made() {}".into())]);
+        let page = "`a_key_is_made`, `short_name`\n`a_key_is_lost`";
+        let expected = [Finding::at("README.md", 2, "there is no a_key_is_lost")];
+        assert_eq!(unknown_names("README.md", page, &words(sources.values())), expected);
     }
 }
