@@ -183,7 +183,9 @@ def test_choosing_the_iv_needs_more_than_a_grant_or_a_permission_for_one_aad(wor
     world.setup("create_grant", on(key, grantee=grantee.principal, operations=["decrypt"]))
     grantee.native.send("raw_encrypt", chosen).checked()
     constraints = {"aad_pairs_include": {"tenant": "7"}}
-    world.setup("create_grant", on(key, grantee=tenant.principal, operations=["encrypt", "decrypt"], constraints=constraints))
+    world.setup(
+        "create_grant", on(key, grantee=tenant.principal, operations=["encrypt", "decrypt"], constraints=constraints)
+    )
     own = on(key, mode="gcm", aad=b64(b'{"tenant":"7"}'), plaintext=DATA)
     tenant.native.send("raw_encrypt", own).checked()
     assert tenant.native.send("raw_encrypt", own | {"iv": b64(IV[:12])}).is_denied
