@@ -180,7 +180,13 @@ async fn lists_are_filtered_and_ordered_among_many_keys() {
     let filled = stream::iter(0..count)
         .map(|number| client.call::<Value>(fill(number)))
         .buffer_unordered(128);
-    filled.for_each(async |created| drop(created.unwrap())).await;
+    // Without one, the client's retry of a slow attempt finds the key that this attempt created.
+    let assert_exists = async |created: Result<_, client::Error>| {
+        if let Err(error) = created {
+            assert_eq!(error.code(), Some(Code::AlreadyExists), "{error}");
+        }
+    };
+    filled.for_each(assert_exists).await;
     for (name, period) in [("z3", "2d"), ("z1", "3d"), ("z2", "1d")] {
         let new = json!({"name": name, "algorithm": "aes-192-gcm", "labels": {"team": "z"}, "rotation": {"period": period}});
         let created_at: wire::Time =
