@@ -248,18 +248,25 @@ async fn a_certificate_cannot_give_its_registrar_more_rights() {
 async fn failed_decryptions_are_limited() {
     let cluster = one_node(Minting::Open).await;
     let root = TestCaller::root(&cluster);
-    root.key("default", json!({"name": "k", "algorithm": "aes-256-raw"})).await;
     let zeros = Bytes64(vec![0; 16]);
-    let decrypt = || {
-        root.send(
-            "POST /v1/keys/k/raw-decrypt",
-            json!({"ciphertext": zeros, "mode": "gcm", "iv": zeros}),
-        )
-    };
-    for _ in 0..100 {
-        decrypt().await.assert_code("cryptographic_failure");
+    let minute = || wire::Time::now().0 / 60_000;
+    // The count starts again with each minute of the clock. A series that spans two minutes is
+    // repeated with another key.
+    for name in ["a", "b", "c"] {
+        root.key("default", json!({"name": name, "algorithm": "aes-256-raw"})).await;
+        let call = format!("POST /v1/keys/{name}/raw-decrypt");
+        let decrypt = || root.send(&call, json!({"ciphertext": zeros, "mode": "gcm", "iv": zeros}));
+        let started_in = minute();
+        for _ in 0..100 {
+            decrypt().await.assert_code("cryptographic_failure");
+        }
+        let last = decrypt().await;
+        if minute() == started_in {
+            last.assert_code("rate_limited");
+            return;
+        }
     }
-    decrypt().await.assert_code("rate_limited");
+    panic!("no series of decryptions fitted into one minute");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
