@@ -132,12 +132,22 @@ pub(crate) async fn count_lost(cluster: &impl WorkloadTarget, load: &Load, lates
             loop {
                 let item = work.fetch_add(1, Ordering::Relaxed);
                 let (node, item) = (item % nodes, item / nodes);
-                let outcome = if let Some(key) = keys.get(item) {
-                    caller.act(node, key, Action::Describe).await
-                } else if let Some(value) = values.get(item - keys.len()) {
-                    caller.decrypt(node, value).await
-                } else {
-                    return lost;
+                let mut attempts = 0;
+                let outcome = loop {
+                    let outcome = if let Some(key) = keys.get(item) {
+                        caller.act(node, key, Action::Describe).await
+                    } else if let Some(value) = values.get(item - keys.len()) {
+                        caller.decrypt(node, value).await
+                    } else {
+                        return lost;
+                    };
+                    attempts += 1;
+                    // An election on a busy machine says nothing about the data.
+                    let has_no_leader =
+                        matches!(&outcome, Outcome::Refused(code) if code == "no_leader");
+                    if !has_no_leader || attempts == 5 {
+                        break outcome;
+                    }
                 };
                 if !matches!(outcome, Outcome::Ok(_)) {
                     println!("item {item} through node {node}: {outcome:?}");
