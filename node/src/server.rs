@@ -143,6 +143,10 @@ async fn serve_as_member(
             Err(panicked) => Err(ServerError::Panicked(panicked.0)),
         }
     };
+    if member.cluster.condition.is_drain_requested() {
+        // The caller of `strongroom drain` sends SIGTERM next, which a restart could lose.
+        stop.cancel();
+    }
     let local = member.local_membership.clone();
     let draining = drain(node.slot.clone(), member, running);
     if stopped.is_err() || panicked.borrow().is_some() {

@@ -95,6 +95,11 @@ impl NodeCondition {
         self.0.draining.load(Ordering::Relaxed)
     }
 
+    /// Whether `strongroom drain` is asking for permission to stop this node.
+    pub fn is_drain_requested(&self) -> bool {
+        self.0.drain_state.is_requested()
+    }
+
     /// Returns the state of any request to drain this node.
     pub(crate) fn drain_state(&self) -> &DrainState {
         &self.0.drain_state
