@@ -37,7 +37,7 @@ impl Change {
             Self::Key(change) => return keys::effects(records, change, by, now),
             Self::Access(change) => access::effects(records, change)?,
             Self::Namespace(change) => access::namespace_effects(change),
-            // Their permissions and scopes say all that these changes do.
+            // These changes have no effects besides those of their permissions.
             Self::Policy(_)
             | Self::Issuer(_)
             | Self::Approval(_)

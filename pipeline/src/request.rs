@@ -147,8 +147,8 @@ pub struct RequestOrigin {
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(default)]
 pub struct ProtocolHints {
-    /// The request is a dry run only because the protocol will reject it anyway. A denial is then
-    /// the answer to the caller's real request.
+    /// The request is a dry run only because the protocol will reject it anyway. The audit log then
+    /// records a denial as final, because no real request follows.
     pub is_permission_check: bool,
     /// The action of the AWS operation that the caller sent.
     pub aws_action: Option<AwsAction>,
@@ -160,7 +160,8 @@ impl RequestContext {
         self.origin.original.as_ref()?.approval
     }
 
-    /// The action by which a key's AWS policy decides, if the request's permission has several.
+    /// The AWS action to look up in the key's AWS policy, if several actions share the request's
+    /// permission.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the permissions of all others have one")]
     pub(crate) fn aws_action(&self) -> Option<AwsAction> {
         match self.action {

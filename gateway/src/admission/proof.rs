@@ -169,7 +169,8 @@ impl AdmittedRequest {
         self.metadata.dry_run = true;
     }
 
-    /// Tells the leader which AWS operation reads a key, because key policies tell them apart.
+    /// Tells the leader which AWS operation reads a key, because a key policy can allow
+    /// `DescribeKey` but not `GetKeyPolicy`.
     pub fn set_aws_action(&mut self, action: Option<AwsAction>) {
         self.metadata.hints.aws_action = action.filter(|action| action.right() == Right::ShowKey);
     }

@@ -26,8 +26,8 @@ use crate::node::Node;
 /// The first byte of a message with audit records on the forwarding channel between nodes.
 pub const AUDIT_RECORDS_PREFIX: u8 = 6;
 
-/// Follows the records in a message, and states that the follower applied the guards on effects.
-/// Followers of release 0.3 do not send it, and leaders of that release ignore it.
+/// A follower appends this byte to its audit records, to show that it checks the effects of
+/// requests. Followers of release 0.3 do not send it, and leaders of that release ignore it.
 const GUARDS_VERSION: u8 = 1;
 
 /// The records of one caller that share a read set. A message is a list of groups, and its response

@@ -117,7 +117,7 @@ impl Approval {
     reason = "the permission and the scope say all about other changes"
 )]
 impl Change {
-    /// Adds to `subject` what this change does, as far as its permissions do not show that.
+    /// Adds the change's `effects` to `subject`, so that approval rules cover them too.
     pub fn complete_subject(&self, subject: &mut ApprovalSubject, effects: &ChangeEffects) {
         // The route that issues a token may be cluster-wide although its roles are not.
         if let Some(token) = self.issued_token() {
@@ -139,7 +139,7 @@ impl Change {
         }
     }
 
-    /// What approvers see of this change if it has no HTTP request of the native API.
+    /// What approvers see of this change if it came through KMIP, Vault's API or the AWS API.
     pub fn approval_details(&self) -> Vec<(String, String)> {
         let mut details = self.audit_details();
         let texts = self.sensitive_fields().into_iter();
@@ -154,7 +154,7 @@ impl Change {
             _ => None,
         };
         if let Some(document) = document {
-            // The document decides, and its translation would only distract from it.
+            // Show the AWS policy that the caller wrote, instead of its translation to Cedar.
             details.retain(|(name, _)| name != "text");
             details.push(("document".into(), document.text.clone()));
         }

@@ -37,8 +37,9 @@ pub struct Quorum {
 pub struct ApprovalSubject {
     /// The namespace that the request is addressed to, if any.
     pub namespace: Option<Namespace>,
-    /// The permissions that the request uses, by name, and the resources that it uses them on. An
-    /// effect counts as a use of the permission of its most direct route.
+    /// The permissions that the request uses, by name, and the resources that it uses them on. Side
+    /// effects are listed too: an `update_key` that leads to a key's destruction adds
+    /// `schedule_key_destruction`.
     pub uses: Vec<(String, Scope)>,
     /// The scope whose approval rules the request changes.
     pub changes_rules_of: Option<Scope>,

@@ -42,7 +42,7 @@ pub(super) fn effects(
         AccessChange::RevokePrincipal(revocation) => {
             widens(revocation.may_shorten.then_some(Scope::Cluster))
         }
-        // Their permissions and scopes say all that these changes do.
+        // These changes have no effects besides those of their permissions.
         AccessChange::CreateToken(_)
         | AccessChange::CreateBinding(_)
         | AccessChange::CreateMachine(_)
@@ -56,7 +56,7 @@ pub(super) fn effects(
         | AccessChange::RevokeCertificate(_)
         | AccessChange::RevokeAccessKey(_)
         | AccessChange::RevokeGrant(_)
-        // The cluster or its operators make these, or a caller who gains nothing by them.
+        // These come from the cluster or its operators, or give their caller no new access.
         | AccessChange::RecordFounding(_)
         | AccessChange::ReplaceFirstToken(_)
         | AccessChange::ClaimFirstToken(_)

@@ -63,8 +63,8 @@ fn try_change(
     Ok(context.draft.into_changes())
 }
 
-/// Whether the change restores a backup that this cluster made, and so a schedule that it has
-/// already accepted. Anyone can make other backups.
+/// Whether the change restores a backup that this cluster made. The guards have already seen that
+/// key's expiry and rotation period, whereas a caller can put any dates into a foreign backup.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other changes restore nothing")]
 fn is_own_backup(change: &KeyChange) -> bool {
     match change {
@@ -90,7 +90,8 @@ fn without_schedule(key: &Key) -> Key {
     key
 }
 
-/// The effects that count even if they change nothing, because AWS has an action for each.
+/// The effects that follow from the request's fields, even if a field keeps its value. An AWS key
+/// policy can deny each of them.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the records show the effects of other changes")]
 fn requested_effects(change: &KeyChange) -> Vec<Effect> {
     match change {

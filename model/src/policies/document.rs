@@ -44,7 +44,7 @@ impl PolicyDocument {
         Name::new(format!("{POLICY_PREFIX}{}", position + 1)).expect("the id is plain")
     }
 
-    /// Whether a key that has a document got the policy `id` from it.
+    /// Whether `id` is one of the names that the Cedar translation of an AWS key policy uses.
     pub fn is_policy_id(id: &str) -> bool {
         id.starts_with(POLICY_PREFIX)
     }

@@ -38,8 +38,9 @@ pub struct Context<'a> {
     /// strings.
     pub new_key: Option<(Algorithm, Purpose, Export)>,
     pub granted_roles: Roles,
-    /// The action by which a key's AWS policy decides, if the permission has several. Cedar policies
-    /// cannot read it.
+    /// The AWS action to look up in the key's AWS policy, if several actions share the request's
+    /// permission. For example, `DescribeKey` and `GetKeyPolicy` both need `show_key`. Cedar
+    /// policies cannot read it.
     pub aws_action: Option<AwsAction>,
 }
 

@@ -36,8 +36,8 @@ pub fn check_effect(query: &AccessQuery<'_>, effect: Effect) -> Result<(), Effec
     check_key_policy(query, effect)
 }
 
-/// Only a `forbid` that names the effect's group applies. One that names an action is about that
-/// route alone.
+/// Only a `forbid` that names the effect's group applies. A `forbid` of a single action, such as
+/// `rotate_key`, denies only that action.
 fn check_forbids(direct: &AccessQuery<'_>, effect: Effect) -> Result<(), EffectDenial> {
     let Some(group) = effect.policy_group() else { return Ok(()) };
     for policy in direct.scopes().flat_map(|(_, rules)| rules.policies()) {

@@ -78,7 +78,8 @@ struct KeyStatement {
 #[derive(Debug)]
 enum Test {
     Known(bool),
-    /// A condition reads only the context, so the entities of its first request serve for all.
+    /// Cedar needs entities to evaluate a condition. These conditions read only the request's
+    /// context, so the entities are built once and reused.
     Cedar(Box<(Statement, OnceLock<RequestEntities>)>),
 }
 
@@ -95,7 +96,7 @@ pub enum KeyPolicyRuling {
     NotAllowed,
 }
 
-/// A ruling, with what it took to reach it.
+/// A ruling, with the attributes that it depends on and the cost of its evaluation.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyPolicyDecision {
     pub ruling: KeyPolicyRuling,
@@ -105,7 +106,7 @@ pub struct KeyPolicyDecision {
     pub evaluated: u32,
 }
 
-/// The actions that decide about one request.
+/// The AWS actions to look up in the policy for one request.
 struct NeededActions {
     /// Each of these must be allowed.
     all: ActionSet,
@@ -193,7 +194,7 @@ impl KeyPolicy {
 }
 
 impl NeededActions {
-    /// `named` is the action of the request's AWS operation, if `right` does not determine that.
+    /// `named` is the AWS action that the caller requested, if several actions need `right`.
     fn new(right: Right, named: Option<AwsAction>) -> Self {
         if let Some(action) = named.filter(|action| action.right() == right) {
             return Self {
@@ -204,7 +205,8 @@ impl NeededActions {
         }
         let own = AwsAction::needing(right).next();
         let by_effect = right.effects().iter().filter_map(|effect| effect.aws_action());
-        // The only operation of AWS with this permission deletes material that can be imported again.
+        // In AWS, only `DeleteImportedKeyMaterial` needs this permission. Destroying a version is
+        // permanent, so a `Deny` of `ScheduleKeyDeletion` must cover it too.
         let is_like_aws = own.is_some() && right != Right::ScheduleVersionDestruction;
         let is_any_update = right == Right::UpdateKey;
         let all = if is_any_update {

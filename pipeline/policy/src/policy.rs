@@ -27,7 +27,7 @@ impl Policy {
         Self { statements, ..Self::document(scope, id, text) }
     }
 
-    /// A policy without Cedar statements, which stands for a document among a decision's reasons.
+    /// An empty policy that represents an AWS key policy in audit records and explanations.
     pub(crate) fn document(scope: Scope, id: Name, text: &str) -> Self {
         let audit_name = match scope {
             Scope::Cluster => format!("cluster/{id}"),

@@ -54,7 +54,7 @@ impl Ownership {
         }
     }
 
-    /// Whether roles give `right` to the holder of a registered certificate only on its own keys.
+    /// Whether the holder of a registered certificate must own a key to use `right` on it by role.
     pub(crate) fn is_needed_for(right: Right) -> bool {
         right.revokes() || right.has_effect(Effect::Destroy)
     }

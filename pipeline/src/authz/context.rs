@@ -59,8 +59,8 @@ struct CheckResults {
     evaluated: u32,
     /// The granted permissions that an approval rule can cover.
     guarded: Vec<(String, Scope)>,
-    /// Whether a policy or ownership applies to a resource whose use can need approval, so that it
-    /// may forbid one of the request's further effects.
+    /// Whether a policy or an ownership restriction applies, and so could forbid one of the
+    /// request's effects. If not, the effects are computed only for approval rules.
     has_effect_guards: bool,
     /// Caches the latest successful check, because the items of a batch usually need the same
     /// permission.

@@ -31,8 +31,8 @@ pub struct ApprovalProgress {
     pub request_digest: Option<[u8; 32]>,
     /// Set by a service if the request needs a second admin's approval although no rule says so.
     pub needs_second_admin: bool,
-    /// Set by a service to what approvers must see of a cryptographic operation, if it has no HTTP
-    /// request of the native API.
+    /// The parameters of a cryptographic operation, which its service sets. Approvers see them if
+    /// the request did not come through the native API.
     pub details: Vec<(String, String)>,
     /// Set if the request was held back, and must now be stored for its approvers.
     pub demand: Option<Box<ApprovalDemand>>,
@@ -47,7 +47,7 @@ pub struct ApprovalDemand {
     pub targets: Vec<(ApprovalTarget, Revision)>,
     pub fingerprint: [u8; 16],
     pub quorums: Vec<Quorum>,
-    /// What approvers see if the request has no HTTP request of the native API.
+    /// What approvers see if the request did not come through the native API.
     pub details: Vec<(String, String)>,
     /// The effects that can need approval, and that the request's name does not reveal.
     pub effects: Vec<Effect>,

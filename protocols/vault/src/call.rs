@@ -37,7 +37,7 @@ pub(crate) struct NamedKey {
     pub(crate) key: Option<Key>,
 }
 
-/// How far the leader takes a request.
+/// Whether the leader executes a request or only validates it.
 #[derive(Clone, Copy)]
 pub(crate) enum Mode {
     Execute,

@@ -18,8 +18,8 @@ const SECRET_FIELDS: [&str; 6] = [
     "/options/client_secret",
 ];
 
-/// A stored request. One that came through REST has `method` and `path`, and any other has `details`.
-/// The detail `effects` lists what either does besides what its name says.
+/// A stored request. One that came through REST has `method` and `path`, and any other has
+/// `details`. The detail `effects` lists the request's side effects, in both cases.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
 pub struct RequestDescription {
     pub method: Option<String>,

@@ -90,7 +90,8 @@ impl AuditService {
             }
         }
         self.system.commit(Cosign { size, members }, commit_deadline()).await?;
-        // The callers who waited for this round kept asking. Those who need another will ask again.
+        // Waiting callers set the flag again during this round. Clear it, so that it starts no
+        // extra round. A caller who needs a newer checkpoint will set it again.
         self.shared.wants_cosigned.store(false, Ordering::Relaxed);
         Ok(())
     }

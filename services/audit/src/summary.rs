@@ -9,7 +9,8 @@ use merkle_log::{AuditActor, LeafHeader, LeafOf, Outcome};
 use raft_store::{AuditFiles, LeafBatch, LeafError};
 use serde::{Deserialize, Serialize};
 
-/// A term of every summary that covers the keys in details. Release 0.3 wrote summaries without them.
+/// Marks a summary that also indexes the keys named in a record's details. A summary from release
+/// 0.3 lacks this term, and is rebuilt.
 const VERSION_TERM: &str = "summary version 2";
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]

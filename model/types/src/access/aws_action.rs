@@ -13,7 +13,8 @@ macro_rules! aws_actions {
         }
 
         impl AwsAction {
-            /// All actions. Those with the same permission are adjacent, the most general first.
+            /// All actions. Actions that need the same permission are adjacent. The first of them
+            /// applies to a request that names none, such as a native one.
             pub const ALL: &'static [Self] = &[$($(Self::$action,)+)+];
 
             pub const fn as_str(self) -> &'static str {

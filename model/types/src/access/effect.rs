@@ -25,8 +25,9 @@ macro_rules! effects {
                 }
             }
 
-            /// The permission of the most direct route to this effect. Guards treat another route
-            /// as a use of that permission.
+            /// The permission of the operation whose purpose is this effect, such as `rotate_key`
+            /// for a rotation. Guards treat any request with the effect as a use of that
+            /// permission.
             pub const fn direct_right(self) -> Option<Right> {
                 match self {
                     $(Self::$effect => [$(Right::$right)?].first().copied(),)+

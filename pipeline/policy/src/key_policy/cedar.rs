@@ -1,9 +1,10 @@
 //! Translates a key policy to the Cedar policies that are stored with it.
 //!
-//! The document itself decides. The translation is what nodes of release 0.3 enforce, and what the
-//! checks for privilege escalation read. An `Allow` for a principal becomes a `permit`, and a `Deny`
-//! a `forbid`. Without an `Allow` for the account's root, the key becomes `policy_only`. If that
-//! `Allow` covers only some actions or has conditions, a `forbid` denies the rest.
+//! This release evaluates the document itself. The translation is what nodes of release 0.3
+//! enforce, and what the checks for privilege escalation read. An `Allow` for a principal becomes a
+//! `permit`, and a `Deny` a `forbid`. Without an `Allow` for the account's root, the key becomes
+//! `policy_only`. If that `Allow` covers only some actions or has conditions, a `forbid` denies the
+//! rest.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -16,7 +17,7 @@ use super::actions::ActionSet;
 use super::conditions::Expression;
 use super::document::{Document, DocumentStatement, Subject, has_context};
 
-/// A policy that decides nothing.
+/// A Cedar policy that never matches.
 const PLACEHOLDER: &str =
     "forbid(principal, action == Action::\"show_key\", resource) when { false };\n";
 
@@ -42,8 +43,8 @@ impl Document {
         if !output.is_policy_only {
             let limits = group_rights(|right| Ok(self.allowed(right)?.negated()), true)?;
             output.push_groups("forbid", &Subject::Anyone, &limits)?;
-            // A node reads a key's document only if the key has rules. One that leaves out only
-            // some of the actions of `show_key` would get none.
+            // A node loads the document only if the key has a Cedar policy. Cedar cannot express an
+            // `Allow` for only some of the reads that need `show_key`, so store a placeholder.
             if output.policies.is_empty() && !self.allows_every_action() {
                 output.push(PLACEHOLDER)?;
             }

@@ -76,8 +76,8 @@ impl Document {
         Self::parse_with_repeats(text, kind, account)
     }
 
-    /// Like [`Self::parse`], but of a repeated member only the last counts. Release 0.3 stored such
-    /// documents.
+    /// Like [`Self::parse`], but accepts a repeated JSON member and uses its last value. Release
+    /// 0.3 stored such documents.
     pub(super) fn parse_with_repeats(
         text: &str,
         kind: (Algorithm, Purpose),

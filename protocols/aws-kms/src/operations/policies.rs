@@ -42,7 +42,8 @@ pub(super) async fn put(call: &mut Call<'_>) -> HandlerResult {
     let allows_lockout = input.bypass_policy_lockout_safety_check;
     let (policy, problem) = match policy::translate(call, input.policy, kind, allows_lockout) {
         Ok(policy) => (policy, None),
-        // Only an authorized caller learns what is wrong, so check the request with another policy.
+        // Only an authorized caller may learn what is wrong. Check the permission with a dry run of
+        // the default policy.
         Err(problem) => {
             let document = policy::default_document(&call.account);
             (policy::translate(call, document, kind, Some(true))?, Some(problem))

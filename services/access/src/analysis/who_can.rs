@@ -97,7 +97,8 @@ impl<'a> SubjectSearch<'a> {
     /// too many role bindings to scan them all.
     fn run(&mut self) -> Result<bool, Error> {
         let call = self.call;
-        // `list` asks a key's AWS policy itself, instead of the `forbid` statements of its translation.
+        // Skip the Cedar translation of an AWS key policy: `passes_key_policy` evaluates the
+        // original.
         let is_translation = |policy: &Policy| {
             call.resource.key_policy().is_some()
                 && *policy.scope() == call.resource.scope

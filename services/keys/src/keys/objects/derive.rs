@@ -13,7 +13,8 @@ use super::fetch::check_export_limit;
 use crate::keys::operations::select_versions::{CandidateVersions, VersionFinder, VersionSelector};
 use crate::keys::{KeyService, load_shared_key};
 
-/// The number of bytes that no caller can guess at once.
+/// Derived lengths must be multiples of this, so that two lengths differ by too many bytes for a
+/// brute-force search.
 const UNGUESSABLE_BYTES: usize = 16;
 
 /// How to derive an object.
@@ -33,8 +34,9 @@ impl KeyService {
     /// anyone guess a password. So the new object may be exported only as far as the caller could
     /// export the base key.
     ///
-    /// A shorter output is a prefix of a longer one. With lengths in small steps, a caller could
-    /// guess each step from one MAC, so such lengths count as an export in plaintext.
+    /// A shorter output is a prefix of a longer one. A caller could derive 1 byte, find it by brute
+    /// force from a MAC, then derive 2 bytes, and so on. A length that is not a multiple of 16
+    /// bytes therefore counts as an export in plaintext.
     pub async fn derive_object(
         &self,
         request: &mut RequestContext,
@@ -60,7 +62,7 @@ impl KeyService {
             if !key.traits.is_kmip_object {
                 return Err(Error::UnsupportedForKey("the base key must be a KMIP object".into()));
             }
-            // Secret data can be a password, which any derived key lets its user guess.
+            // Secret data can be a password, and any key derived from it allows offline guessing.
             if export != Export::None || key.algorithm == Algorithm::Opaque {
                 authz.require_key_use(Right::ExportKey, &key, key.primary, &[])?;
             }
