@@ -366,7 +366,9 @@ impl Drop for DevCluster {
             println!("kept: {}", folder.display());
             print_log_tail(&folder.join("dev.log"));
             for node in &self.nodes {
-                print_log_tail(&folder.join("data").join(&node.name).join("server.log"));
+                let restarted = folder.join(format!("{}.restarted.log", node.name));
+                let first = folder.join("data").join(&node.name).join("server.log");
+                print_log_tail(if restarted.exists() { &restarted } else { &first });
             }
         }
     }

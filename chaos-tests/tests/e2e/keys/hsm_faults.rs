@@ -108,7 +108,7 @@ impl HsmScenario {
         for node in self.cluster.alive() {
             self.remove_token(node);
         }
-        let caretaker = self.await_role(Role::Caretaker).await;
+        self.await_role(Role::Caretaker).await;
         self.record_time("all tokens away, until a caretaker leads", start);
 
         self.client.key(&enabled_key).await.expect("a caretaker answers reads");
@@ -117,9 +117,10 @@ impl HsmScenario {
         assert_eq!(disabled.name, spare);
         let rejected = self.use_key(&enabled_key).await.expect_err("no HSM is available");
         assert_eq!(rejected.code(), Some(Code::HsmUnavailable), "{rejected}");
-        // Poll, because a periodic task updates this gauge, so it lags behind changes in the node's
-        // state.
+        // The first caretaker may hand over to a node that has not yet noticed its own failure, and
+        // a periodic task updates the gauge. So find the caretaker again on each poll.
         eventually("the gauge shows the caretaker", async || {
+            let caretaker = self.await_role(Role::Caretaker).await;
             metric(&self.cluster, caretaker, "strongroom_caretaker").await == Some(1)
         })
         .await;
