@@ -15,7 +15,7 @@ use std::time::Duration;
 use chaos_tests::checks::{Verdict, linearizability, revocation};
 use chaos_tests::dev_cluster::DevCluster;
 use chaos_tests::history::{Action, History, Outcome};
-use chaos_tests::workload::{Load, WorkloadTarget};
+use chaos_tests::workload::{Load, Value, WorkloadTarget};
 use model_types::LongWait;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -115,12 +115,24 @@ pub(crate) fn check_history(test_name: &str, seed: u64, history: &History) {
 /// Reads back the acknowledged keys and ciphertexts through every node, and returns the number of
 /// failures. A nonzero `latest` checks only that many of the newest of each.
 pub(crate) async fn count_lost(cluster: &impl WorkloadTarget, load: &Load, latest: usize) -> usize {
-    fn tail<T>(mut items: Vec<T>, latest: usize) -> Arc<Vec<T>> {
+    fn tail<T>(mut items: Vec<T>, latest: usize) -> Vec<T> {
         let skip = if latest == 0 { 0 } else { items.len().saturating_sub(latest) };
-        Arc::new(items.split_off(skip))
+        items.split_off(skip)
     }
     let keys = tail(load.acknowledged.keys(), latest);
     let values = tail(load.acknowledged.values(), latest);
+    count_lost_of(cluster, load, keys, values).await
+}
+
+/// Reads back `keys` and `values` through every node, and returns the number of failures.
+pub(crate) async fn count_lost_of(
+    cluster: &impl WorkloadTarget,
+    load: &Load,
+    keys: Vec<String>,
+    values: Vec<Value>,
+) -> usize {
+    let keys = Arc::new(keys);
+    let values = Arc::new(values);
     let nodes = cluster.client_with(Duration::from_secs(5)).addresses().len();
     let work = Arc::new(AtomicUsize::new(0));
     let mut readers = JoinSet::new();

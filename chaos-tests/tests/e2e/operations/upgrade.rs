@@ -2,8 +2,8 @@
 //! runs that release.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use chaos_tests::dev_cluster::released::{Release, ReleaseOptions};
@@ -26,7 +26,7 @@ use crate::e2e::operations::released::{
 use crate::e2e::support::audit::run_cli;
 use crate::e2e::support::callers::TestCaller;
 use crate::e2e::support::keys::HELLO;
-use crate::e2e::support::{check_history, clients, figure, size, until_status};
+use crate::e2e::support::{check_history, clients, count_lost_of, figure, size, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_of_0_1_is_upgraded_and_back() {
@@ -110,7 +110,7 @@ async fn upgrade_and_back(release: Release) {
     cluster.await_caught_up().await;
     await_same_state(&cluster).await;
 
-    let lost = report.count_lost(&cluster, &load).await;
+    let lost = count_lost_of(&cluster, &load, report.keys.clone(), report.values.clone()).await;
     figure("nodes exchanged under load, forward and back", restarts);
     figure("time", format!("{} s", elapsed.as_secs()));
     figure("requests", report.requests);
@@ -425,40 +425,5 @@ impl LoadClient {
             }
             LoadRequest::Decrypt(value) => self.caller.decrypt(node, value).await,
         }
-    }
-}
-
-impl LoadReport {
-    /// Reads back each acknowledged key and ciphertext through a random node, and returns the
-    /// number of failures.
-    async fn count_lost(&self, cluster: &DevCluster, load: &Load) -> usize {
-        let left = Arc::new(Mutex::new((self.keys.clone(), self.values.clone())));
-        let mut readers = JoinSet::new();
-        for number in 0..16 {
-            let mut caller = load.caller(cluster, 2000 + number);
-            let left = Arc::clone(&left);
-            readers.spawn(async move {
-                let mut lost = 0;
-                loop {
-                    let (key, value) = {
-                        let mut left = left.lock().unwrap_or_else(PoisonError::into_inner);
-                        (left.0.pop(), left.1.pop())
-                    };
-                    if key.is_none() && value.is_none() {
-                        return lost;
-                    }
-                    let node = caller.any_node();
-                    if let Some(key) = key {
-                        let outcome = caller.act(node, &key, Action::Describe).await;
-                        lost += usize::from(!matches!(outcome, Outcome::Ok(_)));
-                    }
-                    if let Some(value) = value {
-                        let outcome = caller.decrypt(node, &value).await;
-                        lost += usize::from(!matches!(outcome, Outcome::Ok(_)));
-                    }
-                }
-            });
-        }
-        readers.join_all().await.into_iter().sum()
     }
 }
