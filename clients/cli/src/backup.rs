@@ -47,7 +47,7 @@ pub enum Command {
 /// The arguments of `backup verify`.
 #[derive(Args, Debug)]
 pub struct Verify {
-    /// The backup file
+    /// The backup file; `-` for stdin
     #[arg(value_hint = ValueHint::FilePath)]
     pub file: PathBuf,
     /// A file with the private key that opens the backup
@@ -125,11 +125,8 @@ async fn take(options: CreateOptions, global: &GlobalOptions) -> Result<(), CliE
 
 /// Parses the backup's recipient keys, so that mistakes are caught before contacting the cluster.
 fn recipients(options: &CreateOptions) -> Result<Vec<String>, CliError> {
-    let mut texts: Vec<(String, String)> = options
-        .recipients
-        .iter()
-        .map(|text| ("--recipient".to_owned(), text.trim().to_owned()))
-        .collect();
+    let mut texts: Vec<(String, String)> =
+        options.recipients.iter().map(|text| ("--recipient".to_owned(), text.clone())).collect();
     if let Some(path) = &options.recipients_file {
         let text = files::read_text(path).map_err(CliError::unreadable)?;
         let location = |at| format!("{}:{at}", path.display());
@@ -143,7 +140,10 @@ fn recipients(options: &CreateOptions) -> Result<Vec<String>, CliError> {
             text.parse().map_err(|error| CliError::local(format_args!("{location}: {error}")))?;
         Ok(recipient.to_string())
     };
-    texts.into_iter().map(parse).collect()
+    let split = |(location, list): &(String, String)| -> Vec<_> {
+        list.split(',').map(|text| (location.clone(), text.trim().to_owned())).collect()
+    };
+    texts.iter().flat_map(split).map(parse).collect()
 }
 
 fn keygen(out: &Path) -> Result<(), CliError> {

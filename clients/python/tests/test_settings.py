@@ -95,3 +95,14 @@ def test_a_refusal_names_the_reason_and_no_secret(connect: Connect, tmp_path: Pa
         connect("h", token="s3cret s3cret")
     assert "s3cret" not in str(raised.value)
     assert "s3cret" not in repr(connect("h", token="s3cret"))
+
+
+def test_a_trusted_certificate_counts_unless_its_settings_exclude_servers(ca: str) -> None:
+    def section(tag: int) -> str:
+        server_auth = bytes.fromhex("06082b06010505070301")
+        der = ssl.PEM_cert_to_DER_cert(ca) + bytes([0x30, 12, tag, 10]) + server_auth
+        return ssl.DER_cert_to_PEM_cert(der).replace("CERTIFICATE", "TRUSTED CERTIFICATE")
+
+    assert Settings.of("a", None, section(0x30), {}).trust.cert_store_stats()["x509_ca"] == 1
+    with pytest.raises(ConfigurationError):
+        Settings.of("a", None, section(0xA0), {})

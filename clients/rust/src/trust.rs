@@ -55,7 +55,7 @@ pub(crate) fn certificates(
     description: &str,
 ) -> Result<Vec<CertificateDer<'static>>, Error> {
     let make_error = |reason: String| Error::Local(format!("{description}: {reason}"));
-    let pem = pem::certificates(bytes).map_err(|reason| make_error(reason.to_string()))?;
+    let pem = pem::certificate_chain(bytes).map_err(|reason| make_error(reason.to_string()))?;
     CertificateDer::pem_slice_iter(pem.as_bytes())
         .collect::<Result<_, _>>()
         .map_err(|error| make_error(format!("it is not PEM: {error}")))

@@ -4,6 +4,9 @@
 //! The output is in the strict form of RFC 7468, section 3, which every parser accepts. The ASN.1
 //! content is not validated here.
 
+mod der;
+mod trusted;
+
 use std::str;
 
 use base64::Engine;
@@ -35,7 +38,19 @@ pub fn certificates(bytes: &[u8]) -> Result<String, FileErrorKind> {
     let text = decode_pem_text(bytes, "openssl x509 -inform DER -in FILE -out PEM")?;
     let sections = sections(&text)?;
     let mut certificates = String::new();
-    for section in sections.iter().filter(|section| section.label == "CERTIFICATE") {
+    for section in &sections {
+        if matches!(section.label, "TRUSTED CERTIFICATE" | "X509 CERTIFICATE") {
+            let der = section.decode()?;
+            let truncated = || FileErrorKind::Truncated(section.label.to_owned());
+            if let Some(certificate) = trusted::for_tls(&der).ok_or_else(truncated)? {
+                let body = STANDARD.encode(certificate).into();
+                certificates
+                    .push_str(&Section { label: "CERTIFICATE", body, encrypted: false }.to_pem());
+            }
+        }
+        if section.label != "CERTIFICATE" {
+            continue;
+        }
         // Do not trust the PEM label alone: Windows certificate authorities also put PKCS#7 bundles
         // under `BEGIN CERTIFICATE`.
         if section
@@ -51,6 +66,21 @@ pub fn certificates(bytes: &[u8]) -> Result<String, FileErrorKind> {
     } else {
         Ok(certificates)
     }
+}
+
+/// Like [`certificates`], but reverses a chain that starts with its root, as many CAs deliver it.
+pub fn certificate_chain(bytes: &[u8]) -> Result<String, FileErrorKind> {
+    let pem = certificates(bytes)?;
+    let sections = sections(&pem)?;
+    let names = |at: usize| der::issuer_and_subject(&sections.get(at)?.decode().ok()?);
+    let is_root_first = names(0).zip(names(1)).is_some_and(|(first, second)| {
+        let has_issued = |(_, subject): &(_, _), (issuer, _): &(_, _)| subject == issuer;
+        has_issued(&first, &second) && !has_issued(&second, &first)
+    });
+    if !is_root_first {
+        return Ok(pem);
+    }
+    Ok(sections.iter().rev().map(|section| section.to_pem().to_string()).collect())
 }
 
 /// Returns the certificate signing request in a PEM file, without the file's other sections.
@@ -246,9 +276,10 @@ fn missing_section_error(
         (_, None) if start.starts_with("MI") || start.starts_with("LS0tLS1CRUdJT") => {
             ("base64 without a BEGIN line", "base64 -di FILE > PLAIN")
         }
-        ("certificate", Some("TRUSTED CERTIFICATE" | "X509 CERTIFICATE")) => {
-            ("certificates in a format of OpenSSL", "openssl storeutl -certs FILE > PEM")
-        }
+        ("certificate", Some("TRUSTED CERTIFICATE")) => (
+            "certificates whose trust settings exclude TLS",
+            "openssl x509 -in FILE -clrtrust -clrreject -out PEM",
+        ),
         ("public key", Some("CERTIFICATE")) => {
             ("a certificate", "openssl x509 -in FILE -pubkey -noout > PEM")
         }

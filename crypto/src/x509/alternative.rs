@@ -13,6 +13,7 @@ const BYTES_MAX: usize = 8192;
 /// Encodes the names as concatenated DER `GeneralName` values.
 pub(super) fn encode(names: &[String]) -> Result<Vec<u8>, X509Error> {
     let bytes = names.iter().map(String::len).sum();
+    let names: Vec<_> = names.iter().flat_map(|list| split_list(list)).collect();
     for (unit, got, max) in [("entries", names.len(), NAMES_MAX), ("bytes", bytes, BYTES_MAX)] {
         if got > max {
             return Err(X509Error::TooLong {
@@ -25,6 +26,25 @@ pub(super) fn encode(names: &[String]) -> Result<Vec<u8>, X509Error> {
     }
     let names = names.iter().zip(1..).map(|(name, position)| general_name(name, position));
     Ok(names.collect::<Result<Vec<_>, _>>()?.concat())
+}
+
+/// Splits a list in OpenSSL's form, such as `URI:a,DNS:b`. A URI can contain commas, so only one before
+/// a known prefix separates two names.
+fn split_list(list: &str) -> impl Iterator<Item = &str> {
+    let starts_name = |rest: &str| {
+        let start = rest.trim_start().as_bytes();
+        let has = |prefix: &&str| {
+            start.get(..prefix.len()).is_some_and(|it| it.eq_ignore_ascii_case(prefix.as_bytes()))
+        };
+        ["dns:", "ip:", "uri:", "email:"].iter().any(has)
+    };
+    let commas =
+        list.match_indices(',').map(|(at, _)| at).filter(move |at| starts_name(&list[at + 1..]));
+    let mut start = 0;
+    commas.chain([list.len()]).map(move |end| {
+        let name = &list[std::mem::replace(&mut start, end + 1)..end];
+        if end == list.len() { name.trim_start() } else { name.trim() }
+    })
 }
 
 fn general_name(name: &str, position: usize) -> Result<Vec<u8>, X509Error> {

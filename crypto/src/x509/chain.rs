@@ -19,6 +19,27 @@ pub struct Chain {
 }
 
 impl Chain {
+    /// Returns the chain with the certificate of the key `spki` first, followed by its issuers in
+    /// order, or `None` if it has no such certificate. Many CAs deliver the root first.
+    pub fn starting_at(&self, spki: &[u8]) -> Result<Option<Self>, X509Error> {
+        let parse = |der| Some((first(der)?.0, der));
+        let mut rest: Vec<_> = certificates(&self.der).into_iter().filter_map(parse).collect();
+        let mut next = rest.iter().position(|(it, _)| it.public_key().raw == spki);
+        if next.is_none() {
+            return Ok(None);
+        }
+        let mut ordered = Vec::new();
+        while let Some(position) = next {
+            let (certificate, der) = rest.remove(position);
+            ordered.extend_from_slice(der);
+            next = rest
+                .iter()
+                .position(|(it, _)| it.subject().as_raw() == certificate.issuer().as_raw());
+        }
+        ordered.extend(rest.into_iter().flat_map(|(_, der)| der));
+        Self::parse_der(&ordered).map(Some)
+    }
+
     /// Parses a PEM chain. Any block that is not a certificate is an error, so that a private key
     /// in the same file is never stored. Text between blocks is ignored.
     pub fn parse_pem(text: &str) -> Result<Self, X509Error> {

@@ -42,28 +42,73 @@ pub struct Subject {
 }
 
 impl Subject {
-    /// Parses a name such as `CN=a,O=b`, and alternative names that start with `dns:`, `ip:`,
+    /// Parses a name such as `CN=a,O=b` or `/O=b/CN=a`, and alternative names that start with `dns:`, `ip:`,
     /// `uri:` or `email:`. Unescaped spaces around types and values are ignored.
     pub fn parse(name: &str, san: &[String]) -> Result<Self, X509Error> {
         if name.len() > SUBJECT_MAX {
             let (got, max) = (name.len(), SUBJECT_MAX);
             return Err(X509Error::TooLong { what: "the subject", unit: "bytes", got, max });
         }
-        let mut escaped = false;
-        let is_separator = |character| {
-            let separates = character == ',' && !escaped;
-            escaped = character == '\\' && !escaped;
-            separates
+        let parts = match split_at_slashes(name)? {
+            Some(parts) => {
+                parts.iter().zip(1..).map(|(part, position)| encode(part, position)).collect()
+            }
+            None => encode_reversed(name),
         };
-        let parts =
-            name.split(is_separator).zip(1..).map(|(part, position)| encode(part, position));
-        let mut parts = parts.collect::<Result<Vec<_>, _>>()?;
-        parts.reverse();
+        let parts: Vec<_> = parts?;
         Ok(Self {
             name: der::sequence(&[&parts.concat()]),
             alternatives: alternative::encode(san)?,
         })
     }
+}
+
+fn encode_reversed(name: &str) -> Result<Vec<Vec<u8>>, X509Error> {
+    let mut escaped = false;
+    let is_separator = |character| {
+        let separates = character == ',' && !escaped;
+        escaped = character == '\\' && !escaped;
+        separates
+    };
+    let parts = name.split(is_separator).zip(1..).map(|(part, position)| encode(part, position));
+    let mut parts = parts.collect::<Result<Vec<_>, _>>()?;
+    parts.reverse();
+    Ok(parts)
+}
+
+/// Splits a name in OpenSSL's form, `/CN=a/O=b`, which lists its components in their DER order. The
+/// first slash is optional. Returns `None` if no slash precedes an attribute.
+fn split_at_slashes(name: &str) -> Result<Option<Vec<String>>, X509Error> {
+    let separates = |separator: char| {
+        let positions = name.match_indices(separator).map(|(at, _)| at);
+        positions.filter(move |at| {
+            starts_with_attribute(&name[at + 1..]) && !name[..*at].ends_with('\\')
+        })
+    };
+    let slashes: Vec<_> = separates('/').collect();
+    if slashes.is_empty() {
+        return Ok(None);
+    }
+    if separates(',').next().is_some() {
+        let rule = "must separate its parts with commas or with slashes, not with both";
+        return Err(X509Error::Attribute { attribute: "the subject", rule });
+    }
+    let starts = std::iter::once(0).chain(slashes.iter().map(|at| at + 1));
+    let parts = starts
+        .zip(slashes.iter().copied().chain([name.len()]))
+        .map(|(start, end)| &name[start..end]);
+    // In this form, only a slash needs a backslash.
+    let to_rfc_4514 = |part: &str| {
+        let (attribute, value) = part.split_once('=')?;
+        Some(format!("{attribute}={}", escape(value.replace("\\/", "/").trim())))
+    };
+    let parts = parts.filter(|part| !part.trim().is_empty());
+    Ok(Some(parts.map(|part| to_rfc_4514(part).unwrap_or_else(|| part.to_owned())).collect()))
+}
+
+fn starts_with_attribute(text: &str) -> bool {
+    let name = text.split_once('=').map_or("", |(name, _)| name.trim());
+    ATTRIBUTES.iter().any(|attribute| attribute.name.eq_ignore_ascii_case(name))
 }
 
 /// Encodes one `TYPE=value` component as a `RelativeDistinguishedName`.

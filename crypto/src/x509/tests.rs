@@ -151,6 +151,9 @@ fn subject_is_formatted_with_minimal_escapes() {
         (" cn = a b , o=c ", "CN=a b,O=c"),
         (r"CN=\ a\ ,O=\#b#", r"CN=\ a\ ,O=\#b#"),
         (r"CN=a\\,O=b\=c=d", r"CN=a\\,O=b=c=d"),
+        ("CN=shop/O=Example", "O=Example,CN=shop"),
+        (r"/O=A\/S, Inc./CN=a", r"CN=a,O=A/S\, Inc."),
+        ("CN=a/b", "CN=a/b"),
         (r"CN=\c3\A4\2c", r"CN=ä\,"),
         ("CN=a\u{202e}b", r"CN=a\e2\80\aeb"),
     ] {
@@ -170,7 +173,8 @@ fn invalid_subject_has_a_specific_error() {
     for (name, expected) in [
         ("", "part 1 of the subject is not TYPE=value"),
         ("CN=a,", "part 2 of the subject is not TYPE=value"),
-        ("/CN=a", "unknown type \"/CN\""),
+        ("/NAME=a", "unknown type \"/NAME\""),
+        ("CN=a/O=b,C=DE", "with commas or with slashes"),
         ("CN= ", "CN in the subject is empty"),
         ("CN=a+O=b", "without a backslash"),
         ("CN=#0c0161", "begins with #"),
@@ -212,6 +216,28 @@ fn invalid_alternative_name_is_reported_by_position() {
     let error = |names: &[String]| Subject::parse("CN=a", names).unwrap_err().to_string();
     assert!(error(&vec!["dns:a".into(); 101]).contains("101 entries, at most 100"));
     assert!(error(&["a".repeat(8193)]).contains("8193 bytes, at most 8192"));
+}
+
+#[test]
+fn a_list_of_alternative_names_is_split_before_each_prefix() {
+    let parse = |names: &[&str]| {
+        let names: Vec<_> = names.iter().map(ToString::to_string).collect();
+        Subject::parse("CN=a", &names).unwrap().alternatives
+    };
+    let separate = parse(&["uri:spiffe://a/b,c", "dns:b.example", "ip:192.0.2.1"]);
+    assert_eq!(parse(&["URI:spiffe://a/b,c,DNS:b.example, IP:192.0.2.1"]), separate);
+}
+
+#[test]
+fn a_chain_is_reordered_to_start_at_a_key() {
+    let other = key(Algorithm::EcdsaP256);
+    let subject = Subject::parse("CN=leaf", &[]).unwrap();
+    let leaf = self_signed(other, Purpose::SignVerify, &subject, VALID, false).unwrap();
+    let root = certificate("CN=root");
+    let spki = Chain::parse_pem(&leaf).unwrap().leaf_spki;
+    let chain = Chain::parse_pem(&format!("{root}{leaf}")).unwrap();
+    assert_eq!(chain.starting_at(&spki).unwrap().unwrap().pem(), format!("{leaf}{root}"));
+    assert_eq!(chain.starting_at(b"another key"), Ok(None));
 }
 
 #[test]

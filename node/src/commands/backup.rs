@@ -5,6 +5,7 @@
 
 use std::fs::File;
 use std::io::Read;
+use std::os::fd::AsFd;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -92,7 +93,12 @@ fn verify_backup(Verify { file, identity, scratch }: &Verify) -> Result<BackupRe
 /// Opens a backup file as a decrypting reader.
 pub(crate) fn open(file: &Path, identities: &Identities) -> Result<impl Read + use<>, String> {
     let to_error = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
-    let source = File::open(file).map_err(|error| to_error(&error))?;
+    let source = if file == Path::new("-") {
+        std::io::stdin().as_fd().try_clone_to_owned().map(File::from)
+    } else {
+        File::open(file)
+    };
+    let source = source.map_err(|error| to_error(&error))?;
     let bytes = source.metadata().map_err(|error| to_error(&error))?.len();
     DecryptingReader::start(identities, cli::progress(bytes).wrap_read(source))
         .map_err(|error| to_error(&error))

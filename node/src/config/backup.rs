@@ -32,7 +32,9 @@ pub(super) fn read<'a>(
         text.parse().ok().filter(|n| (1..=10_000).contains(n)).ok_or("must be 1 to 10000".into())
     });
     let recipients = reader.list(&mut section, "recipients", |text| {
-        text.parse::<Recipient>().map_err(|error| error.to_string().into())
+        let parsed: Result<Vec<Recipient>, _> =
+            text.split(',').map(|key| key.trim().parse()).collect();
+        parsed.map_err(|error| error.to_string().into())
     });
     let audit = !section.has("audit") || reader.flag(&mut section, "audit");
     reader.finish(section);
@@ -40,7 +42,7 @@ pub(super) fn read<'a>(
         interval: interval?,
         folder: folder?,
         keep,
-        recipients: recipients?,
+        recipients: recipients?.concat(),
         audit,
     })
 }

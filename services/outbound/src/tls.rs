@@ -29,7 +29,7 @@ pub struct ClientCertificate {
 
 impl ClientCertificate {
     fn load(&self) -> Result<CertifiedKey, Box<dyn std::error::Error>> {
-        let chain = pem::certificates(&files::read(&self.chain)?)
+        let chain = pem::certificate_chain(&files::read(&self.chain)?)
             .map_err(|error| format!("{}: {error}", self.chain.display()))?;
         let key = pem::private_key(&files::read(&self.key)?)
             .map_err(|error| format!("{}: {error}", self.key.display()))?;

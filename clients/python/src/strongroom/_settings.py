@@ -13,6 +13,7 @@ import httpx
 
 from ._blocking import PunctualSocket
 from ._reloading import Reloading
+from ._trusted import trusted_certificates
 from .problems import ConfigurationError
 
 File = str | os.PathLike[str]
@@ -174,7 +175,7 @@ def distrust(source: str | None) -> str:
 def certificates(cacert: str) -> str:
     """The certificates of a file, or of the PEM text itself. Comments and other sections are left out."""
     content = os.fsencode(cacert) if "-----BEGIN " in cacert else Path(cacert).read_bytes()
-    found = CERTIFICATE.findall(content)
+    found = CERTIFICATE.findall(content) + trusted_certificates(content)
     if not found:
         raise ValueError("no PEM certificate was found")
     return b"\n".join(found).decode("ascii")

@@ -181,15 +181,26 @@ fn certificates_are_read_directly_or_after_the_suggested_command() {
     let folder = Folder::new();
     let pem = folder.run("openssl req -x509 -newkey ed25519 -nodes -keyout k -subj /CN=a | tee c");
     let read = |file: &[u8]| files::pem::certificates(file).map(String::into_bytes);
-    for form in ["openssl x509 -in c -outform DER", "iconv -t UTF-16 c"] {
+    for form in [
+        "openssl x509 -in c -outform DER",
+        "iconv -t UTF-16 c",
+        "openssl x509 -in c -addtrust serverAuth",
+        "openssl x509 -in c -trustout",
+    ] {
         assert_eq!(read(&folder.run(form)).unwrap(), pem, "{form}");
+    }
+    let leaf =
+        folder.run("openssl req -x509 -newkey ed25519 -nodes -keyout l -subj /CN=b -CA c -CAkey k");
+    let ordered = [&leaf[..], &pem].concat();
+    for chain in [&ordered, &[&pem[..], &leaf].concat()] {
+        assert_eq!(files::pem::certificate_chain(chain).unwrap().as_bytes(), ordered);
     }
     for form in [
         "openssl crl2pkcs7 -nocrl -certfile c",
         "openssl crl2pkcs7 -nocrl -certfile c -outform DER",
         "openssl crl2pkcs7 -nocrl -certfile c | sed s/PKCS7/CERTIFICATE/",
         "openssl pkcs12 -export -in c -inkey k -passout pass:",
-        "openssl x509 -in c -addtrust serverAuth",
+        "openssl x509 -in c -addtrust emailProtection",
         "base64 c",
         "grep -v CERTIFICATE c",
     ] {

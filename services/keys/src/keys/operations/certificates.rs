@@ -137,7 +137,7 @@ impl KeyService {
     ) -> Result<ChangeResponse<StoredChain>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
             let chain = Chain::parse_pem(pem).map_err(invalid)?;
-            Ok((certified_version(authz, &load_key(authz, name)?, &chain)?, chain))
+            certified_version(authz, &load_key(authz, name)?, chain)
         };
         let (version, chain) = self.requests.decide::<ChangeKeys, _>(request, read).await?.1.value;
         let change = |target| StoreChain { target, version, chain: chain.der.clone() }.into();
@@ -169,21 +169,27 @@ impl KeyService {
     }
 }
 
-/// Finds the key version whose public key is in the chain's leaf certificate.
+/// Finds the key version that a certificate of the chain is for, and puts that certificate first.
+/// The chain's own order is preferred, because one version may have issued another's certificate.
 fn certified_version(
     authz: &AuthorizationContext<'_>,
     key: &model::Key,
-    chain: &Chain,
-) -> Result<Version, Error> {
+    chain: Chain,
+) -> Result<(Version, Chain), Error> {
     check_public(key)?;
+    let mut reordered = None;
     for version in (1..=key.latest().0).rev().take(TRIED_VERSIONS_MAX as usize).map(Version) {
-        if let Some(wrapped) = load_version(authz, key, version)?.wrapped
-            && wrapping::public_key(key.algorithm, &wrapped)?.spki() == chain.leaf_spki
-        {
-            return Ok(version);
+        let Some(wrapped) = load_version(authz, key, version)?.wrapped else { continue };
+        let public = wrapping::public_key(key.algorithm, &wrapped)?;
+        if public.spki() == chain.leaf_spki {
+            return Ok((version, chain));
+        }
+        if reordered.is_none() {
+            reordered = chain.starting_at(&public.spki()).map_err(invalid)?.map(|it| (version, it));
         }
     }
-    Err(Error::invalid_field("pem", "`pem`: the first certificate matches no version of this key"))
+    let message = "`pem`: no certificate in the chain matches a version of this key";
+    reordered.ok_or_else(|| Error::invalid_field("pem", message))
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "`map_err` passes the error by value")]

@@ -1,0 +1,47 @@
+//! Reads OpenSSL's `TRUSTED CERTIFICATE`: a certificate, followed by the uses for which it is trusted
+//! or rejected.
+
+use super::der::{elements, split_element};
+
+const TRUSTED_USES: u8 = 0x30;
+const REJECTED_USES: u8 = 0xa0;
+const SERVER_AUTH: &[u8] = b"\x2b\x06\x01\x05\x05\x07\x03\x01";
+const CLIENT_AUTH: &[u8] = b"\x2b\x06\x01\x05\x05\x07\x03\x02";
+const ANY_USE: &[u8] = b"\x55\x1d\x25\x00";
+
+/// Returns the certificate alone, or `Some(None)` if its settings exclude TLS. System bundles in this
+/// format also list distrusted CAs. Returns `None` if the encoding is invalid.
+#[expect(clippy::option_option, reason = "an excluded certificate is not an invalid one")]
+pub(super) fn for_tls(der: &[u8]) -> Option<Option<&[u8]>> {
+    let (_, _, settings) = split_element(der)?;
+    let certificate = &der[..der.len() - settings.len()];
+    if settings.is_empty() {
+        return Some(Some(certificate));
+    }
+    let mut is_trusted = true;
+    for (tag, content) in elements(split_element(settings)?.1)? {
+        let lists =
+            |wanted: &[&[u8]]| Some(elements(content)?.iter().any(|(_, oid)| wanted.contains(oid)));
+        match tag {
+            TRUSTED_USES => is_trusted &= lists(&[SERVER_AUTH, CLIENT_AUTH, ANY_USE])?,
+            REJECTED_USES => is_trusted &= !lists(&[SERVER_AUTH, ANY_USE])?,
+            _ => {}
+        }
+    }
+    Some(is_trusted.then_some(certificate))
+}
+
+#[test]
+fn a_certificate_is_left_out_if_its_settings_exclude_tls() {
+    const CERTIFICATE: &[u8] = b"\x30\x01\x00";
+    const EMAIL: &[u8] = b"\x2b\x06\x01\x05\x05\x07\x03\x04";
+    let element =
+        |tag: u8, content: &[u8]| [&[tag, u8::try_from(content.len()).unwrap()], content].concat();
+    let with = |tag, oid| [CERTIFICATE, &element(0x30, &element(tag, &element(6, oid)))].concat();
+    assert_eq!(for_tls(CERTIFICATE), Some(Some(CERTIFICATE)));
+    assert_eq!(for_tls(&with(TRUSTED_USES, SERVER_AUTH)), Some(Some(CERTIFICATE)));
+    assert_eq!(for_tls(&with(REJECTED_USES, EMAIL)), Some(Some(CERTIFICATE)));
+    assert_eq!(for_tls(&with(TRUSTED_USES, EMAIL)), Some(None));
+    assert_eq!(for_tls(&with(REJECTED_USES, ANY_USE)), Some(None));
+    assert_eq!(for_tls(&CERTIFICATE[..2]), None);
+}
