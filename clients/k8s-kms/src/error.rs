@@ -2,6 +2,8 @@
 
 use tonic::{Code, Status};
 
+use crate::key_version::KeyVersion;
+
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ProviderError {
     #[error(transparent)]
@@ -17,6 +19,14 @@ pub(crate) enum ProviderError {
         "the ciphertext belongs to version {version} of the key {key}, but its key id does not"
     )]
     WrongKeyId { key: String, version: u32 },
+    #[error(
+        "version {} of the key {key}, created at {}, is not in this cluster: it was lost in a \
+         restore from an older backup, or another key has taken the name. Do not restart an API \
+         server, because its cache may have the only copy of this seed: rewrite all Secrets first",
+        version.number,
+        version.created_at
+    )]
+    VersionLost { key: String, version: KeyVersion },
 }
 
 impl From<ProviderError> for Status {
@@ -36,9 +46,9 @@ impl From<ProviderError> for Status {
             ProviderError::Client(client::Error::Protocol { .. } | client::Error::Local(_)) => {
                 Code::Internal
             }
-            ProviderError::VersionDecreased { .. } | ProviderError::VersionMissing { .. } => {
-                Code::FailedPrecondition
-            }
+            ProviderError::VersionDecreased { .. }
+            | ProviderError::VersionMissing { .. }
+            | ProviderError::VersionLost { .. } => Code::FailedPrecondition,
             ProviderError::WrongKeyId { .. } => Code::InvalidArgument,
         };
         Self::new(code, error.to_string())

@@ -17,6 +17,16 @@ impl KeyVersion {
         format!("{}{}", key_id_prefix(key, self.number), self.created_at.0)
     }
 
+    /// Splits a key id into the key's name and the version.
+    pub(crate) fn parse(key_id: &str) -> Option<(&str, Self)> {
+        let (rest, created_at) = key_id.rsplit_once('/')?;
+        let (key, number) = rest.rsplit_once("/v")?;
+        Some((
+            key,
+            Self { number: number.parse().ok()?, created_at: Time(created_at.parse().ok()?) },
+        ))
+    }
+
     /// Neither field is enough: numbers repeat after a restore, and the clocks of leaders differ.
     pub(crate) fn is_older_than(self, other: Self) -> bool {
         self.number < other.number && self.created_at <= other.created_at

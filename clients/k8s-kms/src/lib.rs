@@ -6,6 +6,7 @@
 
 #![forbid(unsafe_code)]
 
+mod credential;
 mod error;
 mod grpc;
 mod key_version;

@@ -19,6 +19,8 @@ telemetry::metrics! {
     CALL_SECONDS: StaticVec<Method, Histogram> = "strongroom_k8s_kms_call_seconds" in buckets::REQUESTS;
     /// 1 if the last health check passed, otherwise 0.
     HEALTHY: Gauge = "strongroom_k8s_kms_healthy";
+    /// When the credential expires, in Unix time. 0 if it never does, or is replaced automatically.
+    CREDENTIAL_EXPIRY: Gauge = "strongroom_k8s_kms_credential_expiry_timestamp_seconds";
     /// The key version that encrypts new seeds.
     KEY_VERSION: Gauge = "strongroom_k8s_kms_key_version";
 }

@@ -17,6 +17,8 @@ use crate::metrics::{HEALTHY, KEY_VERSION};
 /// Authenticated with every seed, so that the socket cannot decrypt other data under the same key.
 /// Stored Secrets depend on these bytes.
 const AAD: &[u8] = b"strongroom.k8s-kms.v2";
+/// The API server waits 3 s for `Status` by default, and should learn the cause of a failure.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// The value of `healthz` that Kubernetes accepts as healthy.
 pub(crate) const HEALTHZ_OK: &str = "ok";
 
@@ -53,6 +55,7 @@ impl Provider {
     /// Encrypts and decrypts a test value. Reading the key's metadata would miss a failed HSM or a
     /// missing permission.
     pub(crate) async fn status(&self, deadline: Instant) -> StatusResponse {
+        let deadline = deadline.min(Instant::now() + STATUS_TIMEOUT);
         let round_trip = async {
             let request = EncryptRequest { plaintext: b"status".to_vec(), uid: String::new() };
             let EncryptResponse { ciphertext, key_id } = self.encrypt(request, deadline).await?;
@@ -101,12 +104,33 @@ impl Provider {
     ) -> Result<DecryptResponse, ProviderError> {
         let ciphertext = Bytes64(request.ciphertext);
         let item = Decrypt { ciphertext, aad: Bytes64(AAD.to_vec()), ..Decrypt::default() };
+        let client = || self.client(&request.uid, deadline);
         let wire::Plaintext { plaintext, key, version, .. } =
-            self.client(&request.uid, deadline).decrypt(&self.key, &item).await?;
+            match client().decrypt(&self.key, &item).await {
+                Ok(decrypted) => decrypted,
+                Err(error) => return Err(self.explain(error, &client(), &request.key_id).await),
+            };
         if !request.key_id.starts_with(&key_id_prefix(&key, version)) {
             return Err(ProviderError::WrongKeyId { key, version });
         }
         Ok(DecryptResponse { plaintext: plaintext.expose(<[u8]>::to_vec) })
+    }
+
+    /// Finds out whether a decryption failed because the key no longer has the version in `key_id`.
+    async fn explain(&self, error: client::Error, client: &Client, key_id: &str) -> ProviderError {
+        let is_rejected = matches!(&error, client::Error::Problem(problem) if matches!(problem.status, 400 | 404 | 422));
+        let Some((key, wanted)) = KeyVersion::parse(key_id).filter(|_| is_rejected) else {
+            return error.into();
+        };
+        let is_wanted = |it: &wire::Version| {
+            KeyVersion { number: it.version, created_at: it.created_at } == wanted
+        };
+        match client.versions(&self.key).await {
+            Ok(versions) if key == self.key && !versions.iter().any(is_wanted) => {
+                ProviderError::VersionLost { key: self.key.clone(), version: wanted }
+            }
+            Ok(_) | Err(_) => error.into(),
+        }
     }
 
     pub(crate) fn log(&self, line: String) {
@@ -115,7 +139,7 @@ impl Provider {
 
     /// Returns a client that sends `uid` as the request id, which links the audit record to the API
     /// server's log. The cluster replaces an id that it cannot use.
-    fn client(&self, uid: &str, deadline: Instant) -> Client {
+    pub(crate) fn client(&self, uid: &str, deadline: Instant) -> Client {
         let client = self.client.with_deadline(deadline.saturating_duration_since(Instant::now()));
         client.with_header("x-request-id", uid).unwrap_or(client)
     }

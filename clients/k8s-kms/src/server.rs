@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::monitoring::{self, ACCEPT_RETRY_DELAY};
-use crate::{METRICS, Provider, Socket, grpc};
+use crate::{METRICS, Provider, Socket, credential, grpc};
 
 /// How long calls in progress may take after the shutdown signal.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -39,6 +39,7 @@ pub async fn serve(
     let checked = Arc::clone(&provider);
     background.spawn(async move { drop(checked.status(checked.deadline(None)).await) });
 
+    background.spawn(credential::watch(Arc::clone(&provider)));
     let connections = GracefulShutdown::new();
     tokio::select! {
         () = accept(&provider, &socket, &connections) => {}

@@ -26,6 +26,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
 use crate::e2e::support::audit::each_entry;
+use crate::e2e::support::callers::TestCaller;
 use crate::e2e::support::keys::{HELLO, bytes, create, post};
 use crate::e2e::support::{figure, until};
 
@@ -275,6 +276,58 @@ async fn the_provider_reloads_its_credential() {
         }
         kms.encrypt_under(1).await;
         assert_eq!(provider.get("/healthz").await, "ok\n200");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_provider_renews_its_token_and_reports_the_expiry() {
+    let cluster = start_cluster(1).await;
+    let admin = cluster.client();
+    create(&admin, json!({"name": "etcd"})).await;
+    for renewable in [true, false] {
+        let new = json!({"name": "k8s", "roles": ["user"], "ttl": "1h", "renewable": renewable});
+        let token = post(&admin, "/v1/tokens", new).await.unwrap();
+        let credential = token["token"].as_str().unwrap();
+        let expiry = async || {
+            admin.with_token(credential).unwrap().whoami().await.unwrap().expires_at.unwrap()
+        };
+        let first = expiry().await;
+        let provider = RunningProvider::start(&cluster, "--token-file", credential);
+        provider.connect(WAIT_TIMEOUT).await.encrypt_under(1).await;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
+        let metric = "\nstrongroom_k8s_kms_credential_expiry_timestamp_seconds";
+        while provider.get("/metrics").await.contains(&format!("{metric} 0\n")) {
+            assert!(Instant::now() < deadline, "the expiry was not reported");
+            sleep(Duration::from_millis(50)).await;
+        }
+        let last = expiry().await;
+        assert_eq!(last > first, renewable);
+        assert!(provider.get("/metrics").await.contains(&format!("{metric} {}\n", last.0 / 1_000)));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_version_lost_in_a_restore_is_named_even_if_its_number_is_used_again() {
+    let (original, restored) = tokio::join!(start_cluster(1), start_cluster(1));
+    create(&original.client(), json!({"name": "etcd", "export": "sealed"})).await;
+    original.permit_export(&original.token).await;
+    let recipient = TestCaller::root(&restored).call("GET /v1/backup-recipient").await.ok();
+    let backup = post(&original.client(), "etcd/backup", recipient).await.unwrap();
+    post(&restored.client(), "/v1/keys/restore", backup).await.unwrap();
+    let providers =
+        [&original, &restored].map(|it| RunningProvider::start(it, "--token-file", &it.token));
+    let before = providers[0].connect(WAIT_TIMEOUT).await;
+    let after = providers[1].connect(WAIT_TIMEOUT).await;
+
+    let kept = before.encrypt_under(1).await;
+    original.client().rotate_key("etcd").await.unwrap();
+    let lost = before.encrypt_under(2).await;
+    for primary in [1, 2] {
+        after.encrypt_under(primary).await;
+        assert_eq!(after.decrypt(&kept).await.unwrap(), SEED);
+        let error = after.decrypt(&lost).await.unwrap_err();
+        assert!(error.message().contains("was lost in a restore"), "{error}");
+        restored.client().rotate_key("etcd").await.unwrap();
     }
 }
 
