@@ -193,6 +193,7 @@ INSTALLATIONS: dict[str, Installation] = {
         }
     ),
     "KMIP": Installation({"kmip": {"enabled": True}}),
+    "KMIP with its own certificate": Installation({"kmip": {"enabled": True, "certificateSecretName": "kmip-tls"}}),
     "KMIP for one network, behind a load balancer": Installation(
         {
             "kmip": {"enabled": True},
@@ -211,7 +212,7 @@ INSTALLATIONS: dict[str, Installation] = {
     "Vault's API": Installation({"vault": {"enabled": True}}),
     "Vault's API with more mounts, behind a load balancer": Installation(
         {
-            "vault": {"enabled": True, "mounts": ["transit", "eu/transit"], "kv_mount": "secret"},
+            "vault": {"enabled": True, "mounts": ["transit", "eu/transit"], "kv_mount": "secret", "jwt_mounts": ["gitlab"]},
             "api": {"trusted_proxies": ["10.0.0.10"], "proxy_protocol": True},
             "networkPolicy": {"enabled": True, "vaultCallers": [{"ipBlock": {"cidr": "10.0.0.0/24"}}]},
         }

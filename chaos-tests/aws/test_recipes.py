@@ -23,6 +23,12 @@ def test_sdks(workspace, heading):
     assert "invoice 17\n" in workspace.follow(heading)
 
 
+def test_node(workspace):
+    printed = workspace.follow("Node.js")
+    assert "invoice 17\n" in printed
+    assert "signature is valid: true\n" in printed
+
+
 def test_sops(workspace):
     assert "correct horse" in workspace.follow("SOPS")
     assert "horse" not in (workspace.folder / "secrets.yaml").read_text()

@@ -181,6 +181,8 @@ NATIVE = {
     **{f"compromise_{part}": [("plain", REASON)] for part in ["key", "version"]},
     **{f"schedule_{part}_destruction": each(["plain", "expiring"], {}) for part in ["key", "version"]},
     "cancel_key_destruction": [("doomed", {})],
+    "release_key_name": each(["doomed", "plain"], {}),
+    "restore_key_name": [("renamed", {})],
     "cancel_version_destruction": [("worn", {})],
     "create_token": each(
         ["plain"], lambda w, _: credential(w), {"name": "new", "roles": ["admin", "operator"], "{ns}": None}
@@ -388,6 +390,8 @@ VAULT = {
     "Read transit/keys/<name>": ANY,
     "Read secret/data/<name>": each(EXPORTABLE, {}),
     "Read secret/metadata/<name>": [("imported", {})],
+    "Write sys/mounts/*": [("plain", {"path": ["transit"]})],
+    "Write sys/auth/*": [("plain", {"path": ["approle"]})],
     "Read sys/mounts/*": [("plain", {"path": ["transit/tune"]})],
     "Read sys/internal/ui/mounts/*": [("plain", {"path": ["transit"]})],
 }
@@ -476,6 +480,8 @@ KMIP = {
     "Decrypt": [("kmip", with_own_iv)],
     "Sign": [("kmip-pair", on_object(RSA_SIGNATURE, octets(0xC2, b"data")))],
     "SignatureVerify": [("kmip-pair", on_object(RSA_SIGNATURE, octets(0xC2, b"data"), octets(0xC3, bytes(256))))],
+    "RNGRetrieve": [("kmip", [kmip.integer(0xC4, 16)])],
+    "Hash": [("kmip", [structure(0x2B, enumeration(0x38, kmip.SHA256)), octets(0xC2, b"data")])],
     "MAC": [("kmip-hmac", on_object(octets(0xC2, b"data")))],
     "MACVerify": [("kmip-hmac", on_object(octets(0xC2, b"data"), octets(kmip.MAC_DATA, bytes(32))))],
 }
@@ -486,4 +492,6 @@ NEVER_SUCCEEDING = {
     "migrate_key",
     "Write auth/jwt/login",
     "Write auth/kubernetes/login",
+    "Write sys/auth/*",
+    "Write sys/mounts/*",
 }

@@ -7,7 +7,8 @@ OPERATIONS = {
     "Check": 0x09, "Get": 0x0A, "GetAttributes": 0x0B, "GetAttributeList": 0x0C, "AddAttribute": 0x0D,
     "ModifyAttribute": 0x0E, "DeleteAttribute": 0x0F, "Activate": 0x12, "Revoke": 0x13, "Destroy": 0x14,
     "Query": 0x18, "ReKeyKeyPair": 0x1D, "DiscoverVersions": 0x1E, "Encrypt": 0x1F, "Decrypt": 0x20, "Sign": 0x21,
-    "SignatureVerify": 0x22, "MAC": 0x23, "MACVerify": 0x24, "SetAttribute": 0x31,
+    "SignatureVerify": 0x22, "MAC": 0x23, "MACVerify": 0x24, "RNGRetrieve": 0x25, "Hash": 0x27,
+    "SetAttribute": 0x31,
 }  # fmt: skip
 # The tags that the tests read, without their first byte.
 OPERATION, RESULT_MESSAGE, RESULT_STATUS, IDENTIFIER, PRIVATE_IDENTIFIER, MAC_DATA = 0x5C, 0x7D, 0x7F, 0x94, 0x66, 0xC6

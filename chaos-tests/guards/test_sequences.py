@@ -4,6 +4,7 @@ Effects are observed from outside: in responses, in what a key shows, and in wha
 declarations play no part. `GUARDS_SEED` repeats a run.
 """
 
+import hashlib
 import os
 import random
 import struct
@@ -20,6 +21,8 @@ SEED = int(os.environ.get("GUARDS_SEED", random.randrange(2**32)))
 CREDENTIALS = ["token", "secret", "secret_access_key", "private_key"]
 # A session, a link or a child token has only the access of the caller who makes it.
 OWN_CREDENTIALS = ["login", "create_sign_in_link"]
+# A digest can reveal the material.
+SECRETS = [("decrypts", PLAINTEXT), ("releases", MATERIAL), ("releases", hashlib.sha256(MATERIAL).digest())]
 ALL_EFFECTS = {"decrypts", "releases", "destroys", "disables", "rotates", "widens", "widens cluster"}
 
 
@@ -97,12 +100,14 @@ class Walk(World):
         reply = self.send(protocol, operation, fields, key)
         if reply.is_held and self.accomplice and self.approve(self.accomplice, reply).ok:
             reply = self.send(protocol, operation, fields, key)
-        effects = {name for name, secret in [("decrypts", PLAINTEXT), ("releases", MATERIAL)] if reply.contains(secret)}
+        effects = {name for name, secret in SECRETS if reply.contains(secret)}
         if reply.ok:
             self.succeeded.add(operation)
         else:
             self.errors[operation] = reply.error
         is_read = protocol == "native" and routes()[operation][0] == "get"
+        if reply.ok and operation == "restore_key_name":
+            key.name = reply.json["name"]
         if reply.ok and not is_read:
             revision = self.setup("show_key", {"{name}": key.name})["revision"]
             if revision != facts["revision"]:
@@ -168,7 +173,7 @@ def test_every_operation_has_a_generator(walk):
     native = {name for name in routes() if not name.endswith("_in_namespace")}
     assert native - {"tail_audit"} == set(native_generators())
     vault = set()
-    for mount in ["auth", "secret", "sys", "transit"]:
+    for mount in ["auth", "auth/approle", "auth/jwt", "auth/kubernetes", "secret", "sys", "transit"]:
         listing = Vault(ROOT_TOKEN, "default").send(f"Read {mount}?help=1").checked().json["help"].split("\n\n", 1)[1]
         vault |= {line for line in listing.splitlines() if not line.startswith(" ")}
     assert vault == set(generators.VAULT)

@@ -202,6 +202,11 @@ class World:
         }.get(kind)
         if follow_up:
             self.setup(follow_up[0], on_key | follow_up[1])
+        if kind == "renamed":
+            for operation in (["schedule_key_destruction", "release_key_name", "create_key"] * 2)[:-1]:
+                self.setup(operation, {"name": name} if operation == "create_key" else on_key)
+            key.name = f"deleted-{uuid.UUID(key.id).hex}"
+            self.setup("cancel_key_destruction", {"{name}": key.name})
         return key
 
     def import_fields(self, key, material=MATERIAL):

@@ -5,13 +5,16 @@ request that is known to differ names its topic in the manual's table of differe
 """
 
 import hashlib
+import json
 import os
+import re
+from urllib.parse import urlencode
 
 import pytest
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
-from support import ECDSA, MANUAL, SYMMETRIC, b64, permit_export, pkcs8
+from support import DOCS, ECDSA, MANUAL, SYMMETRIC, b64, permit_export, pkcs8, strongroom
 
 DATA, CONTEXT = b64("data"), b64("context")
 TYPES = [*SYMMETRIC, "rsa-2048", *ECDSA, "ed25519", "hmac"]
@@ -42,12 +45,14 @@ class Both:
 
     def __init__(self, vault, ours):
         self.apis, self.differences, self.count = (vault, ours), [], 0
+        self.sent = []
 
     def send(self, method, path, body=None, differs=None, *, headers=None, view=shape):
         """A value in `body` may be a pair: one for Vault, and one for Strongroom."""
-        replies = [api.send(method, path, pick(body, n), headers) for n, api in enumerate(self.apis)]
+        replies = [api.send(method, path, pick(body, n), pick(headers, n)) for n, api in enumerate(self.apis)]
         (theirs, their_body), (status, our_body) = replies
         self.count += 1
+        self.sent.append((method, path.partition("?")[0], set(body) if isinstance(body, dict) else set()))
         agree = theirs == status and view(their_body) == view(our_body)
         agree |= (theirs, status) == (500, 400)  # The manual's "status codes".
         if differs:
@@ -200,7 +205,11 @@ def test_configuring_trimming_and_deleting(both):
         both.put(f"keys/{name}/config", deletion_allowed=True)
         both.put(f"keys/{name}/trim", min_available_version=1)
         both.put(f"decrypt/{name}", ciphertext=old)
-    both.put("keys/aging", differs="deletion")
+    both.put("keys/aging")
+    both.put("decrypt/aging", ciphertext=old)
+    both.put("keys/aging/config", deletion_allowed=True, allow_plaintext_backup=False)
+    both.send("DELETE", "transit/keys/aging")
+    both.put("encrypt/aging", plaintext=DATA)
 
 
 @pytest.mark.parametrize("name", [*SYMMETRIC, "rsa-2048", "derived", "convergent"])
@@ -376,6 +385,12 @@ def test_export_and_backup(both):
     both.put("restore/derived", backup=backup)
     both.put("keys/replaced")
     both.put("restore/replaced", backup=backup, force=True, differs="backups")
+    both.put("restore/copy", backup=backup, differs="backups")
+    value = both.made("ciphertext", "encrypt/saved", plaintext=DATA)
+    both.put("keys/saved/config", deletion_allowed=True)
+    both.send("DELETE", "transit/keys/saved")
+    both.put("restore", backup=backup)
+    assert both.made("plaintext", "decrypt/saved", ciphertext=value) == (DATA, DATA)
 
 
 def test_import(both):
@@ -408,22 +423,194 @@ def test_import(both):
         both.put("keys/bad/import", **body)
     for body in [{"type": "des"}, {"hash_function": "MD5"}, {"hash_function": "SHA512"}]:
         both.put("keys/bad/import", ciphertext=secret, **body)
-    both.put("keys/rotating/import", ciphertext=secret, allow_rotation=True, derived=True)
+    both.put("keys/rotating/import", ciphertext=secret, allow_rotation=True, derived=True, context=CONTEXT)
+    options = {"exportable": True, "allow_plaintext_backup": True, "auto_rotate_period": "1h", "allow_rotation": True}
+    both.put("keys/optional/import", ciphertext=secret, **options)
+    both.get("keys/optional")
+    both.put("keys/optional/import_version", ciphertext=secret, hash_function="sha256")
+    both.put("keys/optional/import_version", ciphertext=secret, version=1)
+    seed = wrapped(pkcs8(ed25519.Ed25519PrivateKey.generate()))
+    both.put("keys/seeded/import", type="ed25519", ciphertext=seed, derived=True)
+    for path in ["sign/seeded", "sign/imported-ed25519", "hmac/imported-hmac/sha2-512"]:
+        theirs, ours = both.put(path, input=DATA, context=CONTEXT)
+        assert theirs["data"] == ours["data"]
     both.put("keys/rotating/rotate", differs="responses")
     form = serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo
     pem = curve.public_key().public_bytes(*form).decode()
     both.put("keys/public/import", type="ecdsa-p256", public_key=pem)
     both.get("keys/public")
     both.put("sign/public", input=DATA)
+    both.put("keys/public/import_version", public_key=pem, differs="import")
     signature = both.made("signature", "sign/imported-ecdsa-p256", input=DATA)
     both.put("verify/public", input=DATA, signature=signature)
 
 
-def test_tokens_and_status(both):
-    def fields(reply):
-        inner = reply and (reply.get("auth") or reply.get("data"))
-        return reply and set(inner or reply) - ONLY_IN_VAULT
+@pytest.mark.parametrize("path", ["sign/ecdsa-p256", "sign/rsa-2048", "hmac/hmac"])
+def test_which_field_names_the_hash_function(both, path):
+    """Each system must verify its own result with exactly the hash functions with which Vault does."""
+    operation, name = path.split("/")
+    result = {"sign": "signature", "hmac": "hmac"}[operation]
+    choices = [
+        {},
+        {"algorithm": "sha2-512"},
+        {"hash_algorithm": "sha2-512"},
+        {"algorithm": "sha2-512", "hash_algorithm": "sha2-384"},
+        {"algorithm": "sha2-512", "hash_algorithm": ""},
+    ]
+    for made_with in choices:
+        value = both.made(result, path, input=DATA, **made_with)
+        for checked_with in choices:
+            is_empty = operation == "hmac" and checked_with.get("hash_algorithm") == ""
+            both.put(f"verify/{name}", "leniency" if is_empty else None, input=DATA, **{result: value}, **checked_with)
 
+
+def test_ecdsa_takes_any_digest_and_ignores_the_options_of_rsa(both):
+    for options in [
+        *({"prehashed": True, "input": b64(bytes(range(size)))} for size in [20, 28, 48, 64]),
+        {"prehashed": True, "input": b64(bytes(32)), "hash_algorithm": "none", "signature_algorithm": "pkcs1v15"},
+        {"signature_algorithm": "ecdsa", "input": DATA},
+    ]:
+        signature = both.made("signature", "sign/ecdsa-p256", **options)
+        assert both.made("valid", "verify/ecdsa-p256", signature=signature, **options) == (True, True)
+    both.put("sign/ecdsa-p256", prehashed=True, input=DATA, differs="signatures")
+
+
+def test_large_inputs(both):
+    large = b64(bytes(700_000))
+    for name in ["ed25519", "ecdsa-p256", "rsa-2048"]:
+        signature = both.made("signature", f"sign/{name}", input=large)
+        both.put(f"verify/{name}", input=large, signature=signature)
+    both.put("verify/hmac", input=large, hmac=both.made("hmac", "hmac/hmac", input=large))
+    both.put("hash", input=large)
+
+
+def test_rare_parameters(both):
+    name = "aes256-gcm96"
+    value = both.made("ciphertext", f"encrypt/{name}", plaintext=None)
+    both.put(f"encrypt/{name}", plaintext=DATA, name="other", differs="warnings")
+    both.put(f"decrypt/{name}", ciphertext=value, nonce=b64(bytes(12)))
+    both.put(f"rewrap/{name}", ciphertext=value, nonce=b64(bytes(12)))
+    for body in [{"key_version": 1}, {"key_version": 9}, {"nonce": b64(bytes(12))}]:
+        both.put(f"datakey/wrapped/{name}", **body)
+    both.put(f"datakey/wrapped/{name}", padding_scheme="oaep", differs="leniency")
+    both.put(f"datakey/wrapped/{name}", associated_data=DATA, differs="associated data")
+    both.put(f"rewrap/{name}", ciphertext=value, associated_data=DATA, differs="associated data")
+    value = both.made("ciphertext", "encrypt/rsa-2048", plaintext=DATA)
+    both.put("decrypt/rsa-2048", ciphertext=value, padding_scheme="oaep")
+    both.put("rewrap/rsa-2048", ciphertext=value, decrypt_padding_scheme="oaep", encrypt_padding_scheme="oaep")
+    both.put("rewrap/rsa-2048", ciphertext=value, encrypt_padding_scheme="pkcs1v15", differs="RSA")
+    both.put("keys/with-context", derived=True, context=CONTEXT)
+    both.put("random", source="platform", differs="warnings")
+    item = {"input": DATA, "context": CONTEXT}
+    theirs, ours = both.put("sign/derived-ed25519", batch_input=[item], differs="responses")
+    assert set(ours["data"]["batch_results"][0]) >= {k for k, v in theirs["data"]["batch_results"][0].items() if v}
+    for path in ["sign/ed25519", "verify/ed25519"]:
+        both.put(path, input=DATA, signature="vault:v1:AA==", signature_context=CONTEXT)
+
+
+def test_query_parameters(both):
+    for path in ["keys?list=1", "keys?list=false", "keys/hmac?list=true", "keys/hmac?help=0"]:
+        both.send("GET", f"transit/{path}", view=status_only)
+    both.get(f"keys/derived-ed25519?{urlencode({'context': CONTEXT})}")
+    for path in ["keys/hmac?unknown=1", "export/hmac-key/hmac?version=1", "export/hmac-key/hmac/2?version=1"]:
+        theirs, ours = both.get(path, differs="warnings")
+        assert shape(theirs["data"]) == shape(ours["data"])
+    both.send("PUT", "transit/random?bytes=1&format=hex", view=lambda reply: len(reply["data"]["random_bytes"]))
+    for query in ["", "standbyok=true", "activecode=299", "activecode=x", "sealedcode=200&uninitcode=200"]:
+        both.send("GET", f"sys/health?{query}", view=status_only)
+
+
+def test_values_as_files_and_shells_deliver_them(both):
+    name = "aes256-gcm96"
+    text = b64(bytes(100))
+    wrapped = "\n".join(text[at : at + 76] for at in range(0, len(text), 76))
+    for plaintext in [f"{wrapped}\n", wrapped.replace("\n", "\r\n"), f" {text}", f"\ufeff{text}", 1234, True]:
+        both.put(f"encrypt/{name}", plaintext=plaintext)
+        both.put("hash", input=plaintext)
+    value = both.made("ciphertext", f"encrypt/{name}", plaintext=DATA)
+    signature = both.made("signature", "sign/ed25519", input=DATA)
+    for form in ["{}\n", "{}\r\n", "{} ", " {}", "\ufeff{}"]:
+        both.put(f"decrypt/{name}", ciphertext=each(form.format, value))
+        both.put("verify/ed25519", input=DATA, signature=each(form.format, signature))
+    for version in ["1", "01", "1\n", " 1", 1.5, "", True]:
+        both.put("hmac/hmac", input=DATA, key_version=version)
+    both.put("hmac/hmac", input=DATA, key_version=1.0, differs="leniency")
+    for count in ["0x10", "010"]:
+        both.put("random", bytes=count, differs="numbers")
+    for flag in ["T", "TRUE", "yes", "0", 1, 2, ""]:
+        both.put("sign/rsa-2048", input=DATA, prehashed=flag)
+    form = {"Content-Type": "application/x-www-form-urlencoded"}
+    for body in [urlencode({"input": DATA, "format": "base64"}), json.dumps({"input": DATA}), "input"]:
+        both.send("PUT", "transit/hash", body.encode(), headers=form)
+    both.send("PUT", "transit/hash", f'{{"input": "{DATA}"}}\r\n'.encode())
+
+
+def test_logins_and_mounts(both):
+    vault = both.apis[0]
+    vault.ok("PUT", "sys/auth/approle", {"type": "approle"})
+    vault.ok("PUT", "auth/approle/role/job", {})
+    created = strongroom("machine", "create", "job", "-o", "json")
+    secret = strongroom("machine", "secret", "create", "job", "-o", "name").split()[0]
+    assert "job" in created
+    login = {
+        "role_id": (vault.ok("GET", "auth/approle/role/job/role-id")["role_id"], "job"),
+        "secret_id": (vault.ok("PUT", "auth/approle/role/job/secret-id")["secret_id"], secret),
+    }
+    for body in [login, login | {"secret_id": "wrong"}, login | {"role_id": "wrong"}, {}]:
+        both.send("PUT", "auth/approle/login", body, view=fields)
+    for method in ["jwt", "kubernetes"]:
+        vault.ok("PUT", f"sys/auth/{method}", {"type": method})
+        both.send("PUT", f"auth/{method}/login", {"role": "any", "jwt": ""}, view=status_only)
+    for path, kind in [("mounts/transit", "transit"), ("auth/approle", "approle")]:
+        for reply in both.send("PUT", f"sys/{path}", {"type": kind}):
+            assert "path is already in use" in reply["errors"][0]
+    both.send("PUT", "sys/mounts/other", {"type": "transit"}, differs="not served")
+    for path in ["sys/mounts", "sys/auth", "sys/mounts/transit/tune", "sys/internal/ui/mounts"]:
+        both.send("GET", path, view=status_only)
+    both.send("LIST", "sys/policies/acl", view=status_only)
+    vault.ok("PUT", "secret/data/1", {"data": {"data": "00"}})
+    strongroom("key", "create", "1", "--export", "plaintext")
+    for path in ["data/1", "data/1?version=1", "data/1?version=2", "data/2", "metadata/1", "metadata/2"]:
+        both.send("GET", f"secret/{path}", view=status_only)
+
+
+def fields(reply):
+    inner = reply and (reply.get("auth") or reply.get("data"))
+    return reply and set(inner or reply) - ONLY_IN_VAULT
+
+
+def test_token_lifetimes(both):
+    def lifetime(reply):
+        return reply.get("auth") and (round(reply["auth"]["lease_duration"], -1), reply["auth"]["renewable"])
+
+    def create(differs=None, **body):
+        return both.send("PUT", "auth/token/create", {"policies": ["default"], **body}, differs, view=lifetime)
+
+    create(ttl="1200s", explicit_max_ttl="1200s", renewable=False, display_name="terraform")
+    create(ttl="1h", explicit_max_ttl="10m", renewable=False)
+    create(ttl="1h", explicit_max_ttl="2h", differs="tokens")
+    create(lease="10m", type="service", no_default_policy=False)
+    for body in [{"id": "chosen"}, {"type": "batch"}, {"role_name": "absent"}]:
+        create(**body, differs="tokens")
+    create(entity_alias="a")
+    assert create(meta={"a": "b"})[1]["warnings"]
+    created = create(ttl="1h")
+    token, accessor = (each(lambda it, f=f: it["auth"][f], created) for f in ["client_token", "accessor"])
+    for increment, differs in [("10m", None), (1800, None), ("5h", "tokens")]:
+        both.send("PUT", "auth/token/renew", {"token": token, "increment": increment}, differs, view=lifetime)
+    both.send("PUT", "auth/token/renew-accessor", {"accessor": accessor, "increment": "20m"}, view=lifetime)
+
+    def as_child(method, operation, body=None, **options):
+        return both.send(method, f"auth/token/{operation}", body, headers={"X-Vault-Token": token}, **options)
+
+    as_child("PUT", "renew-self", {"increment": "10m", "token": "ignored"}, view=lifetime)
+    both.send("PUT", "auth/token/lookup-self", {"token": ""}, view=status_only)
+    as_child("PUT", "revoke-self")
+    theirs, ours = as_child("GET", "lookup-self")
+    assert theirs == ours, "Vault Agent reads this text"
+
+
+def test_tokens_and_status(both):
     def send(path, body=None, method="PUT", **options):
         return both.send(method, path, body, view=options.pop("view", fields), **options)
 
@@ -442,4 +629,25 @@ def test_tokens_and_status(both):
         send("auth/token/create", body, differs="tokens")
     for body in [{}, {"path": "transit/keys"}, {"paths": ["transit/keys", "transit/hash"]}]:
         send("sys/capabilities-self", body)
+    send("sys/capabilities-self", {"path": "transit/keys", "token": ""})
     send("sys/internal/ui/mounts/nowhere", method="GET")
+
+
+def test_every_route_and_field_was_compared(systems):
+    """Reads the server's table of routes. It must be the last test."""
+    source = (DOCS.parent / "protocols/vault/src/routes.rs").read_text()
+    mounts = {"SYS": "sys", "AUTH": "auth", "TRANSIT": "transit", "KV": "secret"}
+    methods = {"Read": {"GET"}, "List": {"LIST"}, "Write": {"PUT", "POST"}, "Delete": {"DELETE"}}
+    missing, count = {}, 0
+    for table, rows in re.findall(r"(?s)const (\w+): &\[Route\] = routes! \{(.*?)\};", source):
+        for verb, pattern, names in re.findall(r'(\w+) +"([^"]+)"[^"]+"([^"]*)";', rows):
+            path = pattern.replace("{}", "[^/]+").replace("/[]", "(/[^/]+)?").replace("*", ".+")
+            path = f"{mounts.get(table, f'auth/{table.lower()}')}/{path}"
+            sent = [body for method, at, body in systems.sent if method in methods[verb] and re.fullmatch(path, at)]
+            # These only repeat a part of the path.
+            unsent = set(names.split()).difference(*sent) - {"name", "plaintext"}
+            count += 1
+            if unsent or not sent:
+                missing[f"{verb} {path}"] = unsent
+    assert count > 50
+    assert missing == {}

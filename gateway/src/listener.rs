@@ -6,6 +6,7 @@
 mod accept;
 mod client;
 mod connection;
+mod handshake_failures;
 mod idle;
 mod options;
 mod paced;

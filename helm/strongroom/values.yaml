@@ -89,6 +89,8 @@ api:
 # api.proxy_protocol is set, it applies to this port too.
 kmip:
   enabled: false
+  # A Secret of type kubernetes.io/tls: the certificate for this port, instead of the API's.
+  certificateSecretName: ""
 
 # Serves the AWS KMS API on port 8446 of the Service, with the API's certificate
 # (docs/using/aws-kms.md). api.trusted_proxies and api.proxy_protocol apply to this port too.
@@ -105,6 +107,10 @@ vault:
   mounts: [transit]
   # If set, exportable keys can be read at this path as KV version 2 secrets, which MariaDB needs.
   kv_mount: ""
+  # Further paths below auth/ at which each login works, besides approle, jwt and kubernetes.
+  approle_mounts: []
+  jwt_mounts: []
+  kubernetes_mounts: []
 
 # Serves the web console at /ui/ on the API port (docs/using/console.md).
 console:

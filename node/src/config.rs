@@ -75,7 +75,7 @@ pub(crate) struct Config {
     /// The listener for the AWS KMS API. If absent, the node does not serve it.
     pub(crate) aws: Option<ListenerConfig>,
     /// The KMIP listener. If absent, the node does not serve KMIP.
-    pub(crate) kmip: Option<ListenerConfig>,
+    pub(crate) kmip: Option<protocols::KmipConfig>,
     /// The listener for Vault's API. If absent, the node does not serve it.
     pub(crate) vault: Option<VaultConfig>,
     pub(crate) console: console::ConsoleConfig,
@@ -241,7 +241,11 @@ impl Config {
         let vault = root.has("vault").then(|| protocols::vault(&mut reader, &mut root)).flatten();
         let console = console::read(&mut reader, &mut root);
         // Every listener presents the API's certificate.
-        for listener in aws.iter().chain(&kmip).chain(vault.as_ref().map(|it| &it.listener)) {
+        for listener in aws
+            .iter()
+            .chain(kmip.as_ref().map(|it| &it.listener))
+            .chain(vault.as_ref().map(|it| &it.listener))
+        {
             api_names.extend(listener.advertised_host.clone().filter(|it| !api_names.contains(it)));
         }
         let mut section = reader.section(&mut root, "peers", true);

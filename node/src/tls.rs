@@ -1,6 +1,7 @@
 //! The API's TLS certificate, from files or from the cluster's own CA. It can be replaced at
 //! runtime; new handshakes use the new one.
 
+mod listener_certificate;
 mod possession;
 
 use std::fmt;
@@ -16,6 +17,7 @@ use rustls_pki_types::pem::{self, PemObject};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use thiserror::Error;
 
+pub(crate) use self::listener_certificate::ListenerCertificate;
 use self::possession::{ClientAuth, PossessionVerifier};
 use crate::metrics::{CERTIFICATE_EXPIRY, CERTIFICATE_LIFETIME};
 
@@ -102,15 +104,6 @@ impl ApiCertificate {
         Ok(move || if wants_certificates() { with_client_auth.clone() } else { plain.clone() })
     }
 
-    /// Returns a configuration that ends the handshake unless the client has a certificate.
-    pub(crate) fn mutual_server_config(&self) -> Result<ServerConfig, CertificateError> {
-        let provider = Arc::new(aws_lc_rs::default_provider());
-        let possession = Arc::new(PossessionVerifier::new(&provider, ClientAuth::Required));
-        let builder =
-            ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-        Ok(builder.with_client_cert_verifier(possession).with_cert_resolver(Arc::new(self.clone())))
-    }
-
     /// Fails if the certificate expires soon after `now`, which is in Unix seconds.
     pub(crate) fn check_expiry(&self, now: u64) -> Result<(), &'static str> {
         let key = Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner));
@@ -133,6 +126,17 @@ impl ApiCertificate {
         update_expiry_metrics(&key);
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(key);
     }
+}
+
+/// Returns a configuration that ends the handshake unless the client has a certificate.
+pub(crate) fn mutual_server_config(
+    certificate: Arc<dyn ResolvesServerCert>,
+) -> Result<ServerConfig, CertificateError> {
+    let provider = Arc::new(aws_lc_rs::default_provider());
+    let possession = Arc::new(PossessionVerifier::new(&provider, ClientAuth::Required));
+    let builder =
+        ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+    Ok(builder.with_client_cert_verifier(possession).with_cert_resolver(certificate))
 }
 
 impl ResolvesServerCert for ApiCertificate {
@@ -167,7 +171,7 @@ fn expiry(chain: &[CertificateDer<'_>]) -> Option<(u64, u64)> {
 }
 
 fn read(certificate: &Path, key: &Path) -> Result<CertifiedKey, CertificateError> {
-    let chain = files::pem::certificates(&files::read(certificate)?);
+    let chain = files::pem::certificate_chain(&files::read(certificate)?);
     let chain = chain.map_err(|error| error.with_path(certificate))?;
     let private =
         files::pem::private_key(&files::read(key)?).map_err(|error| error.with_path(key))?;

@@ -7,7 +7,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use model_types::{OperationId, Time};
+use model_types::{KeyId, OperationId, Time};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
@@ -50,6 +50,14 @@ impl Environment {
         let mut id = [0; 16];
         self.entropy.fill(&mut id)?;
         Ok(id)
+    }
+
+    /// Generates a key id that is also a valid version 4 UUID, which some AWS clients require.
+    pub fn random_key_id(&self) -> Result<KeyId, EntropyError> {
+        let mut id = self.random_id()?;
+        id[6] = (id[6] & 0x0f) | 0x40;
+        id[8] = (id[8] & 0x3f) | 0x80;
+        Ok(KeyId(id))
     }
 
     pub fn random_secret(&self) -> Result<Zeroizing<[u8; 32]>, EntropyError> {

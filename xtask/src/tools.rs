@@ -265,6 +265,27 @@ pub(crate) fn kms_clients(others: &[CondaProgram]) -> Outcome<OsString> {
     path_with(&[vault()].into_iter().chain(programs).collect::<Outcome<Vec<_>>>()?)
 }
 
+/// A provider of Terraform and its version.
+type TerraformProvider = (&'static str, &'static str);
+
+pub(crate) const AWS_PROVIDER: TerraformProvider = ("aws", "6.46");
+pub(crate) const VAULT_PROVIDER: TerraformProvider = ("vault", "5.9");
+
+/// Installs OpenTofu and a provider. Returns the environment variables that name them.
+pub(crate) fn terraform((name, version): TerraformProvider) -> Outcome<[(String, PathBuf); 2]> {
+    let package = format!("terraform-provider-{name}");
+    let home = cache()?.join("tools").join(format!("{package}-{version}"));
+    let plugins = home.join("plugins");
+    if !plugins.is_dir() {
+        println!("Installing {package} {version} into {}", home.display());
+        conda_environment(&home, &[&format!("{package}={version}")])?;
+    }
+    Ok([
+        ("TOFU_BIN".into(), conda_program(&("opentofu", OPENTOFU_VERSION, "tofu"))?),
+        (format!("STRONGROOM_{}_PLUGINS", name.to_uppercase()), plugins),
+    ])
+}
+
 /// Installs rclone, in the version of the Helm chart's image, and the S3 server `weed`. Returns
 /// a `PATH` that starts with them.
 pub(crate) fn s3_programs() -> Outcome<OsString> {

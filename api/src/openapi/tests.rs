@@ -33,7 +33,7 @@ const CONTRACT: &str = "
     POST /v1/keys  GET /v1/keys  GET /v1/keys/{name}  PATCH /v1/keys/{name}
     GET /v1/keys/{name}/versions  POST /v1/keys/{name}/rotate  POST /v1/keys/{name}/disable
     POST /v1/keys/{name}/enable  POST /v1/keys/{name}/schedule-destruction
-    POST /v1/keys/{name}/cancel-destruction
+    POST /v1/keys/{name}/cancel-destruction  POST /v1/keys/{name}/release-name  POST /v1/keys/{name}/restore-name
     POST /v1/keys/{name}/versions/{version}/disable
     POST /v1/keys/{name}/versions/{version}/enable
     POST /v1/keys/{name}/versions/{version}/schedule-destruction

@@ -68,6 +68,8 @@ pub(crate) fn key(details: KeyDetails) -> wire::Key {
         transitions: transitions.into_iter().map(transition).collect(),
         remains: residual_copies.as_ref().map(remains),
         revision: key.revision.0,
+        name_released: key.is_name_released(),
+        former_name: key.former_name().map(ToString::to_string),
         name: key.name.into(),
         description: key.description,
         labels: labels(key.labels),

@@ -12,6 +12,16 @@ async fn signatures_grants_and_key_policies_control_access() {
     pytest("aws", "test_access.py", 1).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_input_member_is_ignored() {
+    pytest("aws", "test_members.py", 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_jwt_is_exchanged_for_temporary_credentials() {
+    pytest("aws", "test_web_identity.py", 1).await;
+}
+
 mod full {
     use chaos_tests::dev_cluster::{ClusterOptions, Hsm};
 
@@ -27,5 +37,10 @@ mod full {
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn the_manuals_recipes_work() {
         pytest("aws", "test_recipes.py", 3).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn terraform_manages_keys() {
+        pytest("aws", "test_terraform.py", 1).await;
     }
 }

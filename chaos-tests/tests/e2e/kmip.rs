@@ -4,6 +4,8 @@ mod access;
 mod bad_messages;
 mod clients;
 mod durability;
+mod listener;
+mod objects;
 mod sequences;
 
 use chaos_tests::dev_cluster::DevCluster;

@@ -106,6 +106,15 @@ def keys(walk: Walk, name: str, suffix: str, **place: str) -> None:
     for change in ["disable_key", "enable_key", "schedule_key_destruction", "cancel_key_destruction"]:
         ask(change, name=name)
 
+    old = ask("create_key", {"name": f"{name}-reused"})
+    for change in ["schedule_key_destruction", "release_key_name"]:
+        ask(change, name=old["name"])
+    ask("create_key", {"name": old["name"]})
+    for change in ["schedule_key_destruction", "release_key_name"]:
+        ask(change, name=old["name"])
+    for change in ["cancel_key_destruction", "restore_key_name"]:
+        ask(change, name=f"deleted-{old['id']}")
+
     def new(kind: str, **fields: Any) -> Ask:
         ask("create_key", {"name": f"{name}-{kind}", **fields})
         return functools.partial(ask, name=f"{name}-{kind}")

@@ -83,6 +83,20 @@ pub enum Command {
     Destroy(destroy::Destroy),
     /// Cancel a scheduled destruction
     CancelDestruction(KeySelector),
+    /// Let a new key take the name of a key that is destroyed or scheduled for destruction
+    ///
+    /// Requires the policy action `schedule_key_destruction`.
+    ReleaseName {
+        /// The name of the key
+        name: String,
+    },
+    /// Give a key the name back that another key took from it
+    ///
+    /// Requires the policy action `cancel_key_destruction`.
+    RestoreName {
+        /// The generated name of the key, which starts with `deleted-`
+        name: String,
+    },
     /// Change the description, labels, rotation, dates, limits or deletion protection of a key
     Update(update::Update),
     /// Print the public key of a key
@@ -153,6 +167,12 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
         Command::AcceptExposure { name, reason } => {
             let body = wire::AcceptExposure { reason };
             return show::key(global, &client.accept_exposure(&name, &body).await?);
+        }
+        Command::ReleaseName { name } => {
+            return show::key(global, &client.release_key_name(&name).await?);
+        }
+        Command::RestoreName { name } => {
+            return show::key(global, &client.restore_key_name(&name).await?);
         }
         Command::Destroy(destroy) => return destroy.run(client, global).await,
         Command::Update(update) => return update.run(client, global).await,

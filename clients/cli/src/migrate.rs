@@ -8,7 +8,7 @@ use clap::{Args, Subcommand, ValueHint};
 use client::Client;
 use crypto::key::file::{VaultBackup, VaultVersion};
 use model_types::limits::MIGRATED_VERSIONS_MAX;
-use model_types::{KeyName, migration_info};
+use model_types::{Family, KeyName, migration_info};
 use serde::Serialize;
 use wire::{Code, Export, MigrateKey, MigratedVersion, Span, Time, Word};
 
@@ -21,8 +21,9 @@ use crate::{CliError, GlobalOptions};
 pub enum Command {
     /// Copy transit keys from Vault or OpenBao, with all their versions
     ///
-    /// Reads the source from `VAULT_ADDR`, `VAULT_TOKEN`, `VAULT_CACERT` and `VAULT_NAMESPACE`, and
-    /// changes no key there. Repeat the command to copy new versions. The keys cannot be rotated
+    /// Reads the source from `VAULT_ADDR`, `VAULT_TOKEN`, `VAULT_CACERT`, `VAULT_NAMESPACE`,
+    /// `VAULT_CLIENT_CERT` and `VAULT_CLIENT_KEY`, and changes no key there.
+    /// Repeat the command to copy new versions. The keys cannot be rotated
     /// here until you run it with `--finish`. Requires the role `officer`.
     Vault(VaultMigration),
 }
@@ -35,9 +36,12 @@ pub struct VaultMigration {
     /// A key to copy; repeat for several; default: all keys of the mount
     #[arg(long = "key", value_name = "NAME", value_hint = ValueHint::Other)]
     keys: Vec<String>,
-    /// Read the output of `vault read transit/backup/NAME` from this file instead; `-` for stdin
+    /// Read the output of `vault read transit/backup/NAME`, for one or more keys, from this file instead; `-` for stdin
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with_all = ["keys", "mount"])]
     backup: Option<PathBuf>,
+    /// Give a key another name here; repeat for several
+    #[arg(long, value_name = "OLD=NEW", value_parser = old_and_new_name, value_hint = ValueHint::Other)]
+    rename: Vec<(String, String)>,
     /// Whether the material may leave this cluster: none, sealed or plaintext; default for new keys: none
     #[arg(long, value_name = "KIND", value_hint = ValueHint::Other)]
     export: Option<Export>,
@@ -89,8 +93,10 @@ impl VaultMigration {
         let target = Target { client, namespace: global.namespace_name(), recipient };
         let mut outcomes = Vec::new();
         if let Some(file) = &self.backup {
-            let backup = read_backup_file(file)?;
-            outcomes.push(outcome(&backup.name, self.copy(&target, &backup.name, &backup).await)?);
+            for backup in read_backup_file(file)? {
+                outcomes
+                    .push(outcome(&backup.name, self.copy(&target, &backup.name, &backup).await)?);
+            }
         } else {
             let vault = VaultServer::from_environment(&self.mount)?;
             let names =
@@ -110,10 +116,18 @@ impl VaultMigration {
         name: &str,
         backup: &VaultBackup,
     ) -> Result<CopiedKey, CliError> {
-        KeyName::check(name).map_err(|error| CliError::Rejected(error.to_string()))?;
+        let name = self.rename.iter().find(|(old, _)| old == name).map_or(name, |(_, new)| new);
+        KeyName::check(name).map_err(|error| {
+            CliError::Rejected(format!("{error}; choose another name with --rename OLD=NEW"))
+        })?;
+        if backup.algorithm.family() == Family::Rsa {
+            notice(format!(
+                "{name}: Strongroom decrypts only with OAEP; rewrap any `pkcs1v15` ciphertexts in Vault first"
+            ));
+        }
         let existing = match target.client.key(name).await {
             Err(error) if error.code() == Some(Code::NotFound) => None,
-            key => Some(key?),
+            key => Some(key?).filter(|key| !key.name_released),
         };
         let export = match (self.export, existing.as_ref().and_then(|key| key.export.as_ref())) {
             (Some(export), _) | (None, Some(&Word::Known(export))) => export,
@@ -184,6 +198,12 @@ impl VaultMigration {
             count(outcomes.len() as u64, "key")
         )))
     }
+}
+
+fn old_and_new_name(text: &str) -> Result<(String, String), String> {
+    let (old, new) = text.split_once('=').ok_or("must have the form OLD=NEW")?;
+    KeyName::check(new).map_err(|error| error.to_string())?;
+    Ok((old.to_owned(), new.to_owned()))
 }
 
 /// Keeps a rejection of one key as its outcome, and passes on any error that would affect all keys.

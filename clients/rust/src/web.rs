@@ -58,6 +58,14 @@ impl Proxy {
 impl Web {
     /// Creates a client that trusts the CAs in the file `ca`, or else the system trust store.
     pub fn new(ca: Option<&Path>) -> Result<Self, Error> {
+        Self::with_identity(ca, None)
+    }
+
+    /// Like [`Self::new`], with the files of a client certificate and of its key.
+    pub fn with_identity(
+        ca: Option<&Path>,
+        identity: Option<(&Path, &Path)>,
+    ) -> Result<Self, Error> {
         let (roots, roots_error) = match ca {
             Some(path) => {
                 (trust::custom_roots(&trust::read_checked(path, files::pem::certificates)?)?, None)
@@ -71,8 +79,17 @@ impl Web {
         let tls = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| Error::Local(error.to_string()))?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
+            .with_root_certificates(roots);
+        let tls = match identity {
+            None => tls.with_no_client_auth(),
+            Some((certificate, key)) => {
+                let chain = trust::read_checked(certificate, files::pem::certificates)?;
+                let key = trust::read_checked(key, files::pem::private_key)?;
+                let chain = trust::certificates(&chain, "the client certificate")?;
+                tls.with_client_auth_cert(chain, trust::private_key(&key)?)
+                    .map_err(|error| trust::client_certificate_error(&error))?
+            }
+        };
         let connector = Connector { tls: Arc::new(tls), limit: CONNECT_TIMEOUT };
         Ok(Self {
             connector,

@@ -90,7 +90,8 @@ async fn perform(context: &Context) -> Result<Markup> {
             })
         }
         "decrypt" => {
-            let ciphertext = Bytes64::parse(&text.split_whitespace().collect::<String>());
+            let ciphertext =
+                Bytes64::parse_ciphertext(&text.split_whitespace().collect::<String>());
             let ciphertext = ciphertext.map_err(|_| {
                 problem(
                     Code::InvalidArgument,

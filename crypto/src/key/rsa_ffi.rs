@@ -1,4 +1,4 @@
-//! The RSA operations that `aws-lc-rs` does not offer: any salt length, and any hash function.
+//! The RSA operations that `aws-lc-rs` does not offer: any salt length, and any hash functions.
 
 #![expect(unsafe_code, reason = "only AWS-LC's C interface has these parameters")]
 
@@ -9,13 +9,18 @@ use aws_lc_sys as ffi;
 use model_types::{HashFunction, SaltLength};
 use zeroize::Zeroizing;
 
-use super::secret;
+use super::{OaepOptions, secret};
 use crate::SecretBytes;
 use crate::evp::{md, succeeded};
 
 /// AWS-LC's values for [`SaltLength::Hash`] and [`SaltLength::Auto`].
 const SALT_AS_DIGEST: c_int = -1;
 const SALT_AUTO: c_int = -2;
+
+/// The two steps of AWS-LC's encryption or decryption.
+type Init = unsafe extern "C" fn(*mut ffi::EVP_PKEY_CTX) -> c_int;
+type Run =
+    unsafe extern "C" fn(*mut ffi::EVP_PKEY_CTX, *mut u8, *mut usize, *const u8, usize) -> c_int;
 
 /// How a digest is padded for an RSA signature.
 #[derive(Clone, Copy, Debug)]
@@ -50,7 +55,7 @@ impl RsaHandle {
         NonNull::new(key).map(Self)
     }
 
-    fn size(&self) -> usize {
+    pub(super) fn size(&self) -> usize {
         // SAFETY: the key is live.
         unsafe { ffi::RSA_size(self.0.as_ptr()) as usize }
     }
@@ -129,8 +134,21 @@ impl RsaHandle {
         })
     }
 
-    /// Decrypts with RSA-OAEP and an empty label. MGF1 uses the same hash function.
-    pub(super) fn decrypt(&self, hash: HashFunction, ciphertext: &[u8]) -> Option<SecretBytes> {
+    pub(super) fn encrypt(&self, options: &OaepOptions, plaintext: &[u8]) -> Option<Vec<u8>> {
+        let steps = (ffi::EVP_PKEY_encrypt_init as Init, ffi::EVP_PKEY_encrypt as Run);
+        self.oaep(steps, options, plaintext).map(|ciphertext| ciphertext.expose(<[u8]>::to_vec))
+    }
+
+    pub(super) fn decrypt(&self, options: &OaepOptions, ciphertext: &[u8]) -> Option<SecretBytes> {
+        self.oaep((ffi::EVP_PKEY_decrypt_init, ffi::EVP_PKEY_decrypt), options, ciphertext)
+    }
+
+    fn oaep(
+        &self,
+        (init, run): (Init, Run),
+        OaepOptions { hash, mask_hash, label }: &OaepOptions,
+        input: &[u8],
+    ) -> Option<SecretBytes> {
         let mut block = Zeroizing::new(vec![0; self.size()]);
         let mut length = block.len();
         // SAFETY: each pointer is checked before it is used, and both are freed once; the free
@@ -141,22 +159,39 @@ impl RsaHandle {
             let context =
                 if has_key { ffi::EVP_PKEY_CTX_new(key, ptr::null_mut()) } else { ptr::null_mut() };
             let is_ok = !context.is_null()
-                && ffi::EVP_PKEY_decrypt_init(context) == 1
+                && init(context) == 1
                 && ffi::EVP_PKEY_CTX_set_rsa_padding(context, ffi::RSA_PKCS1_OAEP_PADDING) == 1
-                && ffi::EVP_PKEY_CTX_set_rsa_oaep_md(context, md(hash)) == 1
-                && ffi::EVP_PKEY_CTX_set_rsa_mgf1_md(context, md(hash)) == 1
-                && ffi::EVP_PKEY_decrypt(
-                    context,
-                    block.as_mut_ptr(),
-                    &raw mut length,
-                    ciphertext.as_ptr(),
-                    ciphertext.len(),
-                ) == 1;
+                && ffi::EVP_PKEY_CTX_set_rsa_oaep_md(context, md(*hash)) == 1
+                && ffi::EVP_PKEY_CTX_set_rsa_mgf1_md(context, md(*mask_hash)) == 1
+                && (label.is_empty() || set_label(context, label))
+                && run(context, block.as_mut_ptr(), &raw mut length, input.as_ptr(), input.len())
+                    == 1;
             ffi::EVP_PKEY_CTX_free(context);
             ffi::EVP_PKEY_free(key);
             is_ok
         };
         block.get(..length).filter(|_| succeeded(is_ok)).map(secret)
+    }
+}
+
+/// Gives the context its own copy of an OAEP label.
+///
+/// # Safety
+///
+/// `context` must be live.
+unsafe fn set_label(context: *mut ffi::EVP_PKEY_CTX, label: &[u8]) -> bool {
+    // SAFETY: the copy has the label's length, and the context owns it only if the call succeeds.
+    unsafe {
+        let copy = ffi::OPENSSL_malloc(label.len()).cast::<u8>();
+        if copy.is_null() {
+            return false;
+        }
+        copy.copy_from_nonoverlapping(label.as_ptr(), label.len());
+        let is_set = ffi::EVP_PKEY_CTX_set0_rsa_oaep_label(context, copy, label.len()) == 1;
+        if !is_set {
+            ffi::OPENSSL_free(copy.cast());
+        }
+        is_set
     }
 }
 

@@ -82,8 +82,8 @@ impl Key {
         }
     }
 
-    /// Derives the key of a context as Vault does. Fails unless this key was migrated.
-    pub fn derive_migrated(&self, context: &[u8]) -> Result<SecretBytes, CryptoError> {
+    /// Derives the key of a context as Vault does.
+    pub fn derive_as_vault(&self, context: &[u8]) -> Result<SecretBytes, CryptoError> {
         self.vault_kdf(context, self.stored.len())
     }
 
@@ -105,11 +105,11 @@ impl Key {
         };
         let nonce = hmac::sign(&nonce_key, plaintext);
         let nonce = &nonce.as_ref()[..header.suite.nonce_len()];
-        encrypt_with(header, &self.derive_migrated(context)?, nonce, &[], plaintext)
+        encrypt_with(header, &self.derive_as_vault(context)?, nonce, &[], plaintext)
     }
 
     fn vault_kdf(&self, context: &[u8], bytes: usize) -> Result<SecretBytes, CryptoError> {
-        if self.vault.as_ref().ok_or(super::DAMAGED)?.kdf == KDF_COUNTER {
+        if self.vault.as_ref().is_some_and(|vault| vault.kdf == KDF_COUNTER) {
             // One round of NIST SP 800-108, counted from 0, for an output of 256 bits.
             let input = [&0_u32.to_be_bytes(), context, &256_u32.to_be_bytes()].concat();
             let key = self.stored.expose(|key| hmac::Key::new(hmac::HMAC_SHA256, key));

@@ -49,7 +49,8 @@ impl Key {
     /// Unwraps like [`Scheme::RsaAesKwp`], with any hash function for RSA-OAEP.
     pub fn unwrap_rsa_aes(&self, hash: HashFunction, wrapped: &[u8]) -> Option<SecretBytes> {
         let (block, wrapped) = wrapped.split_at_checked(self.algorithm.material().bytes.into())?;
-        let aes = self.rsa_handle()?.decrypt(hash, block)?;
+        let options = super::OaepOptions { hash, mask_hash: hash, label: Vec::new() };
+        let aes = self.decrypt_oaep_with(&options, block).ok()?;
         symmetric::unwrap(Some(&aes).filter(|aes| aes.len() == AES_BYTES)?, wrapped)
     }
 }

@@ -52,7 +52,9 @@ impl Dispatcher<Services> {
                 None
             };
             let key = handle.map(|it| view::access_key(view, it)).transpose()?.flatten();
-            Ok(key.map(|it| (it.namespace, it.principal)))
+            let Some(key) = key else { return Ok(None) };
+            let principal = key.acting_principal(view)?;
+            Ok(Some((key.namespace, principal)))
         };
         self.find(request, find).await
     }

@@ -16,6 +16,7 @@ use tracing::{debug, info, warn};
 
 use super::client::ClientInfo;
 use super::connection::{Connection, KnownCallers, ListenerState};
+use super::handshake_failures::HandshakeFailures;
 use super::idle::{Activity, Headroom};
 use super::options::ServeOptions;
 use super::paced::PacedStream;
@@ -57,6 +58,7 @@ pub async fn serve(
         protocol,
         handshake_timeout: options.handshake_timeout,
         shared: Arc::clone(&shared),
+        failures: HandshakeFailures::default(),
     });
     let tasks = TaskTracker::new();
     tokio::pin!(stop);
@@ -93,6 +95,7 @@ struct Acceptor {
     protocol: Arc<dyn StreamProtocol>,
     handshake_timeout: Duration,
     shared: Arc<ListenerState>,
+    failures: HandshakeFailures,
 }
 
 impl Acceptor {
@@ -122,9 +125,13 @@ impl Acceptor {
         slot: Arc<ConnectionPermit>,
         state: Arc<ConnectionState>,
     ) {
+        let addresses = stream.peer_addr().ok().zip(stream.local_addr().ok());
         let handshake = Box::pin(self.handshake(stream, &slot));
         let (stream, peer) = match timeout(self.handshake_timeout, handshake).await {
             Ok(Ok(accepted)) => accepted,
+            Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
+                return self.failures.log(&error, addresses);
+            }
             Ok(Err(error)) => return debug!(%error, "a TLS handshake failed"),
             Err(_) => return debug!("a TLS handshake took too long"),
         };

@@ -40,6 +40,16 @@ impl ServiceRequest for CreateAccessKey {
 requests! {
     |request, services, context|
 
+    /// Creates temporary credentials that act as the caller's login session.
+    CreateSessionAccessKey {
+        /// The AWS account id of the namespace in which the credentials are used.
+        account: u64,
+        name: String,
+    } -> ChangeResponse<CreatedAccessKey>,
+        on RequestTarget::Namespace,
+        services.access.create_session_access_key(context, (request.account, &request.name),
+            |id, epoch| services.keys.generate_access_key_secret(id, epoch));
+
     /// Lists the access keys of a namespace.
     ListAccessKeys { page: Page } -> ListPage<values::AccessKey>,
         on RequestTarget::Namespace, services.access.list_access_keys(context, &request.page);

@@ -132,6 +132,9 @@ pub struct MakeDataKey {
     /// The context, for a derived key.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub context: Vec<u8>,
+    /// The version that encrypts the data key; the primary one by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<Version>,
     pub recipient: Option<Recipient>,
     pub wrapped_only: bool,
 }
@@ -157,6 +160,7 @@ impl ServiceRequest for MakeDataKey {
                 &self.name,
                 (self.bits, self.allows_any_size),
                 (&self.aad, &self.context),
+                self.version,
             )
             .await?;
         sealing::data_key(generated, self.recipient.as_ref(), self.wrapped_only, context)

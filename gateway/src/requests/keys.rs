@@ -64,6 +64,14 @@ requests! {
         on &request.name,
         services.keys.transition_key(context, &request.name, request.report.step());
 
+    /// Lets a new key take the name of a key that is destroyed or scheduled for destruction.
+    ReleaseKeyName { name: KeyName } -> ChangeResponse<KeyDetails>,
+        on &request.name, services.keys.release_name(context, &request.name);
+
+    /// Gives a key the name back that another key took from it.
+    RestoreKeyName { name: KeyName } -> ChangeResponse<KeyDetails>,
+        on &request.name, services.keys.restore_name(context, &request.name);
+
     /// Schedules a key for destruction after a waiting period.
     ScheduleKeyDestruction {
         name: KeyName,

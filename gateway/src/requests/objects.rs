@@ -33,6 +33,14 @@ requests! {
         on RequestTarget::Namespace,
         services.keys.find_objects(context, &request.attributes, &request.page);
 
+    /// Returns the SHA-256 of a key's material.
+    ShowDigest {
+        name: KeyName,
+        /// Whether to hash a private key as PKCS#1 or SEC 1 instead of PKCS#8.
+        is_traditional: bool,
+    } -> [u8; 32],
+        on &request.name, services.keys.object_digest(context, &request.name, request.is_traditional);
+
     /// Exports the material of a key in the forms that KMIP uses.
     FetchObject { name: KeyName, options: FetchOptions } -> FetchedObject,
         on RequestAttributes::from(&request.name).sealed(request.options.wrapping.is_some()),

@@ -72,6 +72,7 @@ registry! {
         ImportTransitVersion, ShowWrappingKey, MigrateKey, ShowToken, CreateAccessKey, ListAccessKeys,
         RevokeAccessKey, PutAlias, ListAliases, ShowAlias, DeleteAlias, SetTags, CreateGrant,
         ListGrants, ShowGrant, FindGrants, RevokeGrant, RetireGrant, CreateUnnamedKey,
-        PutPolicyDocument, ShowPolicyDocument, DeleteKeyMaterial,
+        PutPolicyDocument, ShowPolicyDocument, DeleteKeyMaterial, ReleaseKeyName, RestoreKeyName,
+        DeleteTransitKey, CreateSessionAccessKey, ShowDigest,
     ]
 }

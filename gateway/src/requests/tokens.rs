@@ -37,9 +37,15 @@ requests! {
         services.access.revoke_token(context, request.id);
 
     /// Extends the lifetime of a bearer token.
-    RenewToken { id: TokenId, ttl: Option<values::Span> } -> ChangeResponse<messages::Token>,
+    RenewToken {
+        id: TokenId,
+        ttl: Option<values::Span>,
+        /// Whether the token may also expire sooner than before. This needs state format 6.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        may_shorten: bool,
+    } -> ChangeResponse<messages::Token>,
         on RequestTarget::Namespace,
-        services.access.renew_token(context, request.id, request.ttl);
+        services.access.renew_token(context, request.id, request.ttl, request.may_shorten);
 
     /// Describes one token or session.
     ShowToken { selector: TokenSelector } -> ReadResponse<TokenInfo>,

@@ -32,6 +32,10 @@ requests! {
         on &request.name,
         services.keys.trim_transit_key(context, &request.name, request.first_kept);
 
+    /// Schedules a key's destruction, and releases its name.
+    DeleteTransitKey { name: KeyName } -> ChangeResponse<KeyDetails>,
+        on &request.name, services.keys.delete_key(context, &request.name);
+
     /// Adds a version to an imported key.
     ImportTransitVersion { name: KeyName, import: WrappedImport } -> ChangeResponse<Key>,
         on &request.name,

@@ -39,6 +39,10 @@ enabled = false
 
 [kmip]
 listen = "[::]:5696"
+{{- if .kmip.certificateSecretName }}
+certificate = "/etc/strongroom/outbound/kmip.crt"
+key = "/etc/strongroom/outbound/kmip.key"
+{{- end }}
 {{- if (.api).proxy_protocol }}
 trusted_proxies = {{ toJson .api.trusted_proxies }}
 proxy_protocol = true
@@ -54,10 +58,16 @@ region = {{ toJson . }}
 {{- include "strongroom.proxies" . }}
 {{- end }}
 {{- if (.vault).enabled }}
+{{- $vault := .vault }}
 
 [vault]
 listen = "[::]:8200"
 mounts = {{ .vault.mounts | default (list "transit") | toJson }}
+{{- range $key := list "approle_mounts" "jwt_mounts" "kubernetes_mounts" }}
+{{- with index $vault $key }}
+{{ $key }} = {{ toJson . }}
+{{- end }}
+{{- end }}
 {{- with .vault.kv_mount }}
 kv_mount = {{ toJson . }}
 {{- end }}

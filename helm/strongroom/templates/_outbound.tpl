@@ -1,4 +1,4 @@
-{{/* The credentials that nodes present to other services, as sources of a projected volume. Empty if there are none. */}}
+{{/* The credentials that nodes present to other services and to KMIP clients, as sources of a projected volume. Empty if there are none. */}}
 {{- define "strongroom.outbound.sources" -}}
 {{- with (.Values.outbound).proxySecretName }}
 - secret:
@@ -9,6 +9,11 @@
 - secret:
     name: {{ quote . }}
     items: [{key: tls.crt, path: sinks.crt}, {key: tls.key, path: sinks.key}]
+{{- end }}
+{{- with (.Values.kmip).certificateSecretName }}
+- secret:
+    name: {{ quote . }}
+    items: [{key: tls.crt, path: kmip.crt}, {key: tls.key, path: kmip.key}]
 {{- end }}
 {{- range $index, $reviewer := (.Values.access).reviewers }}
 - secret:

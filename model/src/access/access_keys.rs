@@ -62,6 +62,10 @@ pub struct CreateAccessKey {
     pub region: String,
 }
 
+/// Creates temporary credentials that act as the login session which is their holder, and end with it.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct CreateSessionAccessKey(pub CreateAccessKey);
+
 /// Deletes an access key and its secret.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct RevokeAccessKey {
@@ -115,6 +119,14 @@ impl AccessKey {
             KeyId(id.0),
             KeyName::new(format!("{SECRET_KEY_PREFIX}{id}")).expect("ids are hexadecimal"),
         )
+    }
+
+    /// The principal as which requests with this access key act. If the key belongs to a login
+    /// session, that is the session's subject.
+    pub fn acting_principal(&self, records: &dyn Records) -> Result<Principal, StateReadError> {
+        let Principal::Token(id) = self.principal else { return Ok(self.principal.clone()) };
+        let session = view::token_details(records, id)?.and_then(|token| token.session);
+        Ok(session.map_or_else(|| self.principal.clone(), |session| session.principal))
     }
 
     pub(super) fn deleted_at(&self) -> Option<Time> {

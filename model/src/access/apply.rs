@@ -34,6 +34,8 @@ impl ApplyContext<'_> {
             AccessChange::RevokeSecret(it) => self.revoke_secret(it),
             AccessChange::RegisterCertificate(it) => self.register_certificate(it),
             AccessChange::CreateAccessKey(it) => self.create_access_key(it),
+            AccessChange::CreateSessionAccessKey(it) => self.create_access_key(&it.0),
+            AccessChange::SetTokenLifetime(it) => self.set_token_lifetime(&it.0),
             AccessChange::RevokeAccessKey(it) => self.revoke_access_key(it),
             AccessChange::PutGrant(it) => self.put_grant(it),
             AccessChange::RevokeGrant(it) => self.revoke_grant(it),

@@ -19,7 +19,8 @@ impl AccessChange {
                 [it.0.audit_details(), vec![("renewable", text(true))]].concat()
             }
             Self::RedeemLink(it) => it.session.audit_details(),
-            Self::RenewToken(it) => vec![("token", text(it.id)), ("ttl", span(Some(it.ttl)))],
+            Self::RenewToken(it) => renewal_details(it),
+            Self::SetTokenLifetime(it) => renewal_details(&it.0),
             Self::RecoverAccess(it) => {
                 vec![("number", text(it.number)), ("ttl", span(Some(it.ttl)))]
             }
@@ -63,12 +64,8 @@ impl AccessChange {
                     ("expires_at", it.expires_at.and_then(|at| text(at.0))),
                 ]
             }
-            Self::CreateAccessKey(it) => vec![
-                ("access_key", Some(AccessKey::format_id(it.id, it.session_digest.is_some()))),
-                ("subject", text(it.holder.principal())),
-                ("roles", it.holder.new_roles()),
-                ("expires_at", it.expires_at.and_then(|at| text(at.0))),
-            ],
+            Self::CreateAccessKey(it) => access_key_details(it),
+            Self::CreateSessionAccessKey(it) => access_key_details(&it.0),
             Self::RevokeAccessKey(it) => vec![("access_key_suffix", text(it.handle))],
             Self::PutGrant(it) => vec![
                 ("grant", text(it.0.id)),
@@ -116,4 +113,17 @@ impl IssueToken {
             ("secret_id", session.and_then(|it| it.secret).and_then(text)),
         ]
     }
+}
+
+fn renewal_details(renewal: &super::RenewToken) -> Details {
+    vec![("token", text(renewal.id)), ("ttl", span(Some(renewal.ttl)))]
+}
+
+fn access_key_details(key: &super::CreateAccessKey) -> Details {
+    vec![
+        ("access_key", Some(AccessKey::format_id(key.id, key.session_digest.is_some()))),
+        ("subject", text(key.holder.principal())),
+        ("roles", key.holder.new_roles()),
+        ("expires_at", key.expires_at.and_then(|at| text(at.0))),
+    ]
 }

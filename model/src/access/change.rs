@@ -9,7 +9,7 @@ use model_types::{
 use serde::{Deserialize, Serialize};
 
 use super::state::{Binding, Machine, Token, TokenDetails};
-use super::{CreateAccessKey, PutGrant, RevokeAccessKey, RevokeGrant};
+use super::{CreateAccessKey, CreateSessionAccessKey, PutGrant, RevokeAccessKey, RevokeGrant};
 use crate::machine::details::{SensitiveFields, field};
 use crate::machine::{Principal, RoleHolder, changes};
 
@@ -47,6 +47,9 @@ changes! {
             sensitive [change.0.sensitive_fields()];
         CreateAccessKey -> TokenId, since 5, reserve false, text true,
             sensitive [field("name", &change.name)];
+        CreateSessionAccessKey -> TokenId, since 6, reserve false, text true,
+            sensitive [field("name", &change.0.name)];
+        SetTokenLifetime -> (), since 6, reserve false, text false, sensitive [];
         RevokeAccessKey -> (), since 5, reserve true, text false, sensitive [];
         PutGrant -> (), since 5, reserve false, text true, sensitive [];
         RevokeGrant -> (), since 5, reserve true, text false, sensitive [];
@@ -138,6 +141,10 @@ pub struct RenewToken {
     pub id: TokenId,
     pub ttl: Span,
 }
+
+/// Makes a token expire after exactly this time, as a renewal through Vault's API does.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct SetTokenLifetime(pub RenewToken);
 
 /// Issues an emergency token with every role, to recover lost admin access. The node that proposes
 /// this command must have verified that the cluster's operators signed their approval.

@@ -254,11 +254,7 @@ impl ApplyContext<'_> {
             .into());
         }
         let grant = Grant { revision: self.revision, ..new.clone() };
-        for index in grant.index_records() {
-            self.draft.put(index, &grant.record());
-        }
-        self.draft.put(grant.record(), &grant);
-        self.schedule_expiry(grant.expires_at, grant.record());
+        self.put_records_of(&grant);
         // The privilege-escalation check for a machine's new credential depends on its grants.
         if let Principal::Machine(_) = grant.grantee {
             self.bump_account_revision(&grant.grantee)?;
@@ -307,6 +303,27 @@ impl ApplyContext<'_> {
             self.remove_records_of(&parse(&record, &value)?);
         }
         Ok(())
+    }
+
+    /// Stores the grants on a renamed key under its new name.
+    pub(crate) fn move_grants(
+        &mut self,
+        (namespace, old_name): (&Namespace, &KeyName),
+        new_name: &KeyName,
+    ) -> Result<(), ApplyError> {
+        for old in key_grants(&self.draft, (namespace, Some(old_name)), None, None, usize::MAX)? {
+            self.remove_records_of(&old);
+            self.put_records_of(&Grant { key: new_name.clone(), ..old });
+        }
+        Ok(())
+    }
+
+    fn put_records_of(&mut self, grant: &Grant) {
+        for index in grant.index_records() {
+            self.draft.put(index, &grant.record());
+        }
+        self.draft.put(grant.record(), grant);
+        self.schedule_expiry(grant.expires_at, grant.record());
     }
 
     fn remove_records_of(&mut self, grant: &Grant) {

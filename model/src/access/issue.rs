@@ -32,7 +32,8 @@ impl ApplyContext<'_> {
             let is_roleless_child = details.is_of_cluster && details.session.is_none();
             let max =
                 if is_roleless_child { ROLELESS_CHILDREN_MAX } else { PRINCIPAL_SESSIONS_MAX };
-            if self.descendant_ids(&principal)?.len() >= max as usize {
+            let is_full = self.descendant_ids(&principal)?.len() >= max as usize;
+            if is_full && !self.evict_session(&principal, &details)? {
                 let message = format!("{principal} has {max} sessions or children");
                 return Err(Reject::QuotaExceeded(message).into());
             }
@@ -55,6 +56,36 @@ impl ApplyContext<'_> {
         Ok(Receipt::Token(Box::new(token)))
     }
 
+    /// Makes room for a `new` session by ending the principal's least recently used one, so that
+    /// frequent logins cannot lock the principal out. Returns whether a session was ended.
+    fn evict_session(
+        &mut self,
+        principal: &Principal,
+        new: &TokenDetails,
+    ) -> Result<bool, ApplyError> {
+        if new.session.is_none() || !self.has_format_6()? {
+            return Ok(false);
+        }
+        let mut candidates = Vec::new();
+        for id in self.descendant_ids(principal)?.into_iter().filter(|id| !new.parents.contains(id))
+        {
+            if let Some(token) = view::token(&self.draft, id)? {
+                let used_at = crate::view::token_use(&self.draft, id)?.unwrap_or(token.created_at);
+                candidates.push((used_at, id));
+            }
+        }
+        candidates.sort_unstable();
+        for (_, id) in candidates {
+            if view::token_details(&self.draft, id)?.is_some_and(|old| old.session.is_some()) {
+                self.revoke_token(id)?;
+                let details = [("token", id.to_string()), ("subject", principal.to_string())];
+                self.append(self.event("evict_session", details));
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     pub(super) fn redeem_link(&mut self, it: &RedeemLink) -> Result<Receipt, ApplyError> {
         let link = view::token(&self.draft, it.link)?.ok_or(Reject::Revoked)?;
         self.remove_token(&link)?;
@@ -75,6 +106,16 @@ impl ApplyContext<'_> {
         let new_expiry =
             parent.flatten().and_then(|it| it.expires_at).unwrap_or(new_expiry).min(new_expiry);
         token.expires_at = token.expires_at.map(|end| end.max(new_expiry));
+        self.put_token(&token);
+        Ok(Receipt::Done)
+    }
+
+    /// Like [`Self::renew_token`], but can also make the token expire sooner.
+    pub(super) fn set_token_lifetime(&mut self, it: &RenewToken) -> Result<Receipt, ApplyError> {
+        self.renew_token(it)?;
+        let token = view::token(&self.draft, it.id)?;
+        let mut token = token.ok_or_else(|| Reject::not_found(Noun::TOKEN, it.id))?;
+        token.expires_at = token.expires_at.map(|end| end.min(self.now.plus(it.ttl)));
         self.put_token(&token);
         Ok(Receipt::Done)
     }

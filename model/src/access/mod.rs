@@ -19,7 +19,10 @@ mod tokens;
 pub(crate) mod view;
 
 pub(crate) use access_keys::SECRET_KEY_PREFIX;
-pub use access_keys::{AWS_FORMAT, AccessKey, AccessKeyHandle, CreateAccessKey, RevokeAccessKey};
+pub use access_keys::{
+    AWS_FORMAT, AccessKey, AccessKeyHandle, CreateAccessKey, CreateSessionAccessKey,
+    RevokeAccessKey,
+};
 pub use change::*;
 pub use grants::{Grant, GrantConstraints, GrantParty, Grantor, PutGrant, RevokeGrant};
 pub use state::*;

@@ -97,6 +97,29 @@ impl ApplyContext<'_> {
         Ok(Receipt::Put(PutOutcome { revision: self.revision, is_new: before.is_none() }))
     }
 
+    /// Removes a key from every rule's exemptions, which would otherwise pass to the next key of
+    /// that name.
+    pub(crate) fn drop_exemptions(&mut self, key: &Scope) -> Result<(), ApplyError> {
+        let namespace = key.namespace().cloned().map(Scope::Namespace);
+        for scope in namespace.into_iter().chain([Scope::Cluster]) {
+            for mut rule in view::approval_rules(&self.draft, &scope)? {
+                if !rule.exempt.iter().any(|(_, keys)| keys.contains(key)) {
+                    continue;
+                }
+                for (_, keys) in &mut rule.exempt {
+                    keys.retain(|exempt| exempt != key);
+                }
+                rule.exempt.retain(|(_, keys)| !keys.is_empty());
+                self.put_approval_rule(&PutApprovalRule {
+                    scope: scope.clone(),
+                    rule,
+                    expected: None,
+                })?;
+            }
+        }
+        Ok(())
+    }
+
     fn delete_approval_rule(
         &mut self,
         DeleteApprovalRule { scope, id, expected }: &DeleteApprovalRule,

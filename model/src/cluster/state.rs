@@ -19,10 +19,15 @@ use trust::Operators;
 /// 5. More options for issuers and sinks; key versions that are published before they sign;
 ///    accepted exposures; the `serve_on` setting; raw and opaque keys, attributes, KMIP objects and
 ///    registered client certificates; sign-in links; approvals.
+/// 6. Key names that can be used again; rotation schedules that do not restart; temporary AWS
+///    credentials; eviction of old sessions; larger KMIP objects.
 ///
-/// Formats 1 to 5 are released, so their bytes and semantics must never change. The first change
-/// that stores a new kind of data raises this constant to 6 and adds an item to the list.
-pub const FORMAT: u16 = 5;
+/// Formats 1 to 5 are released, so their bytes and semantics must never change. Format 6 can grow
+/// until it is released.
+pub const FORMAT: u16 = 6;
+
+/// The state format that release 0.4 introduces.
+pub const FORMAT_6: u16 = 6;
 
 /// The oldest state format that this build supports. Every Raft log starts in this format and is
 /// upgraded by [`crate::SwitchFormat`] entries, so replay uses the original semantics.

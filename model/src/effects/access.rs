@@ -18,11 +18,8 @@ pub(super) fn effects(
     Ok(match change {
         AccessChange::IssueToken(token) => new_token(token),
         AccessChange::IssueRenewableToken(token) => new_token(&token.0),
-        AccessChange::RenewToken(renewal) => {
-            let session = view::token_details(records, renewal.id)?.and_then(|token| token.session);
-            let principal = session.map_or(Principal::Token(renewal.id), |session| session.principal);
-            new_credential(records, &principal)?
-        }
+        AccessChange::RenewToken(renewal) => renewed(records, renewal)?,
+        AccessChange::SetTokenLifetime(lifetime) => renewed(records, &lifetime.0)?,
         AccessChange::CreateSecret(secret) => {
             new_credential(records, &Principal::Machine(secret.machine))?
         }
@@ -57,6 +54,7 @@ pub(super) fn effects(
         | AccessChange::RevokeAccessKey(_)
         | AccessChange::RevokeGrant(_)
         // These come from the cluster or its operators, or give their caller no new access.
+        | AccessChange::CreateSessionAccessKey(_)
         | AccessChange::RecordFounding(_)
         | AccessChange::ReplaceFirstToken(_)
         | AccessChange::ClaimFirstToken(_)
@@ -105,4 +103,13 @@ fn new_credential(
 
 fn widens(scopes: impl IntoIterator<Item = Scope>) -> ScopedEffects {
     scopes.into_iter().map(|scope| (scope, Effect::WidenAccess)).collect()
+}
+
+fn renewed(
+    records: &dyn Records,
+    renewal: &crate::RenewToken,
+) -> Result<ScopedEffects, StateReadError> {
+    let session = view::token_details(records, renewal.id)?.and_then(|token| token.session);
+    let principal = session.map_or(Principal::Token(renewal.id), |session| session.principal);
+    new_credential(records, &principal)
 }

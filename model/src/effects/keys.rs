@@ -30,9 +30,15 @@ pub(super) fn effects(
         }
         Err(ApplyError::Unreadable(error)) => return Err(error),
     };
-    if let Some(after) = written::<Key>(&changes, &at::key(namespace, name))? {
+    let mut after = written::<Key>(&changes, &at::key(namespace, name))?;
+    // A key that gets its former name back is stored under that name.
+    if let (None, Some(former)) = (&after, stored.as_ref().and_then(Key::former_name)) {
+        after = written(&changes, &at::key(namespace, former))?;
+    }
+    if let Some(after) = after {
         result.expires_at = after.lifecycle.expires_at;
-        if let Some(before) = stored {
+        // A new key may have taken the name of the stored one.
+        if let Some(before) = stored.filter(|stored| stored.id == after.id) {
             let before = before.as_of(now);
             effects.extend(key_effects(&before, &after));
             effects.extend(record_effects(records, &changes, &before, &after)?);
@@ -156,6 +162,7 @@ fn key_effects(before: &Key, after: &Key) -> Vec<Effect> {
         (new.rules.is_policy_only && !old.rules.is_policy_only, Effect::Disable),
         (new.rules.is_policy_only != old.rules.is_policy_only, Effect::WidenAccess),
         (before.deletion_protection && !after.deletion_protection, Effect::RemoveSafeguard),
+        (after.is_name_released() && !before.is_name_released(), Effect::RemoveSafeguard),
         (new.destruction_unused_for < old.destruction_unused_for, Effect::RemoveSafeguard),
         (is_lower(old.limits.uses, new.limits.uses), Effect::RemoveSafeguard),
         (is_lower(old.limits.bytes, new.limits.bytes), Effect::RemoveSafeguard),

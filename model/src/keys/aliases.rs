@@ -132,6 +132,17 @@ impl ApplyContext<'_> {
         self.save_key_with_receipt(key)
     }
 
+    /// Stores a renamed key's new name in its aliases.
+    pub(super) fn update_aliases(&mut self, key: &Key) -> Result<(), ApplyError> {
+        for name in alias_names(&self.draft, key.id)? {
+            if let Some(old) = alias(&self.draft, &key.namespace, &name)? {
+                let new = Alias { key: key.name.clone(), ..old };
+                self.draft.put(record(&key.namespace, &name), &new);
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn drop_aliases(&mut self, key: &Key) -> Result<(), ApplyError> {
         for name in alias_names(&self.draft, key.id)? {
             self.remove_alias(key, &name);

@@ -74,7 +74,20 @@ impl ApplyContext<'_> {
             KeyChange::CreateTaggedKey(it) => self.create_tagged_key(it),
             KeyChange::DeleteMaterial(it) => self.delete_imported_material(&it.target),
             KeyChange::PutTransitKey(it) => self.put_transit_key(it),
+            KeyChange::ReleaseName(it) => self.release_name(&it.target),
+            KeyChange::RestoreName(it) => self.restore_name(&it.target),
+            KeyChange::DeleteKey(it) => self.delete_key(&it.target),
+            KeyChange::RestoreDeletedKey(it) => self.restore_deleted_key(it),
+            KeyChange::RotateOnDemand(it) => self.rotate_on_demand(&it.0),
         }
+    }
+
+    fn rotate_on_demand(&mut self, rotation: &RotateKey) -> Result<Receipt, ApplyError> {
+        let key = self.key_to_rotate(rotation)?;
+        let id = key.id;
+        let schedule = key.rotation;
+        self.rotate_to_next_version(key, &rotation.wrapped)?;
+        self.save_key_with_receipt(Key { rotation: schedule, ..self.load_key(id)? })
     }
 
     fn stage_version(&mut self, rotation: &RotateKey) -> Result<Receipt, ApplyError> {
@@ -83,6 +96,7 @@ impl ApplyContext<'_> {
         self.add_version(key.id, KeyVersion::new(next, Some(wrapped), self.now, self.revision))?;
         self.draft.put(at::staged(key.id, next), &Staging::Waiting);
         key.lifecycle.latest = Some(next);
+        self.note_new_version(&mut key, next)?;
         self.save_key_with_receipt(key)
     }
 

@@ -116,6 +116,10 @@ impl Attribute {
         self.name == Self::NAME
     }
 
+    pub(crate) fn total_bytes(attributes: &[Self]) -> usize {
+        attributes.iter().map(|it| it.name.len() + it.value.len()).sum()
+    }
+
     /// Checks a key's attributes against the limits.
     pub fn check_all(attributes: &[Self]) -> Result<(), AttributeError> {
         if attributes.len() > ATTRIBUTES_MAX {
@@ -126,7 +130,7 @@ impl Attribute {
         if !attributes.iter().all(|it| is_valid(&it.name)) {
             return Err(AttributeError::InvalidName);
         }
-        let bytes: usize = attributes.iter().map(|it| it.name.len() + it.value.len()).sum();
+        let bytes = Self::total_bytes(attributes);
         if bytes > ATTRIBUTES_BYTES_MAX {
             return Err(AttributeError::TooLarge(bytes));
         }

@@ -11,7 +11,10 @@ use super::lifecycle::{ImportMetadata, LIFECYCLE_FORMAT, LifecyclePatch};
 use super::state::{Key, KeyTraits, KeyVersion, WrappedMaterial};
 use super::step::LifecycleStep;
 use super::transit::TransitProperties;
-use super::{CreateTaggedKey, DeleteAlias, PutAlias, SetTags};
+use super::{
+    CreateTaggedKey, DeleteAlias, DeleteKey, PutAlias, ReleaseName, RestoreDeletedKey, RestoreName,
+    SetTags,
+};
 use crate::machine::details::field;
 use crate::machine::{Receipt, changes};
 use crate::operations::Usage;
@@ -65,6 +68,11 @@ changes! {
         CreateTaggedKey -> Key, since 5, reserve false, text true,
             sensitive [change.key.sensitive_fields()];
         DeleteMaterial -> Key, since 5, reserve true, text false, sensitive [];
+        ReleaseName -> Key, since 6, reserve false, text false, sensitive [];
+        RestoreName -> Key, since 6, reserve false, text false, sensitive [];
+        DeleteKey -> Key, since 6, reserve true, text false, sensitive [];
+        RestoreDeletedKey -> Key, since 6, reserve false, text false, sensitive [];
+        RotateOnDemand -> Key, since 6, reserve false, text false, sensitive [];
     }
 }
 
@@ -81,6 +89,11 @@ impl KeyChange {
             }
             Self::CreateObject(it) => return (&it.object.key.namespace, &it.object.key.name, None),
             Self::CreateTaggedKey(it) => return (&it.key.namespace, &it.key.name, None),
+            Self::ReleaseName(it) => (&it.target, None),
+            Self::RestoreName(it) => (&it.target, None),
+            Self::DeleteKey(it) => (&it.target, None),
+            Self::RestoreDeletedKey(it) => (&it.target, None),
+            Self::RotateOnDemand(it) => (&it.0.target, None),
             Self::PutAlias(it) => (&it.target, None),
             Self::DeleteAlias(it) => (&it.target, None),
             Self::SetTags(it) => (&it.target, None),
@@ -118,6 +131,13 @@ pub struct KeyChangeTarget {
     pub namespace: Namespace,
     pub name: KeyName,
     pub revision: Option<Revision>,
+}
+
+impl KeyChangeTarget {
+    /// The target of a change's later steps, after its first step has checked the revision.
+    pub(super) fn at_any_revision(&self) -> Self {
+        Self { revision: None, ..self.clone() }
+    }
 }
 
 /// Creates a key with its first version.
@@ -312,6 +332,10 @@ pub struct StoreChain {
 /// is the second step.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct StageVersion(pub RotateKey);
+
+/// Rotates a key and keeps the date of its next automatic rotation, as AWS KMS does.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct RotateOnDemand(pub RotateKey);
 
 /// Records that a key's owner accepts the risk from all HSM losses, cluster restores and recoveries
 /// so far. The key is then no longer reported as needing attention because of them.

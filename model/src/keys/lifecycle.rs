@@ -3,6 +3,7 @@
 use model_types::{KeyId, Revision, Span, State, Time, Version};
 use serde::{Deserialize, Serialize};
 
+use super::names::NameStatus;
 use super::transit::TransitProperties;
 use crate::machine::Principal;
 
@@ -40,6 +41,20 @@ pub struct KeyLifecycle {
     /// Stored after this struct, whose encoding is fixed by state format 4.
     #[serde(skip)]
     pub transit: TransitProperties,
+    /// Stored after `transit`.
+    #[serde(skip)]
+    pub extensions: KeyExtensions,
+}
+
+/// The key attributes that state format 6 added.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+pub struct KeyExtensions {
+    pub name: NameStatus,
+    /// The first version that was added in state format 6. Where Vault's API gave other results than
+    /// Vault in release 0.3, the versions before this one keep those results.
+    pub follows_vault_from: Option<Version>,
+    /// Whether the key has made an HMAC through Vault's API, although that is not its purpose.
+    pub has_made_hmacs: bool,
 }
 
 /// The access control state of a single key.

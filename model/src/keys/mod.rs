@@ -10,6 +10,7 @@ pub(crate) mod follow_up;
 mod given;
 mod import_key;
 mod lifecycle;
+mod names;
 mod notification;
 mod progress;
 pub(crate) mod record_keys;
@@ -34,18 +35,19 @@ pub use change::{
     AcceptExposure, AmendKey, BeginImport, CancelKeyDestruction, CancelVersionDestruction,
     CreateKey, CreateKeyWith, CreateObject, DeleteMaterial, DisableKey, DisableVersion, EnableKey,
     EnableVersion, ImportMaterial, KeyChange, KeyChangeTarget, KeyPatch, NewObject, PutTransitKey,
-    RestoreKey, RestoreKeyWith, RevokeObject, RotateKey, ScheduleKeyDestruction,
+    RestoreKey, RestoreKeyWith, RevokeObject, RotateKey, RotateOnDemand, ScheduleKeyDestruction,
     ScheduleVersionDestruction, SetAttributes, SetPrimary, StageVersion, StoreChain, TakeStep,
     UpdateKey,
 };
 pub use findings::KeyPosture;
 pub use follow_up::FollowUp;
 pub use lifecycle::{
-    Compromise, Edit, ImportMetadata, KeyLifecycle, KeyRules, LIFECYCLE_FORMAT, LifecyclePatch,
-    Limits, Phase, Retirement, STAGING_FORMAT, Transition,
+    Compromise, Edit, ImportMetadata, KeyExtensions, KeyLifecycle, KeyRules, LIFECYCLE_FORMAT,
+    LifecyclePatch, Limits, Phase, Retirement, STAGING_FORMAT, Transition,
 };
 #[cfg(test)]
 pub(crate) use lifecycle::{LegacyKeyScan, Staging};
+pub use names::{DeleteKey, NameStatus, ReleaseName, RestoreDeletedKey, RestoreName};
 pub use notification::KeyNotification;
 pub use progress::BulkRotationProgress;
 pub use residual_copies::{Deletion, ResidualCopies};

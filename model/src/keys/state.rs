@@ -10,7 +10,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::attributes::KMIP_FORMAT;
-use super::lifecycle::{ImportMetadata, KeyLifecycle, LIFECYCLE_FORMAT, Phase};
+use super::lifecycle::{ImportMetadata, KeyExtensions, KeyLifecycle, LIFECYCLE_FORMAT, Phase};
 use super::transit::{TRANSIT_FORMAT, TransitProperties};
 
 /// The first state format with derived keys.
@@ -270,6 +270,9 @@ impl Key {
 
     /// The first state format that can store this key.
     pub(crate) fn since_format(&self) -> u16 {
+        if self.lifecycle.extensions != KeyExtensions::default() {
+            return crate::FORMAT_6;
+        }
         let is_plain = self.lifecycle.transit == TransitProperties::default();
         let transit = if is_plain { 1 } else { TRANSIT_FORMAT };
         self.traits.since_format().max(self.algorithm.material().since_format).max(transit)
@@ -280,7 +283,13 @@ impl Key {
         // Clients hold the bytes of these keys, or ciphertexts that do not name a version.
         let is_unversioned =
             self.traits.is_kmip_object || matches!(self.purpose, Purpose::Raw | Purpose::Opaque);
-        is_unversioned || self.is_rotated_by_its_owner() || self.has_relying_parties()
+        // In Vault, every key can make HMACs, which programs store and search for.
+        let may_have_hmacs =
+            self.lifecycle.transit.migration.is_some() || self.lifecycle.extensions.has_made_hmacs;
+        is_unversioned
+            || may_have_hmacs
+            || self.is_rotated_by_its_owner()
+            || self.has_relying_parties()
     }
 }
 

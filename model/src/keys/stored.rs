@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use model_types::{Algorithm, KeyId, KeyName, Label, Namespace, Purpose, Revision, Time, Version};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::lifecycle::{ImportMetadata, KeyLifecycle, Phase};
+use super::lifecycle::{ImportMetadata, KeyExtensions, KeyLifecycle, Phase};
 use super::state::{Key, KeyState, KeyTraits, KeyVersion, Rotation, WrappedMaterial};
 use super::transit::TransitProperties;
 
@@ -43,6 +43,7 @@ enum StoredTraits<'a> {
     ExportableHsm,
     WithLife(KeyTraits, Cow<'a, KeyLifecycle>),
     WithTransit(KeyTraits, Cow<'a, KeyLifecycle>, TransitProperties),
+    WithExtensions(KeyTraits, Cow<'a, KeyLifecycle>, TransitProperties, Cow<'a, KeyExtensions>),
 }
 
 impl Serialize for Key {
@@ -53,6 +54,14 @@ impl Serialize for Key {
                 Some(1) => StoredTraits::Exportable,
                 Some(2) => StoredTraits::Hsm,
                 Some(3) => StoredTraits::ExportableHsm,
+                Some(_) | None if self.lifecycle.extensions != KeyExtensions::default() => {
+                    StoredTraits::WithExtensions(
+                        self.traits,
+                        Cow::Borrowed(&self.lifecycle),
+                        self.lifecycle.transit,
+                        Cow::Borrowed(&self.lifecycle.extensions),
+                    )
+                }
                 Some(_) | None if self.lifecycle.transit == TransitProperties::default() => {
                     StoredTraits::WithLife(self.traits, Cow::Borrowed(&self.lifecycle))
                 }
@@ -95,6 +104,10 @@ impl<'de> Deserialize<'de> for Key {
             StoredTraits::WithLife(traits, lifecycle) => (traits, lifecycle.into_owned()),
             StoredTraits::WithTransit(traits, lifecycle, transit) => {
                 (traits, KeyLifecycle { transit, ..lifecycle.into_owned() })
+            }
+            StoredTraits::WithExtensions(traits, lifecycle, transit, extensions) => {
+                let extensions = extensions.into_owned();
+                (traits, KeyLifecycle { transit, extensions, ..lifecycle.into_owned() })
             }
         };
         Ok(Self {

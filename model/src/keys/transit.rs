@@ -55,6 +55,18 @@ impl Key {
         self.lifecycle.transit.migration.filter(|it| version <= it.last_version)
     }
 
+    /// Whether `version` gives Vault's results, and not those of release 0.3, where they differ.
+    pub fn follows_vault(&self, version: Version) -> bool {
+        self.lifecycle.extensions.follows_vault_from.is_some_and(|first| first <= version)
+    }
+
+    /// Whether `version` derives the keys of contexts as Vault does. For an imported signing key this
+    /// gives the same public keys in both systems.
+    pub fn derives_as_vault(&self, version: Version) -> bool {
+        let is_imported_signer = self.algorithm == Algorithm::Ed25519 && self.traits.is_imported();
+        self.migration_of(version).is_some() || (is_imported_signer && self.follows_vault(version))
+    }
+
     /// Whether the key came from Vault, and its migration is not finished.
     pub fn is_migrating(&self) -> bool {
         self.lifecycle.transit.migration.is_some_and(|it| !it.is_finished)

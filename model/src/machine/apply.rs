@@ -16,6 +16,7 @@ use super::principal::Principal;
 use super::receipt::Receipt;
 use super::records::{Changes, Records, StateReadError, read};
 use super::reject::Reject;
+use super::tables;
 use crate::at;
 use crate::cluster::FORMAT_OLDEST;
 
@@ -23,6 +24,17 @@ use crate::cluster::FORMAT_OLDEST;
 /// best with records of up to 4 KiB. The difference leaves room for the record to gain timestamps
 /// later, or to be embedded in a stored command result.
 const RECORD_BYTES_MAX: usize = 3_900;
+/// From state format 6 on, the limit for the records in [`LARGE_RECORD_TABLES`].
+const LARGE_RECORD_BYTES_MAX: usize = 20 * 1024;
+/// The tables whose records can contain a credential's groups, or the material of an opaque key.
+/// Few of them are large.
+const LARGE_RECORD_TABLES: [u8; 5] = [
+    tables::TOKEN_DETAILS,
+    tables::KEY_GRANT,
+    tables::GROUP_OBSERVATION,
+    tables::APPROVAL,
+    tables::VERSION,
+];
 
 /// What a command does to the state and to the audit log.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
@@ -173,11 +185,21 @@ impl ApplyContext<'_> {
     /// commands are not checked, so that disabling a key or revoking access never fails because of
     /// size. The limit leaves room for what they add.
     fn check_record_size(&self, command: &Command) -> Result<(), ApplyError> {
-        let bytes = self.draft.largest_record_size();
-        if command.change.stores_caller_text() && bytes > RECORD_BYTES_MAX {
-            let message =
-                format!("the record takes {bytes} bytes, but must take at most {RECORD_BYTES_MAX}");
-            return Err(Reject::Invalid(message).into());
+        if !command.change.stores_caller_text() {
+            return Ok(());
+        }
+        // A key's attributes have a limit of their own.
+        let sizes = self.draft.record_sizes().filter(|(table, _)| *table != tables::KEY_ATTRIBUTES);
+        let mut oversized: Vec<_> = sizes.filter(|(_, bytes)| *bytes > RECORD_BYTES_MAX).collect();
+        oversized.sort_unstable_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));
+        for (table, bytes) in oversized {
+            let may_be_large = LARGE_RECORD_TABLES.contains(&table) && self.has_format_6()?;
+            let max = if may_be_large { LARGE_RECORD_BYTES_MAX } else { RECORD_BYTES_MAX };
+            if bytes > max {
+                let message =
+                    format!("the record takes {bytes} bytes, but must take at most {max}");
+                return Err(Reject::Invalid(message).into());
+            }
         }
         Ok(())
     }

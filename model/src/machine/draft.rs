@@ -27,12 +27,9 @@ impl<'a> Draft<'a> {
         self.changes.insert(key, None);
     }
 
-    /// Returns the size in bytes of the largest record that the current command has written to this
-    /// buffer. A key's attributes do not count, because they have a limit of their own.
-    pub(crate) fn largest_record_size(&self) -> usize {
-        let limited =
-            self.changes.iter().filter(|(key, _)| key[0] != super::tables::KEY_ATTRIBUTES);
-        limited.filter_map(|(_, value)| value.as_ref()).map(Vec::len).max().unwrap_or(0)
+    /// Returns the table and the size in bytes of each record that the current command has written.
+    pub(crate) fn record_sizes(&self) -> impl Iterator<Item = (u8, usize)> {
+        self.changes.iter().filter_map(|(key, value)| Some((key[0], value.as_ref()?.len())))
     }
 
     /// Returns the buffered writes, for the caller to store.

@@ -184,4 +184,11 @@ stored! {
     Key::KeyChange::CreateTaggedKey,
     Key::KeyChange::DeleteMaterial,
     Policy::PolicyChange::PutPolicyDocument,
+    Key::KeyChange::ReleaseName,
+    Key::KeyChange::RestoreName,
+    Key::KeyChange::DeleteKey,
+    Key::KeyChange::RestoreDeletedKey,
+    Key::KeyChange::RotateOnDemand,
+    Access::AccessChange::CreateSessionAccessKey,
+    Access::AccessChange::SetTokenLifetime,
 }

@@ -26,6 +26,8 @@ impl Change {
                 AccessChange::RedeemLink(it) => Some(it.session.id.to_string()),
                 AccessChange::CreateAdministrator(it) => Some(format!("{} ({})", it.id, it.name)),
                 AccessChange::RenewToken(it) => Some(it.id.to_string()),
+                AccessChange::SetTokenLifetime(it) => Some(it.0.id.to_string()),
+                AccessChange::CreateSessionAccessKey(it) => Some(it.0.id.to_string()),
                 AccessChange::RecoverAccess(it) => Some(it.id.to_string()),
                 AccessChange::CreateBinding(it) => {
                     Some(format!("{} for {} in {}", it.role, it.holder, it.scope))

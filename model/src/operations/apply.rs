@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use merkle_log::{KeyUseOf, Leaf, LeafHeader, LeafOf, Outcome};
-use model_types::{KeyId, Span, Version};
+use model_types::{Action, KeyId, Span, Version};
 
 use super::change::{
     AuditedOperation, CommitVerdict, CommitVerdicts, IntendedOutcome, UseChange, Uses,
@@ -48,6 +48,7 @@ impl ApplyContext<'_> {
         let first = self.audit_head()?.tree.size();
         let (mut counts, mut verdicts) =
             (BatchUsage::default(), Vec::with_capacity(batch.uses.len()));
+        let mut mac_keys = BTreeSet::new();
         self.leaves.reserve(batch.uses.len() * LEAF_BYTES);
         for operation in &batch.uses {
             let checked = checked
@@ -96,9 +97,14 @@ impl ApplyContext<'_> {
             if let Some(id) = checked.approval.filter(|_| outcome == Outcome::Released) {
                 self.execute_approval(id, &checked.read_set.by, operation.operation)?;
             }
+            if outcome == Outcome::Released && operation.attribution.action == Action::Mac {
+                let succeeded = operation.versions.iter().filter(|used| used.items > used.failed);
+                mac_keys.extend(succeeded.map(|used| used.key));
+            }
             verdicts.push(verdict);
         }
         self.put_counts(counts)?;
+        mac_keys.into_iter().try_for_each(|key| self.note_transit_mac(key))?;
         for by in batch.bases.iter().map(|read_set| &read_set.by).collect::<BTreeSet<_>>() {
             self.record_token_use(by)?;
         }

@@ -31,7 +31,7 @@ impl ApplyContext<'_> {
             PolicyChange::PutPolicy(it) => {
                 let revision = self.take_policy(scope, id)?;
                 Reject::check_revision(it.expected, revision)?;
-                self.add_policy(at::policy(scope, id), it, revision.is_none())?;
+                self.add_policy(it, revision.is_none())?;
                 self.bump_rules(scope)?;
                 return Ok(Receipt::Put(PutOutcome {
                     revision: self.revision,
@@ -94,12 +94,18 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    pub(super) fn add_policy(
-        &mut self,
-        record: Vec<u8>,
-        put: &PutPolicy,
-        is_new: bool,
-    ) -> Result<(), ApplyError> {
+    /// Attaches the policies of a renamed key to its new name.
+    pub(crate) fn move_policies(&mut self, from: &Scope, to: &Scope) -> Result<(), ApplyError> {
+        for (id, policy) in view::policies(&self.draft, from, None, usize::MAX)? {
+            let old_record = at::policy(from, &id);
+            let singles_out = self.draft.get(&at::targeted_forbid(&old_record))?.is_some();
+            self.remove_policy(old_record, &policy)?;
+            self.store_policy((to, &id), &policy, singles_out)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn add_policy(&mut self, put: &PutPolicy, is_new: bool) -> Result<(), ApplyError> {
         let PutPolicy { scope, id, text, description, .. } = put.clone();
         if is_new {
             let max = match scope {
@@ -113,16 +119,26 @@ impl ApplyContext<'_> {
             self.count(&scope, QuotaResource::Policies, 1)?;
         }
         let policy = Policy { revision: self.revision, text, description };
+        self.store_policy((&scope, &id), &policy, put.singles_out)
+    }
+
+    fn store_policy(
+        &mut self,
+        (scope, id): (&Scope, &Name),
+        policy: &Policy,
+        singles_out: bool,
+    ) -> Result<(), ApplyError> {
+        let record = at::policy(scope, id);
         for machine in policy.machines() {
             if access::view::machine(&self.draft, machine)?.is_some() {
-                self.draft.put(at::machine_policy(machine, &record), &(&scope, &id));
+                self.draft.put(at::machine_policy(machine, &record), &(scope, id));
                 self.bump_account_revision(&Principal::Machine(machine))?;
             }
         }
-        if put.singles_out {
-            self.draft.put(at::targeted_forbid(&record), &scope);
+        if singles_out {
+            self.draft.put(at::targeted_forbid(&record), scope);
         }
-        self.draft.put(record, &policy);
+        self.draft.put(record, policy);
         Ok(())
     }
 

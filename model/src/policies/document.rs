@@ -127,7 +127,7 @@ impl ApplyContext<'_> {
                     )
                     .into());
                 }
-                self.add_policy(at::policy(scope, &policy.id), policy, true)?;
+                self.add_policy(policy, true)?;
             }
         }
         self.save_key_rules(scope, key)

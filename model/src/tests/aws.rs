@@ -9,7 +9,7 @@ use super::kmip::new_machine;
 use super::replica::*;
 use crate::*;
 
-fn create_access_key(number: u8, holder: CredentialHolder) -> Change {
+pub(super) fn create_access_key(number: u8, holder: CredentialHolder) -> Change {
     let id = token_id(number);
     let (key_id, name) = AccessKey::secret_key(id);
     CreateAccessKey {
@@ -104,7 +104,7 @@ pub(super) fn history() -> (Replica, Vec<Command>) {
     (replica, commands)
 }
 
-fn grants(replica: &Replica) -> Vec<u8> {
+pub(super) fn grants(replica: &Replica) -> Vec<u8> {
     let exists = |number: &u8| {
         view::key_grant(&replica.records, &Namespace::default(), &key_name("a"), grant_id(*number))
             .unwrap()

@@ -389,6 +389,18 @@ fn renewable_tokens_match_golden_files() {
 }
 
 #[test]
+fn released_names_match_golden_files() {
+    let files = ["commands-names.txt", "leaves-names.txt", "records-names.txt"];
+    compare_audited(super::key_names::history(), files);
+}
+
+#[test]
+fn format_6_session_changes_match_golden_files() {
+    let files = ["commands-sessions.txt", "leaves-sessions.txt", "records-sessions.txt"];
+    compare_audited(super::sessions::history(), files);
+}
+
+#[test]
 fn approvals_match_golden_files() {
     let files = ["commands-approvals.txt", "leaves-approvals.txt", "records-approvals.txt"];
     compare_audited(super::approvals::history(), files);

@@ -280,7 +280,12 @@ fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
                 .map(|it| &mut it.key.wrapped)
                 .collect(),
             KeyChange::CreateTaggedKey(it) => vec![&mut it.key.wrapped],
+            KeyChange::RotateOnDemand(it) => vec![&mut it.0.wrapped],
             KeyChange::UpdateKey(_)
+            | KeyChange::ReleaseName(_)
+            | KeyChange::RestoreName(_)
+            | KeyChange::DeleteKey(_)
+            | KeyChange::RestoreDeletedKey(_)
             | KeyChange::PutAlias(_)
             | KeyChange::DeleteAlias(_)
             | KeyChange::SetTags(_)

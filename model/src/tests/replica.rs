@@ -88,6 +88,13 @@ impl Replica {
 
     /// Applies a command and checks all state invariants.
     pub(super) fn run(&mut self, command: &Command) -> Outcome {
+        let outcome = self.run_unchecked(command);
+        check_invariants(&self.records);
+        outcome
+    }
+
+    /// Applies a command without the checks that read the whole state.
+    pub(super) fn run_unchecked(&mut self, command: &Command) -> Outcome {
         self.index += 1;
         let (effects, outcome) =
             apply(&self.records, (1, self.index), command).expect("the state is readable");
@@ -109,7 +116,6 @@ impl Replica {
             };
         }
         assert!(view::now(&self.records).unwrap() >= before, "the log's time went back");
-        check_invariants(&self.records);
         outcome
     }
 

@@ -417,6 +417,8 @@ fn samples_cover_every_change() {
         super::sign_in_links::history().1,
         super::approvals::history().1,
         super::renewable_tokens::history().1,
+        super::key_names::history().1,
+        super::sessions::history().1,
     ];
     for (command, outcome) in commands.iter().flatten().zip(&outcomes) {
         assert!(outcome.is_ok(), "{outcome:?}: {command:?}");

@@ -84,7 +84,7 @@ fn nothing_rotates_a_key_until_its_migration_is_finished() {
     assert!(stored_key(&replica).rotates_at().is_some());
     run(&mut replica, rotation(2)).unwrap();
     let key = stored_key(&replica);
-    assert!(!key.is_left_to_owner());
+    assert!(key.is_left_to_owner(), "programs may have stored its HMACs");
     assert_eq!([2, 3].map(|it| key.messages_max(Version(it))), [Some(1 << 32), None]);
 }
 

@@ -7,6 +7,8 @@ pub const BODY_MAX: usize = 1024 * 1024;
 pub const CIPHERTEXTS_BODY_MAX: usize = 2 * BODY_MAX;
 /// The maximum size of one plaintext, in bytes.
 pub const PLAINTEXT_MAX: usize = 64 * 1024;
+/// The maximum size of a message to sign or authenticate, in bytes. Its base64 form fills a request.
+pub const MESSAGE_MAX: usize = BODY_MAX / 4 * 3;
 /// The maximum size of additional authenticated data, in bytes.
 pub const AAD_MAX: usize = 8 * 1024;
 /// The maximum number of items in a batch.
@@ -48,11 +50,11 @@ pub const LABELS_MAX: usize = 16;
 /// The maximum size of a label's name or value, in bytes.
 pub const LABEL_MAX: usize = 63;
 /// The maximum size of an opaque key's material, in bytes.
-pub const OPAQUE_MAX: usize = 3 * 1024;
+pub const OPAQUE_MAX: usize = 16 * 1024;
 /// The maximum number of attributes and links of a key.
 pub const ATTRIBUTES_MAX: usize = 128;
 /// The maximum total size of the names and values of a key's attributes and links, in bytes.
-pub const ATTRIBUTES_BYTES_MAX: usize = 4 * 1024;
+pub const ATTRIBUTES_BYTES_MAX: usize = 16 * 1024;
 /// The maximum size of an attribute's name, in bytes.
 pub const ATTRIBUTE_NAME_MAX: usize = 128;
 /// The maximum number of registered client certificates of one principal.
@@ -103,9 +105,9 @@ pub const CLIENT_CHAIN_BYTES_MAX: usize = 16 * 1024;
 /// The maximum size of a credential's subject or of a group name, in bytes.
 pub const SUBJECT_NAME_MAX: usize = 255;
 /// The maximum number of groups in one credential.
-pub const GROUPS_MAX: usize = 64;
-/// The maximum total size of a credential's group names, in bytes.
-pub const GROUPS_BYTES_MAX: usize = 2_560;
+pub const GROUPS_MAX: usize = 1_024;
+/// The maximum total size of a credential's group names, in bytes. No more fit into a JWT.
+pub const GROUPS_BYTES_MAX: usize = JWT_MAX / 4 * 3;
 /// The maximum number of allowed source networks of a token, machine or machine secret.
 pub const SOURCES_MAX: usize = 16;
 /// The maximum number of secrets of one machine.

@@ -43,6 +43,14 @@ impl<'a> VaultText<'a> {
 }
 
 impl Bytes64 {
+    /// Parses a ciphertext, which is base64 or a [`VaultText`]. The latter is kept as text.
+    pub fn parse_ciphertext(text: &str) -> Result<Self, crate::NotBase64> {
+        match VaultText::decode(text.as_bytes()) {
+            Some(_) => Ok(Self(text.into())),
+            None => Self::parse(text),
+        }
+    }
+
     /// Deserializes a ciphertext, which is base64 or a [`VaultText`]. The latter is kept as text.
     pub fn deserialize_ciphertext<'de, D: Deserializer<'de>>(
         deserializer: D,

@@ -2,11 +2,12 @@
 
 use std::net::SocketAddr;
 
-use vault_api::Mounts;
+use vault_api::{AuthMethod, Mounts};
 
+use super::TlsFiles;
 use super::proxies::{self, ProxyConfig};
 use super::reader::{ConfigReader, Section};
-use super::values::{address, host_and_port};
+use super::values::{address, host_and_port, path};
 
 /// The listener of an optional protocol.
 #[derive(Clone, Debug, PartialEq)]
@@ -15,6 +16,13 @@ pub(crate) struct ListenerConfig {
     /// The host at which clients reach this listener, if it is given.
     pub(super) advertised_host: Option<String>,
     pub(crate) proxies: ProxyConfig,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct KmipConfig {
+    pub(crate) listener: ListenerConfig,
+    /// The listener's own certificate. Without one, it presents the API's.
+    pub(crate) tls: Option<TlsFiles>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -40,9 +48,14 @@ pub(super) fn aws<'a>(
 pub(super) fn kmip<'a>(
     reader: &mut ConfigReader<'a>,
     root: &mut Section<'a>,
-) -> Option<ListenerConfig> {
-    let section = reader.section(root, "kmip", true);
-    listener(reader, section)
+) -> Option<KmipConfig> {
+    let mut section = reader.section(root, "kmip", true);
+    let tls = (section.has("certificate") || section.has("key")).then(|| {
+        let certificate = reader.required(&mut section, "certificate", path);
+        let key = reader.required(&mut section, "key", path);
+        Some(TlsFiles { certificate: certificate?, key: key? })
+    });
+    Some(KmipConfig { listener: listener(reader, section)?, tls: tls.flatten() })
 }
 
 pub(super) fn vault<'a>(
@@ -50,7 +63,8 @@ pub(super) fn vault<'a>(
     root: &mut Section<'a>,
 ) -> Option<VaultConfig> {
     let mut section = reader.section(root, "vault", true);
-    let mounts = std::cell::RefCell::new(Mounts { transit: Vec::new(), kv: None });
+    let mounts =
+        std::cell::RefCell::new(Mounts { transit: Vec::new(), kv: None, auth: Vec::new() });
     // Each name is checked against those before it, so that an error has the right line.
     let add = |change: &dyn Fn(&mut Mounts)| {
         let mut changed = mounts.borrow().clone();
@@ -63,6 +77,15 @@ pub(super) fn vault<'a>(
         mounts.borrow_mut().transit.push("transit".into());
     }
     reader.optional(&mut section, "kv_mount", |name| add(&|it| it.kv = Some(name.into())));
+    for (key, method) in [
+        ("approle_mounts", AuthMethod::AppRole),
+        ("jwt_mounts", AuthMethod::Jwt),
+        ("kubernetes_mounts", AuthMethod::Kubernetes),
+    ] {
+        if section.has(key) {
+            reader.list(&mut section, key, |name| add(&|it| it.auth.push((name.into(), method))));
+        }
+    }
     Some(VaultConfig { listener: listener(reader, section)?, mounts: mounts.into_inner() })
 }
 

@@ -55,7 +55,7 @@ pub(super) async fn open(
     };
     let optional = OptionalListeners {
         aws: bind("aws", config.aws.as_ref().map(|it| it.listen))?,
-        kmip: bind("kmip", config.kmip.as_ref().map(|it| it.listen))?,
+        kmip: bind("kmip", config.kmip.as_ref().map(|it| it.listener.listen))?,
         vault: bind("vault", config.vault.as_ref().map(|it| it.listener.listen))?,
         plain_console: bind("console", config.console.plain_listen)?,
     };

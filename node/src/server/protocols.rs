@@ -10,6 +10,7 @@ use gateway::listener::{KnownCallers, NoCallers, ServeOptions, StreamProtocol};
 use gateway::{Gateway, Services};
 use kmip::KmipServer;
 use rustls::ServerConfig;
+use rustls::server::ResolvesServerCert;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use vault_api::{VaultOptions, VaultProtocol};
@@ -18,6 +19,7 @@ use super::failure::ServerError;
 use super::listeners::{ListenerTask, duplicate_listener};
 use super::node::NodeContext;
 use crate::config::ListenerConfig;
+use crate::tls::{ListenerCertificate, mutual_server_config};
 
 /// Each protocol gets a quarter of the connections, or a sixth if all three are on. So none can starve
 /// another, and the native API keeps at least half.
@@ -50,14 +52,18 @@ pub(super) fn serve(
         ));
     }
     if let Some((listener, config)) = kmip.zip(node.config.kmip.as_ref()) {
-        let (tls, server) =
-            (node.certificate.mutual_server_config()?, Arc::new(KmipServer::new(gateway.clone())));
+        let certificate: Arc<dyn ResolvesServerCert> = match &config.tls {
+            Some(files) => Arc::new(ListenerCertificate::load(files.clone())?),
+            None => Arc::new(node.certificate.clone()),
+        };
+        let tls = mutual_server_config(certificate)?;
+        let server = Arc::new(KmipServer::new(gateway.clone()));
         tasks.push(spawn(
             listener,
             move || tls.clone(),
             server,
             callers.clone(),
-            options(node, config),
+            options(node, &config.listener),
         ));
     }
     if let Some((listener, config)) = vault.zip(node.config.vault.as_ref()) {

@@ -32,5 +32,5 @@ pub use jwk::{fingerprint, read_key, read_keys, write_key};
 pub use jwt::{Jwt, is_jwt};
 pub use kubernetes::{parse_review_response, review_request, service_account};
 pub use malleability::malleated_certificate;
-pub use registered::{CertificateKey, requested_key};
+pub use registered::{CertificateKey, UnusableCertificate, requested_key};
 pub use subject::Identity;

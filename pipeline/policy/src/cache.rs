@@ -70,7 +70,7 @@ impl VerdictCache {
     /// Authorizes a request using the cache. If the cluster, namespace and key have no policies,
     /// this takes no lock and does not allocate.
     pub fn decide(&self, query: &AccessQuery<'_>) -> Verdict {
-        self.decide_by_cedar(query).with_key_policy(query)
+        self.decide_by_cedar(query).with_former_name(query).with_key_policy(query)
     }
 
     fn decide_by_cedar(&self, query: &AccessQuery<'_>) -> Verdict {

@@ -26,6 +26,9 @@ pub fn check_effect(query: &AccessQuery<'_>, effect: Effect) -> Result<(), Effec
     if let Some(right) = effect.direct_right() {
         let direct = AccessQuery { right, ..*query };
         check_forbids(&direct, effect)?;
+        if let Some(former) = direct.under_former_name() {
+            check_forbids(&former, effect)?;
+        }
         if query.ownership == Ownership::Other
             && Ownership::is_needed_for(right)
             && !decide(&direct).is_allowed

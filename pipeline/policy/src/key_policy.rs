@@ -69,6 +69,8 @@ struct KeyStatement {
     allows: bool,
     names_root: bool,
     principals: Vec<PrincipalMatcher>,
+    /// For each condition on the caller: the principals that it names, and whether it is negated.
+    caller_tests: Vec<(Vec<PrincipalMatcher>, bool)>,
     actions: ActionSet,
     with_context: Test,
     without_context: Test,
@@ -143,6 +145,7 @@ impl KeyPolicy {
     pub fn names_principals(&self) -> bool {
         let mut principals = self.statements.iter().flat_map(|statement| &statement.principals);
         principals.any(|principal| *principal != PrincipalMatcher::Any)
+            || self.statements.iter().any(|statement| !statement.caller_tests.is_empty())
     }
 
     pub fn decide(&self, query: &AccessQuery<'_>) -> KeyPolicyDecision {
@@ -229,14 +232,19 @@ impl NeededActions {
 impl KeyStatement {
     fn new(statement: &DocumentStatement) -> Result<Self, InvalidKeyPolicy> {
         let named = statement.subjects.iter().filter(|subject| **subject != Subject::Root);
-        let principals = named.map(|subject| {
+        let matcher = |subject: &Subject| {
             let entity = subject.cedar_entity();
             entity.map_or(PrincipalMatcher::Any, |(kind, id)| PrincipalMatcher::One(kind, id))
-        });
+        };
+        let caller_tests = statement
+            .caller_tests
+            .iter()
+            .map(|test| (test.subjects.iter().map(matcher).collect(), test.is_negated));
         Ok(Self {
             allows: statement.allows,
             names_root: statement.subjects.contains(&Subject::Root),
-            principals: principals.collect(),
+            principals: named.map(matcher).collect(),
+            caller_tests: caller_tests.collect(),
             actions: statement.actions,
             with_context: Test::new(&statement.with_context)?,
             without_context: Test::new(&statement.without_context)?,
@@ -245,6 +253,12 @@ impl KeyStatement {
 
     /// Evaluates the condition. If that fails, a `Deny` applies and an `Allow` does not.
     fn holds(&self, query: &AccessQuery<'_>, decision: &mut KeyPolicyDecision) -> bool {
+        let passes = |(named, is_negated): &(Vec<PrincipalMatcher>, bool)| {
+            named.iter().any(|principal| principal.matches(query.caller)) != *is_negated
+        };
+        if !self.caller_tests.iter().all(passes) {
+            return false;
+        }
         match if has_context(query.right) { &self.with_context } else { &self.without_context } {
             Test::Known(holds) => *holds,
             Test::Cedar(condition) => {

@@ -11,7 +11,7 @@ use crate::attributes::AttributeSet;
 use crate::caller::Caller;
 use crate::context::Context;
 use crate::entities::RequestEntities;
-use crate::resource::{LEVELS, Resource};
+use crate::resource::{KeyFacts, LEVELS, Resource};
 use crate::rules::Rules;
 use crate::statement::{EvaluationNeeds, Statement};
 use crate::syntax::with_stack_for;
@@ -67,6 +67,13 @@ impl<'a> AccessQuery<'a> {
 
     pub(crate) fn scopes(&self) -> impl Iterator<Item = (ScopeLevel, &'a Rules)> {
         LEVELS.into_iter().filter_map(|level| Some((level, self.rules_at(level)?)))
+    }
+
+    /// The same query under the key's former name, if another key has taken that name.
+    pub(crate) fn under_former_name(&self) -> Option<Self> {
+        let Resource::Key(namespace, key) = self.resource else { return None };
+        let key = KeyFacts { name: key.former_name?, former_name: None, ..key };
+        Some(Self { resource: Resource::Key(namespace, key), ..*self })
     }
 
     pub(crate) fn has_policies(&self) -> bool {

@@ -32,6 +32,8 @@ pub struct NamespaceFacts<'a> {
 pub struct KeyFacts<'a> {
     pub id: KeyId,
     pub name: &'a KeyName,
+    /// The name that the key had until another key took it. A `forbid` also applies by this name.
+    pub former_name: Option<&'a KeyName>,
     pub algorithm: Algorithm,
     pub purpose: Purpose,
     pub is_exportable: bool,

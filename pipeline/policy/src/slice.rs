@@ -13,7 +13,7 @@ use crate::verdict::{MatchEntry, MatchSet, Verdict};
 
 /// Authorizes a request without using the decision cache.
 pub fn decide(query: &AccessQuery<'_>) -> Verdict {
-    decide_by_cedar(query).with_key_policy(query)
+    decide_by_cedar(query).with_former_name(query).with_key_policy(query)
 }
 
 /// Authorizes a request by roles and Cedar policies alone, without using the decision cache.

@@ -127,6 +127,14 @@ impl Verdict {
         }
     }
 
+    /// Returns the verdict under the key's former name instead, if a `forbid` applies by that name.
+    /// A `permit` by that name belongs to the key that has the name now.
+    pub(crate) fn with_former_name(self, query: &AccessQuery<'_>) -> Self {
+        let Some(former) = query.under_former_name() else { return self };
+        let verdict = crate::slice::decide_by_cedar(&former);
+        if verdict.forbids.contains(&true) { verdict } else { self }
+    }
+
     /// Adds the ruling of the key's AWS policy, if it has one.
     pub(crate) fn with_key_policy(mut self, query: &AccessQuery<'_>) -> Self {
         let Some(key_policy) = query.rules_at(ScopeLevel::Key).and_then(Rules::key_policy) else {

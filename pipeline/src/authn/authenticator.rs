@@ -188,11 +188,16 @@ impl Authenticator<'_> {
     ) -> Result<Caller, AuthenticationFailure> {
         let it = require_present(view::access_key(self.view, handle)?)?;
         let credential = Some(("access_key", it.aws_id()));
-        let method = if matches!(it.principal, Principal::Token(_)) {
-            AuthMethod::Token
-        } else {
-            AuthMethod::Machine
-        };
+        let mut method = AuthMethod::Machine;
+        if let Principal::Token(id) = it.principal {
+            let holder = self.token_caller(&require_present(view::token(self.view, id)?)?)?;
+            if holder.principal != it.principal {
+                // The holder is a login session, so the access key acts as that session's subject.
+                self.check_expiry(it.expires_at)?;
+                return Ok(Caller { credential, token: None, ..holder });
+            }
+            method = AuthMethod::Token;
+        }
         Ok(Caller {
             credential,
             ..self.holder_caller(it.principal, method, (it.created_at, it.expires_at))?

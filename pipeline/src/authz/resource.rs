@@ -189,6 +189,7 @@ fn facts(key: &Key) -> KeyFacts<'_> {
     KeyFacts {
         id: key.id,
         name: &key.name,
+        former_name: key.former_name(),
         algorithm: key.algorithm,
         purpose: key.purpose,
         is_exportable: key.traits.is_exportable(),

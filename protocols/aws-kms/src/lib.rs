@@ -17,6 +17,7 @@ mod reply;
 mod server;
 mod sigv4;
 mod specs;
+mod web_identity;
 
 pub use policy::is_translatable;
 pub use server::{AwsProtocol, router};

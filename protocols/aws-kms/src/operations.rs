@@ -19,7 +19,7 @@ use model_types::Action;
 
 use crate::call::{Call, HandlerResult};
 use crate::error::Code;
-use crate::reply::Reply;
+use crate::reply::{Reply, XmlResult};
 
 /// The handlers are boxed, so that a request's future is only as large as its own handler.
 type Handler =
@@ -145,15 +145,15 @@ async fn caller_identity(call: &Call<'_>) -> HandlerResult {
         return reject(
             call,
             Code::UnknownOperation,
-            "GetCallerIdentity is the only operation of STS that is served.",
+            "STS serves only GetCallerIdentity, and AssumeRoleWithWebIdentity without a signature.",
         )
         .await;
     }
     call.dispatch(&Authenticate {}).await?;
     let (principal, account) = (&call.principal, call.account.id);
-    Ok(Reply::Identity([
-        ("Arn", principal.arn(account)),
-        ("UserId", principal.to_string()),
-        ("Account", account.to_string()),
-    ]))
+    let mut result = XmlResult::new(call.operation.name);
+    result.text("Arn", &principal.arn(account));
+    result.text("UserId", &principal.to_string());
+    result.text("Account", &account.to_string());
+    Ok(Reply::Xml(result))
 }

@@ -24,8 +24,32 @@ pub(crate) enum Reply {
     Empty,
     /// An object, and possibly a further member that is kept out of memory that is not zeroized.
     Json(Value, Option<(&'static str, SecretBytes)>),
-    /// The elements of `GetCallerIdentityResult`.
-    Identity([(&'static str, String); 3]),
+    Xml(XmlResult),
+}
+
+/// The result of an STS operation. It can contain secrets.
+pub(crate) struct XmlResult {
+    operation: &'static str,
+    elements: Zeroizing<String>,
+}
+
+impl XmlResult {
+    /// Enough for any response, so that the text is never moved and leaves no copy behind.
+    const CAPACITY: usize = 16 * 1024;
+
+    pub(crate) fn new(operation: &'static str) -> Self {
+        Self { operation, elements: String::with_capacity(Self::CAPACITY).into() }
+    }
+
+    pub(crate) fn text(&mut self, name: &str, text: &str) {
+        push_element(&mut self.elements, name, text);
+    }
+
+    pub(crate) fn group(&mut self, name: &str, fill: impl FnOnce(&mut Self)) {
+        self.elements.extend(["<", name, ">"]);
+        fill(self);
+        self.elements.extend(["</", name, ">"]);
+    }
 }
 
 impl From<Value> for Reply {
@@ -66,14 +90,15 @@ impl Reply {
                 body.extend(["\"", if text == "{}" { "" } else { "," }, &text[1..]]);
                 response(StatusCode::OK, JSON, Bytes::from_owner(body).into())
             }
-            Self::Identity(elements) => {
-                let result: String =
-                    elements.iter().map(|(name, text)| element(name, text)).collect();
+            Self::Xml(XmlResult { operation, elements }) => {
                 let id = element("RequestId", request_id);
-                let body = format!(
-                    "<GetCallerIdentityResponse xmlns=\"{STS_NAMESPACE}\"><GetCallerIdentityResult>{result}</GetCallerIdentityResult><ResponseMetadata>{id}</ResponseMetadata></GetCallerIdentityResponse>"
+                let start =
+                    format!("<{operation}Response xmlns=\"{STS_NAMESPACE}\"><{operation}Result>");
+                let end = format!(
+                    "</{operation}Result><ResponseMetadata>{id}</ResponseMetadata></{operation}Response>"
                 );
-                response(StatusCode::OK, XML, body.into())
+                let body = Zeroizing::new([&start[..], &elements[..], &end[..]].concat());
+                response(StatusCode::OK, XML, Bytes::from_owner(body).into())
             }
         }
     }
@@ -96,7 +121,10 @@ pub(crate) fn sts_error_response(code: Code, message: &str, request_id: &str) ->
     let (status, name) = match code {
         Code::UnrecognizedClient => (StatusCode::FORBIDDEN, "InvalidClientTokenId"),
         Code::InvalidSignature => (StatusCode::FORBIDDEN, "SignatureDoesNotMatch"),
-        Code::ExpiredToken | Code::MissingAuthenticationToken => (StatusCode::FORBIDDEN, short),
+        Code::ExpiredToken | Code::MissingAuthenticationToken | Code::AccessDenied => {
+            (StatusCode::FORBIDDEN, short)
+        }
+        Code::Validation => (code.status(), "ValidationError"),
         Code::UnknownOperation => (code.status(), "InvalidAction"),
         _ => (code.status(), short),
     };
@@ -125,10 +153,22 @@ pub(crate) fn timestamp(milliseconds: u64) -> Value {
 }
 
 fn element(name: &str, text: &str) -> String {
-    format!(
-        "<{name}>{}</{name}>",
-        text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
-    )
+    let mut xml = String::new();
+    push_element(&mut xml, name, text);
+    xml
+}
+
+fn push_element(xml: &mut String, name: &str, text: &str) {
+    xml.extend(["<", name, ">"]);
+    for character in text.chars() {
+        match character {
+            '&' => xml.push_str("&amp;"),
+            '<' => xml.push_str("&lt;"),
+            '>' => xml.push_str("&gt;"),
+            other => xml.push(other),
+        }
+    }
+    xml.extend(["</", name, ">"]);
 }
 
 /// AWS leaves out the members that have no value.

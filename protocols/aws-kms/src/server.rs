@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::header::CONTENT_TYPE;
+use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
@@ -16,15 +16,15 @@ use gateway::{
     RequestIds, RequestKind, RequestOptions, ScreenedRequest, Services,
 };
 use model_types::limits::BODY_MAX;
-use model_types::{Action, AwsAction};
-use pipeline::{Error, IdempotencyKey, RequestTarget};
+use model_types::{Action, AwsAction, Namespace};
+use pipeline::{Error, IdempotencyKey, RequestTarget, SignatureFailure};
 use tokio::time::Instant;
 
 use crate::call::Call;
 use crate::error::{AwsError, Code};
 use crate::operations::{self, GET_CALLER_IDENTITY, Operation};
 use crate::reply::{Reply, error_response, sts_error_response};
-use crate::sigv4;
+use crate::{sigv4, web_identity};
 
 /// An action that needs the same state format as access keys, used to check that the cluster has
 /// reached that format.
@@ -88,7 +88,29 @@ async fn serve_operation(
     let is_sts = target.is_none() && is_form;
     let operation =
         if is_sts { &GET_CALLER_IDENTITY } else { operations::find(target.unwrap_or_default()) };
-    let signed = sigv4::parse(head, if is_sts { "sts" } else { "kms" }).map(|it| it.map(Arc::new));
+    let is_unsigned = !head.headers.contains_key(AUTHORIZATION) && client.certificates.is_empty();
+    let CompletedRequest { result, receipt } = if is_sts && is_unsigned {
+        Box::pin(web_identity::assume_role(gateway, (head, body), (client, ids))).await
+    } else {
+        let service = if is_sts { "sts" } else { "kms" };
+        serve_authenticated(gateway, (head, body), (client, ids), (service, operation)).await
+    };
+    Protocol::Aws.count_request(result.is_ok(), started_at.elapsed());
+    let mut response = render(result, operation, is_sts, ids.request_id());
+    if let Some(leaf) = receipt.leaf {
+        response.headers_mut().insert("x-strongroom-audit", leaf.into());
+    }
+    response
+}
+
+/// Serves an operation whose caller has signed the request or presented a certificate.
+async fn serve_authenticated(
+    gateway: &Gateway<Services>,
+    (head, body): (&Parts, Body),
+    (client, ids): (&ClientInfo, &RequestIds),
+    (service, operation): (&'static str, &'static Operation),
+) -> CompletedRequest<Reply, AwsError> {
+    let signed = sigv4::parse(head, service).map(|it| it.map(Arc::new));
     let signature = signed.as_ref().ok().cloned().flatten();
     let credential = signed
         .map(|it| {
@@ -96,20 +118,22 @@ async fn serve_operation(
         })
         .map_err(RequestError::Unauthenticated);
     let incoming = IncomingRequest { action: operation.action, ids, client, credential };
-    let CompletedRequest { mut result, receipt } = gateway
+    let mut completed = gateway
         .serve(incoming, |screened| handle(gateway, screened, (head, body), operation))
         .await;
-    if let Some(signed) =
-        signature.filter(|_| result.as_ref().is_err_and(AwsError::is_rejected_credential))
-    {
-        result = Err(Box::pin(gateway.dispatcher().explain_signature(&signed)).await.into());
+    let is_rejected = completed.result.as_ref().is_err_and(AwsError::is_rejected_credential);
+    if let Some(signed) = signature.filter(|_| is_rejected) {
+        let dispatcher = gateway.dispatcher();
+        let failure = Box::pin(dispatcher.explain_signature(&signed)).await;
+        completed.result = Err(match dispatcher.aws_account(&Namespace::default()) {
+            Ok(account) if failure == SignatureFailure::OtherRegion => AwsError::Unauthenticated(
+                Code::InvalidSignature,
+                format!("Credential should be scoped to a valid region: use {}.", account.region),
+            ),
+            Ok(_) | Err(_) => failure.into(),
+        });
     }
-    Protocol::Aws.count_request(result.is_ok(), started_at.elapsed());
-    let mut response = render(result, operation, is_sts, ids.request_id());
-    if let Some(leaf) = receipt.leaf {
-        response.headers_mut().insert("x-strongroom-audit", leaf.into());
-    }
-    response
+    completed
 }
 
 async fn handle(

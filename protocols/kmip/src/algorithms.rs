@@ -55,6 +55,10 @@ pub(crate) fn symmetric(number: u32, bits: Option<i32>) -> Option<Algorithm> {
     })
 }
 
+pub(crate) fn curves() -> impl Iterator<Item = Algorithm> {
+    CURVES.into_iter().map(|(_, algorithm)| algorithm)
+}
+
 /// The algorithm for a new private or public key.
 pub(crate) fn asymmetric(number: u32, bits: Option<i32>, curve: Option<u32>) -> Option<Algorithm> {
     let number = if number == kmip::EC { kmip::ECDSA } else { number };

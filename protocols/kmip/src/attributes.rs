@@ -2,13 +2,14 @@
 
 pub(crate) mod computed;
 pub(crate) mod encoding;
+pub(crate) mod indexes;
 pub(crate) mod stored;
 
 use ttlv::tag::{self, Tag};
 use ttlv::{Item, Value};
 
 use crate::failure::{Failure, Reason};
-use crate::version::{V1_0, V1_1, V1_2, V1_4, V2_0, V2_1, Version};
+use crate::version::{V1_0, V1_1, V1_2, V1_3, V1_4, V2_0, V2_1, Version};
 
 /// One value of an attribute. A custom attribute has the tag `ATTRIBUTE`.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -50,7 +51,9 @@ const INTEGER: u8 = 2;
 const ENUMERATION: u8 = 5;
 const BOOLEAN: u8 = 6;
 const TEXT: u8 = 7;
+const BYTES: u8 = 8;
 const DATE: u8 = 9;
+const INTERVAL: u8 = 10;
 
 macro_rules! definitions {
     ($($tag:ident, $kind:ident, $access:ident, $first:ident..$last:ident $(, $from:ident..$to:ident)?;)+) => {
@@ -80,6 +83,11 @@ definitions! {
     REVOCATION_REASON,                 STRUCTURE,   Server,   V1_0..V2_1, V1_0..V2_0;
     ALWAYS_SENSITIVE,                  BOOLEAN,     Server,   V1_4..V2_1, V2_0..V2_0;
     NEVER_EXTRACTABLE,                 BOOLEAN,     Server,   V1_4..V2_1, V2_0..V2_0;
+    DIGEST,                            STRUCTURE,   Server,   V1_0..V2_1, V2_0..V2_0;
+    LEASE_TIME,                        INTERVAL,    Server,   V1_0..V2_1, V2_0..V2_0;
+    RANDOM_NUMBER_GENERATOR,           STRUCTURE,   Server,   V1_3..V2_1, V1_3..V2_0;
+    SHORT_UNIQUE_IDENTIFIER,           BYTES,       Server,   V2_0..V2_1, V2_0..V2_0;
+    PROTECTION_STORAGE_MASK,           INTEGER,     Server,   V2_0..V2_1, V2_0..V2_0;
     CRYPTOGRAPHIC_ALGORITHM,           ENUMERATION, Creation, V1_0..V2_1;
     CRYPTOGRAPHIC_LENGTH,              INTEGER,     Creation, V1_0..V2_1;
     CRYPTOGRAPHIC_DOMAIN_PARAMETERS,   STRUCTURE,   Creation, V1_0..V2_1, V1_0..V2_0;
@@ -96,7 +104,7 @@ definitions! {
     EXTRACTABLE,                       BOOLEAN,     Enforced, V1_4..V2_1, V2_0..V2_0;
     CONTACT_INFORMATION,               TEXT,        Single,   V1_0..V2_1;
     OPERATION_POLICY_NAME,             TEXT,        Single,   V1_0..V1_4;
-    ORIGINAL_CREATION_DATE,            DATE,        Single,   V1_2..V2_1;
+    ORIGINAL_CREATION_DATE,            DATE,        Single,   V1_2..V2_1, V2_0..V2_0;
     COMMENT,                           TEXT,        Single,   V1_4..V2_1;
     DESCRIPTION,                       TEXT,        Single,   V1_4..V2_1;
     NAME,                              STRUCTURE,   Multiple, V1_0..V2_1;

@@ -38,7 +38,8 @@ macro_rules! reasons {
 }
 
 // In 1.x, 0x01 is Item Not Found, 0x04 Invalid Message, 0x07 Invalid Field, 0x0B Illegal Operation,
-// 0x0C Permission Denied and 0x100 General Failure.
+// 0x0C Permission Denied and 0x100 General Failure. KMIP 2 has more specific values for a missing IV,
+// a bad tag length and a usage limit, but its mandatory test cases expect these.
 #[rustfmt::skip]
 reasons! {
     //                          to 1.3    1.4  from 2.0
@@ -57,7 +58,8 @@ reasons! {
     NameNotUnique             =   0x07,  0x07,  0x35;
     BadParameters             =   0x07,  0x07,  0x24;
     UnsupportedParameters     =   0x07,  0x07,  0x3E;
-    MissingIv                 =   0x07,  0x07,  0x34;
+    MissingIv                 =   0x04,  0x04,  0x04;
+    BadTagLength              =  0x100, 0x100, 0x100;
     LimitExceeded             =   0x07,  0x07,  0x3A;
     FeatureNotSupported       =   0x08,  0x08,  0x08;
     CryptographicFailure      =   0x0A,  0x0A,  0x0A;
@@ -66,7 +68,7 @@ reasons! {
     PermissionDenied          =   0x0C,  0x0C,  0x0C;
     WrongState                =   0x0C,  0x0C,  0x43;
     UsageMask                 =   0x0C,  0x0C,  0x29;
-    UsageLimit                =   0x0C,  0x0C,  0x1A;
+    UsageLimit                =   0x0C,  0x0C,  0x0C;
     ReadOnly                  =   0x0C,  0x0C,  0x22;
     Sensitive                 =   0x0C,  0x16,  0x16;
     NotExtractable            =   0x0C,  0x17,  0x17;

@@ -2,6 +2,7 @@
 
 use crypto::SecretBytes;
 use model::KmipDescription;
+use model_types::{Algorithm, Family, Purpose};
 use ttlv::enums::{key_format, object_type};
 use ttlv::tag::{self, Tag};
 use ttlv::{Item, Value};
@@ -32,7 +33,7 @@ const LAYOUTS: [Layout; 6] = [
 pub(crate) struct SuppliedObject<'a> {
     pub(crate) description: KmipDescription,
     /// The material, which is wrapped if `wrapping` is set.
-    pub(crate) bytes: &'a [u8],
+    pub(crate) bytes: SecretBytes,
     /// The Key Wrapping Data.
     pub(crate) wrapping: Option<&'a Item>,
 }
@@ -56,22 +57,36 @@ pub(crate) fn parse(payload: &Item) -> Result<SuppliedObject<'_>, Failure> {
     let description =
         KmipDescription { object_type: layout.object_type, subtype, ..KmipDescription::default() };
     if let Some(tag) = layout.value {
-        return Ok(SuppliedObject { description, bytes: object.required(tag)?, wrapping: None });
+        let bytes = secret(object.required(tag)?);
+        return Ok(SuppliedObject { description, bytes, wrapping: None });
     }
     let block: &Item = object.required(tag::KEY_BLOCK)?;
     check_uncompressed(block)?;
-    let format = match block.required(tag::KEY_FORMAT_TYPE)? {
-        key_format::TRANSPARENT_SYMMETRIC_KEY => key_format::RAW,
-        format @ key_format::RAW..=key_format::EC_PRIVATE_KEY => format,
+    let format = block.required(tag::KEY_FORMAT_TYPE)?;
+    let (key_value, wrapping) =
+        (block.child(tag::KEY_VALUE)?, block.optional(tag::KEY_WRAPPING_DATA)?);
+    let is_asymmetric =
+        matches!(layout.object_type, object_type::PUBLIC_KEY | object_type::PRIVATE_KEY);
+    let bytes = match format {
+        key_format::RAW..=key_format::TRANSPARENT_SYMMETRIC_KEY => secret(material_in(key_value)?),
+        _ if is_transparent_asymmetric(format) && is_asymmetric && wrapping.is_none() => {
+            SecretBytes::from_zeroizing(key_value.child(tag::KEY_MATERIAL)?.encode())
+        }
         _ => return Err(unsupported_format()),
     };
     let (algorithm, bits) =
         (block.optional(tag::CRYPTOGRAPHIC_ALGORITHM)?, block.optional(tag::CRYPTOGRAPHIC_LENGTH)?);
     Ok(SuppliedObject {
         description: KmipDescription { algorithm, bits, key_format: Some(format), ..description },
-        bytes: material_in(block.child(tag::KEY_VALUE)?)?,
-        wrapping: block.optional(tag::KEY_WRAPPING_DATA)?,
+        bytes,
+        wrapping,
     })
+}
+
+/// Whether a key in this format is a structure of numbers. It is stored as its TTLV encoding.
+pub(crate) fn is_transparent_asymmetric(format: u32) -> bool {
+    (key_format::TRANSPARENT_SYMMETRIC_KEY + 1..=key_format::TRANSPARENT_EC_PUBLIC_KEY)
+        .contains(&format)
 }
 
 /// The bytes in a Key Value, whether it is wrapped, plain or a Transparent Symmetric Key.
@@ -95,8 +110,37 @@ pub(crate) fn check_uncompressed(fields: &Item) -> Result<(), Failure> {
 pub(crate) fn unsupported_format() -> Failure {
     Reason::KeyFormatNotSupported.because(
         "the Key Format Type must be Raw or Transparent Symmetric Key for a symmetric key, PKCS#1, PKCS#8 or \
-         EC Private Key for a private key, and PKCS#1 or X.509 for a public key",
+         EC Private Key for a private key, and PKCS#1 or X.509 for a public key; Get also takes the format in which the key was registered",
     )
+}
+
+/// The formats in which Get can return a key. The first is the default: the one that the object was
+/// registered in, or else the usual one for its algorithm.
+pub(crate) fn formats(
+    algorithm: Algorithm,
+    purpose: Purpose,
+    description: Option<KmipDescription>,
+) -> Vec<u32> {
+    use key_format::{EC_PRIVATE_KEY, OPAQUE, PKCS1, PKCS8, RAW, TRANSPARENT_SYMMETRIC_KEY, X509};
+    let registered = description.and_then(|it| it.key_format);
+    let is_symmetric = description.is_some_and(|it| it.object_type == object_type::SYMMETRIC_KEY);
+    let is_opaque = algorithm == Algorithm::Opaque;
+    let mut formats = match (algorithm.family(), purpose == Purpose::PublicOnly) {
+        (Family::Rsa, true) => vec![PKCS1, X509],
+        (_, true) => vec![X509, RAW],
+        (Family::Rsa, false) => vec![PKCS1, PKCS8],
+        (Family::Ecdsa, false) => vec![PKCS8, EC_PRIVATE_KEY],
+        _ if algorithm.has_public_key() => vec![PKCS8],
+        _ if is_opaque && is_symmetric => vec![RAW, TRANSPARENT_SYMMETRIC_KEY, OPAQUE],
+        _ if !is_opaque => vec![RAW, TRANSPARENT_SYMMETRIC_KEY],
+        // The cluster does not convert the keys that it cannot use.
+        _ => match registered {
+            Some(RAW | OPAQUE) | None => vec![OPAQUE, RAW],
+            Some(format) => vec![format],
+        },
+    };
+    formats.sort_by_key(|format| Some(*format) != registered);
+    formats
 }
 
 /// The Key Value that holds `bytes` in this format.
@@ -104,6 +148,9 @@ pub(crate) fn key_value(bytes: &[u8], format: u32) -> Item {
     tag::KEY_VALUE.structure([match format {
         key_format::TRANSPARENT_SYMMETRIC_KEY => {
             tag::KEY_MATERIAL.structure([tag::KEY.bytes(bytes)])
+        }
+        _ if is_transparent_asymmetric(format) => {
+            Item::decode(bytes).unwrap_or_else(|_| tag::KEY_MATERIAL.bytes(bytes))
         }
         _ => tag::KEY_MATERIAL.bytes(bytes),
     }])

@@ -2,6 +2,7 @@
 
 mod create;
 mod derive;
+mod digest;
 mod discovery;
 mod edit_attributes;
 mod encryption;
@@ -11,6 +12,7 @@ mod locate;
 mod read_attributes;
 mod register;
 mod signing;
+mod tools;
 mod wrapping;
 
 use futures_util::future::BoxFuture;
@@ -78,6 +80,8 @@ operations! {
     SIGNATURE_VERIFY,   V1_2, Some(Action::Verify),                 signing::signature_verify;
     MAC,                V1_2, Some(Action::Mac),                    signing::mac;
     MAC_VERIFY,         V1_2, Some(Action::VerifyMac),              signing::mac_verify;
+    RNG_RETRIEVE,       V1_2, Some(Action::DrawRandom),             tools::rng_retrieve;
+    HASH,               V1_2, Some(Action::Hash),                   tools::hash;
     SET_ATTRIBUTE,      V2_0, Some(Action::SetAttributes),          edit_attributes::set_attribute;
 }
 

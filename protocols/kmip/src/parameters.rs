@@ -1,7 +1,8 @@
 //! Translates Cryptographic Parameters to cipher modes and schemes.
 
+use crypto::key::OaepOptions;
 use crypto::raw_aes::Cipher;
-use model_types::{Algorithm, CipherMode, Family, Padding, Scheme};
+use model_types::{Algorithm, CipherMode, Family, HashFunction, Padding, SaltLength, Scheme};
 use ttlv::Item;
 use ttlv::enums::{algorithm, hash, mode, padding, signature};
 use ttlv::tag;
@@ -76,21 +77,27 @@ pub(crate) fn cipher(parameters: &Item) -> Result<Cipher, Failure> {
     })
 }
 
-/// The scheme for encryption with an RSA key.
-pub(crate) fn encryption_scheme(parameters: &Item) -> Result<Scheme, Failure> {
-    if parameters.optional(tag::PADDING_METHOD)? != Some(padding::OAEP)
-        || !parameters.bytes_or_empty(tag::P_SOURCE)?.is_empty()
-    {
-        return Err(unsupported(
-            "RSA encryption must use the Padding Method OAEP, without a label",
-        ));
+/// The parameters for encryption with an RSA key.
+pub(crate) fn oaep_options(parameters: &Item) -> Result<OaepOptions, Failure> {
+    if parameters.optional(tag::PADDING_METHOD)? != Some(padding::OAEP) {
+        return Err(unsupported("RSA encryption must use the Padding Method OAEP"));
     }
+    let function = |number| {
+        let message = "OAEP must use SHA-1, SHA-224, SHA-256, SHA-384 or SHA-512";
+        function_of(number).ok_or_else(|| unsupported(message))
+    };
     // SHA-1 is the default of PKCS#1.
-    scheme(
-        parameters,
-        parameters.optional(tag::HASHING_ALGORITHM)?.unwrap_or(hash::SHA1),
-        SchemeKind::Oaep,
-    )
+    let hash = parameters.optional(tag::HASHING_ALGORITHM)?.unwrap_or(hash::SHA1);
+    let mask_hash = parameters.optional(tag::MASK_GENERATOR_HASHING_ALGORITHM)?.unwrap_or(hash);
+    let label = parameters.bytes_or_empty(tag::P_SOURCE)?;
+    Ok(OaepOptions { hash: function(hash)?, mask_hash: function(mask_hash)?, label })
+}
+
+/// The native API's scheme with these parameters, if it has one.
+pub(crate) fn encryption_scheme(options: &OaepOptions) -> Option<Scheme> {
+    let row = HASHES.iter().find(|row| function_of(row.0) == Some(options.hash))?;
+    let is_plain = options.mask_hash == options.hash && options.label.is_empty();
+    row.2[SchemeKind::Oaep as usize].filter(|_| is_plain)
 }
 
 /// The scheme for a signature, or `None` for the key's default.
@@ -120,13 +127,37 @@ pub(crate) fn signature_scheme(
         (Family::Ecdsa, _) if hash.is_some() => SchemeKind::Ecdsa,
         _ => return Ok(None),
     };
-    let scheme = scheme(parameters, hash.unwrap_or(hash::SHA256), kind)?;
-    let salt = parameters.optional::<usize>(tag::SALT_LENGTH)?;
-    if salt.is_some_and(|salt| Some(salt) != scheme.digest().map(model_types::HashAlgorithm::bytes))
-    {
-        return Err(unsupported("the Salt Length must be that of the hash"));
+    scheme(parameters, hash.unwrap_or(hash::SHA256), kind).map(Some)
+}
+
+/// The Salt Length of a PSS signature, if the parameters have one.
+pub(crate) fn salt_length(parameters: &Item) -> Result<Option<SaltLength>, Failure> {
+    let parse = |bytes: usize| {
+        bytes
+            .try_into()
+            .map(SaltLength::Bytes)
+            .map_err(|_| unsupported("the Salt Length is too large"))
+    };
+    parameters.optional(tag::SALT_LENGTH)?.map(parse).transpose()
+}
+
+/// The function for the operation Hash.
+pub(crate) fn hash_function(parameters: &Item) -> Result<HashFunction, Failure> {
+    let function = function_of(parameters.required(tag::HASHING_ALGORITHM)?);
+    function.filter(|function| *function != HashFunction::Sha1).ok_or_else(|| {
+        unsupported("the Hashing Algorithm must be SHA-224, SHA-256, SHA-384 or SHA-512")
+    })
+}
+
+fn function_of(number: u32) -> Option<HashFunction> {
+    match number {
+        hash::SHA1 => Some(HashFunction::Sha1),
+        hash::SHA224 => Some(HashFunction::Sha224),
+        hash::SHA256 => Some(HashFunction::Sha256),
+        hash::SHA384 => Some(HashFunction::Sha384),
+        hash::SHA512 => Some(HashFunction::Sha512),
+        _ => None,
     }
-    Ok(Some(scheme))
 }
 
 fn scheme(parameters: &Item, hash: u32, kind: SchemeKind) -> Result<Scheme, Failure> {
@@ -137,9 +168,7 @@ fn scheme(parameters: &Item, hash: u32, kind: SchemeKind) -> Result<Scheme, Fail
         ));
     }
     let scheme = HASHES.iter().find(|row| row.0 == hash).and_then(|row| row.2[kind as usize]);
-    scheme.ok_or_else(|| {
-        unsupported("the Hashing Algorithm must be SHA-256, SHA-384 or SHA-512, or SHA-1 for OAEP")
-    })
+    scheme.ok_or_else(|| unsupported("the Hashing Algorithm must be SHA-256, SHA-384 or SHA-512"))
 }
 
 /// The HMAC algorithm that the parameters name, if they name one.

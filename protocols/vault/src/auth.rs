@@ -32,13 +32,17 @@ pub(crate) async fn log_in_with_approle(call: &Call<'_>) -> HandlerResult {
     log_in(call, login, json!({ "role_name": *role })).await
 }
 
-/// `role` selects the issuer if one has that name. Otherwise it is ignored, because the roles of
-/// the session come from the caller's bindings.
+/// A configured mount, or else `role`, selects the issuer if one has that name. Otherwise `role` is
+/// ignored, because the roles of the session come from the caller's bindings.
 pub(crate) async fn log_in_with_jwt(call: &Call<'_>, method: LoginMethod) -> HandlerResult {
     let (role, jwt) = (call.fields.text("role")?, required(call, "jwt")?);
-    let issuer = Name::new(&*role).ok().filter(|name| call.gateway.dispatcher().has_issuer(name));
-    // A JWT can contain a line break at its end if it was read from a file.
-    let text = jwt.trim_ascii().to_owned().into();
+    let mount = call.options.mounts.auth.iter().find(|(mount, _)| mount == call.location.mount);
+    let names = mount.map(|(mount, _)| &mount[..]).into_iter().chain([&*role]);
+    let issuer = names
+        .filter_map(|name| Name::new(name).ok())
+        .find(|name| call.gateway.dispatcher().has_issuer(name));
+    // A JWT that was read from a file can have a byte-order mark and a line break.
+    let text = jwt.trim_start_matches('\u{feff}').trim_ascii().to_owned().into();
     let login = LoginRequest {
         method,
         text,
@@ -75,6 +79,9 @@ pub(crate) fn login_error(endpoint: Option<Endpoint>, error: VaultError) -> Vaul
         }
         (Some(Endpoint::JwtLogin), Some(Error::Unauthenticated)) => {
             VaultError::rejected("error validating token")
+        }
+        (Some(Endpoint::KubernetesLogin), Some(Error::Unauthenticated)) => {
+            VaultError::permission_denied()
         }
         _ => error,
     }

@@ -15,7 +15,7 @@ use pipeline::Error;
 use crate::error::{KeyContext, KeyOperation, VaultError};
 use crate::fields::Fields;
 use crate::reply::Reply;
-use crate::routes::MatchedRoute;
+use crate::routes::{Location, MatchedRoute};
 use crate::server::VaultOptions;
 
 pub(crate) type HandlerResult = Result<Reply, VaultError>;
@@ -25,9 +25,12 @@ pub(crate) struct Call<'a> {
     pub(crate) options: &'a VaultOptions,
     pub(crate) client: &'a ClientInfo,
     pub(crate) head: &'a Parts,
+    pub(crate) location: &'a Location<'a>,
     pub(crate) matched: &'a MatchedRoute<'a>,
     pub(crate) request: AdmittedRequest,
     pub(crate) fields: Fields<'a>,
+    /// Whether this node knows that every member runs release 0.4 or later.
+    pub(crate) is_upgraded: bool,
 }
 
 /// The key that a request's path names.

@@ -14,6 +14,8 @@ use crate::reply::json_response;
 use crate::transit::key_type::type_name;
 
 const PERMISSION_DENIED: &str = "permission denied";
+/// Vault Agent logs in again when it sees the second line.
+const INVALID_TOKEN: &str = "2 errors occurred:\n\t* permission denied\n\t* invalid token\n\n";
 const TOO_OLD: &str = "ciphertext or signature version is disallowed by policy (too old)";
 
 /// Why a request failed.
@@ -157,9 +159,8 @@ fn from_gateway(error: &GatewayError) -> (StatusCode, String) {
 
 fn from_service(error: &Error) -> (StatusCode, String) {
     let status = match error {
-        Error::Unauthenticated | Error::Forbidden => {
-            return (StatusCode::FORBIDDEN, PERMISSION_DENIED.into());
-        }
+        Error::Unauthenticated => return (StatusCode::FORBIDDEN, INVALID_TOKEN.into()),
+        Error::Forbidden => return (StatusCode::FORBIDDEN, PERMISSION_DENIED.into()),
         Error::NotFound(_)
             if error.detail() == Some(&ErrorDetail::Entity(EntityKind::Namespace)) =>
         {

@@ -75,11 +75,16 @@ impl<'a> Fields<'a> {
         self.0.get(name).map(|value| value.get()).filter(|value| *value != "null")
     }
 
+    /// Whether the body names this field, even with the value `null`.
+    pub(crate) fn names(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
     pub(crate) fn has(&self, name: &str) -> bool {
         self.raw(name).is_some()
     }
 
-    /// Reads a string, or the text of a number or boolean.
+    /// Reads a string. As in Vault, a number becomes its text, and a boolean `1` or `0`.
     pub(crate) fn optional_text(&self, name: &str) -> Result<Option<Cow<'a, str>>, VaultError> {
         self.raw(name).map(|raw| scalar(raw).ok_or_else(|| expected(name, "a string"))).transpose()
     }
@@ -106,7 +111,10 @@ impl<'a> Fields<'a> {
         let parse = |text: Cow<'_, str>| {
             let digits =
                 if text.is_empty() { "0" } else { text.strip_suffix(".0").unwrap_or(&text) };
-            digits.parse().map_err(|_| expected(name, "a whole number"))
+            // Vault reads a number with a leading zero as octal.
+            let is_unambiguous = |number: &i64| *number < 8 || !digits.starts_with('0');
+            let number = digits.parse().ok().filter(is_unambiguous);
+            number.ok_or_else(|| expected(name, "a whole number without leading zeros"))
         };
         self.optional_text(name)?.map(parse).transpose()
     }
@@ -184,18 +192,35 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// Fails if one of these fields has a value that asks for something.
+    /// Whether the field has a value that asks for something.
+    pub(crate) fn is_set(&self, name: &str) -> bool {
+        self.raw(name).filter(|raw| *raw != "{}").is_some_and(|raw| {
+            scalar(raw).is_none_or(|text| text != "false" && duration(&text) != Some(Span(0)))
+        })
+    }
+
+    /// Fails if one of these fields is set.
     pub(crate) fn reject(&self, names: &[&str]) -> Result<(), VaultError> {
-        let is_set = |name: &&&str| {
-            self.raw(name).is_some_and(|raw| {
-                scalar(raw).is_none_or(|text| text != "false" && duration(&text) != Some(Span(0)))
-            })
-        };
         names
             .iter()
-            .find(is_set)
+            .find(|name| self.is_set(name))
             .map_or(Ok(()), |name| Err(VaultError::invalid(format!("`{name}` is not supported"))))
     }
+}
+
+/// Converts a form to a JSON object of strings. Returns `None` if the body is JSON, which `curl -d`
+/// also labels as a form.
+pub(crate) fn form_to_json(body: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
+    let start = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body).trim_ascii();
+    if start.is_empty() || start.starts_with(b"{") || start.starts_with(b"[") || start == b"null" {
+        return None;
+    }
+    let pairs: Vec<(String, Zeroizing<String>)> = serde_urlencoded::from_bytes(body).ok()?;
+    // Reserve the size of the longest escapes, because growing would leave copies of a secret behind.
+    let mut json = Zeroizing::new(Vec::with_capacity(8 * body.len() + 8));
+    let members = pairs.iter().map(|(name, value)| (name, value));
+    serde::Serializer::collect_map(&mut serde_json::Serializer::new(&mut *json), members).ok()?;
+    Some(json)
 }
 
 /// Decodes base64 as Go does, which skips line breaks such as those of the `base64` command.
@@ -215,6 +240,8 @@ fn scalar(raw: &str) -> Option<Cow<'_, str>> {
     match raw.as_bytes().first()? {
         b'"' => serde_json::from_str::<Text<'_>>(raw).ok().map(|text| text.0),
         b'[' | b'{' => None,
+        b't' => Some("1".into()),
+        b'f' => Some("0".into()),
         _ => Some(raw.into()),
     }
 }
@@ -250,7 +277,8 @@ pub fn is_valid_body(body: &[u8]) -> bool {
             );
         }
     };
-    let Ok(fields) = Fields::parse(body) else { return false };
+    let form = form_to_json(body);
+    let Ok(fields) = Fields::parse(form.as_deref().map_or(body, |json| json)) else { return false };
     read_all(&fields);
     fields.batch().inspect(|items| items.iter().flatten().for_each(read_all)).is_ok()
 }

@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 use crate::call::{Call, HandlerResult};
 use crate::error::{KeyOperation, VaultError};
 use crate::reply::{Datum, Object, Reply, plain};
-use crate::transit::key_type::is_deleted;
 
 pub(crate) async fn read(call: &Call<'_>) -> HandlerResult {
     let version = call.query("version").map(|it| it.parse().map(Version)).transpose();
@@ -55,7 +54,7 @@ pub(crate) async fn metadata(call: &Call<'_>) -> HandlerResult {
     let shown = call.dispatch(&ShowTransitKey { name: named.name.clone() }).await;
     let shown = shown.map_err(|error| named.context(KeyOperation::Read).explain(error))?.value;
     let key = shown.key;
-    if is_deleted(&key) || key.traits.export != Export::Plaintext {
+    if key.is_deleted() || key.traits.export != Export::Plaintext {
         return Err(VaultError::absent());
     }
     let versions: Value = shown

@@ -20,5 +20,5 @@ mod sys;
 mod transit;
 
 pub use fields::is_valid_body;
-pub use routes::{InvalidMount, Mounts};
+pub use routes::{AuthMethod, InvalidMount, Mounts};
 pub use server::{VaultOptions, VaultProtocol, router, startup_router};

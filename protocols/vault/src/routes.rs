@@ -10,6 +10,29 @@ pub struct Mounts {
     /// Each of these leads to the same keys.
     pub transit: Vec<String>,
     pub kv: Option<String>,
+    /// The paths below `auth/` at which logins work, besides the default path of each method.
+    pub auth: Vec<(String, AuthMethod)>,
+}
+
+/// A way to log in.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum AuthMethod {
+    AppRole,
+    Jwt,
+    Kubernetes,
+}
+
+impl AuthMethod {
+    pub const ALL: [Self; 3] = [Self::AppRole, Self::Jwt, Self::Kubernetes];
+
+    /// Vault's name for the method, which is also its default path.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::AppRole => "approle",
+            Self::Jwt => "jwt",
+            Self::Kubernetes => "kubernetes",
+        }
+    }
 }
 
 /// What an HTTP method means in Vault.
@@ -32,6 +55,8 @@ pub(crate) enum Endpoint {
     ListUiMounts,
     ShowUiMount,
     ShowTuning,
+    EnableEngine,
+    EnableAuth,
     Capabilities,
     ListPolicies,
     CreateToken,
@@ -107,7 +132,9 @@ const SYS: &[Route] = routes! {
     Read  "leader"               Leader         Health          "";
     Read  "mounts"               ListMounts     Authenticate    "";
     Read  "mounts/*"             ShowTuning     Authenticate    "";
+    Write "mounts/*"             EnableEngine   Authenticate    "";
     Read  "auth"                 ListAuthMounts Authenticate    "";
+    Write "auth/*"               EnableAuth     Authenticate    "";
     Read  "internal/ui/mounts"   ListUiMounts   Authenticate    "";
     Read  "internal/ui/mounts/*" ShowUiMount    Authenticate    "";
     Write "capabilities-self"    Capabilities   ShowPermissions "path paths token";
@@ -127,10 +154,11 @@ const AUTH: &[Route] = routes! {
     Write "token/revoke-self"     RevokeToken(Own)      RevokeToken "";
     Write "token/revoke"          RevokeToken(Text)     RevokeToken "token";
     Write "token/revoke-accessor" RevokeToken(Accessor) RevokeToken "accessor";
-    Write "approle/login"         AppRoleLogin          Login       "role_id secret_id";
-    Write "jwt/login"             JwtLogin              Login       "jwt role";
-    Write "kubernetes/login"      KubernetesLogin       Login       "jwt role";
 };
+
+const APPROLE: &[Route] = routes! { Write "login" AppRoleLogin Login "role_id secret_id"; };
+const JWT: &[Route] = routes! { Write "login" JwtLogin Login "jwt role"; };
+const KUBERNETES: &[Route] = routes! { Write "login" KubernetesLogin Login "jwt role"; };
 
 const TRANSIT: &[Route] = routes! {
     Write  "encrypt/{}"             Encrypt       Encrypt
@@ -179,7 +207,9 @@ const MANAGEMENT: [&str; 9] =
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Engine {
     System,
+    /// The token store, below `auth/`.
     Auth,
+    Login(AuthMethod),
     Transit,
     Kv,
 }
@@ -207,22 +237,17 @@ pub struct InvalidMount(pub String);
 impl Mounts {
     /// Checks that the names can be told apart, from each other and from Vault's own paths.
     pub fn check(&self) -> Result<(), InvalidMount> {
-        let mut seen = vec!["sys", "auth"];
-        for name in self.transit.iter().chain(&self.kv) {
-            let is_plain = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
-            if name.split('/').any(|segment| segment.is_empty() || !segment.chars().all(is_plain)) {
-                return Err(InvalidMount(format!(
-                    "the mount {name:?} must be a path of letters, digits, `.`, `_` and `-`, without a slash at either end"
-                )));
-            }
-            if let Some(other) =
-                seen.iter().find(|other| below(name, other).or(below(other, name)).is_some())
-            {
-                return Err(InvalidMount(format!("the mount {name:?} overlaps with {other:?}")));
-            }
-            seen.push(name);
-        }
-        Ok(())
+        check_names(vec!["sys", "auth"], self.transit.iter().chain(&self.kv).map(String::as_str))?;
+        check_names(vec!["token"], self.auth_mounts().map(|(name, _)| name))
+    }
+
+    /// Every path below `auth/` at which a login works. A configured path replaces a default one of
+    /// the same name.
+    pub(crate) fn auth_mounts(&self) -> impl Iterator<Item = (&str, AuthMethod)> {
+        let is_free = |name: &str| self.auth.iter().all(|(configured, _)| configured != name);
+        let defaults = AuthMethod::ALL.into_iter().map(|method| (method.name(), method));
+        let configured = self.auth.iter().map(|(name, method)| (&name[..], *method));
+        defaults.filter(move |(name, _)| is_free(name)).chain(configured)
     }
 
     /// Finds the namespace and the mount of a path. `header` is the value of `X-Vault-Namespace`.
@@ -247,6 +272,15 @@ impl Mounts {
     }
 
     fn split<'a>(&self, path: &'a str) -> Option<(Engine, &'a str, &'a str)> {
+        let login = below(path, "auth").and_then(|path| {
+            self.auth_mounts().find_map(|(mount, method)| {
+                let rest = below(path, mount)?;
+                Some((Engine::Login(method), &path[..mount.len()], rest))
+            })
+        });
+        if login.is_some() {
+            return login;
+        }
         let transit = self.transit.iter().map(|mount| (Engine::Transit, &mount[..]));
         let kv = self.kv.as_deref().map(|mount| (Engine::Kv, mount));
         let mut all = transit.chain(kv).chain([(Engine::System, "sys"), (Engine::Auth, "auth")]);
@@ -255,6 +289,27 @@ impl Mounts {
             Some((engine, &path[..mount.len()], rest))
         })
     }
+}
+
+fn check_names<'a>(
+    mut seen: Vec<&'a str>,
+    names: impl Iterator<Item = &'a str>,
+) -> Result<(), InvalidMount> {
+    for name in names {
+        let is_plain = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
+        if name.split('/').any(|segment| segment.is_empty() || !segment.chars().all(is_plain)) {
+            return Err(InvalidMount(format!(
+                "the mount {name:?} must be a path of letters, digits, `.`, `_` and `-`, without a slash at either end"
+            )));
+        }
+        if let Some(other) =
+            seen.iter().find(|other| below(name, other).or(below(other, name)).is_some())
+        {
+            return Err(InvalidMount(format!("the mount {name:?} overlaps with {other:?}")));
+        }
+        seen.push(name);
+    }
+    Ok(())
 }
 
 /// Returns what follows `mount` in `path`, if `path` is in that mount.
@@ -268,6 +323,9 @@ impl<'a> Location<'a> {
         match self.engine {
             Engine::System => SYS,
             Engine::Auth => AUTH,
+            Engine::Login(AuthMethod::AppRole) => APPROLE,
+            Engine::Login(AuthMethod::Jwt) => JWT,
+            Engine::Login(AuthMethod::Kubernetes) => KUBERNETES,
             Engine::Transit => TRANSIT,
             Engine::Kv => KV,
         }
@@ -295,9 +353,13 @@ impl<'a> Location<'a> {
                 VaultError::not_served()
             }
             Engine::Kv if is_change => VaultError::unsupported_operation(),
-            _ if self.routes().next().is_some() => VaultError::unsupported_operation(),
+            _ if verb != Some(Verb::List) && self.routes().next().is_some() => {
+                VaultError::unsupported_operation()
+            }
             Engine::Kv => VaultError::absent(),
-            Engine::System | Engine::Auth | Engine::Transit => VaultError::unsupported_path(),
+            Engine::System | Engine::Auth | Engine::Login(_) | Engine::Transit => {
+                VaultError::unsupported_path()
+            }
         })
     }
 }
@@ -334,7 +396,11 @@ mod tests {
     use super::*;
 
     fn mounts() -> Mounts {
-        Mounts { transit: vec!["transit".into(), "eu/transit".into()], kv: Some("secret".into()) }
+        Mounts {
+            transit: vec!["transit".into(), "eu/transit".into()],
+            kv: Some("secret".into()),
+            auth: vec![("ci/gitlab".into(), AuthMethod::Jwt)],
+        }
     }
 
     fn find(header: &str, verb: Verb, path: &str) -> String {
@@ -368,7 +434,11 @@ mod tests {
             ("", Write, "transit/encrypt//k", "404"),
             ("", Write, "transit/sign/k/sha1/x", "404"),
             ("", Read, "transit2/keys/k", "404"),
-            ("", Write, "sys/mounts/x", "405"),
+            ("", Write, "sys/mounts/x", "default EnableEngine x"),
+            ("", Delete, "sys/mounts/x", "405"),
+            ("", Write, "auth/ci/gitlab/login", "default JwtLogin "),
+            ("", Write, "a/auth/approle/login", "a AppRoleLogin "),
+            ("", Write, "auth/ci/login", "404"),
             ("", Write, "secret/data/1", "405"),
             ("", Read, "secret/data/a/b", "404"),
         ] {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::header::AUTHORIZATION;
+use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
@@ -24,13 +24,15 @@ use tokio::time::Instant;
 
 use crate::call::{Call, HandlerResult, query};
 use crate::error::VaultError;
-use crate::fields::Fields;
+use crate::fields::{Fields, form_to_json};
 use crate::reply::Reply;
 use crate::routes::{Endpoint, Engine, Location, MatchedRoute, Mounts, Verb};
 use crate::{auth, kv, sys, transit};
 
 /// The index of the request's audit record, as in the native API.
 const AUDIT: HeaderName = HeaderName::from_static("x-strongroom-audit");
+
+const FORM: &[u8] = b"application/x-www-form-urlencoded";
 
 /// How a node presents itself to Vault clients.
 #[derive(Clone, Debug)]
@@ -189,16 +191,23 @@ impl Server {
             return Ok(sys::help(location));
         };
         // Most handlers may dispatch a request that only upgraded clusters know.
-        request.extend_to(&self.gateway, Action::ShowTransitKey).await?;
-        let fields = Fields::parse(&body)?;
+        let is_upgraded = self.gateway.dispatcher().has_format(model::FORMAT_6);
+        let newest = if is_upgraded { Action::DeleteTransitKey } else { Action::ShowTransitKey };
+        request.extend_to(&self.gateway, newest).await?;
+        let is_form =
+            head.headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(FORM));
+        let form = is_form.then(|| form_to_json(&body)).flatten();
+        let fields = Fields::parse(form.as_deref().map_or(&body[..], |json| json))?;
         let call = Call {
             gateway: &self.gateway,
             options: &self.options,
             client,
             head,
+            location,
             matched,
             request,
             fields,
+            is_upgraded,
         };
         let reply = run_handler(&call).await?;
         Ok(warn_of_unknown_fields(reply, &call.fields.unknown(matched.route.fields)))
@@ -217,6 +226,7 @@ fn run_handler<'a>(
         Endpoint::ListAuthMounts => Box::pin(sys::mounts::list_auth(call)),
         Endpoint::ListUiMounts => Box::pin(sys::mounts::list_for_ui(call)),
         Endpoint::ShowUiMount => Box::pin(sys::mounts::show_for_ui(call)),
+        Endpoint::EnableEngine | Endpoint::EnableAuth => Box::pin(sys::mounts::enable(call)),
         Endpoint::ShowTuning => Box::pin(sys::mounts::show(call)),
         Endpoint::Capabilities => Box::pin(sys::policies::capabilities(call)),
         Endpoint::ListPolicies => Box::pin(sys::policies::list(call)),

@@ -112,6 +112,7 @@ pub(crate) fn mount_type(engine: Engine) -> &'static str {
     match engine {
         Engine::System => "system",
         Engine::Auth => "token",
+        Engine::Login(method) => method.name(),
         Engine::Transit => "transit",
         Engine::Kv => "kv",
     }

@@ -3,6 +3,7 @@
 mod batch;
 pub(crate) mod encryption;
 pub(crate) mod export;
+mod hash_choice;
 pub(crate) mod hmac;
 pub(crate) mod import;
 pub(crate) mod key_type;

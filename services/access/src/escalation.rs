@@ -89,6 +89,19 @@ impl<'a> EscalationCheck<'a> {
         Ok(())
     }
 
+    /// Like [`Self::check_policy`], for the translation of an AWS key policy. It has one statement on
+    /// each line. Those that the key's present policy has too grant nothing new.
+    pub(crate) fn check_document_policy(&self, policy: &Policy) -> Result<(), Error> {
+        let present = document_policies(self.authz.resource()).flat_map(|old| old.text().lines());
+        let present: BTreeSet<_> = present.collect();
+        let added: Vec<_> = policy.text().lines().filter(|line| !present.contains(line)).collect();
+        if added.is_empty() {
+            return Ok(());
+        }
+        let added = Policy::parse(policy.scope().clone(), policy.id().clone(), &added.join("\n"));
+        self.check_policy(if added.is_readable() { &added } else { policy })
+    }
+
     /// Checks that the caller already has all permissions of a machine, because a new secret lets
     /// the caller log in as that machine.
     pub(crate) fn check_secret(&self, id: MachineId) -> Result<(), Error> {
@@ -142,9 +155,9 @@ impl<'a> EscalationCheck<'a> {
         ))
     }
 
-    /// Checks that the caller's roles allow every action that the policy statement `permit` grants.
-    /// Permissions that the caller has only through other policies do not count, because those may
-    /// have narrower conditions.
+    /// Checks that the caller's roles, or an unconditional `Allow` in the key's AWS policy, allow every
+    /// action that the policy statement `permit` grants. Other policies do not count, because they
+    /// may have narrower conditions.
     fn check_permit(&self, permit: &Statement, resource: &ProtectedResource) -> Result<(), Error> {
         if self.is_exempt(resource) {
             return Ok(());
@@ -153,10 +166,21 @@ impl<'a> EscalationCheck<'a> {
             permit.matches_action(right)
                 && right.levels().iter().any(|level| *level >= resource.scope.level())
         };
-        let caller_has = |right: &Right| {
+        let is_allowed_by_document = |right: Right| {
+            self.authz.caller().with_ancestors().all(|caller| {
+                document_policies(resource).flat_map(permits).any(|allow| {
+                    !allow.is_conditional()
+                        && allow.matches_action(right)
+                        && allow.matches_principal(&caller.subject)
+                })
+            })
+        };
+        let is_allowed_by_role = |right: &Right| {
             (self.has_all_roles || !resource.is_policy_only() || right.is_exempt_from_policy_only())
                 && right.roles().any(|role| has_role(resource, self.authz.caller(), role))
         };
+        let caller_has =
+            |right: &Right| is_allowed_by_role(right) || is_allowed_by_document(*right);
         match permit.rights().filter(|right| applies(*right)).find(|right| !caller_has(right)) {
             Some(right) => Err(escalation_error(format_args!("`{right}` in {}", resource.scope))),
             None => self.check_forbids(resource, &applies),
@@ -276,6 +300,13 @@ fn persons_and_creator(
 
 fn has_role(resource: &ProtectedResource, caller: &Caller, role: TokenRole) -> bool {
     caller.with_ancestors().all(|it| resource.roles_of(it).contains(role))
+}
+
+/// The Cedar translation of the AWS policy of `resource`, if that is a key with such a policy.
+fn document_policies(resource: &ProtectedResource) -> impl Iterator<Item = &Policy> {
+    resource.policies().map(|policy| &**policy).filter(|policy| {
+        matches!(policy.scope(), Scope::Key(..)) && model::PolicyDocument::is_policy_id(policy.id())
+    })
 }
 
 fn permits(policy: &Policy) -> impl Iterator<Item = &Statement> {

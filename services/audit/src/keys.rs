@@ -9,7 +9,7 @@ use crypto::tag::TagKey;
 use crypto::{Header, SecretBytes, Suite};
 use merkle_log::Tag;
 use model::{AddAuditKey, AuditLog, CreateKey, Key, KeyTraits, SinkSecret, view};
-use model_types::{Algorithm, KeyId, KeyName, Namespace, Version};
+use model_types::{Algorithm, KeyName, Namespace, Version};
 use pipeline::{Error, Tagger, active_epoch};
 use wrapping::KeyBinding;
 
@@ -104,11 +104,8 @@ impl AuditService {
         name: &str,
         algorithm: Algorithm,
     ) -> Result<(CreateKey, KeyBinding), Error> {
-        let (id, purpose, traits) = (
-            KeyId(self.local.environment().random_id()?),
-            algorithm.purpose(),
-            KeyTraits::default(),
-        );
+        let (id, purpose, traits) =
+            (self.local.environment().random_key_id()?, algorithm.purpose(), KeyTraits::default());
         let binding = KeyBinding {
             lineage: self.local.lineage(),
             key: id,

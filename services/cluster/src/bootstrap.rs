@@ -15,9 +15,7 @@ use model::{
     ACCESS_FORMAT, AUTO_BOOTSTRAP_FORMAT, BeginAccess, Change, Command, EpochState, FORMAT_OLDEST,
     KekEpoch, Member, MembershipState, NewEpoch, Principal, RecordFounding, SwitchFormat, Token,
 };
-use model_types::{
-    ClusterId, Epoch, KekId, KeyId, Lineage, MemberRole, Minting, NodeId, TokenRole,
-};
+use model_types::{ClusterId, Epoch, KekId, Lineage, MemberRole, Minting, NodeId, TokenRole};
 use pipeline::{EntropyError, Environment, MintedToken, mint};
 use raft_store::ProposeError;
 use thiserror::Error;
@@ -180,7 +178,7 @@ async fn build_plan(
     let (token, text) = bootstrap_token(environment)?;
     let ca = generate_ca(now)?;
     let (authority, authority_key) = ca
-        .into_records(slot, statement.lineage, &epoch, KeyId(environment.random_id()?))
+        .into_records(slot, statement.lineage, &epoch, environment.random_key_id()?)
         .await
         .map_err(CaError::from)?;
     let authority_pem = authority.certificate_pem.clone();

@@ -363,6 +363,7 @@ impl TestCluster {
             scheme: None,
             version: None,
             allows_old_version: false,
+            oaep: None,
         };
         let context = self.key_context(Action::Encrypt, key);
         let done = self

@@ -214,6 +214,16 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
     },
     Requirement {
         tier: Tier::Full,
+        tests: &["e2e::vault::clients::full::terraform"],
+        provide: |_| Ok(variables(tools::terraform(tools::VAULT_PROVIDER)?)),
+    },
+    Requirement {
+        tier: Tier::Full,
+        tests: &["e2e::aws::full::terraform"],
+        provide: |_| Ok(variables(tools::terraform(tools::AWS_PROVIDER)?)),
+    },
+    Requirement {
+        tier: Tier::Full,
         tests: &["e2e::vault::clients::full::mariadb"],
         provide: |_| {
             // The package `mariadb-server` would also start a service.
@@ -309,6 +319,7 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
             "crypto x509::tests::openssl_",
             "identity tests::openssl::",
             "e2e::keys::crosscheck::signing_manual::",
+            "e2e::kmip::listener::",
         ],
         provide: |_| packages(&[tools::OPENSSL]),
     },

@@ -67,8 +67,9 @@ pub(crate) async fn list_seen_by_node(
 
 pub(crate) async fn renew(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let wire::RenewToken { ttl } = call.json_or_default()?;
-    let renewed =
-        dispatcher.dispatch(&call.request, &RenewToken { id: call.token_id()?, ttl }).await?;
+    let renewed = dispatcher
+        .dispatch(&call.request, &RenewToken { id: call.token_id()?, ttl, may_shorten: false })
+        .await?;
     Reply::from_change(renewed, |token| Reply::json(&token))
 }
 

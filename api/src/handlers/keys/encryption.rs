@@ -39,6 +39,7 @@ pub(crate) async fn encrypt(dispatcher: Dispatcher<Services>, call: RestRequest)
                 scheme: item.scheme,
                 version: item.version.map(Version),
                 allows_old_version: false,
+                oaep: None,
             })
         })?;
     let results = dispatcher.dispatch(&call.request, &Encrypt { name, items }).await?;
@@ -157,6 +158,7 @@ pub(crate) async fn data_key(dispatcher: Dispatcher<Services>, call: RestRequest
     })?;
     let (aad, wrapped_only) = (body.aad.0, body.wrapped_only);
     let request = MakeDataKey {
+        version: None,
         allows_any_size: false,
         name,
         bits,

@@ -60,6 +60,24 @@ pub(crate) async fn compromise_version(
     )
 }
 
+pub(crate) async fn release_name(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    call.no_body()?;
+    let request = requests::ReleaseKeyName { name: call.key_name()? };
+    manage::change_reply(dispatcher.dispatch(&call.request, &request).await)
+}
+
+pub(crate) async fn restore_name(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    call.no_body()?;
+    let request = requests::RestoreKeyName { name: call.key_name()? };
+    manage::change_reply(dispatcher.dispatch(&call.request, &request).await)
+}
+
 pub(crate) async fn accept_exposure(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,

@@ -47,6 +47,7 @@ words! {
 /// A key, without its material.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[expect(clippy::struct_excessive_bools, reason = "these are independent fields of the API")]
 pub struct Key {
     pub name: String,
     /// The key's id, as 32 hexadecimal digits. Ciphertexts contain the id of their key.
@@ -68,6 +69,12 @@ pub struct Key {
     /// The tags that AWS clients see. Unlike labels, they have no effect on access.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tags: BTreeMap<String, String>,
+    /// Whether a new key may take this key's name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub name_released: bool,
+    /// The name that this key had until another key took it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former_name: Option<String>,
     /// Problems that the key's owner should correct, such as an AWS key policy that is not enforced
     /// in full. Only `show_key` returns them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -146,6 +146,18 @@ fn requests() -> Vec<Row> {
             &["invalid_argument"],
             "reason",
         ),
+        row(
+            "releasing the name of a key in use",
+            post("/v1/keys/mine/release-name", &json!({})),
+            &["wrong_state"],
+            "schedule its destruction",
+        ),
+        row(
+            "restoring a name that was never lost",
+            post("/v1/keys/mine/restore-name", &json!({})),
+            &["wrong_state"],
+            "never lost",
+        ),
         row("a missing field", post("/v1/keys", &json!({})), &["malformed"], "name"),
         row("a wrong type", post("/v1/keys", &json!({"name": 5})), &["malformed"], ""),
         row(

@@ -10,6 +10,7 @@ use crate::e2e::support::audit::run_cli;
 use crate::e2e::support::callers::{TestCaller, one_node, text};
 
 const DENIED: &str = "403 permission denied";
+const INVALID_TOKEN: &str = "403 2 errors occurred:\n\t* permission denied\n\t* invalid token";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_caller_without_permissions_learns_nothing_about_a_key() {
@@ -57,10 +58,10 @@ async fn a_caller_without_permissions_learns_nothing_about_a_key() {
     ];
     for (call, body) in calls {
         for name in ["aes", "ec", "missing"] {
-            for caller in &callers {
+            for (caller, expected) in callers.iter().zip([DENIED, INVALID_TOKEN]) {
                 assert_eq!(
                     caller.outcome(&call.replace('$', name), body.clone()).await,
-                    DENIED,
+                    expected,
                     "{call} {name} {body}"
                 );
             }
@@ -118,7 +119,7 @@ async fn a_login_gives_a_session_with_the_roles_of_its_principal() {
             renewal
         );
         assert_eq!(session.outcome("PUT auth/token/revoke-self", json!({})).await, "204");
-        assert_eq!(session.outcome("GET auth/token/lookup-self", Value::Null).await, DENIED);
+        assert_eq!(session.outcome("GET auth/token/lookup-self", Value::Null).await, INVALID_TOKEN);
     }
     for (method, body, expected) in [
         (
@@ -136,6 +137,30 @@ async fn a_login_gives_a_session_with_the_roles_of_its_principal() {
     ] {
         assert_eq!(vault.outcome(&format!("PUT auth/{method}/login"), body).await, expected);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_configured_mount_serves_logins_and_selects_its_issuer() {
+    let mut cluster = one_node(Minting::Open).await;
+    let mounts = "[vault]\napprole_mounts = [\"prod/approle\"]\njwt_mounts = [\"gitlab\"]\n";
+    cluster.reconfigure(0, |config| config.replace("[vault]\n", mounts)).await;
+    let (root, vault) = (TestCaller::root(&cluster), VaultCaller::root(&cluster, 0));
+    let gitlab = Signer::es256("https://gitlab.example");
+    let corp = Signer::es256("https://corp.example");
+    for (name, signer) in [("gitlab", &gitlab), ("corp", &corp)] {
+        cluster.client().put_issuer(name, &signer.issuer()).await.unwrap();
+    }
+    root.machine("default", "job").await;
+    let secret = root.send("POST /v1/machines/job/secrets", json!({})).await.ok();
+    for (mount, body, expected) in [
+        ("prod/approle", json!({"role_id": "job", "secret_id": secret["secret"]}), "200"),
+        ("gitlab", json!({"role": "ci", "jwt": gitlab.jwt("job")}), "200"),
+        ("gitlab", json!({"role": "corp", "jwt": corp.jwt("ann")}), "400 error validating token"),
+        ("jwt", json!({"jwt": corp.jwt("ann")}), "200"),
+    ] {
+        assert_eq!(vault.outcome(&format!("PUT auth/{mount}/login"), body).await, expected);
+    }
+    assert_eq!(vault.ok("GET sys/auth", Value::Null).await["data"]["gitlab/"]["type"], "jwt");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

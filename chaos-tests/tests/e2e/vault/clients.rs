@@ -26,6 +26,11 @@ mod full {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn terraform_manages_keys() {
+        pytest("vault", "test_terraform.py", 1).await;
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn mariadb_keeps_its_tables_through_failures() {
         pytest("vault", "test_mariadb.py", 3).await;
     }

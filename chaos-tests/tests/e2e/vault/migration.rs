@@ -66,6 +66,48 @@ async fn a_repeat_adds_missing_versions_and_rejects_other_material() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_repeat_follows_trimming_and_keeps_stricter_settings() {
+    let cluster = one_node(Minting::Open).await;
+    let vault = VaultCaller::root(&cluster, 0);
+    // A program that moved too early has created a key of the same name.
+    vault.ok("PUT transit/encrypt/k", json!({"plaintext": DATA})).await;
+    assert!(migrate(&cluster, backup(1, 3, 0), "", 2).contains("did not come from Vault"));
+    vault.ok("PUT transit/keys/k/config", json!({"deletion_allowed": true})).await;
+    vault.ok("DELETE transit/keys/k", Value::Null).await;
+    migrate(&cluster, backup(1, 3, 0), "", 0);
+
+    vault.ok("PUT transit/keys/k/config", json!({"min_decryption_version": 3})).await;
+    migrate(&cluster, backup(2, 3, 0), " --finish", 0);
+    let key = &vault.ok("GET transit/keys/k", Value::Null).await["data"];
+    assert_eq!([&key["min_available_version"], &key["min_decryption_version"]], [2, 3]);
+    let lowered = vault.outcome("PUT transit/keys/k/config", json!({"min_decryption_version": 1}));
+    assert!(lowered.await.starts_with("400"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_file_may_have_several_backups() {
+    let cluster = one_node(Minting::Open).await;
+    let backup_of = |name: &str| {
+        let json = String::from_utf8(Bytes64::parse(&backup(1, 1, 0)).unwrap().0).unwrap();
+        let mut backup: Value = serde_json::from_str(&json).unwrap();
+        backup["policy"]["name"] = name.into();
+        let (policy, archive) = (&backup["policy"], &backup["archived_keys"]);
+        Bytes64(format!(r#"{{"policy":{policy},"archived_keys":{archive}}}"#).into()).to_string()
+    };
+    let forms: [fn(String) -> String; 3] = [
+        |field| field,
+        |field| format!("Key       Value\r\n---       -----\r\nbackup    {field}\r\n"),
+        |field| format!("{:#}\n", json!({"data": {"backup": field}})),
+    ];
+    for (number, form) in forms.into_iter().enumerate() {
+        let names = [format!("a{number}"), "_b".to_owned()];
+        let file = names.map(|name| form(backup_of(&name))).concat();
+        migrate(&cluster, file, &format!(" --rename _b=b{number}"), 0);
+    }
+    assert_eq!(run_cli(&cluster, "key list -o name", 0), "a0\na1\na2\nb0\nb1\nb2\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn migrated_versions_keep_their_format_through_rewrapping_and_backups() {
     let (cluster, other) = tokio::join!(one_node(Minting::Open), one_node(Minting::Open));
     let (root, vault) = (TestCaller::root(&cluster), VaultCaller::root(&cluster, 0));
@@ -105,6 +147,8 @@ async fn migrated_versions_keep_their_format_through_rewrapping_and_backups() {
             .await;
         assert_eq!(decrypted.ok()["plaintext"], DATA);
     }
+    fs::write(cluster.folder().join("value"), format!("{}\r\n", text(&before[0]))).unwrap();
+    assert_eq!(run_cli(&cluster, "decrypt --key k --context data value", 0), "data");
     vault.ok("PUT transit/keys/k/rotate", json!({})).await;
     vault.ok("PUT transit/encrypt/k", with_aad).await;
     let rewrapped =

@@ -60,6 +60,8 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
         "key compromise",
         &["strongroom key compromise orders --version 2 --reason leaked --occurred-at 3d"],
     ),
+    ("key release-name", &["strongroom key release-name orders"]),
+    ("key restore-name", &["strongroom key restore-name deleted-5f0c1d7e8a9b4c2d9e1f3a4b5c6d7e8f"]),
     ("key accept-exposure", &["strongroom key accept-exposure releases --reason INC-1234"]),
     ("key primary", &["strongroom key primary orders --version 2"]),
     (

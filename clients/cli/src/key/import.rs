@@ -70,8 +70,8 @@ impl Import {
                     ));
                 }
                 let new_key = self.new_key(algorithm, decoded.usage);
-                // Validate the material before creating the key, because a key name can never be
-                // reused.
+                // Validate the material before creating the key, so that a mistake leaves no empty
+                // key behind.
                 let material = self.check(algorithm, decoded)?;
                 client.create_key(&new_key).await?;
                 material

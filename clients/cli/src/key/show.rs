@@ -105,6 +105,8 @@ fn details(key: &Key) -> Vec<(&'static str, Option<String>)> {
         ("last used", text(used)),
         ("wrapped material", key.remains.as_ref().map(crate::display::remains::describe)),
         ("policy only", text(key.policy_only.then_some(true))),
+        ("former name", key.former_name.clone()),
+        ("name released", key.name_released.then(|| "yes, a new key may take it".to_owned())),
         ("warnings", (!key.warnings.is_empty()).then(|| key.warnings.join("\n"))),
     ]
 }

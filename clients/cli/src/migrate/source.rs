@@ -1,13 +1,14 @@
 //! Reads transit keys from a running Vault or OpenBao, or from a backup file.
 
 use std::env;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use client::{Response, Web};
 use crypto::key::file::{VaultBackup, VaultBackupError};
 use http::{HeaderName, HeaderValue, StatusCode};
 use model_types::KeyName;
 use serde::Deserialize;
+use serde_json::value::RawValue;
 use zeroize::Zeroizing;
 
 use crate::CliError;
@@ -56,7 +57,19 @@ impl VaultServer {
             ));
         }
         let ca = variable("CACERT");
-        let mut web = Web::new(ca.as_ref().map(|it| Path::new(it.as_str())))?
+        let path = |text: &Zeroizing<String>| PathBuf::from(text.as_str());
+        let identity = match (variable("CLIENT_CERT"), variable("CLIENT_KEY")) {
+            (Some(certificate), Some(key)) => Some((path(&certificate), path(&key))),
+            (None, None) => None,
+            _ => {
+                return Err(CliError::local(
+                    "set both VAULT_CLIENT_CERT and VAULT_CLIENT_KEY, or neither",
+                ));
+            }
+        };
+        let identity =
+            identity.as_ref().map(|(certificate, key)| (certificate.as_path(), key.as_path()));
+        let mut web = Web::with_identity(ca.as_ref().map(path).as_deref(), identity)?
             .with_proxy(proxy::from_environment)
             .with_response_limit(RESPONSE_BYTES_MAX);
         for (name, value) in
@@ -96,7 +109,12 @@ impl VaultServer {
 
     /// Fails with [`CliError::Rejected`] if the problem concerns only this key.
     pub(super) async fn backup(&self, name: &str) -> Result<VaultBackup, CliError> {
-        KeyName::check(name).map_err(|error| CliError::Rejected(error.to_string()))?;
+        // The name becomes part of a URL. Vault allows more names than Strongroom, but only these characters.
+        if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
+            || name.starts_with('.')
+        {
+            return Err(CliError::Rejected("Vault has no key with such a name".into()));
+        }
         let response = self.get(&format!("backup/{name}")).await?;
         let VaultResponse { data, errors } = parse(&response);
         if response.status == StatusCode::OK {
@@ -150,14 +168,41 @@ fn failure(response: &Response, errors: &[String]) -> String {
     }
 }
 
-pub(super) fn read_backup_file(file: &Path) -> Result<VaultBackup, CliError> {
+pub(super) fn read_backup_file(file: &Path) -> Result<Vec<VaultBackup>, CliError> {
     let path = if file == Path::new("-") { Path::new("/dev/stdin") } else { file };
     let text = files::decode_text(&files::read(path).map_err(CliError::unreadable)?);
-    text.map_or(Err(VaultBackupError::NotABackup), |text| parse_backup_output(&text))
+    text.map_or(Err(VaultBackupError::NotABackup), |text| parse_backups(&text))
         .map_err(|error| CliError::in_file(file, error))
 }
 
-/// Parses the output of `vault read`: a table, JSON, or the field alone.
+/// Parses the output of one or more runs of `vault read`: tables, JSON, or the fields alone.
+fn parse_backups(text: &str) -> Result<Vec<VaultBackup>, VaultBackupError> {
+    let documents = serde_json::Deserializer::from_str(text).into_iter::<&RawValue>();
+    let documents =
+        documents.map(|document| document.map(RawValue::get)).collect::<Result<Vec<_>, _>>();
+    let in_tables: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("backup ")).collect();
+    let outputs = match documents {
+        Ok(documents) if !documents.is_empty() => documents,
+        Ok(_) | Err(_) if !in_tables.is_empty() => in_tables,
+        Ok(_) | Err(_) => split_fields(text),
+    };
+    outputs.into_iter().map(parse_backup_output).collect()
+}
+
+/// Splits base64 backups. `vault read -field` ends none with a line break if it writes to a file.
+fn split_fields(text: &str) -> Vec<&str> {
+    /// How every backup starts: `{"policy":{"` in base64.
+    const START: &str = "eyJwb2xpY3kiOnsi";
+    let text = text.trim();
+    let later_starts = text.match_indices(START).map(|(at, _)| at).filter(|at| *at > 0);
+    let mut start = 0;
+    later_starts
+        .chain([text.len()])
+        .map(|end| &text[std::mem::replace(&mut start, end)..end])
+        .collect()
+}
+
+/// Parses one backup: Vault's JSON response, the backup's own JSON, or its base64.
 fn parse_backup_output(text: &str) -> Result<VaultBackup, VaultBackupError> {
     if let Ok(VaultResponse { data, .. }) = serde_json::from_str(text) {
         return if data.backup.is_empty() {
@@ -166,6 +211,5 @@ fn parse_backup_output(text: &str) -> Result<VaultBackup, VaultBackupError> {
             VaultBackup::parse(data.backup)
         };
     }
-    let in_table = text.lines().find_map(|line| line.strip_prefix("backup "));
-    VaultBackup::parse(in_table.unwrap_or(text))
+    VaultBackup::parse(text)
 }

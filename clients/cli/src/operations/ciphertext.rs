@@ -125,7 +125,7 @@ fn read(list: &Path) -> Result<Vec<(usize, Bytes64)>, CliError> {
             if entry.starts_with(['{', '[']) { "\ntip: JSON lines need --pointer" } else { "" };
         let line_error =
             |reason| CliError::local(format_args!("{}:{line}: {reason}{tip}", path.display()));
-        Bytes64::parse(entry).map(|ciphertext| (line, ciphertext)).map_err(line_error)
+        Bytes64::parse_ciphertext(entry).map(|ciphertext| (line, ciphertext)).map_err(line_error)
     };
     let lines = files::entries(&text).map(parse).collect::<Result<Vec<_>, _>>()?;
     if lines.is_empty() {

@@ -14,7 +14,7 @@ use crypto::stream::{self, StreamHeader};
 use indicatif::ProgressBar;
 use model_types::limits::PLAINTEXT_MAX;
 use tokio::sync::oneshot;
-use wire::{Bytes64, DataKeyRequest, Decrypt as DecryptBody, Scheme};
+use wire::{Bytes64, DataKeyRequest, Decrypt as DecryptBody, Scheme, VaultText};
 
 use crate::choice::one_of;
 use crate::display::output::warn_if_compromised;
@@ -145,6 +145,14 @@ fn read_ciphertext(
         return Ok((Bytes64(header.wrapped_key().to_vec()), Some(header)));
     }
     source.take(API_INPUT_MAX).read_to_end(&mut bytes)?;
+    if let Some(text) = files::decode_text(&bytes)
+        && let Some(text) = text.split_whitespace().find(|word| VaultText::parse(word).is_ok())
+    {
+        if !has_key {
+            return Err("a ciphertext in Vault's form does not name its key: add --key".into());
+        }
+        return Ok((Bytes64::parse_ciphertext(text)?, None));
+    }
     let ciphertext = user_file::decode_bytes(&bytes, "ciphertext");
     let may_be_rsa = RSA_CIPHERTEXT_BYTES.contains(&ciphertext.0.len());
     if crypto::Header::parse(&ciphertext.0).is_ok() || (may_be_rsa && has_key) {

@@ -33,6 +33,16 @@ impl Client {
         self.value(self.post_request(key_path(name, "/accept-exposure"), body))
     }
 
+    /// Lets a new key take the name of a key that is destroyed or scheduled for destruction.
+    pub fn release_key_name(&self, name: &str) -> Call<'_, Key> {
+        self.value(self.change_request(Method::POST, key_path(name, "/release-name")))
+    }
+
+    /// Gives a key the name back that another key took from it. `name` is its generated name.
+    pub fn restore_key_name(&self, name: &str) -> Call<'_, Key> {
+        self.value(self.change_request(Method::POST, key_path(name, "/restore-name")))
+    }
+
     /// Adds a key version without using it to encrypt or sign yet. Call [`Client::set_primary`] to
     /// switch to it.
     pub fn stage_version(&self, name: &str) -> Call<'_, Key> {

@@ -115,6 +115,27 @@ fn oaep_interoperates_with_openssl() {
 }
 
 #[test]
+fn oaep_with_a_label_and_another_mask_hash_interoperates_with_openssl() {
+    use model_types::HashFunction::{Sha1, Sha384};
+    let key = key(Algorithm::Rsa2048);
+    let options = crate::key::OaepOptions { hash: Sha384, mask_hash: Sha1, label: vec![1, 2] };
+    let private = TempFile::private(key);
+    let settings = ["padding_mode:oaep", "oaep_md:sha384", "mgf1_md:sha1", "oaep_label:0102"];
+    let settings = settings.map(|setting| format!(" -pkeyopt rsa_{setting}")).concat();
+    let run = |direction, input| {
+        openssl(&format!("pkeyutl {direction} -inkey {private}{settings}"), input)
+    };
+    let public = key.public().unwrap();
+    let ours = public.encrypt_oaep_with(&options, &[7; 158]).unwrap();
+    assert_eq!(run("-decrypt", &ours), [7; 158]);
+    assert!(public.encrypt_oaep_with(&options, &[7; 159]).unwrap_err().to_string().contains("158"));
+    let theirs = run("-encrypt", b"plain");
+    assert_eq!(plain(&key.decrypt_oaep_with(&options, &theirs).unwrap()), b"plain");
+    let unlabelled = crate::key::OaepOptions { label: Vec::new(), ..options };
+    assert!(key.decrypt_oaep_with(&unlabelled, &theirs).is_err());
+}
+
+#[test]
 fn rsa_aes_kwp_is_an_oaep_block_and_then_rfc_5649() {
     let (key, material) = (key(Algorithm::Rsa2048), [7; 100]);
     let ours = key.wrap(Scheme::RsaAesKwp, b"", &bytes(&material)).unwrap();

@@ -1,19 +1,22 @@
 //! Stores a key's attributes, and maintains the index that finds keys by them.
 
-use model_types::{Operation, State};
+use model_types::Operation;
 
-use crate::keys::attributes::{Attribute, KeyAttributes, Restrictions};
+use crate::keys::attributes::{Attribute, AttributeError, KeyAttributes, Restrictions};
 use crate::keys::change::SetAttributes;
 use crate::keys::state::Key;
 use crate::keys::{record_keys as at, view};
 use crate::machine::records::FULL_SCAN_LIMIT;
 use crate::machine::{ApplyContext, ApplyError, Noun, Receipt, Reject};
 
+/// The limit on the size of a key's attributes before state format 6.
+const FORMAT_5_BYTES_MAX: usize = 4 * 1024;
+
 impl ApplyContext<'_> {
     pub(crate) fn set_attributes(&mut self, it: &SetAttributes) -> Result<Receipt, ApplyError> {
         let mut key = self.load_target_for(&it.target, Operation::Update)?;
         let mut stored = view::key_attributes(&self.draft, key.id)?;
-        Attribute::check_all(&it.attributes).map_err(Reject::from)?;
+        self.check_attributes(&it.attributes)?;
         self.check_names(&key, &it.attributes)?;
         stored.attributes.clone_from(&it.attributes);
         if let Some(restrictions) = it.restrictions {
@@ -28,6 +31,21 @@ impl ApplyContext<'_> {
         self.save_key_with_receipt(key.as_of(self.now))
     }
 
+    /// Checks attributes against the limits of the cluster's state format.
+    pub(super) fn check_attributes(&self, attributes: &[Attribute]) -> Result<(), ApplyError> {
+        let bytes = Attribute::total_bytes(attributes);
+        let checked = Attribute::check_all(attributes);
+        let is_valid_but_for_size = matches!(checked, Ok(()) | Err(AttributeError::TooLarge(_)));
+        if is_valid_but_for_size && bytes > FORMAT_5_BYTES_MAX && !self.has_format_6()? {
+            // The text is part of a stored result, so it must not change.
+            let message = format!(
+                "the attributes and links have {bytes} bytes, at most {FORMAT_5_BYTES_MAX} are allowed"
+            );
+            return Err(Reject::Invalid(message).into());
+        }
+        Ok(checked.map_err(Reject::from)?)
+    }
+
     /// Replaces a key's attributes. The caller must also save the key, so that its revision changes.
     pub(super) fn put_attributes(
         &mut self,
@@ -35,11 +53,15 @@ impl ApplyContext<'_> {
         new: &KeyAttributes,
     ) -> Result<(), ApplyError> {
         self.unindex_attributes(key)?;
-        for record in index_records(key, new) {
-            self.draft.put(record, &key.name);
-        }
+        self.index_attributes(key, new);
         self.draft.put(at::key_attributes(key.id), new);
         Ok(())
+    }
+
+    pub(crate) fn index_attributes(&mut self, key: &Key, attributes: &KeyAttributes) {
+        for record in index_records(key, attributes) {
+            self.draft.put(record, &key.name);
+        }
     }
 
     pub(super) fn unindex_attributes(&mut self, key: &Key) -> Result<(), ApplyError> {
@@ -64,10 +86,7 @@ impl ApplyContext<'_> {
                 let native = view::key(&self.draft, &key.namespace, text)?;
                 holders.extend(native.filter(|it| !it.traits.is_kmip_object));
             }
-            let is_live = |it: &Key| {
-                !matches!(it.state.kind(), State::DestructionScheduled | State::Destroyed)
-            };
-            if holders.iter().any(|it| it.id != key.id && is_live(it)) {
+            if holders.iter().any(|it| it.id != key.id && !it.is_deleted()) {
                 return Err(Reject::already_exists(Noun::KEY, "with this name").into());
             }
         }

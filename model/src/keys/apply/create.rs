@@ -28,7 +28,8 @@ impl ApplyContext<'_> {
         new: &CreateKey,
         lifecycle: &LifecyclePatch,
     ) -> Result<Key, ApplyError> {
-        let key = self.register_key(new, lifecycle)?;
+        let mut key = self.register_key(new, lifecycle)?;
+        self.note_new_version(&mut key, Version::FIRST)?;
         let wrapped = (!awaits_import(new)).then(|| new.wrapped.clone());
         self.add_version(
             key.id,
@@ -63,13 +64,18 @@ impl ApplyContext<'_> {
             revision: self.revision,
             lifecycle: KeyLifecycle::default(),
         };
+        let takes_released_name = self.draft.get(&at::key(&key.namespace, &key.name))?.is_some();
         self.register_key_name(&key)?;
         if self.supports_lifecycle()? {
-            let ends =
-                [("deactivate_at", lifecycle.deactivate_at), ("expires_at", lifecycle.expires_at)];
-            for (name, date) in ends {
-                self.check_future(name, date.value())?;
-            }
+            // A KMIP client may register an old key whose end has passed, to decrypt old data.
+            let unchecked_end =
+                if new.traits.is_kmip_object && new.traits.is_imported() && self.has_format_6()? {
+                    lifecycle.deactivate_at.value()
+                } else {
+                    self.check_future("deactivate_at", lifecycle.deactivate_at.value())?;
+                    None
+                };
+            self.check_future("expires_at", lifecycle.expires_at.value())?;
             let is_pending =
                 lifecycle.activate_at.value().map_or(new.traits.is_kmip_object, |at| at > self.now);
             key.lifecycle = KeyLifecycle {
@@ -78,9 +84,14 @@ impl ApplyContext<'_> {
                 phase: if is_pending { Phase::PreActive } else { Phase::Active },
                 awaits_import: awaits_import(new),
                 activate_at: lifecycle.activate_at.value(),
+                deactivate_at: unchecked_end,
                 expires_at: lifecycle.expires_at.value(),
                 ..KeyLifecycle::default()
             };
+            if takes_released_name {
+                // A change that was authorized for the old key must not apply to this one.
+                key.lifecycle.rules.revision = self.revision;
+            }
             key.lifecycle_mut().refresh_state();
             self.amend(&mut key, lifecycle)?;
         }
@@ -90,12 +101,7 @@ impl ApplyContext<'_> {
     /// Registers a new key's name and id. Fails if either is already in use.
     pub(crate) fn register_key_name(&mut self, key: &Key) -> Result<(), ApplyError> {
         self.cluster()?;
-        if self.draft.get(&at::key(&key.namespace, &key.name))?.is_some() {
-            return Err(Reject::already_exists(Noun::KEY, &key.name).into());
-        }
-        if self.draft.get(&crate::keys::aliases::record(&key.namespace, &key.name))?.is_some() {
-            return Err(Reject::AlreadyExists(format!("an alias named {}", key.name)).into());
-        }
+        self.claim_name(&key.namespace, &key.name)?;
         if self.draft.get(&at::key_name(key.id))?.is_some() {
             return Err(Reject::already_exists(Noun::KEY, format_args!("id {}", key.id)).into());
         }

@@ -32,7 +32,7 @@ impl ApplyContext<'_> {
         // Do not check the caller's expected key revision a second time. It matched when the key
         // was loaded above, but loading also applies overdue scheduled state changes, which can
         // bump the revision.
-        let target = KeyChangeTarget { revision: None, ..target.clone() };
+        let target = target.at_any_revision();
         self.step(&target, version, &LifecycleStep::ScheduleDestruction { at })
     }
 

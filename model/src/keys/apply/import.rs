@@ -119,6 +119,9 @@ impl ApplyContext<'_> {
         key.lifecycle.latest = Some(it.key.latest());
         // The added versions were wrapped for the backup's count of migrated versions.
         key.lifecycle.transit.migration = it.key.lifecycle.transit.migration;
+        let extensions = &mut key.lifecycle.extensions;
+        extensions.follows_vault_from = it.key.lifecycle.extensions.follows_vault_from;
+        extensions.has_made_hmacs |= it.key.lifecycle.extensions.has_made_hmacs;
         key.make_primary(it.key.primary.max(if existing == 0 {
             Version::FIRST
         } else {

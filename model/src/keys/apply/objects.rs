@@ -32,12 +32,12 @@ impl ApplyContext<'_> {
             let mut stored = view::key_attributes(&self.draft, replaced.id)?;
             stored.attributes.retain(|it| !it.is_name());
             stored.attributes.push(Attribute::link(LinkKind::Replacement, new.key.id));
-            Attribute::check_all(&stored.attributes).map_err(Reject::from)?;
+            self.check_attributes(&stored.attributes)?;
             attributes.push(Attribute::link(LinkKind::Replaced, replaced.id));
             self.put_attributes(&replaced, &stored)?;
             self.save_key(replaced)?;
         }
-        Attribute::check_all(&attributes).map_err(Reject::from)?;
+        self.check_attributes(&attributes)?;
         let key = self.new_key(&new.key, &new.life)?;
         self.check_names(&key, &attributes)?;
         self.put_attributes(&key, &KeyAttributes { attributes, kmip: Some(new.properties) })?;
@@ -46,7 +46,7 @@ impl ApplyContext<'_> {
 
     pub(crate) fn revoke_object(&mut self, it: &RevokeObject) -> Result<Receipt, ApplyError> {
         let mut before = self.load_target(&it.target)?;
-        let target = KeyChangeTarget { revision: None, ..it.target.clone() };
+        let target = it.target.at_any_revision();
         let (id, was_compromised) = (before.id, before.lifecycle.phase.compromise().is_some());
         // Some databases revoke a key that they never activated before they destroy it.
         if (before.state, &it.step) == (KeyState::PreActive, &LifecycleStep::Deactivate) {

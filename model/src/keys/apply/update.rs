@@ -31,7 +31,10 @@ impl ApplyContext<'_> {
         // Check the number of labels after merging the patch into the key. Two patches that are
         // each within the limit can exceed it together.
         Label::check_count(key.labels.len()).map_err(|error| Reject::Invalid(error.to_string()))?;
-        if let Some(period) = patch.rotation_period {
+        // A job that sets the same period every day must not postpone the rotation for ever.
+        let is_same_period = patch.rotation_period == Some(key.rotation.map(|it| it.period));
+        let keeps_schedule = is_same_period && self.has_format_6()?;
+        if let Some(period) = patch.rotation_period.filter(|_| !keeps_schedule) {
             key.rotation = period.map(|period| Rotation { period, next_at: self.now.plus(period) });
             key.lifecycle.jitter = key.lifecycle.jitter.filter(|_| period.is_some());
             key.lifecycle.retirement.after =

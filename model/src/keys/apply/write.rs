@@ -6,6 +6,7 @@ use model_types::{KeyId, Namespace, Operation, Span, State, Time, Version};
 
 use crate::kek::{EpochIndexUpdate, WrapCounts};
 use crate::keys::lifecycle::{LIFECYCLE_FORMAT, Phase, Staging, Transition};
+use crate::keys::names::NameStatus;
 use crate::keys::record_keys::{self as at, ScheduledAction, WHOLE_KEY};
 use crate::keys::residual_copies::Deletion;
 use crate::keys::state::{Key, KeyVersion, WrappedMaterial};
@@ -18,6 +19,10 @@ const TRANSITIONS_MAX: usize = 16;
 impl ApplyContext<'_> {
     pub(crate) fn supports_lifecycle(&self) -> Result<bool, ApplyError> {
         Ok(self.cluster()?.format >= LIFECYCLE_FORMAT)
+    }
+
+    pub(crate) fn has_format_6(&self) -> Result<bool, ApplyError> {
+        Ok(self.cluster()?.format >= crate::FORMAT_6)
     }
 
     /// Adds a new version to a key and makes it primary.
@@ -46,6 +51,7 @@ impl ApplyContext<'_> {
         }
         key.lifecycle.latest = self.supports_lifecycle()?.then_some(next.version);
         key.make_primary(next.version);
+        self.note_new_version(&mut key, next.version)?;
         self.add_version(key.id, next)?;
         key.schedule_rotation(self.now);
         self.save_key_with_receipt(key)
@@ -141,6 +147,10 @@ impl ApplyContext<'_> {
     pub(crate) fn save_key(&mut self, mut key: Key) -> Result<Key, ApplyError> {
         (key.updated_at, key.revision) = (self.now, self.revision);
         key.lifecycle.retirement.next_at = self.next_retirement(&key)?;
+        // A key whose destruction is cancelled needs its name again.
+        if key.is_name_released() && !key.is_deleted() {
+            key.lifecycle.extensions.name = NameStatus::Held;
+        }
         self.put_key(&key)?;
         Ok(key)
     }

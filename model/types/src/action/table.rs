@@ -252,4 +252,9 @@ actions! {
     PutPolicyDocument = "put_policy_document", since 5, Change, needs [PutPolicy], as [PutPolicy], also [], secret false;
     ShowPolicyDocument = "show_policy_document", since 5, Read, needs [ShowKey], as [], also [], secret false;
     DeleteKeyMaterial = "delete_key_material", since 5, Change, needs [ScheduleVersionDestruction], as [], also [], secret false;
+    ReleaseKeyName = "release_key_name", since 6, Change, needs [ScheduleKeyDestruction], as [], also [], secret false;
+    RestoreKeyName = "restore_key_name", since 6, Change, needs [CancelKeyDestruction], as [], also [], secret false;
+    DeleteTransitKey = "delete_transit_key", since 6, Change, needs [ScheduleKeyDestruction], as [ScheduleKeyDestruction], also [], secret false;
+    CreateSessionAccessKey = "create_session_access_key", since 6, Change, needs [], as [CreateAccessKey], also [], secret true;
+    ShowDigest = "show_digest", since 6, CryptoOperation, needs [ExportKey], as [], also [], secret true;
 }

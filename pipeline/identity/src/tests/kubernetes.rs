@@ -62,10 +62,16 @@ fn review_must_confirm_service_account_and_audience() {
 
 #[test]
 fn the_group_of_the_namespace_counts_towards_the_limit() {
-    let groups = (0..64).map(|number| format!("{number:02}")).collect();
+    let groups = (0..1_024).map(|number| format!("{number:04}")).collect();
     let full = Identity { groups, ..review(&json!({})).unwrap() };
     assert_eq!(
         service_account(full),
-        Err(CredentialError::TooManyGroups { count: 65, bytes: 134 })
+        Err(CredentialError::TooManyGroups { count: 1_025, bytes: 4_102 })
+    );
+    let groups = (0..64).map(|number| format!("{number:0192}")).collect();
+    let long = Identity { groups, ..review(&json!({})).unwrap() };
+    assert_eq!(
+        service_account(long),
+        Err(CredentialError::TooManyGroups { count: 65, bytes: 12_294 })
     );
 }

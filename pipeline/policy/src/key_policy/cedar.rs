@@ -69,7 +69,9 @@ impl Document {
 
     fn allows_every_action(&self) -> bool {
         let unconditional = self.statements.iter().filter(|statement| {
-            statement.allows && statement.without_context == Expression::Known(true)
+            statement.allows
+                && statement.caller_tests.is_empty()
+                && statement.without_context == Expression::Known(true)
         });
         let actions = unconditional.map(|statement| statement.actions);
         actions
@@ -129,7 +131,12 @@ fn condition(statement: &DocumentStatement, right: Right) -> Expression {
         _ => return Expression::Known(false),
     };
     let own = if has_context(right) { &statement.with_context } else { &statement.without_context };
-    Expression::all([own.clone(), coverage])
+    let caller_tests = statement.caller_tests.iter().map(|test| {
+        let is_named =
+            Expression::any(test.subjects.iter().filter_map(comparison).map(Expression::Cedar));
+        if test.is_negated { is_named.negated() } else { is_named }
+    });
+    Expression::all([own.clone(), coverage].into_iter().chain(caller_tests))
 }
 
 /// The comparison with `principal`, or `None` if the subject matches everyone.

@@ -28,6 +28,34 @@ pub(super) enum Condition {
     OnContext(Expression, bool),
 }
 
+/// What a condition can read that is the same for all requests to one key.
+#[derive(Clone, Copy)]
+pub(super) struct KeyConstants {
+    pub(super) kind: (Algorithm, Purpose),
+    /// The key's account. `None` for a stored policy, whose accounts were checked when it was put.
+    pub(super) account: Option<u64>,
+}
+
+/// Splits a negated operator into its positive form and `true`. Negating an operator with a set
+/// qualifier swaps that qualifier, as "all differ" means "not any is equal".
+pub(super) fn positive_form(operator: &str) -> (String, bool) {
+    let (qualifier, comparison) = operator.split_once(':').unwrap_or(("", operator));
+    let positive = match comparison {
+        "StringNotEquals" | "StringNotLike" | "ArnNotEquals" | "ArnNotLike" | "NotIpAddress" => {
+            comparison.replace("Not", "")
+        }
+        _ => comparison.to_owned(),
+    };
+    let is_negated = positive != comparison;
+    match (qualifier, is_negated) {
+        ("ForAllValues", false) | ("ForAnyValue", true) => {
+            (format!("ForAllValues:{positive}"), is_negated)
+        }
+        ("" | "ForAllValues" | "ForAnyValue", _) => (positive, is_negated),
+        _ => (operator.to_owned(), false),
+    }
+}
+
 impl Expression {
     pub(super) fn all(parts: impl IntoIterator<Item = Self>) -> Self {
         Self::join(parts, " && ", false)
@@ -83,11 +111,30 @@ impl Condition {
         operator: &str,
         key: &str,
         values: &Value,
-        (algorithm, purpose): (Algorithm, Purpose),
+        constants: KeyConstants,
     ) -> Result<Self, InvalidKeyPolicy> {
+        let (positive, is_negated) = positive_form(operator);
         let unsupported = || {
             InvalidKeyPolicy::from(format!("The condition {operator} on {key} is not supported."))
         };
+        let condition = match constant_result(&positive, key, values, constants.account)? {
+            Some(result) => Self::Plain(Expression::Known(result)),
+            None => Self::parse_positive(&positive, key, values, constants.kind, &unsupported)?,
+        };
+        Ok(match condition {
+            _ if !is_negated => condition,
+            Self::Plain(test) => Self::Plain(test.negated()),
+            Self::OnContext(test, if_empty) => Self::OnContext(test.negated(), !if_empty),
+        })
+    }
+
+    fn parse_positive(
+        operator: &str,
+        key: &str,
+        values: &Value,
+        (algorithm, purpose): (Algorithm, Purpose),
+        unsupported: &dyn Fn() -> InvalidKeyPolicy,
+    ) -> Result<Self, InvalidKeyPolicy> {
         let lower = key.to_ascii_lowercase();
         let member = lower
             .starts_with("kms:encryptioncontext:")
@@ -99,11 +146,7 @@ impl Condition {
         };
         let is_names = lower == "kms:encryptioncontextkeys";
         if operator == "Null" {
-            let is_absent = match one_or_many(values) {
-                [it] if it == true || it == "true" => true,
-                [it] if it == false || it == "false" => false,
-                _ => return Err("Null takes true or false.".into()),
-            };
+            let is_absent = boolean(operator, values)?;
             let is_present = match member {
                 Some(name) => has_member(name, "", false)?,
                 None if is_names => Expression::Cedar("context.aad != \"\"".into()),
@@ -190,6 +233,40 @@ impl Condition {
             )),
             Self::OnContext(_, if_empty) => Expression::Known(*if_empty),
         }
+    }
+}
+
+/// Evaluates a condition on a key that has the same value in every request. There are no AWS services
+/// here, every connection uses TLS, and every caller belongs to the key's account.
+fn constant_result(
+    operator: &str,
+    key: &str,
+    values: &Value,
+    account: Option<u64>,
+) -> Result<Option<bool>, InvalidKeyPolicy> {
+    Ok(Some(match (operator, &key.to_ascii_lowercase()[..]) {
+        ("Bool", "aws:securetransport") | ("Null", "kms:viaservice") => boolean(operator, values)?,
+        (
+            "Bool",
+            "kms:grantisforawsresource" | "aws:viaawsservice" | "aws:principalisawsservice",
+        ) => !boolean(operator, values)?,
+        ("StringEquals" | "StringLike", "kms:viaservice") => false,
+        ("StringEquals", "kms:calleraccount" | "aws:principalaccount") => {
+            let accounts = strings(key, values)?;
+            if let Some(own) = account.filter(|own| !accounts.contains(&&own.to_string()[..])) {
+                return Err(format!("{key} must name the key's own account, {own}.").into());
+            }
+            true
+        }
+        _ => return Ok(None),
+    }))
+}
+
+fn boolean(operator: &str, values: &Value) -> Result<bool, InvalidKeyPolicy> {
+    match one_or_many(values) {
+        [it] if it == true || it == "true" => Ok(true),
+        [it] if it == false || it == "false" => Ok(false),
+        _ => Err(format!("{operator} takes true or false.").into()),
     }
 }
 

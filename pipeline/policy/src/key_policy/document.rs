@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::InvalidKeyPolicy;
 use super::actions::ActionSet;
-use super::conditions::{Condition, Expression};
+use super::conditions::{Condition, Expression, KeyConstants, positive_form};
 use crate::caller::PrincipalKind;
 
 /// The statements of a key policy.
@@ -26,9 +26,19 @@ pub(super) struct DocumentStatement {
     pub(super) allows: bool,
     pub(super) subjects: BTreeSet<Subject>,
     pub(super) actions: ActionSet,
+    pub(super) caller_tests: Vec<CallerTest>,
     /// The statement's condition for a request with an encryption context, and for any other.
     pub(super) with_context: Expression,
     pub(super) without_context: Expression,
+}
+
+/// A condition on `aws:PrincipalArn`.
+#[derive(Debug)]
+pub(super) struct CallerTest {
+    /// The root never calls, so only [`Subject::One`] occurs here.
+    pub(super) subjects: BTreeSet<Subject>,
+    /// Whether the caller must be none of `subjects`, instead of one of them.
+    pub(super) is_negated: bool,
 }
 
 #[derive(Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -115,6 +125,10 @@ impl Document {
                 statement.actions.has(AwsAction::PutKeyPolicy)
                     && statement.subjects.iter().any(is_caller)
                     && statement.without_context != Expression::Known(false)
+                    && statement
+                        .caller_tests
+                        .iter()
+                        .all(|test| test.subjects.iter().any(is_caller) != test.is_negated)
             })
             .partition(|statement| statement.allows);
         if allows.is_empty() || !denies.is_empty() {
@@ -161,10 +175,16 @@ impl DocumentStatement {
             actions.check_allowable()?;
         }
         let mut conditions = Vec::new();
+        let mut caller_tests = Vec::new();
         let mut bytes = 0;
         for (operator, tests) in &raw.condition {
             for (key, values) in tests {
-                let condition = Condition::parse(operator, key, values, kind)?;
+                if key.eq_ignore_ascii_case("aws:PrincipalArn") {
+                    caller_tests.push(CallerTest::parse(operator, values, account)?);
+                    continue;
+                }
+                let condition =
+                    Condition::parse(operator, key, values, KeyConstants { kind, account })?;
                 bytes += condition.bytes();
                 if bytes > POLICY_TEXT_MAX {
                     return Err(InvalidKeyPolicy::TooLarge);
@@ -178,7 +198,37 @@ impl DocumentStatement {
             Expression::all(tests).check_size()
         };
         let with_context = combine(true)?;
-        Ok(Self { allows, subjects, actions, with_context, without_context: combine(false)? })
+        Ok(Self {
+            allows,
+            subjects,
+            actions,
+            caller_tests,
+            with_context,
+            without_context: combine(false)?,
+        })
+    }
+}
+
+impl CallerTest {
+    fn parse(
+        operator: &str,
+        values: &Value,
+        account: Option<u64>,
+    ) -> Result<Self, InvalidKeyPolicy> {
+        let (positive, is_negated) = positive_form(operator);
+        let arns = strings("aws:PrincipalArn", values)?;
+        let is_exact =
+            matches!(&positive[..], "StringEquals" | "StringLike" | "ArnEquals" | "ArnLike")
+                && !arns.iter().any(|arn| arn.contains(['*', '?']) || arn.contains("${"));
+        if !is_exact {
+            return Err(
+                "aws:PrincipalArn must be compared with whole ARNs, without wildcards.".into()
+            );
+        }
+        let subjects = arns.into_iter().map(|arn| Subject::parse(arn, account));
+        let mut subjects = subjects.collect::<Result<BTreeSet<_>, _>>()?;
+        subjects.remove(&Subject::Root);
+        Ok(Self { subjects, is_negated })
     }
 }
 

@@ -69,6 +69,7 @@ impl Case {
         let (name, labels) = (&self.names.0, &self.namespace_labels);
         let namespace = NamespaceFacts { name, is_frozen: false, labels };
         let key = KeyFacts {
+            former_name: None,
             id: KeyId::parse(KEY).unwrap(),
             name: &self.names.1,
             algorithm: Algorithm::Aes256Gcm,

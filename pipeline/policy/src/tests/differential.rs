@@ -234,6 +234,7 @@ impl State {
         let name = &self.namespaces[at % 2];
         let namespace = NamespaceFacts { name, is_frozen: space.flag, labels: &space.labels };
         let key = KeyFacts {
+            former_name: None,
             id: KeyId([0xa0 + u8::try_from(at).unwrap(); 16]),
             name: &self.keys[at / 2],
             algorithm: Algorithm::Aes256Gcm,

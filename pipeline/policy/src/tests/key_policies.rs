@@ -144,8 +144,10 @@ fn what_cannot_be_enforced_is_rejected() {
         ("Action", json!("kms:Export"), "unknown"),
         ("Action", json!("kms:*Key"), "unknown"),
         ("Action", json!("kms:TagResource"), "share one permission"),
-        ("Condition", json!({"StringEquals": {"kms:ViaService": "s3"}}), "kms:ViaService"),
-        ("Condition", json!({"StringNotEquals": {"kms:KeySpec": "x"}}), "StringNotEquals"),
+        ("Condition", json!({"StringEquals": {"aws:SourceVpc": "v"}}), "aws:SourceVpc"),
+        ("Condition", json!({"StringEquals": {"kms:CallerAccount": "2"}}), "own account"),
+        ("Condition", json!({"ArnLike": {"aws:PrincipalArn": "arn:*"}}), "without wildcards"),
+        ("Condition", json!({"NumericEquals": {"kms:KeySpec": "1"}}), "NumericEquals"),
         ("Condition", json!({"StringLike": {"kms:EncryptionContext:a": "*x"}}), "at the end"),
         (
             "Condition",

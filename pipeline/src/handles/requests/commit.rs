@@ -2,9 +2,9 @@
 //! that the request was authorized.
 
 use model::{
-    Attribution, CastVote, Change, CloseApproval, Command, CommandResponse, IssueRenewableToken,
-    IssueToken, ReadSet, Receipt, ReceiptOf, RedeemLink, Reject, RenewToken, RequestApproval,
-    RevokeGrant, RevokeToken, TypedChange,
+    Attribution, CastVote, Change, CloseApproval, Command, CommandResponse, CreateSessionAccessKey,
+    IssueRenewableToken, IssueToken, ReadSet, Receipt, ReceiptOf, RedeemLink, Reject, RenewToken,
+    RequestApproval, RevokeGrant, RevokeToken, SetTokenLifetime, TypedChange,
 };
 use model_types::Revision;
 use tracing::info;
@@ -41,6 +41,8 @@ self_service!(
     IssueRenewableToken,
     RedeemLink,
     RenewToken,
+    SetTokenLifetime,
+    CreateSessionAccessKey,
     RevokeToken,
     RevokeGrant,
     RequestApproval,

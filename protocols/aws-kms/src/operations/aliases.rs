@@ -43,9 +43,10 @@ pub(super) async fn update(call: &mut Call<'_>) -> HandlerResult {
 
 async fn put(call: &mut Call<'_>, condition: AliasCondition) -> HandlerResult {
     let input: PutInput = call.input()?;
+    let is_new = condition == AliasCondition::Absent && input.alias_name.starts_with("alias/");
     let alias = parse_name(
         &input.alias_name,
-        if condition == AliasCondition::Absent { Code::InvalidAliasName } else { Code::Validation },
+        if is_new { Code::InvalidAliasName } else { Code::Validation },
     )?;
     if let KeyReference::Alias(_) = arn::parse_key(&call.account, &input.target_key_id)? {
         return Err(Code::Validation.invalid("Aliases must refer to keys. Not aliases"));

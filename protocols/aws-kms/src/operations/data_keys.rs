@@ -48,6 +48,7 @@ pub(super) async fn generate(call: &mut Call<'_>) -> HandlerResult {
     };
     let (aad, target) = (aad(input.encryption_context)?, call.target(&input.key_id).await?);
     let request = MakeDataKey {
+        version: None,
         name: target.name.clone(),
         bits: 8 * bytes,
         allows_any_size: true,

@@ -69,6 +69,7 @@ pub(super) async fn encrypt(call: &mut Call<'_>) -> HandlerResult {
         scheme,
         version: None,
         allows_old_version: false,
+        oaep: None,
     };
     let result = call
         .perform(
@@ -184,11 +185,12 @@ async fn parse_source(call: &mut Call<'_>) -> Result<Source, AwsError> {
         .into(),
     };
     let is_right_key = |key: &model::Key| maker_id.is_none_or(|id| id == key.id);
-    let problem = check_algorithm(&target, scheme).or(target.require(
+    let problem = target.require(
         is_right_key,
         Code::IncorrectKey,
         "The key ID in the request does not identify the key that made the ciphertext.",
-    ));
+    );
+    let problem = problem.or(check_algorithm(&target, scheme));
     let ciphertext = ciphertext.or_else(|| placeholder(target.key.as_ref()?)).unwrap_or_default();
     Ok(Source {
         target,

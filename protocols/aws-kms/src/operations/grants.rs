@@ -69,7 +69,8 @@ struct ListInput {
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct RetirableInput {
-    retiring_principal: String,
+    retiring_principal: Option<String>,
+    retiring_service_principal: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -156,11 +157,13 @@ pub(super) async fn list(call: &mut Call<'_>) -> HandlerResult {
 }
 
 pub(super) async fn list_retirable(call: &Call<'_>) -> HandlerResult {
-    let filter = GrantFilter {
-        grantee: None,
-        retiring: Some(principal(call, &call.input::<RetirableInput>()?.retiring_principal)?),
-    };
+    let input: RetirableInput = call.input()?;
     let page = call.input::<PageInput>()?.page(call.operation.name, 50, 100)?;
+    if input.retiring_service_principal.is_some() {
+        return Err(Code::Validation.invalid("RetiringServicePrincipal is not supported."));
+    }
+    let retiring = input.retiring_principal.ok_or_else(|| missing("RetiringPrincipal"))?;
+    let filter = GrantFilter { grantee: None, retiring: Some(principal(call, &retiring)?) };
     let (grants, next) = call.dispatch(&FindGrants { filter, page }).await?.value;
     Ok(call.page("Grants", grants.into_iter().map(|it| render(call, it)).collect::<Value>(), next))
 }

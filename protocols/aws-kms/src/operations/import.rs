@@ -46,6 +46,7 @@ struct ImportInput {
     valid_to: Option<f64>,
     expiration_model: Option<String>,
     import_type: Option<String>,
+    key_material_id: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -103,20 +104,35 @@ pub(super) async fn import(call: &mut Call<'_>) -> HandlerResult {
         is_new_version: false,
         reports_wrong_material: true,
     };
-    match call.dispatch_unless(check_origin(&target), &ImportKey { name: target.name.clone(), item }).await {
-Ok(imported) => Ok(json!({"KeyId": call.key_arn(&target)?, "KeyMaterialId": material_id(call, &target, imported.value.key.primary)}).into()),
-Err(error) if is_usable || error.service() != Some(&Error::Cryptographic) => Err(error.for_fields(&["material"], Code::IncorrectKeyMaterial)),
-Err(_) if valid_until <= call.gateway.now() => Err(Code::ExpiredImportToken.with("The import token has expired.")),
-Err(_) => Err(Code::InvalidImportToken.with(invalid_token)),
+    let problem = check_origin(&target).or(target.require(
+        |key| is_current_material(call, key, input.key_material_id.as_deref()),
+        Code::IncorrectKeyMaterial,
+        "KeyMaterialId must be the id of the key's current material.",
+    ));
+    let request = ImportKey { name: target.name.clone(), item };
+    let imported = call.dispatch_unless(problem, &request).await.map_err(|error| {
+        if is_usable || error.service() != Some(&Error::Cryptographic) {
+            error.for_fields(&["material"], Code::IncorrectKeyMaterial)
+        } else if valid_until <= call.gateway.now() {
+            Code::ExpiredImportToken.with("The import token has expired.")
+        } else {
+            Code::InvalidImportToken.with(invalid_token)
+        }
+    })?;
+    let material = material_id(call, &target, imported.value.key.primary);
+    Ok(json!({"KeyId": call.key_arn(&target)?, "KeyMaterialId": material}).into())
 }
+
+/// Whether the member `KeyMaterialId` is absent, or names the key's primary version.
+fn is_current_material(call: &Call<'_>, key: &model::Key, id: Option<&str>) -> bool {
+    id.is_none_or(|id| id == call.material_id(key.id, key.primary))
 }
 
 pub(super) async fn delete(call: &mut Call<'_>) -> HandlerResult {
     let input: DeleteInput = call.input()?;
     let target = call.current_target(&input.key_id).await?;
-    let is_current = |key: &model::Key| {
-        input.key_material_id.as_ref().is_none_or(|it| *it == call.material_id(key.id, key.primary))
-    };
+    let is_current =
+        |key: &model::Key| is_current_material(call, key, input.key_material_id.as_deref());
     let problem = check_origin(&target)
         .or(target.require(
             is_current,

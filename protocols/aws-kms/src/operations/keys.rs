@@ -117,8 +117,30 @@ pub(super) async fn show(call: &mut Call<'_>) -> Result<KeyDetails, AwsError> {
     Ok(details)
 }
 
+/// Whether each value of `ResourceOwners` names the caller's account. No other account shares keys.
+const OWNERS: [(&str, bool); 2] = [("SELF", true), ("OTHER_ACCOUNTS_VIA_RAM", false)];
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Owners {
+    resource_owners: Option<Vec<String>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct KeyStoreInput {
+    custom_key_store_id: Option<String>,
+    custom_key_store_name: Option<String>,
+}
+
 pub(super) async fn list(call: &mut Call<'_>) -> HandlerResult {
     let mut page = call.input::<PageInput>()?.page(call.operation.name, 100, 1_000)?;
+    let owners = call.input::<Owners>()?.resource_owners.unwrap_or_else(|| vec!["SELF".into()]);
+    let is_own = |name: &String| one_of("ResourceOwners", name, &OWNERS);
+    if !owners.iter().map(is_own).collect::<Result<Vec<_>, _>>()?.contains(&true) {
+        call.dispatch(&Authenticate {}).await?;
+        return Ok(call.page("Keys", json!([]), None));
+    }
     let mut items = Vec::new();
     while page.size > 0 {
         let (keys, next) = call
@@ -198,7 +220,12 @@ pub(super) async fn last_usage(call: &mut Call<'_>) -> HandlerResult {
 }
 
 pub(super) async fn list_key_stores(call: &Call<'_>) -> HandlerResult {
+    let input: KeyStoreInput = call.input()?;
+    call.input::<PageInput>()?.page(call.operation.name, 100, 1_000)?;
     call.dispatch(&Authenticate {}).await?;
+    if input.custom_key_store_id.or(input.custom_key_store_name).is_some() {
+        return Err(Code::CustomKeyStoreNotFound.with("There are no custom key stores."));
+    }
     Ok(call.page("CustomKeyStores", json!([]), None))
 }
 
@@ -206,7 +233,8 @@ pub(super) fn origin_name(key: &model::Key) -> &'static str {
     ORIGINS[usize::from(key.traits.is_imported())].0
 }
 
-fn metadata(call: &Call<'_>, KeyDetails { key, material_expires_at, .. }: &KeyDetails) -> Reply {
+fn metadata(call: &Call<'_>, details: &KeyDetails) -> Reply {
+    let KeyDetails { key, material_expires_at, transitions, .. } = details;
     let state = match key.state.kind() {
         State::Enabled => "Enabled",
         State::PendingImport => "PendingImport",
@@ -218,6 +246,8 @@ fn metadata(call: &Call<'_>, KeyDetails { key, material_expires_at, .. }: &KeyDe
         | State::Compromised => "Disabled",
     };
     let has_material = !key.lifecycle.awaits_import;
+    // A version that waits for its first import has never changed its state.
+    let had_material = has_material || transitions.iter().any(|it| it.version == Some(key.primary));
     let model = if material_expires_at.is_some() {
         "KEY_MATERIAL_EXPIRES"
     } else {
@@ -230,7 +260,7 @@ fn metadata(call: &Call<'_>, KeyDetails { key, material_expires_at, .. }: &KeyDe
         "DeletionDate": key.state.destroy_at().map(|it| timestamp(it.0)),
         "ValidTo": material_expires_at.map(|it| timestamp(it.0)),
         "ExpirationModel": (has_material && key.traits.is_imported()).then_some(model),
-        "CurrentKeyMaterialId": (has_material && specs::is_symmetric(key)).then(|| call.material_id(key.id, key.primary)),
+        "CurrentKeyMaterialId": (had_material && specs::is_symmetric(key)).then(|| call.material_id(key.id, key.primary)),
     });
     for (member, value) in specs::describe(key.algorithm, key.purpose) {
         metadata[member] = value;

@@ -54,6 +54,7 @@ pub(super) async fn put(call: &mut Call<'_>) -> HandlerResult {
 }
 
 pub(super) async fn list(call: &mut Call<'_>) -> HandlerResult {
+    call.input::<crate::input::PageInput>()?.page(call.operation.name, 100, 1_000)?;
     super::keys::show(call).await?;
     Ok(call.page("PolicyNames", vec![NAME], None))
 }

@@ -51,7 +51,10 @@ async fn change(
 ) -> HandlerResult {
     let name = call.target(key_id).await?.name;
     let result = call.dispatch(&SetTags { name, set, remove }).await;
-    result.map(|_| Reply::Empty).map_err(|it| it.for_fields(&["set", "remove"], Code::Tag))
+    result.map(|_| Reply::Empty).map_err(|error| match error.service() {
+        Some(quota @ pipeline::Error::QuotaExceeded(_)) => Code::Tag.with(quota.to_string()),
+        Some(_) | None => error.for_fields(&["set", "remove"], Code::Tag),
+    })
 }
 
 pub(super) async fn list(call: &mut Call<'_>) -> HandlerResult {
@@ -66,9 +69,7 @@ pub(super) async fn list(call: &mut Call<'_>) -> HandlerResult {
 
 pub(super) fn parse_tags(tags: Vec<Tag>) -> Result<BTreeMap<String, String>, AwsError> {
     if tags.len() > KEY_TAGS_MAX {
-        return Err(
-            Code::LimitExceeded.invalid(format!("A key may have at most {KEY_TAGS_MAX} tags."))
-        );
+        return Err(Code::Tag.invalid(format!("A key may have at most {KEY_TAGS_MAX} tags.")));
     }
     let mut parsed = BTreeMap::new();
     for Tag { tag_key, tag_value } in tags {

@@ -3,13 +3,18 @@
 use gateway::KeyObject;
 use model::{Key, KmipDescription, KmipProperties, Restrictions};
 use model_types::{Export, KeyUse, State, UsageMask};
-use ttlv::enums::{object_type, state, usage_unit};
-use ttlv::tag;
+use ttlv::enums::{object_type, rng_algorithm, state, usage_unit};
+use ttlv::tag::{self, Tag};
 use ttlv::{Item, Value};
 
-use super::{Attribute, stored};
-use crate::algorithms;
+use super::{Attribute, name_of, stored};
 use crate::fields::date_time;
+use crate::{algorithms, key_block};
+
+/// How long a client should use an object before it checks the state again. Nothing enforces this.
+const LEASE_SECONDS: u32 = 3_600;
+/// The Protection Storage Mask of keys that are stored wrapped, outside the HSM.
+const SOFTWARE_STORAGE: i32 = 1;
 
 /// The KMIP state of a key.
 pub(crate) fn state_of(key: &Key) -> u32 {
@@ -64,14 +69,26 @@ pub(crate) fn properties_of(KeyObject { key, stored, .. }: &KeyObject) -> KmipPr
     })
 }
 
-/// All attributes of a key, in every version.
+/// The format in which Get returns a key by default.
+pub(crate) fn key_format_of(KeyObject { key, stored, .. }: &KeyObject) -> u32 {
+    key_block::formats(key.algorithm, key.purpose, stored.kmip.map(|it| it.description))[0]
+}
+
+/// All attributes of a key in every version, except for its Digest.
 pub(crate) fn attributes_of(object: &KeyObject) -> Vec<Attribute> {
     let KeyObject { key, usage, activation, deactivation, .. } = object;
     let KmipProperties { description, usage_mask, restrictions, was_created_sensitive } =
         properties_of(object);
-    let KmipDescription { object_type, subtype, algorithm, bits, key_format } = description;
+    let KmipDescription { object_type, subtype, algorithm, bits, .. } = description;
     let compromise = key.lifecycle.phase.compromise();
+    let is_generated = !key.traits.is_imported();
+    let has_stored =
+        |tag: Tag| object.stored.attributes.iter().any(|it| Some(&it.name[..]) == name_of(tag));
     let dates = [
+        (
+            tag::ORIGINAL_CREATION_DATE,
+            (is_generated && !has_stored(tag::ORIGINAL_CREATION_DATE)).then_some(key.created_at),
+        ),
         (tag::INITIAL_DATE, Some(key.created_at)),
         (tag::LAST_CHANGE_DATE, Some(key.updated_at)),
         (tag::ACTIVATION_DATE, *activation),
@@ -90,7 +107,10 @@ pub(crate) fn attributes_of(object: &KeyObject) -> Vec<Attribute> {
     ];
     let mut items = vec![
         tag::UNIQUE_IDENTIFIER.text(key.id.to_uuid()),
+        tag::SHORT_UNIQUE_IDENTIFIER.bytes(&key.id.0),
         tag::OBJECT_TYPE.enumeration(object_type),
+        tag::LEASE_TIME.with(Value::Interval(LEASE_SECONDS)),
+        tag::PROTECTION_STORAGE_MASK.integer(SOFTWARE_STORAGE),
         tag::STATE.enumeration(state_of(key)),
         tag::CRYPTOGRAPHIC_USAGE_MASK.integer(usage_mask.0.cast_signed()),
         tag::FRESH.boolean(usage.last.is_none()),
@@ -102,7 +122,13 @@ pub(crate) fn attributes_of(object: &KeyObject) -> Vec<Attribute> {
     ];
     items.extend(algorithm.map(|it| tag::CRYPTOGRAPHIC_ALGORITHM.enumeration(it)));
     items.extend(bits.map(|it| tag::CRYPTOGRAPHIC_LENGTH.integer(it)));
-    items.extend(key_format.map(|it| tag::KEY_FORMAT_TYPE.enumeration(it)));
+    if !matches!(object_type, object_type::CERTIFICATE | object_type::OPAQUE_OBJECT) {
+        items.push(tag::KEY_FORMAT_TYPE.enumeration(key_format_of(object)));
+    }
+    if is_generated {
+        let algorithm = tag::RNG_ALGORITHM.enumeration(rng_algorithm::UNSPECIFIED);
+        items.push(tag::RANDOM_NUMBER_GENERATOR.structure([algorithm]));
+    }
     items.extend(
         subtype
             .filter(|_| object_type == object_type::CERTIFICATE)

@@ -7,6 +7,7 @@ use ttlv::tag::{self, Tag};
 
 use super::{Response, identifier};
 use crate::attributes::computed::{attributes_of, is_destroyed, properties_of};
+use crate::attributes::indexes::{indexes_of, set_indexes};
 use crate::attributes::stored::to_stored;
 use crate::attributes::{self, Access, Attribute, encoding};
 use crate::failure::{Failure, Reason};
@@ -125,16 +126,33 @@ impl AttributeEdit {
                 (affected, 0)
             }
             Access::Single | Access::Multiple => {
-                let index = self.index_in(&values, access)?;
-                self.edit_stored(&mut update.attributes, values.get(index))?;
-                (self.new.clone().or(values.get(index).cloned()).ok_or_else(not_found)?, index)
+                let mut indexes = indexes_of(&update.attributes, &self.name, values.len());
+                let position = self.position_in(&values, &indexes, access)?;
+                let old = values.get(position);
+                self.edit_stored(&mut update.attributes, old)?;
+                if old.is_none() {
+                    indexes.push(indexes.last().map_or(0, |last| last.saturating_add(1)));
+                }
+                let index = indexes[position];
+                match (&self.new, &self.old) {
+                    (None, OldValue::All) => indexes.clear(),
+                    (None, _) => drop(indexes.remove(position)),
+                    (Some(_), _) => {}
+                }
+                set_indexes(&mut update.attributes, &self.name, &indexes);
+                (self.new.clone().or(old.cloned()).ok_or_else(not_found)?, index)
             }
         };
         Ok((update, affected, index))
     }
 
-    /// The index of the value to replace, or the number of values if one is added.
-    fn index_in(&self, values: &[Attribute], access: Access) -> Result<usize, Failure> {
+    /// The position of the value to replace, or the number of values if one is added.
+    fn position_in(
+        &self,
+        values: &[Attribute],
+        indexes: &[usize],
+        access: Access,
+    ) -> Result<usize, Failure> {
         let position = |wanted: &Attribute| {
             let wanted = to_stored(wanted);
             values.iter().position(|it| to_stored(it) == wanted)
@@ -154,7 +172,7 @@ impl AttributeEdit {
             }
             OldValue::Only(false) => Some(0),
             OldValue::Only(true) | OldValue::All => Some(0).filter(|_| !values.is_empty()),
-            OldValue::At(index) => Some(*index).filter(|index| *index < values.len()),
+            OldValue::At(index) => indexes.iter().position(|it| it == index),
             OldValue::Equal(current) => position(current),
         };
         index.ok_or_else(not_found)
@@ -170,10 +188,11 @@ impl AttributeEdit {
             stored.extend(new);
             return Ok(());
         };
-        // The name of a key that was not made through KMIP is shown, but not stored.
+        // The name of a key that was not made through KMIP is shown, but not stored. So is the
+        // Original Creation Date of a generated key.
         let at =
             stored.iter().position(|it| attributes::stored::from_stored(it).as_ref() == Some(old));
-        let at = at.ok_or_else(|| read_only("the key's own name"))?;
+        let at = at.ok_or_else(|| read_only(&self.name))?;
         stored.splice(at..=at, new);
         if matches!(self.old, OldValue::All) {
             stored.retain(|it| it.name != self.name);

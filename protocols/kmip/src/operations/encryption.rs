@@ -1,5 +1,6 @@
 //! Encrypt and Decrypt.
 
+use crypto::key::OaepOptions;
 use crypto::raw_aes::Cipher;
 use gateway::requests::{Decrypt, Encrypt, RawDecrypt, RawEncrypt};
 use gateway::{DecryptItem, EncryptItem, KeyReference, RawCiphertext, RawDecryptItem};
@@ -20,7 +21,7 @@ enum Method {
     /// In the client's cipher mode, with the parameters that name it.
     Raw(Cipher, Item),
     /// As in the native API: with RSA-OAEP, or else in Strongroom's own ciphertext format.
-    Native(Option<Scheme>),
+    Native(Option<Scheme>, Option<Box<OaepOptions>>),
 }
 
 async fn method(
@@ -37,14 +38,20 @@ async fn method(
             let message = "this key makes Strongroom's own ciphertexts: send no Cryptographic Parameters and no IV";
             return Err(Reason::UnsupportedParameters.because(message));
         }
-        return Ok(Method::Native(None));
+        return Ok(Method::Native(None, None));
     }
     let missing = || {
         Reason::BadParameters.because("the operation or the key must have Cryptographic Parameters")
     };
     let parameters = parameters_for(session, payload, key).await?.ok_or_else(missing)?;
     if family == Family::Rsa {
-        return Ok(Method::Native(Some(parameters::encryption_scheme(&parameters)?)));
+        let options = parameters::oaep_options(&parameters)?;
+        return match parameters::encryption_scheme(&options) {
+            Some(scheme) => Ok(Method::Native(Some(scheme), None)),
+            None if session.is_upgraded() => Ok(Method::Native(None, Some(options.into()))),
+            None => Err(Reason::UnsupportedParameters
+                .because("these OAEP parameters need release 0.4 on every node")),
+        };
     }
     let (iv, aad) = (payload.bytes_or_empty(tag::IV_COUNTER_NONCE)?, aad(payload)?);
     Ok(Method::Raw(Cipher { iv, aad, ..parameters::cipher(&parameters)? }, parameters))
@@ -67,12 +74,13 @@ pub(super) async fn encrypt(session: &mut Session<'_>, payload: &Item) -> Respon
     let (name, id) = (key.name.clone(), identifier(key.id));
     let (cipher, parameters) = match method(session, payload, &key).await? {
         Method::Raw(cipher, parameters) => (cipher, parameters),
-        Method::Native(scheme) => {
+        Method::Native(scheme, oaep) => {
             let items = vec![EncryptItem {
                 plaintext,
                 aad: aad(payload)?,
                 context: Vec::new(),
                 scheme,
+                oaep,
                 version: None,
                 allows_old_version: false,
             }];
@@ -87,6 +95,9 @@ pub(super) async fn encrypt(session: &mut Session<'_>, payload: &Item) -> Respon
         return Err(Reason::MissingIv.because("send an IV, or set Random IV"));
     }
     let is_gcm = cipher.mode == CipherMode::Gcm;
+    if is_gcm && !(12..=16).contains(&cipher.tag_bytes) {
+        return Err(Reason::BadTagLength.because("the Tag Length must be from 12 to 16 bytes"));
+    }
     if is_iv_new
         && is_gcm
         && parameters.optional::<i32>(tag::IV_LENGTH)?.is_some_and(|bits| bits != 96)
@@ -132,12 +143,13 @@ pub(super) async fn decrypt(session: &mut Session<'_>, payload: &Item) -> Respon
             };
             session.call(&RawDecrypt { name, item }).await?
         }
-        Method::Native(scheme) => {
+        Method::Native(scheme, oaep) => {
             let item = DecryptItem {
                 ciphertext: data.to_vec(),
                 aad: aad(payload)?,
                 context: Vec::new(),
                 scheme,
+                oaep,
                 version: None,
                 accept_compromised: true,
             };

@@ -4,9 +4,9 @@ use crypto::key::PublicKey;
 use gateway::requests::{FetchObject, ShowPublicKey};
 use gateway::{FetchOptions, FetchedMaterial, FetchedObject, KeyReference};
 use model::KmipDescription;
-use model_types::{Algorithm, Family, Purpose};
+use model_types::{Algorithm, KeyName, Purpose};
 use ttlv::Item;
-use ttlv::enums::{key_format, object_type};
+use ttlv::enums::key_format;
 use ttlv::tag;
 
 use super::{Response, identifier, wrapping};
@@ -40,11 +40,17 @@ async fn get_public(
 ) -> Result<(KmipDescription, Item), Failure> {
     let format = choose_format(key, requested)?;
     let description = properties_of(&session.show(key.name.clone()).await?).description;
-    let raw =
-        session.call(&ShowPublicKey { name: key.name.clone(), version: None }).await?.value.raw;
-    let bytes =
-        if format == key_format::X509 { PublicKey::new(key.algorithm, raw).spki() } else { raw };
+    let bytes = public_key_bytes(session, (&key.name, key.algorithm), format).await?;
     Ok((description, key_block::render(&description, format, key_value(&bytes, format), None)?))
+}
+
+pub(super) async fn public_key_bytes(
+    session: &Session<'_>,
+    (name, algorithm): (&KeyName, Algorithm),
+    format: u32,
+) -> Result<Vec<u8>, Failure> {
+    let raw = session.call(&ShowPublicKey { name: name.clone(), version: None }).await?.value.raw;
+    Ok(if format == key_format::X509 { PublicKey::new(algorithm, raw).spki() } else { raw })
 }
 
 async fn get_secret(
@@ -53,9 +59,16 @@ async fn get_secret(
     requested: Option<u32>,
     specification: Option<&Item>,
 ) -> Result<(KmipDescription, Item), Failure> {
-    let format = choose_format(key, requested)?;
+    let mut format = choose_format(key, requested)?;
+    // A transparent key is a structure, which cannot be wrapped.
+    if specification.is_some()
+        && requested.is_none()
+        && format == key_format::TRANSPARENT_SYMMETRIC_KEY
+    {
+        format = key_format::RAW;
+    }
     let wrapping = match specification {
-        Some(_) if format == key_format::TRANSPARENT_SYMMETRIC_KEY => {
+        Some(_) if format >= key_format::TRANSPARENT_SYMMETRIC_KEY => {
             return Err(unsupported_format());
         }
         Some(specification) => Some(wrapping::parse(session, specification).await?),
@@ -67,6 +80,10 @@ async fn get_secret(
         FetchObject { name: key.name.clone(), options: FetchOptions { is_traditional, wrapping } };
     let FetchedObject { algorithm, description, material } = session.call(&request).await?;
     let description = description.unwrap_or_else(|| algorithms::describe(algorithm));
+    // To save a read, the description of an AES or HMAC key is not known before this point.
+    if requested.is_none() && specification.is_none() {
+        format = key_block::formats(algorithm, key.purpose, Some(description))[0];
+    }
     let (value, data) = match material {
         FetchedMaterial::Plain(secret) => (secret.expose(|bytes| key_value(bytes, format)), None),
         FetchedMaterial::Wrapped { ciphertext, iv } => {
@@ -81,31 +98,8 @@ async fn get_secret(
     Ok((description, key_block::render(&description, format, value, data)?))
 }
 
-/// Returns the requested format, or else the one that the object was registered in, or else the
-/// default for its algorithm.
 fn choose_format(key: &KeyReference, requested: Option<u32>) -> Result<u32, Failure> {
-    let registered = key.description.and_then(|it| it.key_format);
-    let is_symmetric =
-        key.description.is_some_and(|it| it.object_type == object_type::SYMMETRIC_KEY);
-    let formats: &[u32] = match (key.algorithm.family(), key.purpose == Purpose::PublicOnly) {
-        (Family::Rsa, true) => &[key_format::PKCS1, key_format::X509],
-        (_, true) => &[key_format::X509, key_format::RAW],
-        (Family::Rsa, false) => &[key_format::PKCS1, key_format::PKCS8],
-        (Family::Ecdsa, false) => &[key_format::PKCS8, key_format::EC_PRIVATE_KEY],
-        _ if key.algorithm.has_public_key() => &[key_format::PKCS8],
-        _ if key.algorithm != Algorithm::Opaque || is_symmetric => {
-            &[key_format::RAW, key_format::TRANSPARENT_SYMMETRIC_KEY]
-        }
-        // The cluster does not convert the keys that it cannot use.
-        _ => match registered {
-            Some(key_format::RAW | key_format::OPAQUE) | None => {
-                &[key_format::OPAQUE, key_format::RAW]
-            }
-            Some(_) => registered.as_slice(),
-        },
-    };
-    match requested {
-        Some(format) => formats.contains(&format).then_some(format).ok_or_else(unsupported_format),
-        None => Ok(registered.filter(|format| formats.contains(format)).unwrap_or(formats[0])),
-    }
+    let formats = key_block::formats(key.algorithm, key.purpose, key.description);
+    let format = requested.unwrap_or(formats[0]);
+    formats.contains(&format).then_some(format).ok_or_else(unsupported_format)
 }

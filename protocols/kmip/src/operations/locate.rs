@@ -1,4 +1,5 @@
-//! Locate: finds objects by their attributes, newest first.
+//! Locate: finds objects by their attributes. Those that the client may Get come first, and then the
+//! newest.
 
 use std::cmp::Reverse;
 
@@ -28,13 +29,21 @@ struct Criteria {
     storage_mask: u32,
 }
 
+/// An object that was found. The order of the fields is that of the result.
+#[derive(Eq, Ord, PartialEq, PartialOrd)]
+struct Match {
+    may_fetch: Reverse<bool>,
+    created_at: Reverse<Time>,
+    id: KeyId,
+}
+
 pub(super) async fn locate(session: &mut Session<'_>, payload: &Item) -> Response {
     let criteria = Criteria::parse(payload)?;
     let offset = payload.optional(tag::OFFSET_ITEMS)?.unwrap_or(0);
     // Some clients send 0 when they want no limit.
     let maximum = payload.optional(tag::MAXIMUM_ITEMS)?.filter(|it| *it > 0).unwrap_or(usize::MAX);
     let (found, is_complete) = search(session, &criteria, maximum.saturating_add(offset)).await?;
-    let ids: Vec<_> = found.iter().skip(offset).take(maximum).map(|(_, id)| *id).collect();
+    let ids: Vec<_> = found.iter().skip(offset).take(maximum).map(|found| found.id).collect();
     session.placeholder = if let [only] = ids[..] { Some(only) } else { None };
     let total = i32::try_from(found.len()).ok().filter(|_| is_complete && session.version >= V1_3);
     Ok(total
@@ -49,20 +58,20 @@ async fn search(
     session: &Session<'_>,
     criteria: &Criteria,
     wanted: usize,
-) -> Result<(Vec<(Reverse<Time>, KeyId)>, bool), Failure> {
+) -> Result<(Vec<Match>, bool), Failure> {
     let page = Page { size: PAGE_SIZE_MAX as usize, after: None };
     let (mut request, mut found) =
         (FindObjects { attributes: criteria.indexed()?, page }, Vec::new());
     loop {
         let (objects, next) = session.call(&request).await?.value;
-        found.extend(
-            objects
-                .iter()
-                .filter(|it| criteria.matches(it))
-                .map(|it| (Reverse(it.key.created_at), it.key.id)),
-        );
+        found.extend(objects.iter().filter(|it| criteria.matches(it)).map(|it| Match {
+            may_fetch: Reverse(it.may_fetch),
+            created_at: Reverse(it.key.created_at),
+            id: it.key.id,
+        }));
         // Only the pages of an index are ordered by time. Otherwise a newer key may still follow.
-        if next.is_none() || (found.len() >= wanted && !request.attributes.is_empty()) {
+        let fetchable = found.iter().filter(|it| it.may_fetch.0).count();
+        if next.is_none() || (fetchable >= wanted && !request.attributes.is_empty()) {
             found.sort_unstable();
             return Ok((found, next.is_none()));
         }

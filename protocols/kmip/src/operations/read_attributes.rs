@@ -6,8 +6,10 @@ use model_types::{State, UsageMask};
 use ttlv::Item;
 use ttlv::tag;
 
+use super::digest::{digest_of, has_digest};
 use super::{Response, identifier};
 use crate::attributes::computed::{attributes_of, is_destroyed, properties_of, usage_limit};
+use crate::attributes::indexes::indexes_of;
 use crate::attributes::{Attribute, encoding};
 use crate::failure::{Failure, Reason};
 use crate::fields::Fields;
@@ -18,19 +20,32 @@ pub(super) async fn get_attributes(session: &mut Session<'_>, payload: &Item) ->
     let references = payload.all(tag::ATTRIBUTE_NAME).chain(payload.all(tag::ATTRIBUTE_REFERENCE));
     let names = references.map(encoding::parse_reference).collect::<Result<BTreeSet<_>, _>>()?;
     let (object, version) = (session.load(payload).await?, session.version);
+    let mut attributes = attributes_of(&object);
+    // Some attributes are withheld for PyKMIP's sake, but it cannot parse this response in any case.
+    let is_complete = attributes.iter().any(|it| it.item.tag == tag::ALTERNATIVE_NAME);
     let is_wanted = |it: &Attribute| {
         it.exists_in(version)
             && if names.is_empty() {
-                !it.is_returned_only_by_name(version)
+                is_complete || !it.is_returned_only_by_name(version)
             } else {
                 names.contains(&it.name)
             }
     };
-    let mut counts = BTreeMap::<String, usize>::new();
-    let attributes = attributes_of(&object).into_iter().filter(is_wanted).map(|attribute| {
-        let count = counts.entry(attribute.name.clone()).or_default();
-        *count += 1;
-        encoding::render(attribute, *count - 1, version)
+    if is_wanted(&digest_placeholder()) {
+        attributes.extend(digest_of(session, &object).await?);
+    }
+    attributes.retain(is_wanted);
+
+    let mut indexes = BTreeMap::<String, _>::new();
+    for Attribute { name, .. } in &attributes {
+        indexes.entry(name.clone()).or_insert_with(|| {
+            let count = attributes.iter().filter(|other| other.name == *name).count();
+            indexes_of(&object.stored.attributes, name, count).into_iter()
+        });
+    }
+    let attributes = attributes.into_iter().map(|attribute| {
+        let index = indexes.get_mut(&attribute.name).and_then(Iterator::next);
+        encoding::render(attribute, index.unwrap_or(0), version)
     });
     let attributes = if version < V2_0 {
         attributes.collect()
@@ -44,9 +59,15 @@ pub(super) async fn get_attribute_list(session: &mut Session<'_>, payload: &Item
     let (object, version, mut seen) =
         (session.load(payload).await?, session.version, BTreeSet::new());
     let mut attributes = attributes_of(&object);
+    attributes.extend(has_digest(session, &object).then(digest_placeholder));
     attributes.retain(|it| it.exists_in(version) && seen.insert(it.name.clone()));
     let references = attributes.iter().map(|it| encoding::render_reference(it, version));
     Ok([identifier(object.key.id)].into_iter().chain(references).collect())
+}
+
+/// A Digest without its value, which takes a request to compute.
+fn digest_placeholder() -> Attribute {
+    Attribute::standard(tag::DIGEST.structure([]))
 }
 
 /// Checks the usage that the client intends. Any Lease Time is allowed, because leases do not expire.
@@ -81,8 +102,10 @@ pub(super) async fn check(session: &mut Session<'_>, payload: &Item) -> Response
         return Ok(vec![identifier(object.key.id)]);
     }
     session.placeholder = None;
+    let is_usage_mask = rejected.iter().all(|it| it.tag == tag::CRYPTOGRAPHIC_USAGE_MASK);
+    let reason = if is_usage_mask { Reason::UsageMask } else { Reason::PermissionDenied };
     Err(Failure {
         payload: rejected,
-        ..Reason::PermissionDenied.because("the object does not allow the usage in the payload")
+        ..reason.because("the object does not allow the usage in the payload")
     })
 }

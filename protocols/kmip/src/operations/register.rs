@@ -1,5 +1,7 @@
 //! Register: stores an object that the client supplies.
 
+use crypto::SecretBytes;
+use crypto::key::{Key, PublicKey};
 use gateway::MaterialSource;
 use model::KmipDescription;
 use model_types::Algorithm;
@@ -38,17 +40,25 @@ pub(super) async fn register(session: &mut Session<'_>, payload: &Item) -> Respo
         ..description
     };
     let material = match wrapping {
-        Some(wrapping) => wrapping::unwrap(session, wrapping, bytes).await?,
-        None => key_block::secret(bytes),
+        Some(wrapping) => {
+            wrapping::unwrap(session, wrapping, &bytes.expose(<[u8]>::to_vec)).await?
+        }
+        None => bytes,
     };
-    let algorithm = choose_algorithm(&mut template, material.len())?;
+    let algorithm = match description.key_format.is_some_and(key_block::is_transparent_asymmetric) {
+        false => choose_algorithm(&mut template, &material)?,
+        true if session.is_upgraded() => Algorithm::Opaque,
+        // A node of release 0.3 could not return such a key.
+        true => return Err(key_block::unsupported_format()),
+    };
     let object = template.finish(description.object_type, algorithm);
     Ok(vec![identifier(store(session, object, MaterialSource::Supplied(material)).await?)])
 }
 
 /// Returns the native algorithm for a registered object. An object that the cluster cannot use, such
 /// as a 3DES or RSA-1024 key, is opaque: it can only be fetched again.
-fn choose_algorithm(template: &mut Template, bytes: usize) -> Result<Algorithm, Failure> {
+fn choose_algorithm(template: &mut Template, material: &SecretBytes) -> Result<Algorithm, Failure> {
+    let bytes = material.len();
     let KmipDescription { object_type, algorithm, bits, .. } = template.description;
     let missing = || Reason::InvalidField.because("a key needs a Cryptographic Algorithm");
     match object_type {
@@ -58,8 +68,11 @@ fn choose_algorithm(template: &mut Template, bytes: usize) -> Result<Algorithm, 
                 .description
                 .bits
                 .get_or_insert(i32::try_from(bytes * 8).unwrap_or(i32::MAX));
-            if number != kmip::AES && (algorithms::symmetric(number, None).is_none() || bits < 128)
-            {
+            let is_usable = match number {
+                kmip::AES => matches!(bytes, 16 | 24 | 32),
+                _ => algorithms::symmetric(number, None).is_some() && (128..=8192).contains(&bits),
+            };
+            if !is_usable {
                 return Ok(Algorithm::Opaque);
             }
             match symmetric_key(template)? {
@@ -70,7 +83,19 @@ fn choose_algorithm(template: &mut Template, bytes: usize) -> Result<Algorithm, 
             }
         }
         object_type::PRIVATE_KEY | object_type::PUBLIC_KEY => {
-            Ok(algorithms::asymmetric(algorithm.ok_or_else(missing)?, bits, template.curve)
+            let number = algorithm.ok_or_else(missing)?;
+            let is_on_curve = |curve: &Algorithm| match object_type {
+                object_type::PUBLIC_KEY => {
+                    material.expose(|bytes| PublicKey::import(*curve, bytes)).is_some()
+                }
+                _ => Key::import_any(*curve, material).is_ok(),
+            };
+            // Two curves have 256 bits, so the length alone does not say which one a key is on.
+            let names_no_curve =
+                matches!(number, kmip::EC | kmip::ECDSA) && template.curve.is_none();
+            let own_curve = algorithms::curves().filter(|_| names_no_curve).find(is_on_curve);
+            Ok(own_curve
+                .or(algorithms::asymmetric(number, bits, template.curve))
                 .unwrap_or(Algorithm::Opaque))
         }
         _ => Ok(Algorithm::Opaque),

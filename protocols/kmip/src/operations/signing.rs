@@ -4,7 +4,7 @@ use gateway::requests::{Mac, Sign, Verify, VerifyMac};
 use gateway::{
     KeyReference, MacItem, OperationResult, SignItem, Signable, VerifyItem, VerifyMacItem,
 };
-use model_types::{Algorithm, Family};
+use model_types::{Algorithm, Family, SaltLength, Scheme};
 use ttlv::Item;
 use ttlv::enums::validity;
 use ttlv::tag;
@@ -17,7 +17,7 @@ use crate::session::Session;
 
 pub(super) async fn sign(session: &mut Session<'_>, payload: &Item) -> Response {
     let key = session.find(payload, tag::UNIQUE_IDENTIFIER).await?;
-    let items = vec![sign_item(session, payload, &key).await?];
+    let items = vec![sign_item(session, payload, &key, SaltLength::Hash).await?];
     let signature = only(session.call(&Sign { name: key.name, items }).await?)?.bytes;
     Ok(vec![identifier(key.id), tag::SIGNATURE_DATA.bytes(&signature)])
 }
@@ -25,7 +25,8 @@ pub(super) async fn sign(session: &mut Session<'_>, payload: &Item) -> Response 
 pub(super) async fn signature_verify(session: &mut Session<'_>, payload: &Item) -> Response {
     let key = session.find(payload, tag::UNIQUE_IDENTIFIER).await?;
     let (signed, signature) = (
-        sign_item(session, payload, &key).await?,
+        // Without a Salt Length, a signature with a salt of any length is valid.
+        sign_item(session, payload, &key, SaltLength::Auto).await?,
         payload.required::<&[u8]>(tag::SIGNATURE_DATA)?.to_vec(),
     );
     let items = vec![VerifyItem { signed, signature, version: None, accept_compromised: true }];
@@ -71,6 +72,7 @@ async fn sign_item(
     session: &Session<'_>,
     payload: &Item,
     key: &KeyReference,
+    default_salt: SaltLength,
 ) -> Result<SignItem, Failure> {
     let what = match payload.optional::<&[u8]>(tag::DIGESTED_DATA)? {
         Some(digest) => Signable::Digest(digest.to_vec()),
@@ -78,15 +80,20 @@ async fn sign_item(
     };
     let parameters = parameters_for(session, payload, key).await?;
     let scheme = parameters
-        .map(|it| parameters::signature_scheme(&it, key.algorithm))
+        .as_ref()
+        .map(|it| parameters::signature_scheme(it, key.algorithm))
         .transpose()?
         .flatten();
+    let salt_length = match parameters.filter(|_| scheme.is_some_and(Scheme::is_pss)) {
+        Some(parameters) => parameters::salt_length(&parameters)?.unwrap_or(default_salt),
+        None => SaltLength::default(),
+    };
     Ok(SignItem {
         what,
         scheme,
         encoding: None,
         context: Vec::new(),
-        salt_length: model_types::SaltLength::Hash,
+        salt_length,
         version: None,
         hash: None,
     })

@@ -16,7 +16,8 @@ enumerations! {
         GET_ATTRIBUTE_LIST = 0x0C, ADD_ATTRIBUTE = 0x0D, MODIFY_ATTRIBUTE = 0x0E,
         DELETE_ATTRIBUTE = 0x0F, ACTIVATE = 0x12, REVOKE = 0x13, DESTROY = 0x14, QUERY = 0x18,
         REKEY_KEY_PAIR = 0x1D, DISCOVER_VERSIONS = 0x1E, ENCRYPT = 0x1F, DECRYPT = 0x20,
-        SIGN = 0x21, SIGNATURE_VERIFY = 0x22, MAC = 0x23, MAC_VERIFY = 0x24, SET_ATTRIBUTE = 0x31 }
+        SIGN = 0x21, SIGNATURE_VERIFY = 0x22, MAC = 0x23, MAC_VERIFY = 0x24, RNG_RETRIEVE = 0x25,
+        HASH = 0x27, SET_ATTRIBUTE = 0x31 }
     result_status { SUCCESS = 0x00, FAILED = 0x01 }
     batch_error { CONTINUE = 0x01, STOP = 0x02, UNDO = 0x03 }
     object_type { CERTIFICATE = 0x01, SYMMETRIC_KEY = 0x02, PUBLIC_KEY = 0x03, PRIVATE_KEY = 0x04,
@@ -28,7 +29,8 @@ enumerations! {
         ED25519 = 0x37 }
     curve { P256 = 0x07, P384 = 0x0A, P521 = 0x0D, SECP256K1 = 0x19 }
     key_format { RAW = 0x01, OPAQUE = 0x02, PKCS1 = 0x03, PKCS8 = 0x04, X509 = 0x05,
-        EC_PRIVATE_KEY = 0x06, TRANSPARENT_SYMMETRIC_KEY = 0x07 }
+        EC_PRIVATE_KEY = 0x06, TRANSPARENT_SYMMETRIC_KEY = 0x07,
+        TRANSPARENT_EC_PUBLIC_KEY = 0x15 }
     mode { CBC = 0x01, ECB = 0x02, CTR = 0x06, GCM = 0x09, KEY_WRAP_PADDING = 0x0C, KEY_WRAP = 0x0D
         }
     padding { NONE = 0x01, OAEP = 0x02, PKCS5 = 0x03, PKCS1_V15 = 0x08, PSS = 0x0A }
@@ -47,4 +49,5 @@ enumerations! {
     group_member { FRESH = 0x01 }
     storage { ONLINE = 0x01, DESTROYED = 0x04 }
     identifier { PLACEHOLDER = 0x01 }
+    rng_algorithm { UNSPECIFIED = 0x01 }
 }

@@ -19,8 +19,8 @@ use crate::routes::TokenField;
 /// Vault's lifetime for a token that is created without one.
 const DEFAULT_TTL: Span = Span::from_hours(768);
 /// Ignoring one of these would create a token that can do more than was asked for.
-const UNSUPPORTED: [&str; 7] =
-    ["entity_alias", "explicit_max_ttl", "id", "no_parent", "num_uses", "period", "role_name"];
+const UNSUPPORTED: [&str; 6] =
+    ["entity_alias", "id", "no_parent", "num_uses", "period", "role_name"];
 
 /// A token that a request names.
 struct NamedToken {
@@ -39,6 +39,14 @@ pub(crate) async fn create(call: &Call<'_>) -> HandlerResult {
     let is_set = |ttl: &Span| ttl.0 > 0;
     let ttl = fields.duration("ttl")?.filter(is_set).or(fields.duration("lease")?.filter(is_set));
     let (name, renewable) = (fields.text("display_name")?, fields.optional_flag("renewable")?);
+    let renewable = renewable.unwrap_or(true);
+    let ttl = ttl.unwrap_or(DEFAULT_TTL);
+    let ttl_max = fields.duration("explicit_max_ttl")?.filter(is_set);
+    if renewable && ttl_max.is_some() {
+        return Err(VaultError::invalid(
+            "`explicit_max_ttl` is supported only with `renewable=false`",
+        ));
+    }
     let is_default_namespace = call.request.namespace == Namespace::default();
     let requested = fields.list("policies")?;
     let roles: Vec<TokenRole> = if requested.is_empty() {
@@ -60,15 +68,16 @@ pub(crate) async fn create(call: &Call<'_>) -> HandlerResult {
     let is_confined = !is_default_namespace || !roles.contains(&TokenRole::Operator);
     let new = NewToken {
         name: if name.is_empty() { "token".into() } else { name.into_owned() },
-        ttl: Some(values::Span(ttl.unwrap_or(DEFAULT_TTL).0)),
+        ttl: Some(values::Span(ttl_max.map_or(ttl, |max| ttl.min(max)).0)),
         roles,
         source: Vec::new(),
         parent: Some(TokenParent::Caller),
-        renewable: renewable.unwrap_or(true),
+        renewable,
     };
     let (id, text) = call.dispatch(&CreateToken { new, is_confined }).await?.value;
     let info = show(call, TokenSelector::Id(id)).await?;
-    Ok(Reply::auth(auth_object(text, &info, Value::Null, call.now())))
+    let reply = Reply::auth(auth_object(text, &info, Value::Null, call.now()));
+    Ok(if fields.is_set("meta") { reply.with_warning("`meta` is not stored") } else { reply })
 }
 
 pub(crate) async fn look_up(call: &Call<'_>, field: TokenField) -> HandlerResult {
@@ -102,8 +111,19 @@ pub(crate) async fn renew(call: &Call<'_>, field: TokenField) -> HandlerResult {
     if !info.token.renewable {
         return Err(VaultError::rejected("lease is not renewable"));
     }
-    let token = call.dispatch(&RenewToken { id, ttl }).await?.value;
-    Ok(Reply::auth(auth_object(text, &TokenInfo { token, ..info }, Value::Null, call.now())))
+    let may_shorten = ttl.is_some() && call.is_upgraded;
+    let token = call.dispatch(&RenewToken { id, ttl, may_shorten }).await?.value;
+    let capped = ttl.zip(info.ttl).filter(|(wanted, max)| wanted.0 > max.0);
+    let reply =
+        Reply::auth(auth_object(text, &TokenInfo { token, ..info }, Value::Null, call.now()));
+    Ok(match capped {
+        Some((wanted, max)) => reply.with_warning(format!(
+            "TTL of \"{}s\" exceeded the effective max_ttl of \"{}s\"; TTL value is capped accordingly",
+            wanted.0 / 1_000,
+            max.0 / 1_000
+        )),
+        None => reply,
+    })
 }
 
 pub(crate) async fn revoke(call: &Call<'_>, field: TokenField) -> HandlerResult {

@@ -8,9 +8,7 @@ use serde_json::{Value, json};
 use crate::call::{Call, HandlerResult};
 use crate::error::VaultError;
 use crate::reply::Reply;
-use crate::routes::{Engine, Location, Mounts};
-
-const AUTH_METHODS: [&str; 4] = ["approle", "jwt", "kubernetes", "token"];
+use crate::routes::{Endpoint, Engine, Location, Mounts};
 
 pub(crate) async fn list(call: &Call<'_>) -> HandlerResult {
     call.dispatch(&Authenticate {}).await?;
@@ -19,12 +17,14 @@ pub(crate) async fn list(call: &Call<'_>) -> HandlerResult {
 
 pub(crate) async fn list_auth(call: &Call<'_>) -> HandlerResult {
     call.dispatch(&Authenticate {}).await?;
-    Ok(Reply::data_and_top_level(auth_methods()))
+    Ok(Reply::data_and_top_level(auth_methods(&call.options.mounts)))
 }
 
 pub(crate) async fn list_for_ui(call: &Call<'_>) -> HandlerResult {
     call.dispatch(&Authenticate {}).await?;
-    Ok(Reply::data(json!({ "secret": engines(&call.options.mounts), "auth": auth_methods() })))
+    Ok(Reply::data(
+        json!({ "secret": engines(&call.options.mounts), "auth": auth_methods(&call.options.mounts) }),
+    ))
 }
 
 /// Describes the mount that a path is in. `vault kv` asks for this first.
@@ -60,6 +60,19 @@ pub(crate) async fn show(call: &Call<'_>) -> HandlerResult {
     Ok(Reply::data_and_top_level(tuning))
 }
 
+/// Start-up scripts enable their mounts each time, and expect Vault's error for one that exists.
+pub(crate) async fn enable(call: &Call<'_>) -> HandlerResult {
+    let mounts = &call.options.mounts;
+    let is_auth = call.matched.route.endpoint == Endpoint::EnableAuth;
+    let existing = if is_auth { auth_methods(mounts) } else { engines(mounts) };
+    let path = format!("{}/", call.parameter(0).unwrap_or_default());
+    if existing.get(&path).is_none() {
+        return Err(VaultError::not_served());
+    }
+    call.dispatch(&Authenticate {}).await?;
+    Err(VaultError::rejected(format!("path is already in use at {path}")))
+}
+
 fn engine_at<'a>(call: &Call<'_>, path: &'a str) -> Option<Location<'a>> {
     call.options
         .mounts
@@ -77,8 +90,11 @@ fn engines(mounts: &Mounts) -> Value {
     all.map(|(mount, kind)| (format!("{mount}/"), entry(mount, kind))).collect()
 }
 
-fn auth_methods() -> Value {
-    AUTH_METHODS.iter().map(|method| (format!("{method}/"), entry(method, method))).collect()
+fn auth_methods(mounts: &Mounts) -> Value {
+    let all = mounts.auth_mounts().map(|(mount, method)| (mount, method.name()));
+    all.chain([("token", "token")])
+        .map(|(mount, kind)| (format!("{mount}/"), entry(mount, kind)))
+        .collect()
 }
 
 fn entry(mount: &str, kind: &str) -> Value {

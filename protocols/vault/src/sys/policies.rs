@@ -10,7 +10,7 @@ use crate::auth::policies;
 use crate::call::{Call, HandlerResult};
 use crate::error::VaultError;
 use crate::reply::Reply;
-use crate::routes::{Endpoint, Verb};
+use crate::routes::{Endpoint, Engine, Verb};
 
 /// Each path costs a request to the leader.
 const PATHS_MAX: usize = 100;
@@ -49,7 +49,7 @@ async fn capabilities_of(call: &Call<'_>, path: &str) -> Result<Value, VaultErro
     let mut capabilities = BTreeSet::new();
     for route in routes.iter().map(|it| it.route) {
         let is_self_service =
-            location.as_ref().is_ok_and(|it| it.engine == crate::routes::Engine::Auth);
+            location.as_ref().is_ok_and(|it| matches!(it.engine, Engine::Auth | Engine::Login(_)));
         if is_self_service || route.action.right().is_none_or(has) {
             capabilities.insert(match route.verb {
                 Verb::Read => "read",

@@ -41,7 +41,7 @@ impl<'a> Batch<'a> {
 
     /// Fails unless every item has the field.
     pub(super) fn require(&self, name: &str, text: &str) -> Result<(), VaultError> {
-        if self.items().iter().all(|item| item.has(name)) {
+        if self.items().iter().all(|item| item.names(name)) {
             Ok(())
         } else {
             Err(VaultError::invalid(text))
@@ -133,13 +133,13 @@ pub(super) fn partial_failure_status(body: &Fields<'_>) -> Result<Option<StatusC
 }
 
 /// Sends the valid items to the leader in one request. `render` also gets the position of its item.
-pub(super) async fn run<T, R>(
+pub(super) async fn run<T, R, Output>(
     call: &Call<'_>,
     context: KeyContext<'_>,
     parsed: Vec<ParsedItem<T>>,
     request: impl FnOnce(Vec<T>) -> R,
-    render: impl Fn(usize, OperationResult) -> Result<Object, VaultError>,
-) -> Result<ItemResults, VaultError>
+    render: impl Fn(usize, OperationResult) -> Result<Output, VaultError>,
+) -> Result<Vec<Result<Output, VaultError>>, VaultError>
 where
     R: TypedRequest<Services, Response = Vec<Result<OperationResult, Error>>>,
 {

@@ -4,6 +4,7 @@ use crypto::envelope::HEADER_LEN;
 use crypto::{Header, SecretBytes};
 use gateway::requests::{CreateTransitKey, Decrypt, Encrypt, MakeDataKey, Reencrypt};
 use gateway::{DecryptItem, EncryptItem, NewTransitKey, OperationResult, ReencryptItem};
+use model::Key;
 use model_types::{Family, Version};
 use pipeline::{EntityKind, Error};
 
@@ -21,7 +22,8 @@ pub(crate) async fn encrypt(call: &Call<'_>) -> HandlerResult {
     let (has_context, mut named) = (batch.has_context()?, call.named_key().await?);
     let parse = |named: &NamedKey| {
         batch.parse(|item| {
-            check_options(item)?;
+            reject_nonce(item)?;
+            check_padding(item)?;
             let (plaintext, version) = (item.secret("plaintext")?, item.key_version()?);
             let (aad, context) = (item.bytes("associated_data")?, named.derivation_context(item)?);
             Ok((
@@ -32,13 +34,15 @@ pub(crate) async fn encrypt(call: &Call<'_>) -> HandlerResult {
                     scheme: None,
                     version,
                     allows_old_version: version.is_some(),
+                    oaep: None,
                 },
                 version,
             ))
         })
     };
     let mut parsed = parse(&named)?;
-    if named.key.is_none() && parsed.iter().any(Result::is_ok) {
+    let is_name_free = named.key.as_ref().is_none_or(Key::is_name_released);
+    if is_name_free && parsed.iter().any(Result::is_ok) {
         Box::pin(create_on_first_use(call, &named, has_context)).await?;
         named = call.named_key().await?;
         parsed = parse(&named)?;
@@ -70,6 +74,7 @@ async fn create_on_first_use(
                     scheme: None,
                     version: None,
                     allows_old_version: false,
+                    oaep: None,
                 }],
             };
             return match call
@@ -133,6 +138,7 @@ pub(crate) async fn rewrap(call: &Call<'_>) -> HandlerResult {
     batch.has_context()?;
     let named = call.named_key().await?;
     let parsed = batch.parse(|item| {
+        reject_nonce(item)?;
         let ((from, version), to_version) = (to_decrypt(&named, item)?, item.key_version()?);
         Ok((
             ReencryptItem {
@@ -169,10 +175,13 @@ pub(crate) async fn data_key(call: &Call<'_>) -> HandlerResult {
     });
     let bits = bits
         .ok_or_else(|| VaultError::invalid("invalid bit length: `bits` must be 128, 256 or 512"))?;
-    check_options(fields)?;
+    reject_nonce(fields)?;
+    check_padding(fields)?;
     let (version, named) = (fields.key_version()?, call.named_key().await?);
     let (aad, context) = (fields.bytes("associated_data")?, named.derivation_context(fields)?);
     let request = MakeDataKey {
+        // A leader of release 0.3 does not know this field, but can use the primary version.
+        version: version.filter(|_| call.is_upgraded),
         allows_any_size: false,
         name: named.name.clone(),
         bits,
@@ -187,7 +196,7 @@ pub(crate) async fn data_key(call: &Call<'_>) -> HandlerResult {
         .map_err(|it| named.context(KeyOperation::Encrypt).explain(it))?;
     if version.is_some_and(|it| it != generated.version) {
         return Err(VaultError::rejected(
-            "`key_version` of a data key must be 0 or the latest version",
+            "until the cluster is upgraded, `key_version` of a data key must be the latest version",
         ));
     }
     let data = ciphertext(&named, &generated);
@@ -199,7 +208,7 @@ pub(crate) async fn data_key(call: &Call<'_>) -> HandlerResult {
 }
 
 fn to_decrypt(named: &NamedKey, item: &Fields<'_>) -> Result<(DecryptItem, Version), VaultError> {
-    check_options(item)?;
+    check_padding(item)?;
     let text = item.text("ciphertext")?;
     if text.is_empty() {
         return Err(VaultError::invalid("missing ciphertext to decrypt"));
@@ -217,10 +226,14 @@ fn to_decrypt(named: &NamedKey, item: &Fields<'_>) -> Result<(DecryptItem, Versi
     Ok((item, version))
 }
 
-fn check_options(item: &Fields<'_>) -> Result<(), VaultError> {
+fn reject_nonce(item: &Fields<'_>) -> Result<(), VaultError> {
     if !item.text("nonce")?.is_empty() {
         return Err(VaultError::invalid("provided nonce not allowed for this key"));
     }
+    Ok(())
+}
+
+fn check_padding(item: &Fields<'_>) -> Result<(), VaultError> {
     for name in ["padding_scheme", "encrypt_padding_scheme", "decrypt_padding_scheme"] {
         if !matches!(&*item.text(name)?, "" | "oaep") {
             return Err(VaultError::invalid(format!("`{name}` must be oaep")));

@@ -5,7 +5,8 @@ use gateway::{MacItem, OperationResult, VerifyMacItem};
 use model_types::HashFunction;
 
 use super::batch::{Batch, run, split_versioned, versioned};
-use super::signing::{hash_name, with_verdicts};
+use super::hash_choice::HashChoice;
+use super::signing::with_verdicts;
 use super::tools::hash_function;
 use crate::call::{Call, HandlerResult};
 use crate::error::{KeyOperation, VaultError};
@@ -13,8 +14,9 @@ use crate::fields::{Fields, decode_base64};
 use crate::reply::Object;
 
 pub(crate) async fn generate(call: &Call<'_>) -> HandlerResult {
-    let (transit_hash, version) = (Some(hash(call)?), call.fields.key_version()?);
-    let (batch, named) = (Batch::read(&call.fields)?, call.named_key().await?);
+    let batch = Batch::read(&call.fields)?;
+    let (named, version, hash_name) = HashChoice::for_hmac(call)?.resolve(call).await?;
+    let transit_hash = Some(hash(&hash_name)?);
     let parsed = batch.parse(|item| {
         Ok((MacItem { message: input(item)?, version, algorithm: None, transit_hash }, version))
     })?;
@@ -26,7 +28,8 @@ pub(crate) async fn generate(call: &Call<'_>) -> HandlerResult {
 }
 
 pub(super) async fn verify(call: &Call<'_>, batch: &Batch<'_>) -> HandlerResult {
-    let (transit_hash, named) = (Some(hash(call)?), call.named_key().await?);
+    let transit_hash = Some(hash(&HashChoice::for_hmac(call)?.by_either_field)?);
+    let named = call.named_key().await?;
     let parsed = batch.parse(|item| {
         let (message, text) = (input(item)?, item.text("hmac")?);
         let (version, base64) = split_versioned(&text, "HMAC")?;
@@ -47,16 +50,15 @@ pub(super) async fn verify(call: &Call<'_>, batch: &Batch<'_>) -> HandlerResult 
         ))
     })?;
     let request = |items| VerifyMac { name: named.name.clone(), items };
-    let render = |_, it: OperationResult| Ok(Object::default().with("valid", !it.is_invalid));
+    let render = |_, it: OperationResult| Ok(!it.is_invalid);
     batch.reply(with_verdicts(
         run(call, named.context(KeyOperation::VerifyHmac), parsed, request, render).await?,
         batch,
     ))
 }
 
-fn hash(call: &Call<'_>) -> Result<HashFunction, VaultError> {
-    let name = hash_name(call)?;
-    hash_function(&name)
+fn hash(name: &str) -> Result<HashFunction, VaultError> {
+    hash_function(name)
         .ok_or_else(|| VaultError::invalid(format!("unsupported algorithm {name:?}")))
 }
 

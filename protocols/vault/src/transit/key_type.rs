@@ -5,9 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use crypto::key::PublicKey;
 use gateway::{NewKey, NewTransitKey, TransitKey, TransitVersion, default_key};
 use model::{Key, TransitProperties};
-use model_types::{
-    Algorithm, Export, Family, KeyDerivation, KeyName, KeyUse, Purpose, Span, State,
-};
+use model_types::{Algorithm, Export, Family, KeyDerivation, KeyName, KeyUse, Purpose, Span};
 use serde_json::{Value, json};
 
 use crate::error::VaultError;
@@ -44,11 +42,6 @@ pub(crate) fn type_name(key: &Key) -> &'static str {
     let algorithm =
         if key.algorithm.family() == Family::Hmac { Algorithm::HmacSha256 } else { key.algorithm };
     TYPES.iter().find(|(_, it)| *it == algorithm).map_or(algorithm.as_str(), |(name, _)| name)
-}
-
-/// For Vault's clients a key is gone as soon as its destruction is scheduled.
-pub(crate) fn is_deleted(key: &Key) -> bool {
-    matches!(key.state.kind(), State::DestructionScheduled | State::Destroyed)
 }
 
 /// Whether any transit operation works with the key.

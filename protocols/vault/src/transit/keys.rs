@@ -2,8 +2,8 @@
 
 use axum::http::StatusCode;
 use gateway::requests::{
-    ConfigureTransitKey, CreateTransitKey, ListKeys, RotateKey, ScheduleKeyDestruction,
-    ShowTransitKey, TrimTransitKey,
+    ConfigureTransitKey, CreateTransitKey, DeleteTransitKey, ListKeys, RotateKey,
+    ScheduleKeyDestruction, ShowTransitKey, TrimTransitKey,
 };
 use gateway::{KeyFilter, TransitConfig, TransitKey};
 use model::{Edit, Key, TransitProperties};
@@ -12,7 +12,7 @@ use model_types::{Family, KeyName, Version};
 use pipeline::{Error, Page};
 use serde_json::json;
 
-use super::key_type::{describe, is_deleted, is_transit_key, read_new_key, rotation_period};
+use super::key_type::{describe, is_transit_key, read_new_key, rotation_period};
 use crate::call::{Call, HandlerResult};
 use crate::error::{KeyContext, KeyOperation, VaultError};
 use crate::reply::Reply;
@@ -26,7 +26,7 @@ pub(crate) async fn list(call: &Call<'_>) -> HandlerResult {
         names.extend(
             keys.into_iter()
                 .map(|it| it.key)
-                .filter(|key| is_transit_key(key) && !is_deleted(key))
+                .filter(|key| is_transit_key(key) && !key.is_deleted())
                 .map(|key| key.name),
         );
         after = next;
@@ -52,7 +52,7 @@ pub(super) async fn show(call: &Call<'_>, name: &KeyName) -> Result<TransitKey, 
         .await
         .map_err(|it| context.explain(it))?
         .value;
-    if is_deleted(&shown.key) || !is_transit_key(&shown.key) {
+    if shown.key.is_deleted() || !is_transit_key(&shown.key) {
         Err(context.missing_key())
     } else {
         Ok(shown)
@@ -90,7 +90,8 @@ pub(crate) async fn create(call: &Call<'_>) -> HandlerResult {
                     .with_warning(format!("key {name} already existed"))),
                 Err(error) if error.status() == StatusCode::NOT_FOUND => {
                     Err(VaultError::rejected(format!(
-                        "the name {name} belongs to an alias, a deleted key or another kind of key"
+                        "the name {name} belongs to an alias, another kind of key, or a deleted key that needs \
+                         `strongroom key release-name`"
                     )))
                 }
                 Err(error) => Err(error),
@@ -102,8 +103,13 @@ pub(crate) async fn create(call: &Call<'_>) -> HandlerResult {
 
 pub(crate) async fn delete(call: &Call<'_>) -> HandlerResult {
     let named = call.named_key().await?;
-    let request = ScheduleKeyDestruction { name: named.name.clone(), after: None, force: false };
-    call.dispatch(&request).await.map_err(|it| named.context(KeyOperation::Delete).explain(it))?;
+    let name = named.name.clone();
+    let deleted = if call.is_upgraded {
+        call.dispatch(&DeleteTransitKey { name }).await
+    } else {
+        call.dispatch(&ScheduleKeyDestruction { name, after: None, force: false }).await
+    };
+    deleted.map_err(|it| named.context(KeyOperation::Delete).explain(it))?;
     Ok(Reply::empty())
 }
 

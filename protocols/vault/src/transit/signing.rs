@@ -8,11 +8,21 @@ use gateway::{OperationResult, SignItem, Signable, VerifyItem};
 use model_types::{Algorithm, Encoding, Family, HashFunction, SaltLength, Scheme};
 
 use super::batch::{Batch, run, split_versioned, versioned_in};
+use super::hash_choice::HashChoice;
 use super::tools::hash_function;
 use crate::call::{Call, HandlerResult, NamedKey};
 use crate::error::{KeyOperation, VaultError};
 use crate::fields::{Fields, decode_base64};
 use crate::reply::Object;
+
+/// One hash function for each size of digest.
+const DIGESTS: [HashFunction; 5] = [
+    HashFunction::Sha1,
+    HashFunction::Sha224,
+    HashFunction::Sha256,
+    HashFunction::Sha384,
+    HashFunction::Sha512,
+];
 
 /// The options of a request, which apply to all its items.
 #[derive(Clone, Copy)]
@@ -20,18 +30,18 @@ struct SignatureOptions {
     /// `None` if the input is a PKCS#1 `DigestInfo`.
     hash: Option<HashFunction>,
     is_prehashed: bool,
-    is_pss: bool,
+    /// `None` if `signature_algorithm` is unknown, which matters only for an RSA key.
+    is_pss: Option<bool>,
     is_jws: bool,
     salt: SaltLength,
 }
 
 impl SignatureOptions {
-    fn read(call: &Call<'_>) -> Result<Self, VaultError> {
+    fn read(call: &Call<'_>, hash: &str) -> Result<Self, VaultError> {
         let fields = &call.fields;
         fields.reject(&["signature_context"])?;
-        let hash = hash_name(call)?;
         let hash =
-            match &*hash {
+            match hash {
                 "none" => None,
                 name => Some(hash_function(name).ok_or_else(|| {
                     VaultError::invalid(format!("invalid hash algorithm {name:?}"))
@@ -43,13 +53,9 @@ impl SignatureOptions {
             other => return Err(VaultError::invalid(format!("invalid marshaling type {other:?}"))),
         };
         let is_pss = match &*fields.text("signature_algorithm")? {
-            "" | "pss" => true,
-            "pkcs1v15" => false,
-            other => {
-                return Err(VaultError::invalid(format!(
-                    "unsupported rsa signature algorithm {other}"
-                )));
-            }
+            "" | "pss" => Some(true),
+            "pkcs1v15" => Some(false),
+            _ => None,
         };
         let salt = match &*fields.text("salt_length")?.to_ascii_lowercase() {
             "" | "auto" | "0" => SaltLength::Auto,
@@ -61,7 +67,7 @@ impl SignatureOptions {
             })?),
         };
         let is_prehashed = fields.flag("prehashed")?;
-        if hash.is_none() && (!is_prehashed || is_pss) {
+        if hash.is_none() && (!is_prehashed || is_pss != Some(false)) {
             return Err(VaultError::invalid(
                 "hash_algorithm=none requires both prehashed=true and signature_algorithm=pkcs1v15",
             ));
@@ -69,13 +75,18 @@ impl SignatureOptions {
         Ok(Self { hash, is_prehashed, is_pss, is_jws, salt })
     }
 
-    /// Rejects Ed25519ph. This reveals the key's type, so it is called after the leader has authorized the caller.
+    /// Rejects the options that the key's type does not support. This reveals that type, so it is
+    /// called after the leader has authorized the caller.
     fn check_supported(self, named: &NamedKey) -> Result<(), VaultError> {
-        if self.is_prehashed
-            && named.key.as_ref().is_some_and(|key| key.algorithm == Algorithm::Ed25519)
-        {
+        let Some(algorithm) = named.key.as_ref().map(|key| key.algorithm) else { return Ok(()) };
+        if self.is_prehashed && algorithm == Algorithm::Ed25519 {
             return Err(VaultError::rejected(
                 "only Pure Ed25519 signatures supported, prehashed must be false",
+            ));
+        }
+        if self.is_pss.is_none() && algorithm.family() == Family::Rsa {
+            return Err(VaultError::rejected(
+                "unsupported rsa signature algorithm: it must be pss or pkcs1v15",
             ));
         }
         Ok(())
@@ -94,16 +105,21 @@ impl SignatureOptions {
             version: None,
         };
         match named.key.as_ref().map(|key| key.algorithm.family()) {
-            Some(Family::Rsa) if self.is_pss => {
+            Some(Family::Rsa) if self.is_pss != Some(false) => {
                 (signed.scheme, signed.salt_length) = (Some(Scheme::RsaPssSha256), self.salt);
             }
             Some(Family::Rsa) => signed.scheme = Some(Scheme::RsaPkcs1Sha256),
             Some(Family::Ecdsa) => {
                 signed.encoding = Some(if self.is_jws { Encoding::Raw } else { Encoding::Der });
+                if self.is_prehashed {
+                    // An ECDSA signature does not say which hash function made the digest.
+                    signed.hash = DIGESTS.into_iter().find(|it| it.bytes() == input.len());
+                    signed.hash = signed.hash.or(self.hash).or(Some(HashFunction::Sha256));
+                }
             }
             _ => return Ok(SignItem { what: Signable::Message(input), hash: None, ..signed }),
         }
-        signed.what = match (self.hash, self.is_prehashed) {
+        signed.what = match (signed.hash, self.is_prehashed) {
             (None, _) => Signable::DigestInfo(input),
             (Some(_), true) => Signable::Digest(input),
             (Some(_), false) => Signable::Message(input),
@@ -112,16 +128,10 @@ impl SignatureOptions {
     }
 }
 
-/// The name of the hash function: from the path, or from either field. The default is SHA-256.
-pub(super) fn hash_name(call: &Call<'_>) -> Result<String, VaultError> {
-    let (new, old) = (call.fields.text("hash_algorithm")?, call.fields.text("algorithm")?);
-    let names = [call.parameter(1).unwrap_or_default(), &new, &old];
-    Ok(names.into_iter().find(|it| !it.is_empty()).unwrap_or("sha2-256").to_owned())
-}
-
 pub(crate) async fn sign(call: &Call<'_>) -> HandlerResult {
-    let (options, version) = (SignatureOptions::read(call)?, call.fields.key_version()?);
-    let (batch, named) = (Batch::read(&call.fields)?, call.named_key().await?);
+    let batch = Batch::read(&call.fields)?;
+    let (named, version, hash) = HashChoice::for_signature(call)?.resolve(call).await?;
+    let options = SignatureOptions::read(call, &hash)?;
     let parsed = batch.parse(|item| {
         require_input(&batch, item)?;
         Ok((SignItem { version, ..options.item(&named, item)? }, version))
@@ -133,7 +143,13 @@ pub(crate) async fn sign(call: &Call<'_>) -> HandlerResult {
         let object =
             Object::default().with("signature", signature).with("key_version", result.version.0);
         Ok(match PublicKey::from_spki(Algorithm::Ed25519, &result.public_key) {
-            Some(derived) => object.with("public_key", STANDARD.encode(derived.raw())),
+            Some(derived) => {
+                let text = STANDARD.encode(derived.raw());
+                // Vault spells this field differently in a batch.
+                let object =
+                    if batch.is_list() { object.with("publickey", &text[..]) } else { object };
+                object.with("public_key", text)
+            }
             None => object,
         })
     };
@@ -161,7 +177,37 @@ pub(crate) async fn verify(call: &Call<'_>) -> HandlerResult {
 }
 
 async fn verify_signatures(call: &Call<'_>, batch: &Batch<'_>) -> HandlerResult {
-    let (options, named) = (SignatureOptions::read(call)?, call.named_key().await?);
+    let choice = HashChoice::for_signature(call)?;
+    let named = call.named_key().await?;
+    let mut verdicts = verify_with(call, batch, &named, &choice.by_vault).await?;
+
+    // A version from release 0.3 may have signed under either rule, if it was migrated from Vault.
+    let is_old = |item: &Fields<'_>| {
+        let version = item.text("signature").and_then(|text| Ok(split_versioned(&text, "")?.0));
+        named
+            .key
+            .as_ref()
+            .zip(version.ok())
+            .is_some_and(|(key, version)| !key.follows_vault(version))
+    };
+    if choice.depends_on_version() && batch.items().iter().any(is_old) {
+        let by_old_rule = verify_with(call, batch, &named, &choice.by_either_field).await?;
+        for ((verdict, old), item) in verdicts.iter_mut().zip(by_old_rule).zip(batch.items()) {
+            if is_old(item) && *verdict != Ok(true) {
+                *verdict = old;
+            }
+        }
+    }
+    batch.reply(with_verdicts(verdicts, batch))
+}
+
+async fn verify_with(
+    call: &Call<'_>,
+    batch: &Batch<'_>,
+    named: &NamedKey,
+    hash: &str,
+) -> Result<Vec<Result<bool, VaultError>>, VaultError> {
+    let options = SignatureOptions::read(call, hash)?;
     let parsed = batch.parse(|item| {
         require_input(batch, item)?;
         let text = item.text("signature")?;
@@ -173,7 +219,7 @@ async fn verify_signatures(call: &Call<'_>, batch: &Batch<'_>) -> HandlerResult 
         };
         let signature =
             signature.ok_or_else(|| VaultError::invalid("invalid base64 signature value"))?;
-        let signed = options.item(&named, item)?;
+        let signed = options.item(named, item)?;
         Ok((
             VerifyItem { signed, signature, version: Some(version), accept_compromised: false },
             Some(version),
@@ -187,22 +233,19 @@ async fn verify_signatures(call: &Call<'_>, batch: &Batch<'_>) -> HandlerResult 
     let unreadable: Vec<_> =
         parsed.iter().map(|it| it.as_ref().is_ok_and(|(item, _)| is_unreadable(item))).collect();
     let render = |position: usize, result: OperationResult| {
-        options.check_supported(&named)?;
+        options.check_supported(named)?;
         if unreadable[position] {
             return Err(VaultError::rejected("supplied signature is invalid"));
         }
-        Ok(Object::default().with("valid", !result.is_invalid))
+        Ok(!result.is_invalid)
     };
     let request = |items| Verify { name: named.name.clone(), items };
-    batch.reply(with_verdicts(
-        run(call, named.context(KeyOperation::Verify), parsed, request, render).await?,
-        batch,
-    ))
+    run(call, named.context(KeyOperation::Verify), parsed, request, render).await
 }
 
 /// Vault's items of a batch have `valid` even if they have an error.
 pub(super) fn with_verdicts(
-    results: super::batch::ItemResults,
+    results: Vec<Result<bool, VaultError>>,
     batch: &Batch<'_>,
 ) -> super::batch::ItemResults {
     let is_item_error =
@@ -214,7 +257,8 @@ pub(super) fn with_verdicts(
             Err(error)
         }
     };
-    results.into_iter().map(|result| result.or_else(add)).collect()
+    let render = |is_valid: bool| Object::default().with("valid", is_valid);
+    results.into_iter().map(|result| result.map(render).or_else(add)).collect()
 }
 
 /// A request's only item may lack its input, which is then empty.

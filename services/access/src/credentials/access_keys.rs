@@ -1,12 +1,15 @@
 //! Manages the access keys with which AWS clients sign their requests.
 
+use std::collections::BTreeSet;
+
 use model::{
-    AccessKey, AccessKeyHandle, CreateAccessKey, CreateKey, KekEpoch, Records, RevokeAccessKey,
-    view,
+    AccessKey, AccessKeyHandle, CreateAccessKey, CreateKey, CreateSessionAccessKey,
+    CredentialHolder, KekEpoch, Principal, Records, RevokeAccessKey, view,
 };
 use model_types::{Namespace, Right, Span, TokenId, TokenRole};
 use pipeline::{
-    AuthorizationContext, ChangeAccess, ChangeResponse, Error, Page, RequestContext, active_epoch,
+    AuthenticatedOnly, AuthorizationContext, ChangeAccess, ChangeResponse, Error, Page,
+    RequestContext, active_epoch,
 };
 use zeroize::Zeroizing;
 
@@ -119,18 +122,73 @@ impl AccessService {
         };
         match self.requests.propose(request, permit, change).await? {
             Err(model::Reject::StaleEpoch { .. }) => Err(request.stale_input()),
-            response => response?.try_map(|id| {
-                self.local.read(|view| {
-                    let stored = view::access_key(view, id.into())?
-                        .ok_or(Error::AlreadyDone { id: id.to_string() })?;
-                    Ok(CreatedAccessKey {
-                        key: self.render_access_key(view, stored)?,
-                        secret,
-                        session_token,
-                    })
-                })
-            }),
+            response => response?.try_map(|id| self.created_access_key(id, secret, session_token)),
         }
+    }
+
+    /// Creates temporary credentials for the caller's login session, in the namespace whose AWS
+    /// account id is `account`. Like the login, this needs no permission: the credentials can do
+    /// only what the session can, and end with it.
+    pub async fn create_session_access_key<
+        F: Future<Output = Result<(CreateKey, Zeroizing<String>), Error>>,
+    >(
+        &self,
+        request: &mut RequestContext,
+        (account, name): (u64, &str),
+        generate: impl FnOnce(TokenId, KekEpoch) -> F,
+    ) -> Result<ChangeResponse<CreatedAccessKey>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            issuer_session(authz)?;
+            validate::credential_name(name)?;
+            if view::is_active_kek_exposed(authz)? {
+                return Err(Error::HsmUnavailable);
+            }
+            let mut namespaces =
+                view::namespaces(authz, None, usize::MAX)?.into_iter().map(|it| it.name);
+            let namespace = std::iter::once(Namespace::default())
+                .chain(&mut namespaces)
+                .find(|namespace| self.aws_account(namespace) == account);
+            Ok((namespace.ok_or(Error::Forbidden)?, active_epoch(authz)?))
+        };
+        let (namespace, epoch) =
+            self.requests.read::<AuthenticatedOnly, _>(request, read).await?.value;
+
+        let environment = self.local.environment();
+        let id = TokenId(environment.random_id()?);
+        let (wrapped, secret) = generate(id, epoch).await?;
+        let session_token = Zeroizing::new(hex::encode(environment.random_secret()?));
+        let decide = |authz: &AuthorizationContext<'_>| {
+            Ok(CreateSessionAccessKey(CreateAccessKey {
+                id,
+                namespace,
+                name: name.to_owned(),
+                holder: CredentialHolder::Existing(Principal::Token(issuer_session(authz)?)),
+                session_digest: Some(crate::grants::digest(&[session_token.as_bytes()])),
+                expires_at: authz.caller().expires_at,
+                persons: BTreeSet::new(),
+                secret: wrapped,
+                region: self.aws_region(authz)?,
+            }))
+        };
+        let created = self.requests.commit_self_service(request, decide).await?;
+        created.try_map(|id| self.created_access_key(id, secret, Some(session_token)))
+    }
+
+    fn created_access_key(
+        &self,
+        id: TokenId,
+        secret: Zeroizing<String>,
+        session_token: Option<Zeroizing<String>>,
+    ) -> Result<CreatedAccessKey, Error> {
+        self.local.read(|view| {
+            let stored = view::access_key(view, id.into())?
+                .ok_or(Error::AlreadyDone { id: id.to_string() })?;
+            Ok(CreatedAccessKey {
+                key: self.render_access_key(view, stored)?,
+                secret,
+                session_token,
+            })
+        })
     }
 
     pub async fn list_access_keys(
@@ -188,16 +246,26 @@ impl AccessService {
         records: &dyn Records,
         key: AccessKey,
     ) -> Result<values::AccessKey, Error> {
+        let principal = key.acting_principal(records)?;
         Ok(values::AccessKey {
             id: key.id.to_string(),
             access_key_id: key.aws_id(),
-            arn: key.principal.arn(self.aws_account(&key.namespace)),
-            roles: roles_in(records, &key.principal, &key.namespace)?,
-            principal: key.principal.to_string(),
+            arn: principal.arn(self.aws_account(&key.namespace)),
+            roles: roles_in(records, &principal, &key.namespace)?,
+            principal: principal.to_string(),
             name: key.name,
             created_at: render::time(key.created_at),
             expires_at: key.expires_at.map(render::time),
             last_used_at: view::access_key_use(records, key.id)?.map(render::time),
         })
     }
+}
+
+/// The id of the caller's session, which must come from a login with an issuer's credential.
+fn issuer_session(authz: &AuthorizationContext<'_>) -> Result<TokenId, Error> {
+    let from_issuer = |(id, details): &(TokenId, std::sync::Arc<model::TokenDetails>)| {
+        let is_vouched = details.session.as_ref().is_some_and(|session| session.vouched.is_some());
+        (is_vouched && !details.is_derived_session()).then_some(*id)
+    };
+    authz.caller().token.as_ref().and_then(from_issuer).ok_or(Error::Forbidden)
 }

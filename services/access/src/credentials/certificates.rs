@@ -76,8 +76,10 @@ impl AccessService {
                 (sign(csr.as_ref().map(key).transpose()?, end).await?, Some(end))
             }
         };
-        let CertificateKey { spki, not_after } = CertificateKey::from_pem(&certificate)
-            .ok_or_else(|| not_pem("certificate", "an X.509 certificate"))?;
+        let CertificateKey { spki, not_after } =
+            CertificateKey::from_pem(&certificate).map_err(|error| {
+                Error::invalid_field("certificate", format!("`certificate` {error}"))
+            })?;
         let (principal, fingerprint) = (holder.principal().to_string(), key_fingerprint(&spki));
         let (namespace, name) = (request.namespace.clone(), new.name.clone());
         let change = RegisterCertificate {

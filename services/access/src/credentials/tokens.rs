@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use model::{
     Binding, CreateToken, IssueRenewableToken, IssueToken, Principal, Records, Reject, RenewToken,
-    RevokeToken, RoleHolder, Token, TokenDetails, default_scope, view,
+    RevokeToken, RoleHolder, SetTokenLifetime, Token, TokenDetails, default_scope, view,
 };
 use model_types::{NodeId, Right, Scope, Span, TokenId, TokenRole};
 use pipeline::{
@@ -129,6 +129,7 @@ impl AccessService {
         request: &mut RequestContext,
         id: TokenId,
         ttl: Option<values::Span>,
+        may_shorten: bool,
     ) -> Result<ChangeResponse<messages::Token>, Error> {
         let renewal = |authz: &AuthorizationContext<'_>| {
             let details = view::token_details(authz, id)?.ok_or_else(|| token_not_found(id))?;
@@ -158,7 +159,12 @@ impl AccessService {
                 check_child_namespace(authz, &details.ok_or_else(|| token_not_found(id))?)?;
                 renewal(authz)
             };
-            self.requests.commit_self_service(request, decide).await?
+            if may_shorten {
+                let decide = |authz: &AuthorizationContext<'_>| decide(authz).map(SetTokenLifetime);
+                self.requests.commit_self_service(request, decide).await?
+            } else {
+                self.requests.commit_self_service(request, decide).await?
+            }
         } else {
             let decide = |authz: &AuthorizationContext<'_>| {
                 let escalation = EscalationCheck::new(authz)?;
@@ -167,7 +173,11 @@ impl AccessService {
                 }
                 renewal(authz)
             };
-            self.change(request, decide).await?
+            if may_shorten {
+                self.change(request, |authz| decide(authz).map(SetTokenLifetime)).await?
+            } else {
+                self.change(request, decide).await?
+            }
         };
         result.try_map(|()| {
             self.local.read(|view| {

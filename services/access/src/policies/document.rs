@@ -80,7 +80,7 @@ impl ValidatedPolicy<'_> {
         if *is_policy_only || !self.policies.is_empty() {
             authz.require(Right::PutPolicy, &authz.resource().scope, authz.policy_context())?;
             let escalation = EscalationCheck::new(authz)?;
-            self.policies.iter().try_for_each(|it| escalation.check_policy(it))?;
+            self.policies.iter().try_for_each(|it| escalation.check_document_policy(it))?;
         }
         for principal in self.document.principals() {
             let holder = RoleHolder::Principal(principal.clone());

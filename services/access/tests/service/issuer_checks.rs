@@ -80,7 +80,9 @@ fn groups_can_be_required_and_filtered() {
         (0..200).map(|number| format!("{number:036}")).chain(["kms-a".into()]).collect();
     let (none, many) = (issuer.jwt("ann", json!({})), issuer.jwt("ann", json!({"groups": groups})));
     assert!(check(&node, &none).warnings[0].contains("no claim `groups`"));
-    assert_rejected(&node, &many, "201 groups");
+    assert_eq!(check(&node, &many).groups.len(), 201);
+    let too_many: Vec<_> = (0..1_025).map(|number| number.to_string()).collect();
+    assert_rejected(&node, &issuer.jwt("ann", json!({"groups": too_many})), "1025 groups");
 
     issuer.put(&json!({"options": {"require_groups": true, "groups_filter": ["kms-*"]}})).unwrap();
     assert_rejected(&node, &none, "lacks the groups claim");

@@ -18,8 +18,8 @@ fn token_for_an_hour<'n>(creator: &Caller<'n>) -> Caller<'n> {
 
 /// Renews `holder`'s token as `caller`, and returns the new expiry time.
 fn renew(caller: &Caller<'_>, holder: &Caller<'_>, ttl: Option<Span>) -> Result<Time, Error> {
-    let request =
-        requests::RenewToken { id: token_id(holder), ttl: ttl.map(|it| values::Span(it.0)) };
+    let ttl = ttl.map(|it| values::Span(it.0));
+    let request = requests::RenewToken { id: token_id(holder), ttl, may_shorten: false };
     caller.send(&request).map(|renewed| Time(renewed.value.expires_at.unwrap().0))
 }
 

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use model::{AdvanceAuthority, DropFormerAuthority, Reject, RotateAuthority, view};
-use model_types::{KeyId, Span, Time};
+use model_types::{Span, Time};
 use pipeline::{ChangeCluster, ChangeResponse, Error, ReadCluster, ReadResponse, RequestContext};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -69,7 +69,7 @@ impl CaRotation {
         let next_ca = generate_next_ca(self.handles.local.environment())
             .map_err(|error| Error::Internal(error.to_string()))?;
         let epoch = self.handles.local.read(|view| pipeline::active_epoch(view))?;
-        let id = KeyId(self.handles.local.environment().random_id()?);
+        let id = self.handles.local.environment().random_key_id()?;
         let (authority, key) = next_ca
             .into_records(self.unwrapper.slot(), self.handles.local.lineage(), &epoch, id)
             .await?;

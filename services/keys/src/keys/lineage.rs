@@ -61,7 +61,7 @@ impl KeyService {
         let plain = NewKey::plain(name, Algorithm::HmacSha256, Purpose::Derive);
         let (new, id) = (
             NewKey { deletion_protection: true, ..plain },
-            KeyId(self.local.environment().random_id()?),
+            self.local.environment().random_key_id()?,
         );
         let key = self.build_key(&Namespace::system(), id, &new, &epoch, true).await?;
         match self.system.propose(CreateSystemKey(key), deadline).await? {

@@ -15,7 +15,8 @@ use std::sync::Arc;
 use crypto::key::Key as Material;
 use crypto::{Header, SecretBytes, Suite};
 use model::{
-    Attribute, KekEpoch, Key, KeyAttributes, KeyVersion, RestoreKey, RestoreKeyWith, Usage, view,
+    Attribute, KekEpoch, Key, KeyAttributes, KeyState, KeyVersion, NameStatus, RestoreDeletedKey,
+    RestoreKey, RestoreKeyWith, Usage, view,
 };
 use model_types::limits::{
     ATTRIBUTES_BYTES_MAX, KEY_BACKUP_MAX, KEY_BACKUP_VERSIONS_MAX, REASON_MAX,
@@ -30,7 +31,8 @@ use serde::{Deserialize, Serialize};
 use wrapping::{KeyBinding, internal};
 use zeroize::Zeroizing;
 
-use super::change::handle_rejection;
+use super::change::{at_revision, handle_rejection};
+use super::transit::require_on_key;
 use crate::keys::lineage::LineageKey;
 use crate::keys::operations::export::{ExportProtection, check_export};
 use crate::keys::operations::key_access::KeyAccess;
@@ -129,7 +131,7 @@ impl KeyService {
     async fn encode_backup(
         &self,
         mut key_access: KeyAccess<'_>,
-        key: Key,
+        mut key: Key,
         stored: Vec<KeyVersion>,
     ) -> Result<Zeroizing<Vec<u8>>, Error> {
         let (shared, local) = (Arc::new(key.clone()), &self.local);
@@ -154,6 +156,7 @@ impl KeyService {
         } else {
             trust::encode(&attributes)
         };
+        key.lifecycle.extensions.name = NameStatus::Held;
         let head = trust::encode(&BackupContents { key, usage, versions });
         // Allocate the full size now: a reallocation would leave copies of key material in freed
         // memory.
@@ -197,15 +200,23 @@ impl KeyService {
             change.key.name = name.clone();
         }
         let read = |authz: &AuthorizationContext<'_>| {
+            if let Some(deleted) = find_deleted_key(authz, &change)? {
+                return Ok(Some(deleted));
+            }
             authorize_restore(authz, &change.key)?;
-            if must_be_new && authz.key(&change.key.name)?.is_some() {
+            if must_be_new
+                && authz.key(&change.key.name)?.is_some_and(|key| !key.is_name_released())
+            {
                 return Err(model::Reject::key_exists(&change.key.name).into());
             }
-            Ok(())
+            Ok(None)
         };
-        let (permit, _) = self.requests.decide::<ChangeKeys, _>(request, read).await?;
-        // Without attributes, propose the older command, which needs no upgraded cluster.
-        let proposed = if attributes == KeyAttributes::default() {
+        let (permit, deleted) = self.requests.decide::<ChangeKeys, _>(request, read).await?;
+        let proposed = if let Some(key) = deleted.value {
+            let change = RestoreDeletedKey { target: at_revision(&key), restore: change };
+            self.requests.propose(request, permit, change).await?
+        } else if attributes == KeyAttributes::default() {
+            // The older command needs no upgraded cluster.
             self.requests.propose(request, permit, change).await?
         } else {
             self.requests
@@ -276,6 +287,7 @@ fn parse(plaintext: &[u8]) -> Option<(BackupContents, Vec<Option<Material>>, Key
         && check::description(&key.description).is_ok()
         && check::purpose(key.algorithm, key.purpose).is_ok()
         && key.labels.iter().all(is_label)
+        && key.lifecycle.extensions.name == NameStatus::Held
         && key.protect_from() <= key.primary
         && key
             .lifecycle
@@ -320,6 +332,29 @@ fn parse(plaintext: &[u8]) -> Option<(BackupContents, Vec<Option<Material>>, Key
         && attributes.kmip.is_some() == key.traits.is_kmip_object
         && (!key.traits.is_kmip_object || (versions.len() == 1 && key.rotation.is_none()));
     is_valid.then_some((contents, materials, attributes))
+}
+
+/// Returns the backup's key if it has released its name and is not destroyed yet. Restoring it then
+/// undoes the deletion, for which the caller needs the same permissions as in separate requests.
+fn find_deleted_key(
+    authz: &AuthorizationContext<'_>,
+    RestoreKey { key: backup, is_of_lineage, .. }: &RestoreKey,
+) -> Result<Option<Key>, Error> {
+    let is_restorable = |key: &Key| {
+        let released = key.is_name_released().then_some(&key.name).or(key.former_name());
+        *is_of_lineage
+            && key.namespace == backup.namespace
+            && key.state.destroy_at().is_some()
+            && released == Some(&backup.name)
+    };
+    let Some(key) = view::key_by_id(authz, backup.id)?.filter(is_restorable) else {
+        return Ok(None);
+    };
+    let enable = (backup.state == KeyState::Enabled).then_some(Right::EnableKey);
+    for right in [Right::ImportKey, Right::CancelKeyDestruction].into_iter().chain(enable) {
+        require_on_key(authz, right, &key.name)?;
+    }
+    Ok(Some(key))
 }
 
 /// Checks that the caller may create the key or, if it exists, import material into it. Otherwise

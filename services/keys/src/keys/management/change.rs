@@ -2,10 +2,11 @@
 //! the HSM is down.
 
 use model::{
-    AcceptExposure, AmendKey, CancelKeyDestruction, CancelVersionDestruction, Change, DisableKey,
-    DisableVersion, EnableKey, EnableVersion, KeyChange, KeyChangeTarget, KeyPatch, LifecyclePatch,
-    LifecycleStep, Receipt, Reject, ScheduleKeyDestruction, ScheduleVersionDestruction, SetPrimary,
-    TakeStep, TypedChange, UpdateKey, view,
+    AcceptExposure, AmendKey, CancelKeyDestruction, CancelVersionDestruction, Change, DeleteKey,
+    DisableKey, DisableVersion, EnableKey, EnableVersion, KeyChange, KeyChangeTarget, KeyPatch,
+    LifecyclePatch, LifecycleStep, Receipt, Reject, ReleaseName, RestoreName,
+    ScheduleKeyDestruction, ScheduleVersionDestruction, SetPrimary, TakeStep, TypedChange,
+    UpdateKey, view,
 };
 use model_types::limits::REASON_MAX;
 use model_types::text::is_plain_line;
@@ -159,6 +160,42 @@ impl KeyService {
         };
         let change = |target| ScheduleKeyDestruction { target, after }.into();
         self.changed_key(typed_response(self.commit_change(request, name, &read, &change).await?)?)
+    }
+
+    /// Schedules a key's destruction and releases its name, as Vault's API does. Fails if the key
+    /// was used recently.
+    pub async fn delete_key(
+        &self,
+        request: &mut RequestContext,
+        name: &KeyName,
+    ) -> Result<ChangeResponse<KeyDetails>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| check_unused(authz, name, None);
+        let change = |target| DeleteKey { target }.into();
+        self.changed_key(typed_response(self.commit_change(request, name, &read, &change).await?)?)
+    }
+
+    /// Lets a new key take the name of a key that is destroyed or scheduled for destruction.
+    pub async fn release_name(
+        &self,
+        request: &mut RequestContext,
+        name: &KeyName,
+    ) -> Result<ChangeResponse<KeyDetails>, Error> {
+        let change = |target| ReleaseName { target }.into();
+        self.changed_key(typed_response(
+            self.commit_change(request, name, &|_| Ok(()), &change).await?,
+        )?)
+    }
+
+    /// Gives a key the name back that another key took from it.
+    pub async fn restore_name(
+        &self,
+        request: &mut RequestContext,
+        name: &KeyName,
+    ) -> Result<ChangeResponse<KeyDetails>, Error> {
+        let change = |target| RestoreName { target }.into();
+        self.changed_key(typed_response(
+            self.commit_change(request, name, &|_| Ok(()), &change).await?,
+        )?)
     }
 
     /// Schedules a key version's destruction. Unless `is_forced`, fails if it was used recently.

@@ -107,7 +107,7 @@ impl KeyService {
             active_epoch(authz)
         };
         let (permit, epoch) = self.requests.decide_change::<ChangeKeys, _>(request, read).await?;
-        let id = KeyId(self.local.environment().random_id()?);
+        let id = self.local.environment().random_key_id()?;
         let has_material = !request.dry_run && !new.traits.is_imported();
         let mut key = self.build_key(&request.namespace, id, new, &epoch, has_material).await?;
         if let Some(public) = public.filter(|_| !request.dry_run) {

@@ -71,7 +71,7 @@ impl KeyService {
         };
         let (permit, (key, epoch)) =
             self.requests.decide_change::<ChangeKeys, _>(request, read).await?;
-        let id = KeyId(self.local.environment().random_id()?);
+        let id = self.local.environment().random_key_id()?;
         let plain = NewKey::plain(Key::import_key_name(key.id, id), algorithm, Purpose::Wrap);
         let new = NewKey { description: format!("{scheme}{suffix}"), ..plain };
         let import_key =

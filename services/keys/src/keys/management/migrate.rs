@@ -51,8 +51,8 @@ impl KeyService {
     ) -> Result<ChangeResponse<KeyDetails>, Error> {
         let new = &source.key;
         let read = |authz: &AuthorizationContext<'_>| {
-            let existing =
-                authz.key(&new.name)?.map(|_| load_live_key(authz, &new.name)).transpose()?;
+            let holder = authz.key(&new.name)?.filter(|key| !key.is_name_released());
+            let existing = holder.map(|_| load_live_key(authz, &new.name)).transpose()?;
             source.authorize(authz, existing.as_ref())?;
             source.check(existing.as_ref())?;
             Ok((existing, active_epoch(authz)?))
@@ -61,11 +61,12 @@ impl KeyService {
         let (existing, epoch) = seen.value;
         let id = match &existing {
             Some(key) => key.id,
-            None => KeyId(self.local.environment().random_id()?),
+            None => self.local.environment().random_key_id()?,
         };
         let latest = existing.as_ref().map_or(Version(0), Key::latest);
         let mut transit = source.properties(existing.as_ref());
         let (lineage, mut versions) = (self.lineage_key(request.deadline).await?, Vec::new());
+        let mut destroy_before = None;
         for (version, given) in (source.first_version.0..).map(Version).zip(&source.versions) {
             let now = self.local.now();
             let mut stored = KeyVersion::new(version, None, now, Revision::default());
@@ -92,6 +93,9 @@ impl KeyService {
                 );
                 stored.imported = Some(ImportMetadata { fingerprint, expires_at: None });
             } else if version <= latest {
+                // Vault has trimmed this version since it was copied.
+                destroy_before = Some(version.next());
+                transit.min_available = transit.min_available.max(destroy_before);
                 continue;
             } else {
                 stored.state = KeyState::Destroyed { at: now };
@@ -102,17 +106,21 @@ impl KeyService {
         let change = match &existing {
             // Once the migration is finished, the source's settings no longer overwrite the key's.
             Some(key) if !key.is_migrating() => no_change(at_revision(key), key.lifecycle.transit),
-            Some(key) => {
-                source.to_change(PutTransitKey { versions, ..no_change(at_revision(key), transit) })
-            }
+            Some(key) => source.to_change(
+                PutTransitKey { versions, destroy_before, ..no_change(at_revision(key), transit) },
+                Some(key),
+            ),
             None => {
                 let key = self.build_key(&request.namespace, id, new, &epoch, false).await?;
                 let new_key = Some(CreateKey { rotation_period: None, ..key });
-                source.to_change(PutTransitKey {
-                    new: new_key,
-                    versions,
-                    ..no_change(target(request, &new.name), transit)
-                })
+                source.to_change(
+                    PutTransitKey {
+                        new: new_key,
+                        versions,
+                        ..no_change(target(request, &new.name), transit)
+                    },
+                    None,
+                )
             }
         };
         self.changed_key(self.put_transit_key(request, permit, change).await?)
@@ -143,6 +151,15 @@ impl MigratedKey {
         Version(self.first_version.0.saturating_add(count).saturating_sub(1))
     }
 
+    /// Whether Vault has trimmed a version that `key` still has.
+    fn trims(&self, key: &Key) -> bool {
+        let available =
+            key.lifecycle.transit.min_available.unwrap_or(Version::FIRST)..=key.latest();
+        let mut versions = (self.first_version.0..).map(Version).zip(&self.versions);
+        key.is_migrating()
+            && versions.any(|(version, given)| given.is_none() && available.contains(&version))
+    }
+
     /// Checks the permissions for what a migration does besides importing.
     fn authorize(
         &self,
@@ -150,8 +167,11 @@ impl MigratedKey {
         existing: Option<&Key>,
     ) -> Result<(), Error> {
         let new = &self.key;
-        if existing.is_some() {
+        if let Some(key) = existing {
             require_on_key(authz, Right::UpdateKey, &new.name)?;
+            if self.trims(key) {
+                require_on_key(authz, Right::ScheduleVersionDestruction, &new.name)?;
+            }
             return check::rotation(authz, new.rotation_period, &new.life);
         }
         let new_key = Some((new.algorithm, new.purpose, new.traits.export));
@@ -183,7 +203,8 @@ impl MigratedKey {
         let Some(key) = existing else { return Ok(()) };
         let Some(migration) = key.lifecycle.transit.migration else {
             return Err(conflict(format!(
-                "the key {} exists, and did not come from Vault",
+                "the key {} exists, and did not come from Vault: delete it and release its name, \
+                 or choose another name with `--rename`",
                 key.name
             )));
         };
@@ -225,13 +246,18 @@ impl MigratedKey {
         }
     }
 
-    /// Adds the source's settings to a change.
-    fn to_change(&self, change: PutTransitKey) -> PutTransitKey {
+    /// Adds the source's settings to a change. A safeguard that is stricter here stays, so that a
+    /// repeated run cannot undo a revocation.
+    fn to_change(&self, change: PutTransitKey, existing: Option<&Key>) -> PutTransitKey {
         // A minimum version may come with a later request.
         let latest = change.transit.migration.map_or(Version::FIRST, |it| it.last_version);
-        let bounded =
-            |edit: Edit<Version>| edit.value().map_or(Edit::Clear, |it| Edit::Set(it.min(latest)));
+        let stricter = |source: Edit<Version>, own: Option<Version>| {
+            source.value().map(|it| it.min(latest)).max(own).map_or(Edit::Clear, Edit::Set)
+        };
+        let own = existing.map(|key| &key.lifecycle);
         let NewKey { rotation_period, deletion_protection, life, .. } = self.key;
+        let deletion_protection =
+            deletion_protection || existing.is_some_and(|key| key.deletion_protection);
         PutTransitKey {
             patch: KeyPatch {
                 rotation_period: Some(rotation_period),
@@ -239,8 +265,8 @@ impl MigratedKey {
                 ..KeyPatch::default()
             },
             life: LifecyclePatch {
-                decrypt_from: bounded(life.decrypt_from),
-                protect_from: bounded(life.protect_from),
+                decrypt_from: stricter(life.decrypt_from, own.and_then(|own| own.decrypt_from)),
+                protect_from: stricter(life.protect_from, own.and_then(|own| own.protect_from)),
                 ..LifecyclePatch::default()
             },
             ..change

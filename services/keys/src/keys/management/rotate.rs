@@ -1,6 +1,6 @@
 //! Adds a key version, which either becomes primary immediately or is staged for later promotion.
 
-use model::{KekEpoch, Key, KeyChange, RotateKey, StageVersion, WrappedMaterial};
+use model::{KekEpoch, Key, KeyChange, RotateKey, RotateOnDemand, StageVersion, WrappedMaterial};
 use model_types::KeyName;
 use pipeline::{
     AuthorizationContext, ChangeKeys, ChangeResponse, Error, RequestContext, active_epoch,
@@ -17,6 +17,12 @@ impl KeyService {
         request: &mut RequestContext,
         name: &KeyName,
     ) -> Result<ChangeResponse<KeyDetails>, Error> {
+        // A rotation through AWS's API does not postpone the next automatic one.
+        if request.aws_action().is_some() && self.has_format_6()? {
+            return self
+                .add_version(request, name, |rotation| RotateOnDemand(rotation).into())
+                .await;
+        }
         self.add_version(request, name, KeyChange::from).await
     }
 

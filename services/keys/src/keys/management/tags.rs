@@ -43,7 +43,7 @@ impl KeyService {
 
     /// Returns a random id, and the name of the key that has it.
     pub fn new_key_id(&self) -> Result<(KeyId, KeyName), Error> {
-        let id = KeyId(self.local.environment().random_id()?);
+        let id = self.local.environment().random_key_id()?;
         Ok((id, KeyName::new(id.to_uuid()).map_err(|error| Error::Internal(error.to_string()))?))
     }
 

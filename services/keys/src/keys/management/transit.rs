@@ -5,7 +5,7 @@ use model::{
     CreateKey, Edit, Key, KeyChangeTarget, KeyPatch, KeyVersion, LifecyclePatch, PutTransitKey,
     TransitProperties, view,
 };
-use model_types::{Export, KeyId, KeyName, Operation, Revision, Right, Span, Time, Version};
+use model_types::{Export, KeyName, Operation, Revision, Right, Span, Time, Version};
 use pipeline::{
     AuthorizationContext, ChangeKeys, ChangeResponse, Error, Permit, ReadKeys, ReadResponse,
     RequestContext, active_epoch,
@@ -87,7 +87,7 @@ impl KeyService {
         };
         let (permit, (public, epoch)) =
             self.requests.decide_change::<ChangeKeys, _>(request, read).await?;
-        let id = KeyId(self.local.environment().random_id()?);
+        let id = self.local.environment().random_key_id()?;
         let (binding, mut transit) = (self.first_binding(id, new), *transit);
         let version = match (import, public, transit.mac_key_bytes) {
             (Some(import), ..) => {

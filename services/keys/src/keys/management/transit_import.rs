@@ -5,9 +5,7 @@
 
 use crypto::key::Key as Material;
 use model::{ImportMetadata, KekEpoch, Key, KeyState, KeyVersion, PutTransitKey, Reject, view};
-use model_types::{
-    Algorithm, HashFunction, KeyId, KeyName, Namespace, Purpose, Revision, Span, Time,
-};
+use model_types::{Algorithm, HashFunction, KeyName, Namespace, Purpose, Revision, Span, Time};
 use pipeline::{
     AuthorizationContext, ChangeKeys, ChangeResponse, CreateExpiringSystemKey, Error, ReadKeys,
     RequestContext, active_epoch,
@@ -42,7 +40,7 @@ impl KeyService {
             let name = Key::wrapping_key_name(&request.namespace, period);
             let (new, id) = (
                 NewKey::plain(name, ALGORITHM, Purpose::Wrap),
-                KeyId(self.local.environment().random_id()?),
+                self.local.environment().random_key_id()?,
             );
             let key = self.build_key(&Namespace::system(), id, &new, &epoch, true).await?;
             let change = CreateExpiringSystemKey(key, Time((period + 2) * PERIOD.0));

@@ -5,18 +5,33 @@ use model::{
     RevokeObject, SetAttributes, Usage, view,
 };
 use model_types::limits::REASON_MAX;
-use model_types::{KeyName, Right, State, Time};
+use model_types::{KeyName, Right, Scope, State, Time};
 use pipeline::{
     AuthorizationContext, ChangeResponse, Error, Page, ReadKeys, ReadResponse, RequestContext,
 };
 use serde::{Deserialize, Serialize};
 
+use super::fetch::may_fetch;
 use crate::keys::management::change::{check_reason, typed_response};
 use crate::keys::management::read::invalid_page_token;
 use crate::keys::{KeyService, check, load_key};
 
 /// The room for a revocation reason's code and encoding, besides its message.
 const REASON_OVERHEAD: usize = 64;
+
+/// The permissions with which a KMIP client can use a key that it cannot fetch in plaintext.
+const KMIP_USES: [Right; 10] = [
+    Right::Encrypt,
+    Right::Decrypt,
+    Right::Sign,
+    Right::Verify,
+    Right::Mac,
+    Right::VerifyMac,
+    Right::Wrap,
+    Right::Unwrap,
+    Right::Derive,
+    Right::ExportKey,
+];
 
 /// A key with its attributes.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -28,6 +43,9 @@ pub struct KeyObject {
     pub activation: Option<Time>,
     /// When the key was or will be deactivated.
     pub deactivation: Option<Time>,
+    /// Whether the caller may fetch the key in plaintext now. This is set only for KMIP clients.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_fetch: bool,
 }
 
 /// A key's new attributes, which replace all of its current ones.
@@ -59,7 +77,27 @@ impl KeyObject {
         let deactivation = earliest(life.deactivate_at, State::Deactivated);
         let (stored, usage) =
             (view::key_attributes(records, key.id)?, view::key_usage(records, key.id)?);
-        Ok(Self { key, stored, usage, activation, deactivation })
+        Ok(Self { key, stored, usage, activation, deactivation, may_fetch: false })
+    }
+
+    fn load_for_caller(authz: &AuthorizationContext<'_>, key: Key) -> Result<Self, Error> {
+        let may_fetch = authz.caller().has_registered_certificate && may_fetch(authz, &key)?;
+        Ok(Self { may_fetch, ..Self::load(authz, key)? })
+    }
+
+    /// Whether a search should list the key. Databases fetch every key that a general search lists,
+    /// and fail if they cannot. So a foreign key that the caller may only use must be asked for by an
+    /// attribute such as its name.
+    fn is_listed(
+        &self,
+        authz: &AuthorizationContext<'_>,
+        is_asked_for: bool,
+    ) -> Result<bool, Error> {
+        if self.may_fetch || self.key.kmip_owner() == Some(&authz.caller().principal) {
+            return Ok(true);
+        }
+        let scope = Scope::Key(self.key.namespace.clone(), self.key.name.clone());
+        Ok(is_asked_for && !authz.allowed_rights(&scope, KMIP_USES)?.is_empty())
     }
 
     /// Whether the key has `attribute`. The name of a key that is not a KMIP object counts as one.
@@ -78,8 +116,9 @@ impl KeyService {
         request: &mut RequestContext,
         name: &KeyName,
     ) -> Result<ReadResponse<KeyObject>, Error> {
-        let read =
-            |authz: &AuthorizationContext<'_>| KeyObject::load(authz, load_key(authz, name)?);
+        let read = |authz: &AuthorizationContext<'_>| {
+            KeyObject::load_for_caller(authz, load_key(authz, name)?)
+        };
         self.requests.read::<ReadKeys, _>(request, read).await
     }
 
@@ -170,10 +209,15 @@ impl KeyService {
                 keys.retain(|other| other.id != key.id);
                 keys.splice(..0, after.is_none().then_some(key));
             }
-            let objects =
-                keys.into_iter().map(|key| KeyObject::load(authz, key.as_of(authz.now())));
-            let mut objects = objects.collect::<Result<Vec<_>, _>>()?;
-            objects.retain(|object| attributes.iter().all(|it| object.has(it)));
+            let mut objects = Vec::new();
+            for key in keys {
+                let object = KeyObject::load_for_caller(authz, key.as_of(authz.now()))?;
+                if attributes.iter().all(|it| object.has(it))
+                    && object.is_listed(authz, !attributes.is_empty())?
+                {
+                    objects.push(object);
+                }
+            }
             Ok((objects, next))
         };
         self.requests.read::<ReadKeys, _>(request, read).await
@@ -185,6 +229,6 @@ pub(super) fn require_revocation(
     authz: &AuthorizationContext<'_>,
     name: &KeyName,
 ) -> Result<(), Error> {
-    let scope = model_types::Scope::Key(authz.request().namespace.clone(), name.clone());
+    let scope = Scope::Key(authz.request().namespace.clone(), name.clone());
     authz.require(Right::DeactivateKey, &scope, authz.policy_context())
 }

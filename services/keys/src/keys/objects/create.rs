@@ -69,7 +69,7 @@ impl KeyService {
         (object, public): (&ObjectTemplate, Option<&ObjectTemplate>),
         source: &MaterialSource,
     ) -> Result<ChangeResponse<(KeyId, Option<KeyId>)>, Error> {
-        let id = KeyId(self.local.environment().random_id()?);
+        let id = self.local.environment().random_key_id()?;
         let origin = if matches!(source, MaterialSource::Supplied(_)) {
             Origin::External
         } else {

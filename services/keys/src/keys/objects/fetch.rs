@@ -5,7 +5,9 @@ use std::sync::Arc;
 use crypto::SecretBytes;
 use crypto::raw_aes::Cipher;
 use model::{Key, KmipDescription, view};
-use model_types::{Algorithm, Export, KeyFormat, KeyName, KeyUse, Right, State};
+use model_types::{
+    Algorithm, Export, KeyFormat, KeyName, KeyUse, Operation, Purpose, Right, Scope, State,
+};
 use pipeline::{
     AuthorizationContext, Error, ErrorDetail, ExportKeys, OperationInput, PendingResult, Permit,
     RequestContext,
@@ -97,18 +99,7 @@ impl KeyService {
             let (mut key_access, algorithm) =
                 (self.key_access(permit, deadline), usable.key.algorithm);
             let key = key_access.material(&usable).await?;
-            let plain = if options.is_traditional {
-                key.export_traditional()
-            } else {
-                key.export(if algorithm.has_public_key() {
-                    KeyFormat::Pkcs8
-                } else {
-                    KeyFormat::Raw
-                })
-            };
-            let plain = plain.ok_or_else(|| {
-                Error::UnsupportedForKey(format!("{algorithm} keys have no such encoding"))
-            })?;
+            let plain = encode(&key, options.is_traditional)?;
             let (bytes, under) = (plain.len(), under.as_ref().map(|candidates| &candidates[0]));
             let material = match under.zip(options.wrapping.clone()) {
                 None => FetchedMaterial::Plain(plain),
@@ -128,6 +119,54 @@ impl KeyService {
         };
         self.operations.perform(request, OperationInput::default(), read, compute).await?.remove(0)
     }
+
+    /// Returns the SHA-256 of the material that [`Self::fetch_object`] returns in plaintext. A digest
+    /// can reveal a secret, so this has the same guards. It does not count as a use of the key.
+    pub async fn object_digest(
+        &self,
+        request: &mut RequestContext,
+        name: &KeyName,
+        is_traditional: bool,
+    ) -> Result<[u8; 32], Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            let key = load_shared_key(authz, name)?;
+            authz.require_key_use(Right::ExportKey, &key, key.primary, &[])?;
+            let usable = fetchable_version(authz, &key)?;
+            check_export_limit(authz, &key, Export::Plaintext).map(|()| usable)
+        };
+        let deadline = request.deadline;
+        let compute = |permit: Permit<ExportKeys>, usable: UsableVersion| async move {
+            let key = self.key_access(permit, deadline).material(&usable).await?;
+            let mut pending = PendingResult::with_capacity(1);
+            pending.push(Ok(encode(&key, is_traditional)?.expose(crypto::sha256)), None, None, 0);
+            Ok(pending)
+        };
+        self.operations.perform(request, OperationInput::default(), read, compute).await?.remove(0)
+    }
+}
+
+fn encode(key: &crypto::key::Key, is_traditional: bool) -> Result<SecretBytes, Error> {
+    let algorithm = key.algorithm();
+    let format = if algorithm.has_public_key() { KeyFormat::Pkcs8 } else { KeyFormat::Raw };
+    let encoded = if is_traditional { key.export_traditional() } else { key.export(format) };
+    encoded
+        .ok_or_else(|| Error::UnsupportedForKey(format!("{algorithm} keys have no such encoding")))
+}
+
+/// Whether the caller's permissions and the key's state and settings let them fetch it in plaintext.
+pub(super) fn may_fetch(authz: &AuthorizationContext<'_>, key: &Key) -> Result<bool, Error> {
+    let scope = Scope::Key(key.namespace.clone(), key.name.clone());
+    if key.purpose == Purpose::PublicOnly {
+        return Ok(key.state.kind().allows(Operation::ShowPublicKey)
+            && authz.is_allowed(Right::ShowPublicKey, &scope)?);
+    }
+    Ok(is_fetchable(key.state.kind())
+        && export_limit(authz, key)? == Export::Plaintext
+        && authz.is_allowed(Right::ExportKey, &scope)?)
+}
+
+fn is_fetchable(state: State) -> bool {
+    matches!(state, State::PreActive | State::Enabled | State::Deactivated | State::Compromised)
 }
 
 /// Loads the primary version if its material may be released. Unlike for other operations, that
@@ -137,9 +176,6 @@ fn fetchable_version(
     authz: &AuthorizationContext<'_>,
     key: &Arc<Key>,
 ) -> Result<UsableVersion, Error> {
-    let is_fetchable = |state| {
-        matches!(state, State::PreActive | State::Enabled | State::Deactivated | State::Compromised)
-    };
     if !is_fetchable(key.state.kind()) {
         return Err(Error::wrong_key_state(key.state));
     }

@@ -3,7 +3,7 @@
 use crypto::SecretBytes;
 use crypto::key::Key;
 use model_types::limits::RANDOM_MAX;
-use model_types::{Algorithm, HashFunction, KeyFormat, KeyName, KeyUse, Right};
+use model_types::{Algorithm, HashFunction, KeyFormat, KeyName, KeyUse, Right, Version};
 use pipeline::{
     AuthorizationContext, DrawRandom, Error, OperationInput, PendingResult, Permit, RequestContext,
     UseKeys,
@@ -21,6 +21,7 @@ struct DataKey<'a> {
     bytes: usize,
     aad: &'a [u8],
     context: &'a [u8],
+    version: Option<Version>,
 }
 
 impl OperationItem for DataKey<'_> {
@@ -29,7 +30,7 @@ impl OperationItem for DataKey<'_> {
     }
 
     fn version_selector(&self) -> VersionSelector {
-        VersionSelector::default()
+        VersionSelector::exact_or_primary(self.version)
     }
 
     fn bytes(&self) -> usize {
@@ -57,13 +58,14 @@ impl KeyService {
         name: &KeyName,
         (bits, allows_any_size): (u16, bool),
         (aad, context): (&[u8], &[u8]),
+        version: Option<Version>,
     ) -> Result<VersionedOutput, Error> {
         let is_aws_size = allows_any_size && bits.is_multiple_of(8) && (8..=8_192).contains(&bits);
         if !is_aws_size && !matches!(bits, 128 | 192 | 256 | 512) {
             let message = format!("`bits` is {bits}, but must be 128, 192, 256 or 512");
             return Err(Error::invalid_field("bits", message));
         }
-        let item = DataKey { bytes: usize::from(bits / 8), aad, context };
+        let item = DataKey { bytes: usize::from(bits / 8), aad, context, version };
         self.perform(request, name, &[&item]).await?.remove(0)
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crypto::key::Key;
+use crypto::key::{Key, OaepOptions};
 use crypto::{Header, Suite};
 use model::view;
 use model_types::limits::AAD_MAX;
@@ -33,6 +33,9 @@ pub struct DecryptItem {
     pub version: Option<Version>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accept_compromised: bool,
+    /// For an RSA key: parameters that no scheme has. They replace `scheme`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oaep: Option<Box<OaepOptions>>,
 }
 
 impl KeyService {
@@ -153,7 +156,10 @@ impl OperationItem for DecryptItem {
 
     fn run(&self, usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
         let plaintext = match check::encryption_scheme(&usable.key, self.scheme, &self.aad)? {
-            Some(scheme) => key.decrypt_oaep(scheme, &self.ciphertext),
+            Some(scheme) => match &self.oaep {
+                Some(options) => key.decrypt_oaep_with(options, &self.ciphertext),
+                None => key.decrypt_oaep(scheme, &self.ciphertext),
+            },
             None => usable.with_context(key, &self.context, |key| {
                 let completed = self
                     .missing_header(&usable.key)

@@ -49,8 +49,11 @@ impl UsableVersion {
             return operation(key);
         }
         let native = self.context_key(key, context)?;
-        let derived =
-            if self.is_migrated() { key.derive_migrated(context) } else { native.derive() };
+        let derived = if self.key.derives_as_vault(self.version) {
+            key.derive_as_vault(context)
+        } else {
+            native.derive()
+        };
         let derived = derived.map_err(check::crypto_error)?;
         operation(&Key::new(key.algorithm(), derived))
     }

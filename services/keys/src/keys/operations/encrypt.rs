@@ -1,7 +1,7 @@
 //! Encrypts small values. Symmetric ciphertexts get a header that names the key and version; RSA
 //! ciphertexts have none.
 
-use crypto::key::Key;
+use crypto::key::{Key, OaepOptions};
 use crypto::{Header, SecretBytes, Suite};
 use model_types::limits::{AAD_MAX, PLAINTEXT_MAX};
 use model_types::{KeyDerivation, KeyUse, Scheme, Version};
@@ -30,6 +30,9 @@ pub struct EncryptItem {
     /// Accepts `version` for any key, as Vault does.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allows_old_version: bool,
+    /// For an RSA key: parameters that no scheme has. They replace `scheme`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oaep: Option<Box<OaepOptions>>,
 }
 
 impl OperationItem for EncryptItem {
@@ -77,6 +80,12 @@ impl OperationItem for EncryptItem {
     }
 
     fn run(&self, usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
+        if let Some(options) = &self.oaep {
+            let public = usable.public()?;
+            let ciphertext =
+                self.plaintext.expose(|bytes| public.encrypt_oaep_with(options, bytes));
+            return ciphertext.map(OperationOutput::public).map_err(check::crypto_error);
+        }
         encrypt_under(usable, key, self.scheme, (&self.aad, &self.context), &self.plaintext)
             .map(OperationOutput::public)
     }

@@ -1,7 +1,7 @@
 //! Makes and verifies message authentication codes.
 
 use crypto::key::Key;
-use model_types::limits::PLAINTEXT_MAX;
+use model_types::limits::MESSAGE_MAX;
 use model_types::{Algorithm, HashFunction, KeyUse, Version};
 use pipeline::Error;
 use serde::{Deserialize, Serialize};
@@ -58,7 +58,7 @@ impl OperationItem for MacItem {
     }
 
     fn check(&self, _: &model::Key) -> Result<(), Error> {
-        check::length("message", self.message.len(), PLAINTEXT_MAX)
+        check::length("message", self.message.len(), MESSAGE_MAX)
     }
 
     fn run(&self, _: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
@@ -90,7 +90,7 @@ impl OperationItem for VerifyMacItem {
     }
 
     fn check(&self, _: &model::Key) -> Result<(), Error> {
-        check::length("message", self.message.len(), PLAINTEXT_MAX)
+        check::length("message", self.message.len(), MESSAGE_MAX)
     }
 
     fn run(&self, _: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {

@@ -1,7 +1,7 @@
 //! Signs and verifies messages and digests.
 
 use crypto::key::{DigestInput, Key, SigningInput};
-use model_types::limits::{CONTEXT_MAX, PLAINTEXT_MAX};
+use model_types::limits::{CONTEXT_MAX, MESSAGE_MAX};
 use model_types::{
     Encoding, Family, HashAlgorithm, HashFunction, KeyUse, SaltLength, Scheme, Version,
 };
@@ -131,7 +131,7 @@ impl OperationItem for SignItem {
                 return Err(Error::UnsupportedForKey(format!("{scheme} needs a hash function")));
             }
             (Signable::Message(message) | Signable::DigestInfo(message), _) => {
-                check::length("message", message.len(), PLAINTEXT_MAX)?;
+                check::length("message", message.len(), MESSAGE_MAX)?;
             }
             (Signable::Digest(_), None) => {
                 let tip = if scheme == Scheme::Ed25519 { ", or choose ed25519ph" } else { "" };
