@@ -39,6 +39,30 @@ def test_envelopes_have_the_documented_format_and_survive_a_rotation(cluster: An
         assert AESGCM(data_key).decrypt(sealed[end : end + 12], sealed[end + 12 :], None) == plaintext
 
 
+def test_rewrapping_changes_only_the_wrapped_key(cluster: Any) -> None:
+    key, other = (cluster.keys.create(uuid.uuid4().hex).name for _ in range(2))
+    old = cluster.envelope(key).encrypt(b"text", aad=b"a", local_aad=b"row")
+    cluster.keys.rotate(key)
+    new = cluster.envelope(key).rewrap(old, aad=b"a")
+    moved = cluster.envelope(key).rewrap(old, aad=b"a", to_key=other, to_aad=b"b")
+    assert old[-32:] == new[-32:] == moved[-32:]
+    cluster.keys.disable_version(key, 1)
+    assert cluster.envelope(key).decrypt(new, aad=b"a", local_aad=b"row") == b"text"
+    assert cluster.envelope(other).decrypt(moved, aad=b"b", local_aad=b"row") == b"text"
+    with pytest.raises(problems.WrongState):
+        cluster.envelope(key).decrypt(old, aad=b"a", local_aad=b"row")
+
+
+def test_each_context_has_its_own_cached_key(cluster: Any) -> None:
+    key = cluster.keys.create(uuid.uuid4().hex, derivation="context").name
+    envelope = cluster.envelope(key, cache=CacheLimits(max_age=HOUR))
+    sealed = {tenant: envelope.encrypt(tenant, context=tenant) for tenant in [b"a", b"b"]}
+    assert [envelope.decrypt(value, context=tenant) for tenant, value in sealed.items()] == [b"a", b"b"]
+    with pytest.raises(problems.CryptographicFailure):
+        envelope.decrypt(sealed[b"a"], context=b"b")
+    assert envelope.decrypt(envelope.rewrap(sealed[b"a"], context=b"a", to_context=b"b"), context=b"b") == b"a"
+
+
 def test_every_modification_is_detected_with_a_warm_cache(cluster: Any) -> None:
     envelope = cluster.envelope(cluster.keys.create(uuid.uuid4().hex).name, cache=CacheLimits(max_age=HOUR))
     sealed = envelope.encrypt(b"text")

@@ -23,7 +23,7 @@ class EnvelopeCipher:
     def encrypt(self, key: bytes, wrapped: bytes, plaintext: bytes, aad: bytes) -> bytes:
         """A whole envelope. The nonce is random, because a counter would repeat in a copy of the process."""
         nonce = os.urandom(NONCE_BYTES)
-        return len(wrapped).to_bytes(LENGTH_BYTES) + wrapped + nonce + self._aead(key).encrypt(nonce, plaintext, aad)
+        return join(wrapped, nonce, self._aead(key).encrypt(nonce, plaintext, aad))
 
     def decrypt(self, key: bytes, body: memoryview, aad: bytes) -> bytes:
         """The plaintext of the body that `split` returned."""
@@ -33,6 +33,11 @@ class EnvelopeCipher:
             return self._aead(key).decrypt(body[:NONCE_BYTES], body[NONCE_BYTES:], aad)
         except self._invalid_tag:
             raise invalid("the envelope was modified, or was encrypted with another `local_aad`") from None
+
+
+def join(wrapped: bytes, *body: bytes | memoryview) -> bytes:
+    """The envelope with this wrapped data key and this body."""
+    return b"".join([len(wrapped).to_bytes(LENGTH_BYTES), wrapped, *body])
 
 
 def split(envelope: bytes) -> tuple[bytes, memoryview]:

@@ -9,8 +9,11 @@ from datetime import timedelta
 USES_MAX = 1_000_000
 """Far below the 2^32 messages that NIST SP 800-38D allows for one AES-GCM key with random nonces."""
 
-CacheKey = tuple[bytes, bytes | None]
-"""The `aad`, and for decryption the wrapped key. A key cached for encryption never decrypts: that is another right."""
+CacheKey = tuple[bytes, bytes, bytes | None]
+"""The `aad`, the `context`, and for decryption the wrapped key.
+
+A key cached for encryption never decrypts: that is another right.
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -13,6 +13,8 @@ from ._encoding import TakesBytes, encode
 from .problems import ConfigurationError, Problem, StrongroomError, UnexpectedAnswer
 
 T = TypeVar("T")
+Option = str | int | bool | None
+Options = Mapping[str, Option]
 
 IDEMPOTENCY_KEY_MAX = 255
 UNAUTHENTICATED, TOO_MANY = 401, 429
@@ -232,6 +234,15 @@ def with_receipt(result: T, receipt: int | None) -> T:
 def with_query(path: str, query: Mapping[str, str] | None) -> str:
     """A path with its query string."""
     return f"{path}?{urlencode(query)}" if query else path
+
+
+def query_of(options: Options) -> dict[str, str]:
+    """The query for keyword arguments. `from_` stands for `from`, and `None` leaves a parameter out."""
+    return {
+        name.removesuffix("_"): str(value).lower() if isinstance(value, bool) else str(value)
+        for name, value in options.items()
+        if value is not None
+    }
 
 
 def path_in(namespace: str | None, path: str) -> str:

@@ -23,6 +23,7 @@ from ..models import (
 from ..problems import Problem
 from ..sealing import Sealed
 from .agreement import AsyncAgreement
+from .api import AsyncApi
 from .envelope import AsyncEnvelope
 from .keys import AsyncKeys
 from .sessions import AsyncSessions
@@ -47,6 +48,11 @@ class AsyncClient(AsyncSigning, AsyncAgreement, AsyncWrapping, AsyncSessions):
     def tokens(self) -> AsyncTokens:
         """Create, list and revoke tokens."""
         return AsyncTokens(self)
+
+    @property
+    def api(self) -> AsyncApi:
+        """Every route of the API, under its `operationId`, with JSON in and out."""
+        return AsyncApi(self)
 
     def envelope(self, key: str, *, cache: CacheLimits | None = None) -> AsyncEnvelope:
         """Encrypt large data locally, under data keys that `key` wraps. Needs the package `cryptography`.

@@ -110,5 +110,5 @@ class AsyncKeys(AsyncLifecycle, AsyncTransfer):
     async def store_certificate(
         self, name: str, pem: str, *, dry_run: bool = False, **conditions: Unpack[Conditions]
     ) -> Certificate | None:
-        """Store a chain with the version whose certificate comes first in it, in place of an earlier one."""
+        """Store a chain, in any order, with the version that it certifies. It replaces an earlier one."""
         return await self._post(key_path(name, "/certificates"), Certificate, dry_run, conditions, {"pem": pem})

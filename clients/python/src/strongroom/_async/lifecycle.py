@@ -46,6 +46,22 @@ class AsyncLifecycle(AsyncChanges):
         return await self._post(key_path(name, "/enable"), Key, dry_run, conditions)
 
     @overload
+    async def release_name(self, name: str, **conditions: Unpack[Conditions]) -> Key: ...
+    @overload
+    async def release_name(self, name: str, *, dry_run: bool, **conditions: Unpack[Conditions]) -> Key | None: ...
+    async def release_name(self, name: str, *, dry_run: bool = False, **conditions: Unpack[Conditions]) -> Key | None:
+        """Let a new key take the name of this one, which must be destroyed or scheduled for destruction."""
+        return await self._post(key_path(name, "/release-name"), Key, dry_run, conditions)
+
+    @overload
+    async def restore_name(self, name: str, **conditions: Unpack[Conditions]) -> Key: ...
+    @overload
+    async def restore_name(self, name: str, *, dry_run: bool, **conditions: Unpack[Conditions]) -> Key | None: ...
+    async def restore_name(self, name: str, *, dry_run: bool = False, **conditions: Unpack[Conditions]) -> Key | None:
+        """Give a key its `former_name` back. Cancel its destruction first."""
+        return await self._post(key_path(name, "/restore-name"), Key, dry_run, conditions)
+
+    @overload
     async def deactivate(self, name: str, **conditions: Unpack[Conditions]) -> Key: ...
     @overload
     async def deactivate(self, name: str, *, dry_run: bool, **conditions: Unpack[Conditions]) -> Key | None: ...

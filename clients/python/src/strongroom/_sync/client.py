@@ -24,6 +24,7 @@ from ..models import (
 from ..problems import Problem
 from ..sealing import Sealed
 from .agreement import Agreement
+from .api import Api
 from .envelope import Envelope
 from .keys import Keys
 from .sessions import Sessions
@@ -48,6 +49,11 @@ class Client(Signing, Agreement, Wrapping, Sessions):
     def tokens(self) -> Tokens:
         """Create, list and revoke tokens."""
         return Tokens(self)
+
+    @property
+    def api(self) -> Api:
+        """Every route of the API, under its `operationId`, with JSON in and out."""
+        return Api(self)
 
     def envelope(self, key: str, *, cache: CacheLimits | None = None) -> Envelope:
         """Encrypt large data locally, under data keys that `key` wraps. Needs the package `cryptography`.

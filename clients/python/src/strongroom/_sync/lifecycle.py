@@ -47,6 +47,22 @@ class Lifecycle(Changes):
         return self._post(key_path(name, "/enable"), Key, dry_run, conditions)
 
     @overload
+    def release_name(self, name: str, **conditions: Unpack[Conditions]) -> Key: ...
+    @overload
+    def release_name(self, name: str, *, dry_run: bool, **conditions: Unpack[Conditions]) -> Key | None: ...
+    def release_name(self, name: str, *, dry_run: bool = False, **conditions: Unpack[Conditions]) -> Key | None:
+        """Let a new key take the name of this one, which must be destroyed or scheduled for destruction."""
+        return self._post(key_path(name, "/release-name"), Key, dry_run, conditions)
+
+    @overload
+    def restore_name(self, name: str, **conditions: Unpack[Conditions]) -> Key: ...
+    @overload
+    def restore_name(self, name: str, *, dry_run: bool, **conditions: Unpack[Conditions]) -> Key | None: ...
+    def restore_name(self, name: str, *, dry_run: bool = False, **conditions: Unpack[Conditions]) -> Key | None:
+        """Give a key its `former_name` back. Cancel its destruction first."""
+        return self._post(key_path(name, "/restore-name"), Key, dry_run, conditions)
+
+    @overload
     def deactivate(self, name: str, **conditions: Unpack[Conditions]) -> Key: ...
     @overload
     def deactivate(self, name: str, *, dry_run: bool, **conditions: Unpack[Conditions]) -> Key | None: ...

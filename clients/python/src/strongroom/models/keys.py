@@ -141,6 +141,10 @@ class Key:
     """The tags that AWS clients see."""
     warnings: list[str] = field(default_factory=list)
     """Problems that the key's owner should correct. Set only when you read one key."""
+    name_released: bool = False
+    """Whether a new key may take this key's name."""
+    former_name: str | None = None
+    """The name that this key had until another key took it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,827 @@
+# Written by generate.py from _async/api.py: change that file.
+# Written by generate_api.py from the OpenAPI document: do not edit.
+"""Every route of the API."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+from urllib.parse import quote
+
+from .._request import Option, segment
+from .routes import Routes
+
+Body = Mapping[str, Any]
+
+
+class Api(Routes):
+    """`client.api`. Bodies and results are the JSON of the OpenAPI document.
+
+    Keyword arguments are query parameters. A change also takes `idempotency_key` and `revision`.
+    """
+
+    def list_access_keys(self, **options: Option) -> Iterator[Any]:
+        """List the access keys without their secrets."""
+        return self._list("/v1/access-keys", "access_keys", options)
+
+    def create_access_key(self, body: Body, **options: Option) -> Any:
+        """Create an access key for an AWS client."""
+        return self._change("POST", "/v1/access-keys", body, options)
+
+    def revoke_access_key(self, id_: str, **options: Option) -> Any:
+        """Revoke an access key."""
+        return self._change("DELETE", f"/v1/access-keys/{segment(id_)}", None, options)
+
+    def list_aliases(self, **options: Option) -> Iterator[Any]:
+        """List the aliases."""
+        return self._list("/v1/aliases", "aliases", options)
+
+    def delete_alias(self, alias: str, **options: Option) -> Any:
+        """Delete an alias."""
+        return self._change("DELETE", f"/v1/aliases/{segment(alias)}", None, options)
+
+    def show_alias(self, alias: str, **options: Option) -> Any:
+        """Show the key that an alias refers to."""
+        return self._read(f"/v1/aliases/{segment(alias)}", options)
+
+    def put_alias(self, alias: str, body: Body, **options: Option) -> Any:
+        """Create an alias, or move it to another key."""
+        return self._change("PUT", f"/v1/aliases/{segment(alias)}", body, options)
+
+    def list_approval_rules(self, **options: Option) -> Any:
+        """List the approval rules of a namespace."""
+        return self._read("/v1/approval-rules", options)
+
+    def delete_approval_rule(self, rule: str, **options: Option) -> Any:
+        """Delete an approval rule of a namespace."""
+        return self._change("DELETE", f"/v1/approval-rules/{segment(rule)}", None, options)
+
+    def show_approval_rule(self, rule: str, **options: Option) -> Any:
+        """Show an approval rule of a namespace."""
+        return self._read(f"/v1/approval-rules/{segment(rule)}", options)
+
+    def put_approval_rule(self, rule: str, body: Body, **options: Option) -> Any:
+        """Create or replace an approval rule of a namespace."""
+        return self._change("PUT", f"/v1/approval-rules/{segment(rule)}", body, options)
+
+    def list_approvals(self, **options: Option) -> Iterator[Any]:
+        """List the requests that the caller made, may approve or may read."""
+        return self._list("/v1/approvals", "approvals", options)
+
+    def show_approval(self, id_: str, **options: Option) -> Any:
+        """Show a request that needs approval."""
+        return self._read(f"/v1/approvals/{segment(id_)}", options)
+
+    def approve(self, id_: str, body: Body, **options: Option) -> Any:
+        """Approve another person's request."""
+        return self._change("POST", f"/v1/approvals/{segment(id_)}/approve", body, options)
+
+    def cancel_approval(self, id_: str, **options: Option) -> Any:
+        """Withdraw a request."""
+        return self._change("POST", f"/v1/approvals/{segment(id_)}/cancel", None, options)
+
+    def execute_approval(self, id_: str, body: Body | None = None, **options: Option) -> Any:
+        """Execute your approved request, which responds as its operation does."""
+        return self._use(f"/v1/approvals/{segment(id_)}/execute", body, options, is_repeated=False)
+
+    def reject(self, id_: str, body: Body, **options: Option) -> Any:
+        """Reject another person's request."""
+        return self._change("POST", f"/v1/approvals/{segment(id_)}/reject", body, options)
+
+    def show_audit(self, **options: Option) -> Any:
+        """Show the audit log and its copies."""
+        return self._read("/v1/audit", options)
+
+    def show_activity(self, body: Body, **options: Option) -> Any:
+        """Summarize what a principal and the credentials that it created did."""
+        return self._use("/v1/audit/activity", body, options)
+
+    def show_checkpoint(self, **options: Option) -> bytes:
+        """Get the newest checkpoint (c2sp.org/tlog-checkpoint)."""
+        return self._download("/v1/audit/checkpoint", options)
+
+    def prove_consistency(self, **options: Option) -> Any:
+        """Prove that the log was only appended to."""
+        return self._read("/v1/audit/consistency", options)
+
+    def search_audit(self, **options: Option) -> Iterator[Any]:
+        """Search the audit log."""
+        return self._list("/v1/audit/entries", "entries", options)
+
+    def show_audit_entry(self, leaf: int, **options: Option) -> Any:
+        """Show one audit record."""
+        return self._read(f"/v1/audit/entries/{int(leaf)}", options)
+
+    def prove_audit_entry(self, leaf: int, **options: Option) -> bytes:
+        """Prove that a record is in the log (c2sp.org/tlog-proof)."""
+        return self._download(f"/v1/audit/entries/{int(leaf)}/proof", options)
+
+    def prune_audit(self, body: Body, **options: Option) -> Any:
+        """Delete the oldest audit records."""
+        return self._change("POST", "/v1/audit/prune", body, options)
+
+    def make_report(self, body: Body | None = None, **options: Option) -> Iterator[bytes]:
+        """Write an evidence report as JSON and HTML, and record its hashes in the audit log."""
+        return self._stream("/v1/audit/report", body or {}, options)
+
+    def show_audit_signers(self, **options: Option) -> Any:
+        """Show the operators' statements about the nodes that cosign checkpoints."""
+        return self._read("/v1/audit/signers", options)
+
+    def list_audit_sinks(self, **options: Option) -> Iterator[Any]:
+        """List the sinks."""
+        return self._list("/v1/audit/sinks", "sinks", options)
+
+    def create_audit_sink(self, body: Body, **options: Option) -> Any:
+        """Send the audit log to a file, syslog, a webhook or an OTLP collector."""
+        return self._change("POST", "/v1/audit/sinks", body, options)
+
+    def delete_audit_sink(self, id_: str, **options: Option) -> Any:
+        """Remove a sink."""
+        return self._change("DELETE", f"/v1/audit/sinks/{segment(id_)}", None, options)
+
+    def show_audit_sink(self, id_: str, **options: Option) -> Any:
+        """Show a sink."""
+        return self._read(f"/v1/audit/sinks/{segment(id_)}", options)
+
+    def update_audit_sink(self, id_: str, body: Body, **options: Option) -> Any:
+        """Change a sink, or its position."""
+        return self._change("PATCH", f"/v1/audit/sinks/{segment(id_)}", body, options)
+
+    def tag_text(self, body: Body, **options: Option) -> Any:
+        """Compute the tags that represent a text in audit records."""
+        return self._use("/v1/audit/tag", body, options)
+
+    def tail_audit(self, **options: Option) -> Iterator[bytes]:
+        """Follow the audit log for up to 10 minutes."""
+        return self._stream("/v1/audit/tail", None, options)
+
+    def show_tile(self, tile: str, **options: Option) -> bytes:
+        """Get a tile of hashes or entries (c2sp.org/tlog-tiles)."""
+        return self._download(f"/v1/audit/tile/{quote(tile)}", options)
+
+    def list_audit_witnesses(self, **options: Option) -> Any:
+        """List the witnesses."""
+        return self._read("/v1/audit/witnesses", options)
+
+    def update_audit_witnesses(self, body: Body, **options: Option) -> Any:
+        """Replace the list of witnesses."""
+        return self._change("PATCH", "/v1/audit/witnesses", body, options)
+
+    def list_login_issuers(self, **options: Option) -> Any:
+        """List the issuers that users can log in with."""
+        return self._read("/v1/auth/issuers", options)
+
+    def create_sign_in_link(self, **options: Option) -> Any:
+        """Create a one-time code that signs a browser in to the console."""
+        return self._change("POST", "/v1/auth/links", None, options)
+
+    def login(self, body: Body, **options: Option) -> Any:
+        """Exchange a JWT, a certificate or the secret of a machine for a session."""
+        return self._use("/v1/auth/login", body, options, is_repeated=False)
+
+    def logout(self, **options: Option) -> Any:
+        """End the current session."""
+        return self._change("POST", "/v1/auth/logout", None, options)
+
+    def show_self(self, **options: Option) -> Any:
+        """Show the caller's identity."""
+        return self._read("/v1/auth/self", options)
+
+    def show_backup_recipient(self, **options: Option) -> Any:
+        """Show the public key with which other clusters encrypt key backups for this one."""
+        return self._read("/v1/backup-recipient", options)
+
+    def list_bindings(self, **options: Option) -> Iterator[Any]:
+        """List the role bindings of a namespace."""
+        return self._list("/v1/bindings", "bindings", options)
+
+    def create_binding(self, body: Body, **options: Option) -> Any:
+        """Grant a role in a namespace."""
+        return self._change("POST", "/v1/bindings", body, options)
+
+    def delete_binding(self, id_: str, **options: Option) -> Any:
+        """Delete a role binding in a namespace."""
+        return self._change("DELETE", f"/v1/bindings/{segment(id_)}", None, options)
+
+    def list_client_certificates(self, **options: Option) -> Iterator[Any]:
+        """List the client certificates."""
+        return self._list("/v1/client-certificates", "client_certificates", options)
+
+    def register_certificate(self, body: Body, **options: Option) -> Any:
+        """Create or register a certificate for a KMIP client."""
+        return self._change("POST", "/v1/client-certificates", body, options)
+
+    def revoke_client_certificate(self, id_: str, **options: Option) -> Any:
+        """Revoke a client certificate."""
+        return self._change("DELETE", f"/v1/client-certificates/{segment(id_)}", None, options)
+
+    def show_cluster(self, **options: Option) -> Any:
+        """Show the cluster, its nodes, and how many failures it tolerates."""
+        return self._read("/v1/cluster", options)
+
+    def list_approval_rules_at_cluster(self, **options: Option) -> Any:
+        """List the approval rules of the cluster."""
+        return self._read("/v1/cluster/approval-rules", options)
+
+    def delete_approval_rule_at_cluster(self, rule: str, **options: Option) -> Any:
+        """Delete an approval rule of the cluster."""
+        return self._change("DELETE", f"/v1/cluster/approval-rules/{segment(rule)}", None, options)
+
+    def show_approval_rule_at_cluster(self, rule: str, **options: Option) -> Any:
+        """Show an approval rule of the cluster."""
+        return self._read(f"/v1/cluster/approval-rules/{segment(rule)}", options)
+
+    def put_approval_rule_at_cluster(self, rule: str, body: Body, **options: Option) -> Any:
+        """Create or replace an approval rule of the cluster."""
+        return self._change("PUT", f"/v1/cluster/approval-rules/{segment(rule)}", body, options)
+
+    def make_backup(self, body: Body, **options: Option) -> Iterator[bytes]:
+        """Download a backup of the whole state, encrypted for its recipients (age v1)."""
+        return self._stream("/v1/cluster/backup", body or {}, options)
+
+    def list_bindings_at_cluster(self, **options: Option) -> Iterator[Any]:
+        """List the role bindings at cluster scope."""
+        return self._list("/v1/cluster/bindings", "bindings", options)
+
+    def create_binding_at_cluster(self, body: Body, **options: Option) -> Any:
+        """Grant a role at cluster scope."""
+        return self._change("POST", "/v1/cluster/bindings", body, options)
+
+    def delete_binding_at_cluster(self, id_: str, **options: Option) -> Any:
+        """Delete a role binding at cluster scope."""
+        return self._change("DELETE", f"/v1/cluster/bindings/{segment(id_)}", None, options)
+
+    def show_ca(self, **options: Option) -> Any:
+        """Show the CA certificates that callers must trust."""
+        return self._read("/v1/cluster/ca", options)
+
+    def list_exposed_versions(self, id_: int, **options: Option) -> Iterator[Any]:
+        """List the key versions that a node's lost HSM can unwrap."""
+        return self._list(f"/v1/cluster/exposures/{int(id_)}", "versions", options)
+
+    def drop_former_ca(self, **options: Option) -> Any:
+        """Stop trusting the former CA."""
+        return self._change("DELETE", "/v1/cluster/former-ca", None, options)
+
+    def list_join_tokens(self, **options: Option) -> Any:
+        """List the join tokens without their secrets."""
+        return self._read("/v1/cluster/join-tokens", options)
+
+    def create_join_token(self, body: Body, **options: Option) -> Any:
+        """Create a join token for new nodes."""
+        return self._change("POST", "/v1/cluster/join-tokens", body, options)
+
+    def revoke_join_token(self, id_: str, **options: Option) -> Any:
+        """Revoke a join token and its grant."""
+        return self._change("DELETE", f"/v1/cluster/join-tokens/{segment(id_)}", None, options)
+
+    def grant_joins(self, id_: str, body: Body, **options: Option) -> Any:
+        """Let a join token admit nodes without an approval."""
+        return self._change("POST", f"/v1/cluster/join-tokens/{segment(id_)}/grant", body, options)
+
+    def list_joins(self, **options: Option) -> Any:
+        """List the nodes that wait for an approval."""
+        return self._read("/v1/cluster/joins", options)
+
+    def approve_join(self, id_: int, body: Body, **options: Option) -> Any:
+        """Approve a node."""
+        return self._change("POST", f"/v1/cluster/joins/{int(id_)}/approve", body, options)
+
+    def remove_node(self, id_: int, **options: Option) -> Any:
+        """Remove a node permanently."""
+        return self._change("DELETE", f"/v1/cluster/nodes/{int(id_)}", None, options)
+
+    def cordon_node(self, id_: int, **options: Option) -> Any:
+        """Prevent a node from becoming leader."""
+        return self._change("POST", f"/v1/cluster/nodes/{int(id_)}/cordon", None, options)
+
+    def list_seen_tokens(self, id_: int, **options: Option) -> Any:
+        """List the tokens that were used since a node joined."""
+        return self._read(f"/v1/cluster/nodes/{int(id_)}/tokens", options)
+
+    def uncordon_node(self, id_: int, **options: Option) -> Any:
+        """Allow a node to become leader again."""
+        return self._change("POST", f"/v1/cluster/nodes/{int(id_)}/uncordon", None, options)
+
+    def show_operators(self, **options: Option) -> Any:
+        """Show the operators, who sign for new members."""
+        return self._read("/v1/cluster/operators", options)
+
+    def rotate_operators(self, body: Body, **options: Option) -> Any:
+        """Replace the operators."""
+        return self._change("POST", "/v1/cluster/operators", body, options)
+
+    def name_operators(self, body: Body, **options: Option) -> Any:
+        """Give names to operators, for the audit log."""
+        return self._change("POST", "/v1/cluster/operators/names", body, options)
+
+    def list_policies_at_cluster(self, **options: Option) -> Iterator[Any]:
+        """List the policies of the cluster."""
+        return self._list("/v1/cluster/policies", "policies", options)
+
+    def test_policy_at_cluster(self, body: Body, **options: Option) -> Any:
+        """Test cluster policies against audited requests."""
+        return self._use("/v1/cluster/policies/test", body, options)
+
+    def delete_policy_at_cluster(self, policy: str, **options: Option) -> Any:
+        """Delete a policy of the cluster."""
+        return self._change("DELETE", f"/v1/cluster/policies/{segment(policy)}", None, options)
+
+    def show_policy_at_cluster(self, policy: str, **options: Option) -> Any:
+        """Show a policy of the cluster."""
+        return self._read(f"/v1/cluster/policies/{segment(policy)}", options)
+
+    def put_policy_at_cluster(self, policy: str, body: Body, **options: Option) -> Any:
+        """Create or replace a policy of the cluster."""
+        return self._change("PUT", f"/v1/cluster/policies/{segment(policy)}", body, options)
+
+    def list_recovery_kits(self, **options: Option) -> Any:
+        """List the recovery kits and the KEK epochs that each can recover."""
+        return self._read("/v1/cluster/recovery-kits", options)
+
+    def pin_recovery_kit(self, body: Body, **options: Option) -> Any:
+        """Register a recovery kit, for which every KEK epoch is then encrypted."""
+        return self._change("POST", "/v1/cluster/recovery-kits", body, options)
+
+    def drop_recovery_kit(self, id_: str, **options: Option) -> Any:
+        """Stop encrypting KEK epochs for a recovery kit."""
+        return self._change("DELETE", f"/v1/cluster/recovery-kits/{segment(id_)}", None, options)
+
+    def rotate_ca(self, body: Body | None = None, **options: Option) -> Any:
+        """Replace the CA that issues the nodes' certificates."""
+        return self._change("POST", "/v1/cluster/rotate-ca", body, options)
+
+    def rotate_kek(self, **options: Option) -> Any:
+        """Replace the key-encryption key (KEK) with a new epoch."""
+        return self._change("POST", "/v1/cluster/rotate-kek", None, options)
+
+    def show_settings(self, **options: Option) -> Any:
+        """Show the settings of the cluster."""
+        return self._read("/v1/cluster/settings", options)
+
+    def update_settings(self, body: Body, **options: Option) -> Any:
+        """Change the settings of the cluster."""
+        return self._change("PATCH", "/v1/cluster/settings", body, options)
+
+    def make_snapshot(self, **options: Option) -> Any:
+        """Write a snapshot of the state now."""
+        return self._change("POST", "/v1/cluster/snapshot", None, options, is_repeated=False)
+
+    def show_statistics(self, **options: Option) -> Any:
+        """Show the operations, denials and latency of the last hour."""
+        return self._read("/v1/cluster/statistics", options)
+
+    def list_tombstones(self, **options: Option) -> Iterator[Any]:
+        """List the keys and versions that a restore must not bring back."""
+        return self._list("/v1/cluster/tombstones", "tombstones", options)
+
+    def transfer_leader(self, body: Body | None = None, **options: Option) -> Any:
+        """Transfer the leadership to another node."""
+        return self._change("POST", "/v1/cluster/transfer-leader", body, options, is_repeated=False)
+
+    def refuse_credential(self, body: Body, **options: Option) -> Any:
+        """Revoke one JWT or certificate."""
+        return self._change("POST", "/v1/credentials/refuse", body, options)
+
+    def decrypt_any(self, body: Body, **options: Option) -> Any:
+        """Decrypt with the key that the ciphertext names."""
+        return self._use("/v1/decrypt", body, options)
+
+    def explain(self, body: Body, **options: Option) -> Any:
+        """Explain why a request would be permitted or denied."""
+        return self._use("/v1/explain", body, options)
+
+    def find_grants(self, **options: Option) -> Iterator[Any]:
+        """List the grants on all keys of a namespace."""
+        return self._list("/v1/grants", "grants", options)
+
+    def hash(self, body: Body, **options: Option) -> Any:
+        """Hash a message."""
+        return self._use("/v1/hash", body, options)
+
+    def list_inventory(self, **options: Option) -> Iterator[Any]:
+        """List the keys of all namespaces that the caller may read, with findings."""
+        return self._list("/v1/inventory", "keys", options)
+
+    def list_issuers(self, **options: Option) -> Iterator[Any]:
+        """List the issuers."""
+        return self._list("/v1/issuers", "issuers", options)
+
+    def delete_issuer(self, issuer: str, **options: Option) -> Any:
+        """Stop trusting an issuer."""
+        return self._change("DELETE", f"/v1/issuers/{segment(issuer)}", None, options)
+
+    def show_issuer(self, issuer: str, **options: Option) -> Any:
+        """Show an issuer."""
+        return self._read(f"/v1/issuers/{segment(issuer)}", options)
+
+    def put_issuer(self, issuer: str, body: Body, **options: Option) -> Any:
+        """Trust an issuer of JWTs or of client certificates."""
+        return self._change("PUT", f"/v1/issuers/{segment(issuer)}", body, options)
+
+    def check_issuer(self, issuer: str, body: Body, **options: Option) -> Any:
+        """Check a JWT or client certificate, and explain a rejection."""
+        return self._use(f"/v1/issuers/{segment(issuer)}/check", body, options)
+
+    def refresh_issuer(self, issuer: str, **options: Option) -> Any:
+        """Fetch the keys of an issuer now."""
+        return self._change("POST", f"/v1/issuers/{segment(issuer)}/refresh", None, options)
+
+    def show_jwks(self, **options: Option) -> Any:
+        """List the public keys of all keys with the label jwks=true."""
+        return self._read("/v1/jwks", options)
+
+    def list_keys(self, **options: Option) -> Iterator[Any]:
+        """List the keys."""
+        return self._list("/v1/keys", "keys", options)
+
+    def create_key(self, body: Body, **options: Option) -> Any:
+        """Create a key."""
+        return self._change("POST", "/v1/keys", body, options)
+
+    def restore_key(self, body: Body, **options: Option) -> Any:
+        """Restore a key from its backup."""
+        return self._change("POST", "/v1/keys/restore", body, options)
+
+    def show_key(self, name: str, **options: Option) -> Any:
+        """Show a key."""
+        return self._read(f"/v1/keys/{segment(name)}", options)
+
+    def update_key(self, name: str, body: Body, **options: Option) -> Any:
+        """Change the description, labels, rotation, dates or limits of a key."""
+        return self._change("PATCH", f"/v1/keys/{segment(name)}", body, options)
+
+    def accept_key_exposure(self, name: str, body: Body, **options: Option) -> Any:
+        """Accept a key's exposure after a lost HSM, a restore or a recovery, without rotating it."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/accept-exposure", body, options)
+
+    def activate_key(self, name: str, **options: Option) -> Any:
+        """Activate a key before its activation date."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/activate", None, options)
+
+    def agree(self, name: str, body: Body, **options: Option) -> Any:
+        """Agree on a secret with the holder of a public key."""
+        return self._use(f"/v1/keys/{segment(name)}/agree", body, options)
+
+    def show_attributes(self, name: str, **options: Option) -> Any:
+        """Show the attributes and links of a key."""
+        return self._read(f"/v1/keys/{segment(name)}/attributes", options)
+
+    def set_attributes(self, name: str, body: Body, **options: Option) -> Any:
+        """Replace the attributes and links of a key."""
+        return self._change("PUT", f"/v1/keys/{segment(name)}/attributes", body, options)
+
+    def back_up_key(self, name: str, body: Body | None = None, **options: Option) -> Any:
+        """Back up a key with all its versions."""
+        return self._use(f"/v1/keys/{segment(name)}/backup", body, options)
+
+    def cancel_key_destruction(self, name: str, **options: Option) -> Any:
+        """Cancel the destruction of a key, which is then disabled."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/cancel-destruction", None, options)
+
+    def list_certificates(self, name: str, **options: Option) -> Iterator[Any]:
+        """List the certificates that are stored with a key."""
+        return self._list(f"/v1/keys/{segment(name)}/certificates", "certificates", options)
+
+    def store_certificate(self, name: str, body: Body, **options: Option) -> Any:
+        """Store certificates with a key, or create a self-signed one."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/certificates", body, options)
+
+    def compromise_key(self, name: str, body: Body, **options: Option) -> Any:
+        """Mark a key as compromised, permanently."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/compromise", body, options)
+
+    def make_csr(self, name: str, body: Body, **options: Option) -> Any:
+        """Create a certificate signing request."""
+        return self._use(f"/v1/keys/{segment(name)}/csr", body, options)
+
+    def make_data_key(self, name: str, body: Body, **options: Option) -> Any:
+        """Create a data key."""
+        return self._use(f"/v1/keys/{segment(name)}/data-key", body, options)
+
+    def make_data_key_pair(self, name: str, body: Body, **options: Option) -> Any:
+        """Create a key pair whose private key is encrypted under this key."""
+        return self._use(f"/v1/keys/{segment(name)}/data-key-pair", body, options)
+
+    def deactivate_key(self, name: str, **options: Option) -> Any:
+        """Deactivate a key permanently: it can decrypt and verify, but not encrypt or sign."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/deactivate", None, options)
+
+    def decapsulate(self, name: str, body: Body, **options: Option) -> Any:
+        """Recover a shared secret from its ciphertext."""
+        return self._use(f"/v1/keys/{segment(name)}/decapsulate", body, options)
+
+    def decrypt(self, name: str, body: Body, **options: Option) -> Any:
+        """Decrypt a ciphertext with this key."""
+        return self._use(f"/v1/keys/{segment(name)}/decrypt", body, options)
+
+    def derive(self, name: str, body: Body, **options: Option) -> Any:
+        """Derive a key for a context."""
+        return self._use(f"/v1/keys/{segment(name)}/derive", body, options)
+
+    def disable_key(self, name: str, **options: Option) -> Any:
+        """Disable a key: it cannot be used until it is enabled."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/disable", None, options)
+
+    def enable_key(self, name: str, **options: Option) -> Any:
+        """Enable a key."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/enable", None, options)
+
+    def encapsulate(self, name: str, body: Body | None = None, **options: Option) -> Any:
+        """Create a shared secret and its ciphertext."""
+        return self._use(f"/v1/keys/{segment(name)}/encapsulate", body, options)
+
+    def encrypt(self, name: str, body: Body, **options: Option) -> Any:
+        """Encrypt a small value, or a batch of them."""
+        return self._use(f"/v1/keys/{segment(name)}/encrypt", body, options)
+
+    def export_key(self, name: str, body: Body | None = None, **options: Option) -> Any:
+        """Export the material of a version."""
+        return self._use(f"/v1/keys/{segment(name)}/export", body, options)
+
+    def list_grants(self, name: str, **options: Option) -> Iterator[Any]:
+        """List the grants on a key."""
+        return self._list(f"/v1/keys/{segment(name)}/grants", "grants", options)
+
+    def create_grant(self, name: str, body: Body, **options: Option) -> Any:
+        """Let a principal use a key with some of your permissions."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/grants", body, options)
+
+    def revoke_grant(self, name: str, id_: str, **options: Option) -> Any:
+        """Revoke a grant and those made under it."""
+        return self._change("DELETE", f"/v1/keys/{segment(name)}/grants/{segment(id_)}", None, options)
+
+    def show_grant(self, name: str, id_: str, **options: Option) -> Any:
+        """Show a grant."""
+        return self._read(f"/v1/keys/{segment(name)}/grants/{segment(id_)}", options)
+
+    def retire_grant(self, name: str, id_: str, **options: Option) -> Any:
+        """End a grant that allows you to do so."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/grants/{segment(id_)}/retire", None, options)
+
+    def import_key(self, name: str, body: Body, **options: Option) -> Any:
+        """Import key material."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/import", body, options)
+
+    def make_import_parameters(self, name: str, body: Body | None = None, **options: Option) -> Any:
+        """Create a public key to which material is sealed for one import."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/import-parameters", body, options)
+
+    def mac(self, name: str, body: Body, **options: Option) -> Any:
+        """Compute a message authentication code."""
+        return self._use(f"/v1/keys/{segment(name)}/mac", body, options)
+
+    def migrate_key(self, name: str, body: Body, **options: Option) -> Any:
+        """Copy versions of a key from Vault, and create the key if needed."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/migrate", body, options)
+
+    def list_policies_at_key(self, name: str, **options: Option) -> Iterator[Any]:
+        """List the policies of a key."""
+        return self._list(f"/v1/keys/{segment(name)}/policies", "policies", options)
+
+    def delete_policy_at_key(self, name: str, policy: str, **options: Option) -> Any:
+        """Delete a policy of a key."""
+        return self._change("DELETE", f"/v1/keys/{segment(name)}/policies/{segment(policy)}", None, options)
+
+    def show_policy_at_key(self, name: str, policy: str, **options: Option) -> Any:
+        """Show a policy of a key."""
+        return self._read(f"/v1/keys/{segment(name)}/policies/{segment(policy)}", options)
+
+    def put_policy_at_key(self, name: str, policy: str, body: Body, **options: Option) -> Any:
+        """Create or replace a policy of a key."""
+        return self._change("PUT", f"/v1/keys/{segment(name)}/policies/{segment(policy)}", body, options)
+
+    def set_primary(self, name: str, body: Body, **options: Option) -> Any:
+        """Choose the primary version, which encrypts and signs."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/primary", body, options)
+
+    def show_public_key(self, name: str, **options: Option) -> Any:
+        """Show the public key of a version."""
+        return self._read(f"/v1/keys/{segment(name)}/public-key", options)
+
+    def raw_decrypt(self, name: str, body: Body, **options: Option) -> Any:
+        """Decrypt with a raw AES key."""
+        return self._use(f"/v1/keys/{segment(name)}/raw-decrypt", body, options)
+
+    def raw_encrypt(self, name: str, body: Body, **options: Option) -> Any:
+        """Encrypt with a raw AES key, in a block cipher mode of your choice."""
+        return self._use(f"/v1/keys/{segment(name)}/raw-encrypt", body, options)
+
+    def reencrypt(self, name: str, body: Body, **options: Option) -> Any:
+        """Re-encrypt a ciphertext; the plaintext never leaves the cluster."""
+        return self._use(f"/v1/keys/{segment(name)}/reencrypt", body, options)
+
+    def release_key_name(self, name: str, **options: Option) -> Any:
+        """Let a new key take the name of a key that is destroyed or scheduled for destruction."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/release-name", None, options)
+
+    def restore_key_name(self, name: str, **options: Option) -> Any:
+        """Give a key the name back that another key took from it."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/restore-name", None, options)
+
+    def rotate_key(self, name: str, body: Body | None = None, **options: Option) -> Any:
+        """Create a new primary version of a key."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/rotate", body, options)
+
+    def schedule_key_destruction(self, name: str, body: Body | None = None, **options: Option) -> Any:
+        """Schedule the destruction of a key."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/schedule-destruction", body, options)
+
+    def sign(self, name: str, body: Body, **options: Option) -> Any:
+        """Sign a message or a digest."""
+        return self._use(f"/v1/keys/{segment(name)}/sign", body, options)
+
+    def suspend_key(self, name: str, **options: Option) -> Any:
+        """Suspend a key: until it is enabled, it can decrypt and verify, but not encrypt or sign."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/suspend", None, options)
+
+    def set_tags(self, name: str, body: Body, **options: Option) -> Any:
+        """Add, replace or remove tags of a key."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/tags", body, options)
+
+    def unwrap(self, name: str, body: Body, **options: Option) -> Any:
+        """Unwrap key material."""
+        return self._use(f"/v1/keys/{segment(name)}/unwrap", body, options)
+
+    def verify(self, name: str, body: Body, **options: Option) -> Any:
+        """Verify a signature."""
+        return self._use(f"/v1/keys/{segment(name)}/verify", body, options)
+
+    def verify_mac(self, name: str, body: Body, **options: Option) -> Any:
+        """Verify a message authentication code."""
+        return self._use(f"/v1/keys/{segment(name)}/verify-mac", body, options)
+
+    def list_versions(self, name: str, **options: Option) -> Iterator[Any]:
+        """List the versions of a key."""
+        return self._list(f"/v1/keys/{segment(name)}/versions", "versions", options)
+
+    def activate_version(self, name: str, version: int, **options: Option) -> Any:
+        """Activate a version before its activation date."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/versions/{int(version)}/activate", None, options)
+
+    def cancel_version_destruction(self, name: str, version: int, **options: Option) -> Any:
+        """Cancel the destruction of a version, which is then disabled."""
+        return self._change(
+            "POST", f"/v1/keys/{segment(name)}/versions/{int(version)}/cancel-destruction", None, options
+        )
+
+    def compromise_version(self, name: str, version: int, body: Body, **options: Option) -> Any:
+        """Mark a version as compromised, permanently."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/versions/{int(version)}/compromise", body, options)
+
+    def deactivate_version(self, name: str, version: int, **options: Option) -> Any:
+        """Deactivate a version permanently: it can decrypt and verify, but not encrypt or sign."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/versions/{int(version)}/deactivate", None, options)
+
+    def disable_version(self, name: str, version: int, **options: Option) -> Any:
+        """Disable a version of a key."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/versions/{int(version)}/disable", None, options)
+
+    def enable_version(self, name: str, version: int, **options: Option) -> Any:
+        """Enable a version of a key."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/versions/{int(version)}/enable", None, options)
+
+    def schedule_version_destruction(self, name: str, version: int, body: Body | None = None, **options: Option) -> Any:
+        """Schedule the destruction of a version."""
+        return self._change(
+            "POST", f"/v1/keys/{segment(name)}/versions/{int(version)}/schedule-destruction", body, options
+        )
+
+    def suspend_version(self, name: str, version: int, **options: Option) -> Any:
+        """Suspend a version: until it is enabled, it can decrypt and verify, but not encrypt or sign."""
+        return self._change("POST", f"/v1/keys/{segment(name)}/versions/{int(version)}/suspend", None, options)
+
+    def wrap(self, name: str, body: Body, **options: Option) -> Any:
+        """Wrap key material, or another key."""
+        return self._use(f"/v1/keys/{segment(name)}/wrap", body, options)
+
+    def list_machines(self, **options: Option) -> Iterator[Any]:
+        """List the machines."""
+        return self._list("/v1/machines", "machines", options)
+
+    def create_machine(self, body: Body, **options: Option) -> Any:
+        """Create a machine, which logs in with a secret."""
+        return self._change("POST", "/v1/machines", body, options)
+
+    def revoke_machine(self, machine: str, **options: Option) -> Any:
+        """Revoke a machine with its secrets, sessions and bindings."""
+        return self._change("DELETE", f"/v1/machines/{segment(machine)}", None, options)
+
+    def show_machine(self, machine: str, **options: Option) -> Any:
+        """Show a machine."""
+        return self._read(f"/v1/machines/{segment(machine)}", options)
+
+    def create_machine_secret(self, machine: str, body: Body | None = None, **options: Option) -> Any:
+        """Create a secret of a machine."""
+        return self._change("POST", f"/v1/machines/{segment(machine)}/secrets", body, options)
+
+    def revoke_machine_secret(self, machine: str, id_: str, **options: Option) -> Any:
+        """Revoke a secret and its sessions."""
+        return self._change("DELETE", f"/v1/machines/{segment(machine)}/secrets/{segment(id_)}", None, options)
+
+    def list_namespaces(self, **options: Option) -> Iterator[Any]:
+        """List the namespaces that the caller may see."""
+        return self._list("/v1/namespaces", "namespaces", options)
+
+    def create_namespace(self, body: Body, **options: Option) -> Any:
+        """Create a namespace."""
+        return self._change("POST", "/v1/namespaces", body, options)
+
+    def delete_namespace(self, ns: str, **options: Option) -> Any:
+        """Delete an empty namespace."""
+        return self._change("DELETE", f"/v1/namespaces/{segment(ns)}", None, options)
+
+    def show_namespace(self, ns: str, **options: Option) -> Any:
+        """Show a namespace."""
+        return self._read(f"/v1/namespaces/{segment(ns)}", options)
+
+    def update_namespace(self, ns: str, body: Body, **options: Option) -> Any:
+        """Change the labels or quotas of a namespace."""
+        return self._change("PATCH", f"/v1/namespaces/{segment(ns)}", body, options)
+
+    def freeze_namespace(self, ns: str, **options: Option) -> Any:
+        """Freeze a namespace: block all cryptographic operations and changes except revocations."""
+        return self._change("POST", f"/v1/namespaces/{segment(ns)}/freeze", None, options)
+
+    def thaw_namespace(self, ns: str, **options: Option) -> Any:
+        """Unfreeze a namespace."""
+        return self._change("POST", f"/v1/namespaces/{segment(ns)}/thaw", None, options)
+
+    def openapi(self, **options: Option) -> Any:
+        """This document."""
+        return self._read("/v1/openapi.json", options)
+
+    def show_permissions(self, **options: Option) -> Any:
+        """List the actions that the caller may perform."""
+        return self._read("/v1/permissions", options)
+
+    def list_policies(self, **options: Option) -> Iterator[Any]:
+        """List the policies of a namespace."""
+        return self._list("/v1/policies", "policies", options)
+
+    def show_policy_schema(self, **options: Option) -> Any:
+        """Show the Cedar schema and the built-in roles."""
+        return self._read("/v1/policies/schema", options)
+
+    def test_policy(self, body: Body, **options: Option) -> Any:
+        """Test namespace policies against audited requests."""
+        return self._use("/v1/policies/test", body, options)
+
+    def delete_policy(self, policy: str, **options: Option) -> Any:
+        """Delete a policy of a namespace."""
+        return self._change("DELETE", f"/v1/policies/{segment(policy)}", None, options)
+
+    def show_policy(self, policy: str, **options: Option) -> Any:
+        """Show a policy of a namespace."""
+        return self._read(f"/v1/policies/{segment(policy)}", options)
+
+    def put_policy(self, policy: str, body: Body, **options: Option) -> Any:
+        """Create or replace a policy of a namespace."""
+        return self._change("PUT", f"/v1/policies/{segment(policy)}", body, options)
+
+    def show_principal_names(self, body: Body, **options: Option) -> Any:
+        """Look up the names of tokens and machines."""
+        return self._use("/v1/principals/names", body, options)
+
+    def revoke_principal(self, body: Body, **options: Option) -> Any:
+        """Revoke all credentials and sessions of a principal."""
+        return self._change("POST", "/v1/principals/revoke", body, options)
+
+    def draw_random(self, body: Body, **options: Option) -> Any:
+        """Generate random bytes."""
+        return self._use("/v1/random", body, options)
+
+    def health(self, **options: Option) -> Any:
+        """Show the phase, role, HSM slot and storage of the node."""
+        return self._read("/v1/sys/health", options)
+
+    def live(self, **options: Option) -> Any:
+        """Check that the process responds."""
+        return self._read("/v1/sys/live", options)
+
+    def ready(self, **options: Option) -> Any:
+        """Check that the node can serve requests."""
+        return self._read("/v1/sys/ready", options)
+
+    def settled(self, **options: Option) -> Any:
+        """Check that a rolling update may proceed to the next node."""
+        return self._read("/v1/sys/settled", options)
+
+    def list_tokens(self, **options: Option) -> Iterator[Any]:
+        """List the bearer tokens without their secrets."""
+        return self._list("/v1/tokens", "tokens", options)
+
+    def create_token(self, body: Body, **options: Option) -> Any:
+        """Create a bearer token."""
+        return self._change("POST", "/v1/tokens", body, options)
+
+    def revoke_token(self, id_: str, **options: Option) -> Any:
+        """Revoke a bearer token."""
+        return self._change("DELETE", f"/v1/tokens/{segment(id_)}", None, options)
+
+    def renew_token(self, id_: str, body: Body | None = None, **options: Option) -> Any:
+        """Extend the lifetime of a token."""
+        return self._change("POST", f"/v1/tokens/{segment(id_)}/renew", body, options)
+
+    def who_can(self, body: Body, **options: Option) -> Any:
+        """List the principals that may perform an action."""
+        return self._use("/v1/who-can", body, options)
