@@ -20,11 +20,16 @@ pub struct Chain {
 
 impl Chain {
     /// Returns the chain with the certificate of the key `spki` first, followed by its issuers in
-    /// order, or `None` if it has no such certificate. Many CAs deliver the root first.
+    /// order, or `None` if no leaf of the chain is for that key. Many CAs deliver the root first.
     pub fn starting_at(&self, spki: &[u8]) -> Result<Option<Self>, X509Error> {
         let parse = |der| Some((first(der)?.0, der));
         let mut rest: Vec<_> = certificates(&self.der).into_iter().filter_map(parse).collect();
-        let mut next = rest.iter().position(|(it, _)| it.public_key().raw == spki);
+        let mut next = rest.iter().position(|(own, own_der)| {
+            let is_issuer = rest.iter().any(|(other, der)| {
+                der != own_der && other.issuer().as_raw() == own.subject().as_raw()
+            });
+            own.public_key().raw == spki && !is_issuer
+        });
         if next.is_none() {
             return Ok(None);
         }

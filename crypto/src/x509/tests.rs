@@ -229,14 +229,19 @@ fn a_list_of_alternative_names_is_split_before_each_prefix() {
 }
 
 #[test]
-fn a_chain_is_reordered_to_start_at_a_key() {
-    let other = key(Algorithm::EcdsaP256);
-    let subject = Subject::parse("CN=leaf", &[]).unwrap();
-    let leaf = self_signed(other, Purpose::SignVerify, &subject, VALID, false).unwrap();
-    let root = certificate("CN=root");
-    let spki = Chain::parse_pem(&leaf).unwrap().leaf_spki;
+fn openssl_chains_are_reordered_to_start_at_their_leaf() {
+    let [root_key, leaf_key] =
+        [(); 2].map(|()| TempFile::with_content(&openssl("genpkey -algorithm ED25519", b"")));
+    let root = openssl_text(&format!("req -x509 -key {root_key} -subj /CN=root"), "");
+    let root_file = TempFile::with_content(root.as_bytes());
+    let issue =
+        format!("req -x509 -key {leaf_key} -subj /CN=leaf -CA {root_file} -CAkey {root_key}");
+    let leaf = openssl_text(&issue, "");
+    let spki = |pem: &str| Chain::parse_pem(pem).unwrap().leaf_spki;
+
     let chain = Chain::parse_pem(&format!("{root}{leaf}")).unwrap();
-    assert_eq!(chain.starting_at(&spki).unwrap().unwrap().pem(), format!("{leaf}{root}"));
+    assert_eq!(chain.starting_at(&spki(&leaf)).unwrap().unwrap().pem(), format!("{leaf}{root}"));
+    assert_eq!(chain.starting_at(&spki(&root)), Ok(None));
     assert_eq!(chain.starting_at(b"another key"), Ok(None));
 }
 

@@ -80,6 +80,10 @@ async fn files_of_any_size_are_signed(fixture: &CliFixture) {
     fixture.write("chain.pem", certificate.replace('\n', "\r\n"));
     fixture.run("key certificate releases --store chain.pem", 0).await;
     assert_eq!(fixture.run("key certificate releases", 0).await, certificate);
+    let root = fixture.run("key certificate edwards --subject CN=root --self-signed 1d", 0).await;
+    fixture.write("chain.pem", format!("{root}{certificate}"));
+    fixture.run("key certificate releases --store chain.pem", 0).await;
+    assert_eq!(fixture.run("key certificate releases", 0).await, format!("{certificate}{root}"));
 }
 
 /// Checks an imported HMAC key against test case 1 of RFC 4231.

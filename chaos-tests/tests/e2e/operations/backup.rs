@@ -100,6 +100,10 @@ async fn a_backup_under_load_verifies_and_a_damaged_one_does_not() {
     let recipient =
         stdout_text(&strongroom(&cluster, 0, &["backup", "keygen", "--out", text(&identity)]));
     stdout_text(&strongroom(&cluster, 0, &["backup", "keygen", "--out", text(&other)]));
+    let second = scratch_path("second");
+    let second_recipient =
+        stdout_text(&strongroom(&cluster, 0, &["backup", "keygen", "--out", text(&second)]));
+    let recipients = format!("{},{}", recipient.trim(), second_recipient.trim());
 
     // Request the backup from a follower while the cluster is under load.
     let leader = cluster.leader().await;
@@ -108,7 +112,7 @@ async fn a_backup_under_load_verifies_and_a_damaged_one_does_not() {
     until("keys", Duration::from_mins(10), || load.created() >= keys).await;
     let before = load.created();
     let started = std::time::Instant::now();
-    let take = ["backup", "--recipient", recipient.trim(), "--out", text(&file)];
+    let take = ["backup", "--recipient", &recipients, "--out", text(&file)];
     stdout_text(&strongroom(&cluster, follower, &take));
     let elapsed = started.elapsed();
     let created = load.end().await;
@@ -134,6 +138,12 @@ async fn a_backup_under_load_verifies_and_a_damaged_one_does_not() {
     let status = cluster.status().await;
     assert_eq!(report["cluster_id"], status.cluster_id);
     assert_eq!(report["lineage_id"], status.lineage_id);
+
+    let mut from_stdin = Command::new(binary());
+    from_stdin.args(["-o", "json", "backup", "verify", "-", "--identity", text(&second)]);
+    from_stdin.stdin(fs::File::open(&file).expect("the backup"));
+    let output = stdout_text(&from_stdin.output().expect("the command runs"));
+    assert_eq!(serde_json::from_str::<Value>(&output).expect("JSON")["keys"], report["keys"]);
 
     // Verification must fail, with nothing on stdout, for a wrong key or a modified backup.
     let assert_rejected = |description: &str, output: &Output| {

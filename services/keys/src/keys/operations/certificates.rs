@@ -169,7 +169,7 @@ impl KeyService {
     }
 }
 
-/// Finds the key version that a certificate of the chain is for, and puts that certificate first.
+/// Finds the key version that the chain's leaf is for, and puts that certificate first.
 /// The chain's own order is preferred, because one version may have issued another's certificate.
 fn certified_version(
     authz: &AuthorizationContext<'_>,
@@ -188,7 +188,7 @@ fn certified_version(
             reordered = chain.starting_at(&public.spki()).map_err(invalid)?.map(|it| (version, it));
         }
     }
-    let message = "`pem`: no certificate in the chain matches a version of this key";
+    let message = "`pem`: the chain's leaf certificate matches no version of this key";
     reordered.ok_or_else(|| Error::invalid_field("pem", message))
 }
 
