@@ -56,6 +56,7 @@ def test_bad_signatures():
     assert send(signed(minutes=-6))["message"].startswith("Signature expired")
     assert send(signed(minutes=6))["message"].startswith("Signature not yet current")
     assert outcome(signed(region="us-east-1")) == "InvalidSignature"
+    assert "strongroom-1" in send(signed(region="us-east-1"))["message"]
     assert outcome(signed() | {"Host": "localhost"}) == "InvalidSignature"
     assert outcome(signed() | {"Authorization": "AWS4-HMAC-SHA256 Credential=x"}) == "IncompleteSignature"
     assert outcome({"X-Amz-Target": "TrentService.ListKeys"}) == "MissingAuthenticationToken"
@@ -164,6 +165,11 @@ def policy(key, *statements, root=True):
         ({"StringLike": {"kms:EncryptionContext:app": "bill*"}}, {"app": "billing"}, {"x": '","app":"bill'}),
         ({"Null": {"kms:EncryptionContext:app": "false"}}, {"app": ""}, {}),
         ({"ForAllValues:StringEquals": {"kms:EncryptionContextKeys": ["a", "b"]}}, {"a": "1"}, {"a": "1", "c": "1"}),
+        ({"StringNotEquals": {"kms:EncryptionContext:app": ["a", "b"]}}, {}, {"app": "b"}),
+        ({"StringNotLike": {"kms:EncryptionContext:app": "bill*"}}, {"app": "shop"}, {"app": "billing"}),
+        ({"ForAnyValue:StringEquals": {"kms:EncryptionContextKeys": ["a", "b"]}}, {"b": "1", "c": "1"}, {}),
+        ({"ForAnyValue:StringNotEquals": {"kms:EncryptionContextKeys": "a"}}, {"a": "1", "c": "1"}, {"a": "1"}),
+        ({"ForAllValues:StringNotEquals": {"kms:EncryptionContextKeys": "a"}}, {}, {"a": "1", "c": "1"}),
     ],
 )
 def test_conditions(kms, key, condition, allowed, denied):
@@ -174,6 +180,38 @@ def test_conditions(kms, key, condition, allowed, denied):
     connect(app).encrypt(KeyId=key, Plaintext=b"x", EncryptionContext=allowed)
     assert error(connect(app).encrypt, KeyId=key, Plaintext=b"x", EncryptionContext=denied) == "AccessDenied"
     assert error(connect(app).describe_key, KeyId=key) == "AccessDenied"
+
+
+@pytest.mark.parametrize(
+    ("operator", "name", "value", "holds"),
+    [
+        ("Bool", "aws:SecureTransport", "true", True),
+        ("Bool", "aws:SecureTransport", False, False),
+        ("Bool", "kms:GrantIsForAWSResource", "true", False),
+        ("StringEquals", "kms:ViaService", "s3.amazonaws.com", False),
+        ("StringNotEquals", "kms:ViaService", "s3.amazonaws.com", True),
+        ("StringEquals", "kms:CallerAccount", "ACCOUNT", True),
+        ("StringNotEquals", "kms:CallerAccount", "ACCOUNT", False),
+        ("StringNotEquals", "kms:KeySpec", "RSA_2048", True),
+        ("NotIpAddress", "aws:SourceIp", "127.0.0.0/8", False),
+        ("NotIpAddress", "aws:SourceIp", "192.0.2.0/24", True),
+        ("ArnEquals", "aws:PrincipalArn", "CALLER", True),
+        ("ArnEquals", "aws:PrincipalArn", "OTHER", False),
+        ("ArnNotEquals", "aws:PrincipalArn", "CALLER", False),
+        ("ArnNotEquals", "aws:PrincipalArn", "OTHER", True),
+    ],
+)
+def test_a_condition_decides_an_allow_and_a_deny(kms, key, operator, name, value, holds):
+    app, other = access_key("--no-role"), connect(service="sts").get_caller_identity()["Arn"]
+    value = {"ACCOUNT": key.split(":")[4], "CALLER": app["arn"], "OTHER": other}.get(value, value)
+    allow = {"Principal": {"AWS": app["arn"]}, "Action": "kms:Encrypt"}
+    conditional = allow | {"Condition": {operator: {name: value}}}
+    for statements, is_allowed in [([conditional], holds), ([allow, conditional | {"Effect": "Deny"}], not holds)]:
+        kms.put_key_policy(KeyId=key, Policy=policy(key, *statements))
+        if is_allowed:
+            connect(app).encrypt(KeyId=key, Plaintext=b"x")
+        else:
+            assert error(connect(app).encrypt, KeyId=key, Plaintext=b"x") == "AccessDenied"
 
 
 def test_a_deny_applies_to_the_native_api_too(kms, key):
@@ -210,11 +248,30 @@ def test_a_policy_gives_its_author_no_more_rights(key):
     connect(officer).create_key(Policy=policy(key))
 
 
+def test_a_key_administrator_edits_the_policy_but_gains_nothing(kms, key):
+    operator_key = json.loads((CLUSTER / "cluster.json").read_text())["operator_key"]
+    strongroom("cluster", "settings", "--minting", "within", "--operator-key", operator_key)
+    administrator, user = access_key("--no-role"), access_key("--no-role")
+    verbs = ["Create", "Describe", "Enable", "List", "Put", "Update", "Revoke", "Disable", "Get", "Delete"]
+    actions = [*(f"kms:{verb}*" for verb in verbs), "kms:TagResource", "kms:UntagResource"]
+    administers = {"Principal": {"AWS": administrator["arn"]}, "Action": actions}
+    uses = {"Principal": {"AWS": user["arn"]}, "Action": "kms:Decrypt"}
+    kms.put_key_policy(KeyId=key, Policy=policy(key, administers, uses))
+
+    put = connect(administrator).put_key_policy
+    put(KeyId=key, Policy=policy(key, administers, uses))
+    for action in ["kms:Decrypt", "kms:ScheduleKeyDeletion"]:
+        wider = administers | {"Action": [*actions, action]}
+        assert error(put, KeyId=key, Policy=policy(key, wider, uses)) == "AccessDenied"
+    narrower = administers | {"Action": ["kms:Put*", "kms:CreateGrant"]}
+    put(KeyId=key, Policy=policy(key, narrower))
+
+
 @pytest.mark.parametrize(
     "change",
     [
-        {"Condition": {"StringEquals": {"kms:ViaService": "s3"}}},
-        {"Condition": {"StringNotEquals": {"kms:KeySpec": "RSA_2048"}}},
+        {"Condition": {"StringEquals": {"aws:SourceVpc": "vpc-1"}}},
+        {"Condition": {"StringEqualsIgnoreCase": {"kms:KeySpec": "RSA_2048"}}},
         {"Principal": {"Service": "s3.amazonaws.com"}},
         {"Principal": {"AWS": "arn:aws:iam::111122223333:root"}},
         {"NotAction": "kms:Decrypt"},

@@ -165,6 +165,7 @@ def test_import_and_macs(kms, algorithm):
     assert state(kms, key) == "PendingImport"
     request = import_request(kms, key, material, algorithm)
     assert error(kms.import_key_material, **request | {"EncryptedKeyMaterial": bytes(296)}) == "InvalidCiphertext"
+    assert error(kms.import_key_material, **request, KeyMaterialId="0" * 64) == "IncorrectKeyMaterial"
     kms.import_key_material(**request)
     assert error(kms.import_key_material, **request) == "InvalidImportToken"
     # A token ends with its expiry time, which decides how an unusable token is reported.
@@ -186,11 +187,29 @@ def test_import_and_macs(kms, algorithm):
     assert kms.verify_mac(**call, Mac=mac)["MacValid"]
 
 
+def test_a_key_keeps_the_id_of_its_deleted_material(kms):
+    key = kms.create_key(Origin="EXTERNAL")["KeyMetadata"]["Arn"]
+    assert "CurrentKeyMaterialId" not in kms.describe_key(KeyId=key)["KeyMetadata"]
+    imported = kms.import_key_material(**import_request(kms, key, os.urandom(32), "RSAES_OAEP_SHA_256"))
+    kms.delete_imported_key_material(KeyId=key)
+    assert kms.describe_key(KeyId=key)["KeyMetadata"]["CurrentKeyMaterialId"] == imported["KeyMaterialId"]
+
+
+def test_a_key_of_another_kind_is_the_incorrect_key(kms, key):
+    blob = kms.encrypt(KeyId=key, Plaintext=b"x")["CiphertextBlob"]
+    signer = create(kms, "ECC_NIST_P256", "SIGN_VERIFY")
+    assert error(kms.decrypt, CiphertextBlob=blob, KeyId=signer) == "IncorrectKey"
+    assert error(kms.re_encrypt, CiphertextBlob=blob, SourceKeyId=signer, DestinationKeyId=key) == "IncorrectKey"
+
+
 def test_rotation(kms, key):
     blob = kms.encrypt(KeyId=key, Plaintext=b"x")["CiphertextBlob"]
     kms.enable_key_rotation(KeyId=key, RotationPeriodInDays=90)
     assert kms.get_key_rotation_status(KeyId=key)["RotationPeriodInDays"] == 90
+    due = kms.get_key_rotation_status(KeyId=key)["NextRotationDate"]
     kms.rotate_key_on_demand(KeyId=key)
+    kms.enable_key_rotation(KeyId=key, RotationPeriodInDays=90)
+    assert kms.get_key_rotation_status(KeyId=key)["NextRotationDate"] == due
     assert [it["RotationType"] for it in kms.list_key_rotations(KeyId=key)["Rotations"]] == ["ON_DEMAND"]
     assert kms.decrypt(CiphertextBlob=blob)["Plaintext"] == b"x"
     kms.disable_key_rotation(KeyId=key)
@@ -203,6 +222,7 @@ def test_aliases(kms, key):
     kms.create_alias(AliasName=name, TargetKeyId=key)
     assert error(kms.create_alias, AliasName=name, TargetKeyId=other) == "AlreadyExists"
     assert error(kms.create_alias, AliasName="alias/aws/s3", TargetKeyId=key) == "InvalidAliasName"
+    assert error(kms.create_alias, AliasName="App", TargetKeyId=key) == "Validation"
     kms.update_alias(AliasName=name, TargetKeyId=other)
     assert kms.encrypt(KeyId=name, Plaintext=b"x")["KeyId"] == other
     assert [it["AliasName"] for it in kms.list_aliases(KeyId=other)["Aliases"]] == [name]
@@ -226,7 +246,8 @@ def test_tags(kms):
     assert kms.list_resource_tags(KeyId=key)["Tags"] == tags("New", "Team")
     assert NATIVE.ok("GET", f"keys/{key}")["tags"] == {"New": "A b", "Team": "A b"}
     assert error(kms.create_key, Tags=tags("A", "A")) == "Tag"
-    assert error(kms.tag_resource, KeyId=key, Tags=tags(*map(str, range(49)))) == "LimitExceeded"
+    assert error(kms.tag_resource, KeyId=key, Tags=tags(*map(str, range(49)))) == "Tag"
+    assert error(kms.create_key, Tags=tags(*map(str, range(51)))) == "Tag"
 
 
 def test_policies_and_grants(kms, key):

@@ -163,7 +163,7 @@ impl RequestContext {
     /// The AWS action to look up in the key's AWS policy, if several actions share the request's
     /// permission.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the permissions of all others have one")]
-    pub fn aws_action(&self) -> Option<AwsAction> {
+    pub(crate) fn aws_action(&self) -> Option<AwsAction> {
         match self.action {
             Action::MakeDataKey if self.attributes.omits_secret => {
                 Some(AwsAction::GenerateDataKeyWithoutPlaintext)

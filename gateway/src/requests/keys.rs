@@ -148,6 +148,15 @@ pub struct RotateKey {
     pub name: KeyName,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stage: bool,
+    /// Whether the next automatic rotation keeps its date. This needs state format 6.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_schedule: bool,
+}
+
+impl RotateKey {
+    pub fn new(name: KeyName) -> Self {
+        Self { name, stage: false, keeps_schedule: false }
+    }
 }
 
 impl ServiceRequest for RotateKey {
@@ -166,6 +175,8 @@ impl ServiceRequest for RotateKey {
         let keys = &services.keys;
         if self.stage {
             keys.stage_version(context, &self.name).await
+        } else if self.keeps_schedule {
+            keys.rotate_on_demand(context, &self.name).await
         } else {
             keys.rotate_key(context, &self.name).await
         }

@@ -84,11 +84,6 @@ impl KeyService {
             decrypt_failures: Arc::default(),
         }
     }
-
-    fn has_format_6(&self) -> Result<bool, Error> {
-        let cluster = self.local.read(|view| model::view::cluster(view))?;
-        Ok(cluster.is_some_and(|cluster| cluster.format >= model::FORMAT_6))
-    }
 }
 
 /// Loads a key from the request's namespace, with any activation or expiry date that has passed

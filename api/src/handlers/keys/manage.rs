@@ -174,7 +174,9 @@ pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) 
 pub(crate) async fn rotate(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let wire::RotateKey { stage } = call.json_or_default()?;
     let name = call.key_name()?;
-    change_reply(dispatcher.dispatch(&call.request, &RotateKey { name, stage }).await)
+    change_reply(
+        dispatcher.dispatch(&call.request, &RotateKey { stage, ..RotateKey::new(name) }).await,
+    )
 }
 
 pub(crate) async fn set_primary(

@@ -115,7 +115,7 @@ pub(crate) async fn delete(call: &Call<'_>) -> HandlerResult {
 
 pub(crate) async fn rotate(call: &Call<'_>) -> HandlerResult {
     let named = call.named_key().await?;
-    let rotated = call.dispatch(&RotateKey { name: named.name.clone(), stage: false }).await;
+    let rotated = call.dispatch(&RotateKey::new(named.name.clone())).await;
     changed(call, rotated.map_err(|it| named.context(KeyOperation::Rotate).explain(it))?.value.key)
         .await
 }

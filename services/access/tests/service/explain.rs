@@ -166,8 +166,7 @@ fn a_policy_test_reports_the_recorded_calls_that_a_draft_would_change() {
         single(result).unwrap();
         leaf.unwrap()
     });
-    let (result, rotation) =
-        bob.send_audited(&requests::RotateKey { name: key_name("k"), stage: false });
+    let (result, rotation) = bob.send_audited(&requests::RotateKey::new(key_name("k")));
     result.assert_code("forbidden");
     ann.in_namespace("b").encrypt("k").assert_code("forbidden");
 

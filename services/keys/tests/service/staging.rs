@@ -26,7 +26,8 @@ fn each_item_signs_with_its_version_if_that_version_may_sign() {
     root.create_key(published_key()).unwrap();
     root.rotate("k").unwrap();
     root.rotate("k").unwrap();
-    root.send(&requests::RotateKey { name: key_name("k"), stage: true }).unwrap();
+    root.send(&requests::RotateKey { stage: true, ..requests::RotateKey::new(key_name("k")) })
+        .unwrap();
     root.transition_version("k", 1, Operation::Suspend).unwrap();
 
     let items = [None, Some(1), Some(2), Some(4), Some(5)]
@@ -70,7 +71,8 @@ fn a_compromised_staged_version_is_not_promoted() {
     let node = start_node();
     let root = node.root();
     root.create_key(NewKey { rotation_period: Some(DAY), ..published_key() }).unwrap();
-    root.send(&requests::RotateKey { name: key_name("k"), stage: true }).unwrap();
+    root.send(&requests::RotateKey { stage: true, ..requests::RotateKey::new(key_name("k")) })
+        .unwrap();
     root.transition_version("k", 2, Operation::Compromise).unwrap();
     node.advance(DAY);
     wait_until("another version is primary", &|| primary_and_latest(&root) == (3, 3));

@@ -17,13 +17,16 @@ impl KeyService {
         request: &mut RequestContext,
         name: &KeyName,
     ) -> Result<ChangeResponse<KeyDetails>, Error> {
-        // A rotation through AWS's API does not postpone the next automatic one.
-        if request.aws_action().is_some() && self.has_format_6()? {
-            return self
-                .add_version(request, name, |rotation| RotateOnDemand(rotation).into())
-                .await;
-        }
         self.add_version(request, name, KeyChange::from).await
+    }
+
+    /// Like [`Self::rotate_key`], but does not postpone the next automatic rotation.
+    pub async fn rotate_on_demand(
+        &self,
+        request: &mut RequestContext,
+        name: &KeyName,
+    ) -> Result<ChangeResponse<KeyDetails>, Error> {
+        self.add_version(request, name, |rotation| RotateOnDemand(rotation).into()).await
     }
 
     /// Adds a key version without making it the primary version, so that verifiers can fetch its
