@@ -173,7 +173,7 @@ def test_every_operation_has_a_generator(walk):
     native = {name for name in routes() if not name.endswith("_in_namespace")}
     assert native - {"tail_audit"} == set(native_generators())
     vault = set()
-    for mount in ["auth", "auth/approle", "auth/jwt", "auth/kubernetes", "secret", "sys", "transit"]:
+    for mount in ["auth", "secret", "sys", "transit"]:
         listing = Vault(ROOT_TOKEN, "default").send(f"Read {mount}?help=1").checked().json["help"].split("\n\n", 1)[1]
         vault |= {line for line in listing.splitlines() if not line.startswith(" ")}
     assert vault == set(generators.VAULT)

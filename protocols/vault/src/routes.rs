@@ -318,23 +318,25 @@ fn below<'a>(path: &'a str, mount: &str) -> Option<&'a str> {
     if rest.is_empty() { Some(rest) } else { rest.strip_prefix('/') }
 }
 
-impl<'a> Location<'a> {
-    pub(crate) fn table(&self) -> &'static [Route] {
-        match self.engine {
-            Engine::System => SYS,
-            Engine::Auth => AUTH,
-            Engine::Login(AuthMethod::AppRole) => APPROLE,
-            Engine::Login(AuthMethod::Jwt) => JWT,
-            Engine::Login(AuthMethod::Kubernetes) => KUBERNETES,
-            Engine::Transit => TRANSIT,
-            Engine::Kv => KV,
+impl Engine {
+    pub(crate) fn table(self) -> &'static [Route] {
+        match self {
+            Self::System => SYS,
+            Self::Auth => AUTH,
+            Self::Login(AuthMethod::AppRole) => APPROLE,
+            Self::Login(AuthMethod::Jwt) => JWT,
+            Self::Login(AuthMethod::Kubernetes) => KUBERNETES,
+            Self::Transit => TRANSIT,
+            Self::Kv => KV,
         }
     }
+}
 
+impl<'a> Location<'a> {
     /// The routes of this path, one for each verb that it supports.
     pub(crate) fn routes(&self) -> impl Iterator<Item = MatchedRoute<'a>> + use<'a> {
         let path = self.rest.strip_suffix('/').unwrap_or(self.rest);
-        self.table().iter().filter_map(move |route| {
+        self.engine.table().iter().filter_map(move |route| {
             Some(MatchedRoute { route, parameters: parameters(route.pattern, path)? })
         })
     }

@@ -188,7 +188,7 @@ impl Server {
         });
         let Some(matched) = matched else {
             self.gateway.dispatcher().dispatch(&request, &Authenticate {}).await?;
-            return Ok(sys::help(location));
+            return Ok(sys::help(location, &self.options.mounts));
         };
         // Most handlers may dispatch a request that only upgraded clusters know.
         let is_upgraded = self.gateway.dispatcher().has_format(model::FORMAT_6);

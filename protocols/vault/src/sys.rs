@@ -12,7 +12,7 @@ use serde_json::json;
 use crate::call::{Call, HandlerResult, query};
 use crate::error::VaultError;
 use crate::reply::Reply;
-use crate::routes::{Endpoint, Engine, Location};
+use crate::routes::{Endpoint, Engine, Location, Mounts, Route};
 
 /// Clients decide by this version which features to use.
 const VERSION: &str = concat!("1.17.0+strongroom.", env!("CARGO_PKG_VERSION"));
@@ -119,18 +119,23 @@ pub(crate) fn mount_type(engine: Engine) -> &'static str {
 }
 
 /// Lists the operations of a path with their fields, or all of its mount if it has none.
-pub(crate) fn help(location: &Location<'_>) -> Reply {
-    let mut routes: Vec<_> = location.routes().map(|it| it.route).collect();
-    if routes.is_empty() {
-        routes.extend(location.table());
-    }
-    let describe = |route: &&crate::routes::Route| {
+pub(crate) fn help(location: &Location<'_>, mounts: &Mounts) -> Reply {
+    let describe = |mount: &str, route: &Route| {
         let path = route.pattern.replace("{}", "<name>").replace("/[]", "[/<option>]");
-        format!("{:?} {}/{path}\n    {}", route.verb, location.mount, route.fields)
-            .trim_end()
-            .to_owned()
+        format!("{:?} {mount}/{path}\n    {}", route.verb, route.fields).trim_end().to_owned()
     };
-    let lines: Vec<_> = routes.iter().map(describe).collect();
+    let mount = match location.engine {
+        Engine::Login(_) => format!("auth/{}", location.mount),
+        Engine::System | Engine::Auth | Engine::Transit | Engine::Kv => location.mount.to_owned(),
+    };
+    let mut lines: Vec<_> = location.routes().map(|found| describe(&mount, found.route)).collect();
+    if lines.is_empty() {
+        lines.extend(location.engine.table().iter().map(|route| describe(&mount, route)));
+        for (name, method) in mounts.auth_mounts().filter(|_| location.engine == Engine::Auth) {
+            let logins = Engine::Login(method).table().iter();
+            lines.extend(logins.map(|route| describe(&format!("auth/{name}"), route)));
+        }
+    }
     let help = format!("Strongroom serves these operations and fields:\n\n{}", lines.join("\n"));
     Reply::without_envelope(StatusCode::OK, json!({ "help": help, "see_also": null }))
 }
