@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, keywrap, padding, serialization
+from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.asymmetric import padding as rsa_padding
-from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
@@ -222,6 +222,22 @@ def test_sign_and_verify(client):
         reference.verify(signature, b"message", scheme, hashes.SHA256())
         verdicts = [client.signature_verify(it, signature, public, parameters).name for it in (b"message", b"other")]
         assert verdicts == ["VALID", "INVALID"]
+    long_salt = rsa_padding.PSS(rsa_padding.MGF1(hashes.SHA256()), rsa_padding.PSS.MAX_LENGTH)
+    signature = loaded.sign(b"message", long_salt, hashes.SHA256())
+    parameters["padding_method"] = enums.PaddingMethod.PSS
+    assert client.signature_verify(b"message", signature, public, parameters).name == "VALID"
+
+
+@with_cryptography
+@pytest.mark.parametrize("curve", [ec.SECP256R1(), ec.SECP256K1()])
+def test_register_takes_the_curve_from_the_key(client, curve):
+    key = ec.generate_private_key(curve)
+    pkcs8 = key.private_bytes(DER, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    given = objects.PrivateKey(Algorithm.ECDSA, 256, pkcs8, enums.KeyFormatType.PKCS_8, [Mask.SIGN], new_name())
+    uid = client.register(given)
+    client.activate(uid)
+    parameters = {"cryptographic_algorithm": Algorithm.ECDSA, "hashing_algorithm": enums.HashingAlgorithm.SHA_256}
+    key.public_key().verify(client.sign(b"message", uid, parameters), b"message", ec.ECDSA(hashes.SHA256()))
 
 
 @with_cryptography

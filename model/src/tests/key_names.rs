@@ -1,7 +1,8 @@
-//! Tests of released key names and of rotation on demand, which state format 6 added.
+//! Tests of what state format 6 added to keys: released names, rotation on demand, and Vault's results.
 
-use model_types::{KeyName, State, Version};
+use model_types::{Action, KeyName, State, Version};
 
+use super::audit::{attribution, audited, encrypt_batch};
 use super::aws::grants;
 use super::changes::*;
 use super::lifecycle::backup;
@@ -131,4 +132,28 @@ fn only_a_new_period_or_an_ordinary_rotation_restarts_the_schedule() {
     assert_eq!(replica.key("r").rotates_at(), due);
     replica.expect_ok(rotate("r", 2));
     assert!(replica.key("r").rotates_at() > due);
+}
+
+#[test]
+fn only_versions_added_in_format_6_follow_vault() {
+    let mut replica = audited();
+    replica.expect_ok(SwitchFormat { to: 6 });
+    assert!(!replica.key("k").follows_vault(V1));
+    replica.expect_ok(rotate("k", 1));
+    assert_eq!([V1, Version(2)].map(|it| replica.key("k").follows_vault(it)), [false, true]);
+}
+
+#[test]
+fn an_encryption_key_is_left_to_its_owner_once_it_has_made_an_hmac() {
+    let mut replica = audited();
+    replica.expect_ok(SwitchFormat { to: 6 });
+    let revision = replica.key("k").revision;
+    for (number, action) in [Action::Encrypt, Action::Mac].into_iter().enumerate() {
+        let mut batch = encrypt_batch(&replica, &[]);
+        batch.uses[0].operation.0 = id(number as u64);
+        batch.uses[0].attribution = attribution(action);
+        replica.expect_ok(batch);
+        assert_eq!(replica.key("k").is_left_to_owner(), action == Action::Mac);
+    }
+    assert_eq!(replica.key("k").revision, revision);
 }

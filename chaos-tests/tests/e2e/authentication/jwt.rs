@@ -74,7 +74,7 @@ async fn invalid_jwts_get_the_same_error_from_every_node(fixture: &AuthFixture) 
 
 fn wrong_claims(key: &Signer, unknown: &str, partner: &Signer) -> Cases {
     let now = now();
-    let many_groups: Vec<_> = (0..65).map(|number| format!("g{number}")).collect();
+    let many_groups: Vec<_> = (0..1_025).map(|number| format!("g{number}")).collect();
     let changes = [
         ("an unknown issuer", json!({"iss": unknown})),
         ("the issuer with a slash added", json!({"iss": format!("{}/", key.url)})),
@@ -92,7 +92,7 @@ fn wrong_claims(key: &Signer, unknown: &str, partner: &Signer) -> Cases {
         ("no subject", json!({"sub": null})),
         ("an empty subject", json!({"sub": ""})),
         ("a subject of two lines", json!({"sub": "alice\nbob"})),
-        ("65 groups", json!({"groups": many_groups})),
+        ("1,025 groups", json!({"groups": many_groups})),
         ("more than 16 KiB", json!({"padding": "x".repeat(12_400)})),
     ];
     changes

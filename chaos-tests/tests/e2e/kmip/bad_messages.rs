@@ -46,10 +46,10 @@ async fn an_invalid_request_leaves_the_connection_usable() {
     let cluster = one_node(Minting::Open).await;
     let mut client = TestClient::new(&cluster, 0).await;
     let continuation = |option| vec![tag::BATCH_ERROR_CONTINUATION_OPTION.enumeration(option)];
-    let (missing, hash) = (get(Some("unknown")), Operation(0x27, Vec::new()));
-    let opaque = [tag::OPAQUE_DATA_TYPE.enumeration(1), tag::OPAQUE_DATA_VALUE.bytes(&[1; 3073])];
+    let (missing, seed_rng) = (get(Some("unknown")), Operation(0x26, Vec::new()));
+    let opaque = [tag::OPAQUE_DATA_TYPE.enumeration(1), tag::OPAQUE_DATA_VALUE.bytes(&[1; 16_385])];
     let too_large = register(object_type::OPAQUE_OBJECT, tag::OPAQUE_OBJECT.structure(opaque), []);
-    let long = create([attribute("x-a", Value::Text("a".repeat(4096)))]);
+    let long = create([attribute("x-a", Value::Text("a".repeat(16_384)))]);
     let cases = [
         ((1, 4), vec![], vec![missing.clone(), create([])], vec![Some(0x01)]),
         (
@@ -67,7 +67,7 @@ async fn an_invalid_request_leaves_the_connection_usable() {
         ),
         ((1, 4), vec![tag::MAXIMUM_RESPONSE_SIZE.integer(64)], vec![locate([])], vec![Some(0x02)]),
         ((3, 0), vec![], vec![create([])], vec![Some(INVALID_MESSAGE)]),
-        ((1, 4), vec![], vec![hash], vec![Some(0x05)]),
+        ((1, 4), vec![], vec![seed_rng], vec![Some(0x05)]),
         ((1, 4), vec![], vec![too_large], vec![Some(INVALID_FIELD)]),
         ((1, 4), vec![], vec![long], vec![Some(INVALID_FIELD)]),
     ];

@@ -41,14 +41,14 @@ async fn an_rsa_certificate_serves_appliances_and_failed_handshakes_are_logged()
     );
     let file = |name: &str| cluster.folder().join(name).display().to_string();
     let own =
-        format!("[kmip]\ncertificate = {:?}\nkey = {:?}\n", file("server.pem"), file("server.key"));
+        format!("[kmip]\ncertificate = {:?}\nkey = {:?}", file("server.pem"), file("server.key"));
     cluster.reconfigure(0, |config| config).await;
     assert!(shell(&cluster, &connect).contains("handshake failure"));
     let log = cluster.log_since_restart(0);
     let is_logged = || fs::read_to_string(&log).unwrap().contains("handshake failed");
     until("the failure is logged", Duration::from_mins(1), is_logged).await;
 
-    cluster.reconfigure(0, |config| config.replace("[kmip]\n", &own)).await;
+    cluster.reconfigure(0, |config| config.replace("[kmip]", &own)).await;
     let printed = shell(&cluster, &connect);
     assert!(printed.contains("Cipher is ECDHE-RSA-AES256-GCM-SHA384"), "{printed}");
 }

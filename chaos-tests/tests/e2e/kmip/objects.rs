@@ -1,11 +1,12 @@
 //! What databases and appliances expect of Locate, Register and attributes.
 
 use chaos_tests::kmip::requests::{
-    Operation, attribute, get, key_block, key_kind, locate, name, on, register,
+    ENCRYPT_DECRYPT, Operation, activate, attribute, get, key_block, key_kind, locate, name, on,
+    register, usage_mask,
 };
 use chaos_tests::kmip::{self};
 use serde_json::json;
-use ttlv::enums::{algorithm, hash, key_format, object_type, operation};
+use ttlv::enums::{algorithm, hash, key_format, object_type, operation, padding};
 use ttlv::tag::{self, Tag};
 use ttlv::{Item, Value};
 use wire::Minting;
@@ -125,4 +126,35 @@ async fn objects_and_attributes_come_back_as_they_were_given() {
     assert_eq!(kmip::bytes(&hashed, tag::DATA).unwrap(), crypto::sha256(b"a"));
     let draw = Operation(operation::RNG_RETRIEVE, vec![tag::DATA_LENGTH.integer(33)]);
     assert_eq!(kmip::bytes(&client.ok(draw).await, tag::DATA).unwrap().len(), 33);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn oaep_takes_a_label_and_another_hash_for_the_mask() {
+    let cluster = one_node(Minting::Open).await;
+    let mut client = TestClient::new(&cluster, 0).await;
+    let common = key_kind(algorithm::RSA, 2_048).into_iter().chain([usage_mask(ENCRYPT_DECRYPT)]);
+    let template = vec![tag::COMMON_TEMPLATE_ATTRIBUTE.structure(common)];
+    let pair = client.ok(Operation(operation::CREATE_KEY_PAIR, template)).await;
+    let [public, private] = [tag::PUBLIC_KEY_UNIQUE_IDENTIFIER, tag::PRIVATE_KEY_UNIQUE_IDENTIFIER]
+        .map(|tag| kmip::text(&pair, tag));
+    for id in [public, private] {
+        client.ok(activate(id)).await;
+    }
+    let fields = |label: &[u8], mask_hash, data: &[u8]| {
+        let parameters = tag::CRYPTOGRAPHIC_PARAMETERS.structure([
+            tag::PADDING_METHOD.enumeration(padding::OAEP),
+            tag::HASHING_ALGORITHM.enumeration(hash::SHA256),
+            tag::MASK_GENERATOR_HASHING_ALGORITHM.enumeration(mask_hash),
+            tag::P_SOURCE.bytes(label),
+        ]);
+        [parameters, tag::DATA.bytes(data)]
+    };
+    let encrypted = client.ok(on(operation::ENCRYPT, public, fields(b"a", hash::SHA1, b"x"))).await;
+    let ciphertext = kmip::bytes(&encrypted, tag::DATA).unwrap();
+    let decrypt =
+        |label, mask_hash| on(operation::DECRYPT, private, fields(label, mask_hash, ciphertext));
+    assert_eq!(kmip::bytes(&client.ok(decrypt(b"a", hash::SHA1)).await, tag::DATA).unwrap(), b"x");
+    for wrong in [decrypt(b"b", hash::SHA1), decrypt(b"a", hash::SHA256)] {
+        assert_eq!(client.reason(wrong).await, 0x0A, "Cryptographic Failure");
+    }
 }

@@ -142,8 +142,8 @@ async fn a_login_gives_a_session_with_the_roles_of_its_principal() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_configured_mount_serves_logins_and_selects_its_issuer() {
     let mut cluster = one_node(Minting::Open).await;
-    let mounts = "[vault]\napprole_mounts = [\"prod/approle\"]\njwt_mounts = [\"gitlab\"]\n";
-    cluster.reconfigure(0, |config| config.replace("[vault]\n", mounts)).await;
+    let mounts = "[vault]\napprole_mounts = [\"prod/approle\"]\njwt_mounts = [\"gitlab\"]";
+    cluster.reconfigure(0, |config| config.replace("[vault]", mounts)).await;
     let (root, vault) = (TestCaller::root(&cluster), VaultCaller::root(&cluster, 0));
     let gitlab = Signer::es256("https://gitlab.example");
     let corp = Signer::es256("https://corp.example");

@@ -48,10 +48,13 @@ async fn one_key_works_in_both_apis_and_is_revoked_in_both_at_once() {
             .ok(&format!("PUT transit/keys/{name}/config"), json!({"deletion_allowed": true}))
             .await;
         vault.ok(&format!("DELETE transit/keys/{name}"), Value::Null).await;
-        native.send(&on_key("decrypt"), body).await.assert_code("wrong_state");
+        native.send(&on_key("decrypt"), body.clone()).await.assert_code("wrong_state");
+        assert_eq!(vault.outcome(&decrypt, body.clone()).await, "400 encryption key not found");
+        // As in Vault, this creates another key of the same name.
+        vault.ok(&encrypt, json!({"plaintext": DATA})).await;
         assert_eq!(
-            vault.outcome(&encrypt, json!({"plaintext": DATA})).await,
-            "400 encryption key not found"
+            vault.outcome(&decrypt, body).await,
+            "400 cipher: message authentication failed"
         );
     }
 }

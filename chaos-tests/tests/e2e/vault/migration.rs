@@ -1,22 +1,26 @@
 //! Migrates backups that the test writes itself. `test_migration.py` uses a real Vault.
 
 use std::fs;
+use std::sync::LazyLock;
 
 use chaos_tests::dev_cluster::DevCluster;
 use serde_json::{Value, json};
-use wire::{Bytes64, Minting};
+use wire::{Bytes64, Minting, Time};
 
 use super::{DATA, VaultCaller};
 use crate::e2e::support::audit::run_cli;
 use crate::e2e::support::callers::{TestCaller, one_node, text};
 
+/// When Vault created each version, in Unix time: within its rotation period, but not just now.
+static CREATED_AT: LazyLock<u64> = LazyLock::new(|| Time::now().0 / 1_000 - 600);
+
 /// A backup of a convergent key whose versions before `first` are trimmed. `salt` changes the material.
 fn backup(first: u8, latest: u8, salt: u8) -> String {
-    let entry = |version: u8| json!({"key": Bytes64(vec![version ^ salt; 32]), "hmac_key": Bytes64(vec![version; 32]), "convergent_version": 3});
+    let entry = |version: u8| json!({"key": Bytes64(vec![version ^ salt; 32]), "hmac_key": Bytes64(vec![version; 32]), "convergent_version": 3, "creation_time": *CREATED_AT});
     let policy = json!({
         "name": "k", "type": 0, "derived": true, "kdf": 1, "convergent_encryption": true, "latest_version": latest,
         "keys": {latest.to_string(): entry(latest)}, "archive_min_version": first, "min_available_version": first,
-        "min_decryption_version": first, "auto_rotate_period": 3_600_000_000_000_u64,
+        "min_decryption_version": first, "auto_rotate_period": 3_600_000_000_000_u64, "deletion_allowed": true,
     });
     let archive: Vec<_> = (first..=latest).map(entry).collect();
     Bytes64(json!({"policy": policy, "archived_keys": {"keys": archive}}).to_string().into())
@@ -76,8 +80,12 @@ async fn a_repeat_follows_trimming_and_keeps_stricter_settings() {
     vault.ok("DELETE transit/keys/k", Value::Null).await;
     migrate(&cluster, backup(1, 3, 0), "", 0);
 
-    vault.ok("PUT transit/keys/k/config", json!({"min_decryption_version": 3})).await;
+    let stricter = json!({"min_decryption_version": 3, "deletion_allowed": false});
+    vault.ok("PUT transit/keys/k/config", stricter).await;
     migrate(&cluster, backup(2, 3, 0), " --finish", 0);
+    let native = cluster.client().key("k").await.unwrap();
+    assert!(native.deletion_protection);
+    assert_eq!(native.rotation.unwrap().next_at, Time((*CREATED_AT + 3_600) * 1_000));
     let key = &vault.ok("GET transit/keys/k", Value::Null).await["data"];
     assert_eq!([&key["min_available_version"], &key["min_decryption_version"]], [2, 3]);
     let lowered = vault.outcome("PUT transit/keys/k/config", json!({"min_decryption_version": 1}));
