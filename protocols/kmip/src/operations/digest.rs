@@ -41,16 +41,12 @@ pub(super) async fn digest_of(
             Err(failure) => return Err(failure),
         }
     };
-    Ok(Some(Attribute::standard(
-        tag::DIGEST.structure(
-            [tag::HASHING_ALGORITHM.enumeration(hash::SHA256), tag::DIGEST_VALUE.bytes(&digest)]
-                .into_iter()
-                .chain(
-                    (session.version >= crate::version::V1_1)
-                        .then(|| tag::KEY_FORMAT_TYPE.enumeration(format)),
-                ),
-        ),
-    )))
+    Ok(Some(Attribute::standard(tag::DIGEST.structure([
+        tag::HASHING_ALGORITHM.enumeration(hash::SHA256),
+        tag::DIGEST_VALUE.bytes(&digest),
+        // KMIP 1.1 added this field, but PyKMIP demands it in 1.0 too.
+        tag::KEY_FORMAT_TYPE.enumeration(format),
+    ]))))
 }
 
 pub(super) fn has_digest(session: &Session<'_>, object: &KeyObject) -> bool {
