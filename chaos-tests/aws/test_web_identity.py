@@ -41,7 +41,8 @@ def role(tmp_path_factory):
     keys.write_text(json.dumps({"keys": [public]}))
     options = ["--audience", "strongroom", "--subject-type", "service", "--groups-claim", "groups"]
     strongroom("issuer", "put", "ci", "--url", URL, "--keys-file", keys, *options)
-    return f"arn:aws:iam::{connect(service='sts').get_caller_identity()['Account']}:role/any"
+    account = json.loads(strongroom("namespace", "show", "default", "-o", "json"))["aws_account_id"]
+    return f"arn:aws:iam::{account}:role/any"
 
 
 @pytest.fixture

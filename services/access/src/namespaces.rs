@@ -60,7 +60,7 @@ impl AccessService {
         &self,
         request: &mut RequestContext,
     ) -> Result<ReadResponse<messages::Namespace>, Error> {
-        self.read(request, |authz| render_namespace(authz, find_namespace(authz)?)).await
+        self.read(request, |authz| render_namespace(self, authz, find_namespace(authz)?)).await
     }
 
     /// Lists all namespaces if the caller has cluster-wide permission. Other callers see at most
@@ -85,7 +85,7 @@ impl AccessService {
             Ok((
                 namespaces
                     .into_iter()
-                    .map(|it| render_namespace(authz, it))
+                    .map(|it| render_namespace(self, authz, it))
                     .collect::<Result<_, _>>()?,
                 next,
             ))
@@ -149,7 +149,7 @@ impl AccessService {
         &self,
         result: ChangeResponse<NamespaceRecord>,
     ) -> Result<ChangeResponse<messages::Namespace>, Error> {
-        result.try_map(|record| self.local.read(|view| render_namespace(view, record)))
+        result.try_map(|record| self.local.read(|view| render_namespace(self, view, record)))
     }
 }
 
@@ -209,6 +209,7 @@ fn patch_quotas(quotas: Quotas, patch: &Patch<messages::QuotasPatch>) -> Quotas 
 }
 
 fn render_namespace(
+    service: &AccessService,
     records: &dyn Records,
     record: NamespaceRecord,
 ) -> Result<messages::Namespace, Error> {
@@ -229,6 +230,7 @@ fn render_namespace(
     } = record.quotas;
     let is_frozen = record.state == NamespaceState::Frozen;
     Ok(messages::Namespace {
+        aws_account_id: Some(service.aws_account(&record.name).to_string()),
         name: record.name.into(),
         state: if is_frozen {
             values::NamespaceState::Frozen

@@ -177,6 +177,7 @@ fn page(namespace: &Namespace) -> Page {
         ("labels", labels(namespace)),
         ("created", namespace.created_at.to_string()),
         ("revision", namespace.revision.to_string()),
+        ("AWS account", or_dash(namespace.aws_account_id.as_ref())),
     ])
     .and(rows(["QUOTA", "USED", "LIMIT"], QUOTAS.map(row)))
 }

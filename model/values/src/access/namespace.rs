@@ -103,6 +103,9 @@ pub struct Namespace {
     pub counts: NamespaceCounts,
     pub created_at: Time,
     pub revision: u64,
+    /// The account that stands for this namespace in the ARNs of the AWS KMS API.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub aws_account_id: Option<String>,
 }
 
 /// The number of resources that count against each quota of a namespace.
