@@ -60,7 +60,8 @@ pub struct Verify {
 
 #[derive(Args, Debug)]
 struct CreateOptions {
-    /// A public key to encrypt for: `age1...`, or raw X25519 in base64; repeat it for each
+    /// A public key to encrypt for: `age1...`, or raw X25519 in base64; repeat it, or separate
+    /// several with commas
     #[arg(long = "recipient", short = 'r', value_name = "KEY")]
     recipients: Vec<String>,
     /// A file with public keys to encrypt for, one per line

@@ -172,7 +172,13 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
             return show::key(global, &client.release_key_name(&name).await?);
         }
         Command::RestoreName { name } => {
-            return show::key(global, &client.restore_key_name(&name).await?);
+            return match client.restore_key_name(&name).await {
+                Ok(key) => show::key(global, &key),
+                Err(error) => match client.key(&name).await.ok().and_then(|key| key.former_name) {
+                    Some(former) => Err(create::with_release_tip(client, &former, error).await),
+                    None => Err(error.into()),
+                },
+            };
         }
         Command::Destroy(destroy) => return destroy.run(client, global).await,
         Command::Update(update) => return update.run(client, global).await,

@@ -93,6 +93,8 @@ fn split_at_slashes(name: &str) -> Result<Option<Vec<String>>, X509Error> {
         let rule = "must separate its parts with commas or with slashes, not with both";
         return Err(X509Error::Attribute { attribute: "the subject", rule });
     }
+    // OpenSSL also accepts a slash at the end.
+    let name = name.strip_suffix('/').filter(|rest| !rest.ends_with('\\')).unwrap_or(name);
     let starts = std::iter::once(0).chain(slashes.iter().map(|at| at + 1));
     let parts = starts
         .zip(slashes.iter().copied().chain([name.len()]))

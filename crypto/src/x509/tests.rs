@@ -153,6 +153,8 @@ fn subject_is_formatted_with_minimal_escapes() {
         (r"CN=a\\,O=b\=c=d", r"CN=a\\,O=b=c=d"),
         ("CN=shop/O=Example", "O=Example,CN=shop"),
         (r"/O=A\/S, Inc./CN=a", r"CN=a,O=A/S\, Inc."),
+        ("/O=b/CN=a/", "CN=a,O=b"),
+        (r"/O=b/CN=a\/", "CN=a/,O=b"),
         ("CN=a/b", "CN=a/b"),
         (r"CN=\c3\A4\2c", r"CN=ä\,"),
         ("CN=a\u{202e}b", r"CN=a\e2\80\aeb"),

@@ -35,7 +35,7 @@ pub struct Csr {
 pub struct CertificateRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub self_signed: Option<SelfSigned>,
-    /// A PEM certificate chain to store with the key version that matches its first certificate.
+    /// A PEM certificate chain to store with the key version that matches its leaf certificate.
     /// Replaces that version's previous chain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pem: Option<String>,

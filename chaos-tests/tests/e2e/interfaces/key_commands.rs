@@ -188,4 +188,17 @@ async fn key_lifecycle_commands_work(fixture: &CliFixture) {
     );
     fixture.run("key destroy orders", 2).await;
     assert_eq!(state("key destroy orders --force").await, "destruction_scheduled");
+
+    let tip = "strongroom key release-name orders";
+    assert!(fixture.run("key create orders", 2).await.contains(tip));
+    let old = fixture.run_json("key release-name orders").await;
+    let renamed = format!("deleted-{}", old["id"].as_str().expect("text"));
+    fixture.run("key create orders", 0).await;
+    fixture.run(&format!("key cancel-destruction {renamed}"), 0).await;
+    let restore = format!("key restore-name {renamed}");
+    assert!(!fixture.run(&restore, 2).await.contains(tip), "the new key is in use");
+    fixture.run("key destroy orders --force", 0).await;
+    assert!(fixture.run(&restore, 2).await.contains(tip));
+    fixture.run("key release-name orders", 0).await;
+    assert_eq!(fixture.run_json(&restore).await["name"], "orders");
 }

@@ -12,10 +12,11 @@ use crate::{CliError, GlobalOptions, input::source, input::user_file};
 pub struct Csr {
     /// The name of the key
     name: String,
-    /// The subject, such as `CN=shop,O=Example`
+    /// The subject, such as `CN=shop,O=Example` or `/O=Example/CN=shop`
     #[arg(long)]
     subject: String,
-    /// An alternative name that begins with `dns:`, `ip:`, `uri:` or `email:`; repeat it for each
+    /// An alternative name that begins with `dns:`, `ip:`, `uri:` or `email:`; repeat it, or
+    /// separate several with commas
     #[arg(long, value_name = "NAME")]
     san: Vec<String>,
 }
@@ -27,17 +28,19 @@ pub struct Certificate {
     /// Print the chain stored for this version; default: the primary version
     #[arg(long, value_name = "NUMBER", conflicts_with_all = ["store", "self_signed"])]
     version: Option<u32>,
-    /// Store the chain in this PEM file, under the key version that matches its first certificate;
+    /// Store the chain in this PEM file, under the key version that matches its leaf certificate;
     /// `-` for stdin
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "self_signed")]
     store: Option<PathBuf>,
     /// Print a new self-signed certificate that is valid this long; it is not stored
     #[arg(long, value_name = "DURATION", requires = "subject")]
     self_signed: Option<Span>,
-    /// The subject of the self-signed certificate, such as `CN=shop,O=Example`
+    /// The subject of the self-signed certificate, such as `CN=shop,O=Example` or
+    /// `/O=Example/CN=shop`
     #[arg(long, requires = "self_signed")]
     subject: Option<String>,
-    /// A subject alternative name that begins with `dns:`, `ip:`, `uri:` or `email:`; repeatable
+    /// A subject alternative name that begins with `dns:`, `ip:`, `uri:` or `email:`; repeat it,
+    /// or separate several with commas
     #[arg(long, value_name = "NAME", requires = "self_signed")]
     san: Vec<String>,
     /// Make the self-signed certificate a CA certificate

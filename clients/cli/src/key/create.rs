@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::{Args, ValueHint};
 use client::Client;
 use wire::{
-    Algorithm, CreateKey, Export, Key, KeyDerivation, Limits, Origin, Protection, Purpose,
-    RotationRequest, Span, Time,
+    Algorithm, Code, CreateKey, Export, Key, KeyDerivation, KeyState, Limits, Origin, Protection,
+    Purpose, RotationRequest, Span, Time,
 };
 
 use crate::CliError;
@@ -81,11 +81,30 @@ pub struct Create {
     destruction_unused_for: Option<Span>,
 }
 
+/// Suggests releasing `name` if a request failed because a deleted key still has that name.
+pub(super) async fn with_release_tip(
+    client: &Client,
+    name: &str,
+    error: client::Error,
+) -> CliError {
+    let is_deleted = error.code() == Some(Code::AlreadyExists)
+        && client.key(name).await.is_ok_and(|key| {
+            matches!(key.state, KeyState::DestructionScheduled | KeyState::Destroyed)
+        });
+    let tip =
+        format!("that key is deleted: free its name with `strongroom key release-name {name}`");
+    CliError::from(error).with_tip(|_| is_deleted.then_some(tip))
+}
+
 impl Create {
     pub(super) async fn run(self, client: &Client) -> Result<Key, CliError> {
         let derivation = self.derivation.unwrap_or_default();
         let Some(file) = &self.public_key else {
-            return Ok(client.create_derived_key(&self.body(), derivation).await?);
+            let body = self.body();
+            return match client.create_derived_key(&body, derivation).await {
+                Ok(key) => Ok(key),
+                Err(error) => Err(with_release_tip(client, &body.name, error).await),
+            };
         };
         // Checked here too, so that a private key is never sent by mistake.
         let text = files::text(files::read(file).map_err(CliError::unreadable)?).ok();

@@ -17,7 +17,7 @@ impl Client {
         self.value(key_operation(key, "/certificates", &body))
     }
 
-    /// Stores a certificate chain with the key version that matches its first certificate.
+    /// Stores a certificate chain with the key version that matches its leaf certificate.
     pub fn store_certificate(&self, key: &str, pem: String) -> Call<'_, Certificate> {
         let body = CertificateRequest { self_signed: None, pem: Some(pem) };
         self.value(self.post_request(key_path(key, "/certificates"), &body))
