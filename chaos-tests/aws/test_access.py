@@ -183,7 +183,7 @@ def test_conditions(kms, key, condition, allowed, denied):
 
 
 @pytest.mark.parametrize(
-    ("operator", "name", "value", "holds"),
+    "case",
     [
         ("Bool", "aws:SecureTransport", "true", True),
         ("Bool", "aws:SecureTransport", False, False),
@@ -201,7 +201,8 @@ def test_conditions(kms, key, condition, allowed, denied):
         ("ArnNotEquals", "aws:PrincipalArn", "OTHER", True),
     ],
 )
-def test_a_condition_decides_an_allow_and_a_deny(kms, key, operator, name, value, holds):
+def test_a_condition_decides_an_allow_and_a_deny(kms, key, case):
+    operator, name, value, holds = case
     app, other = access_key("--no-role"), connect(service="sts").get_caller_identity()["Arn"]
     value = {"ACCOUNT": key.split(":")[4], "CALLER": app["arn"], "OTHER": other}.get(value, value)
     allow = {"Principal": {"AWS": app["arn"]}, "Action": "kms:Encrypt"}

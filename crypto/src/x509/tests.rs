@@ -233,7 +233,7 @@ fn a_list_of_alternative_names_is_split_before_each_prefix() {
 #[test]
 fn openssl_chains_are_reordered_to_start_at_their_leaf() {
     let [root_key, leaf_key] =
-        [(); 2].map(|()| TempFile::with_content(&openssl("genpkey -algorithm ED25519", b"")));
+        [(); 2].map(|()| TempFile::with_content(openssl("genpkey -algorithm ED25519", b"")));
     let root = openssl_text(&format!("req -x509 -key {root_key} -subj /CN=root"), "");
     let root_file = TempFile::with_content(root.as_bytes());
     let issue =

@@ -47,7 +47,8 @@ async fn an_invalid_request_leaves_the_connection_usable() {
     let mut client = TestClient::new(&cluster, 0).await;
     let continuation = |option| vec![tag::BATCH_ERROR_CONTINUATION_OPTION.enumeration(option)];
     let (missing, seed_rng) = (get(Some("unknown")), Operation(0x26, Vec::new()));
-    let opaque = [tag::OPAQUE_DATA_TYPE.enumeration(1), tag::OPAQUE_DATA_VALUE.bytes(&[1; 16_385])];
+    let opaque =
+        [tag::OPAQUE_DATA_TYPE.enumeration(1), tag::OPAQUE_DATA_VALUE.bytes(&vec![1; 16_385])];
     let too_large = register(object_type::OPAQUE_OBJECT, tag::OPAQUE_OBJECT.structure(opaque), []);
     let long = create([attribute("x-a", Value::Text("a".repeat(16_384)))]);
     let cases = [
