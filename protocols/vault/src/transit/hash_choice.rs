@@ -65,8 +65,13 @@ impl HashChoice {
         call.gateway.dispatcher().wait_until_current(&call.request).await?;
         let named = call.named_key().await?;
         let version = version.or(named.key.as_ref().map(|key| key.primary));
-        let is_old =
-            named.key.as_ref().zip(version).is_some_and(|(key, it)| !key.follows_vault(it));
+        let is_old = reads_either_field(&named, version);
         Ok((named, version, if is_old { self.by_either_field } else { self.by_vault }))
     }
+}
+
+/// Whether `version` of the key predates state format 6, and so reads the hash function from either
+/// field. Returns `false` if the key or the version is unknown.
+pub(super) fn reads_either_field(named: &NamedKey, version: Option<Version>) -> bool {
+    named.key.as_ref().zip(version).is_some_and(|(key, version)| !key.follows_vault(version))
 }

@@ -8,7 +8,7 @@ use gateway::{OperationResult, SignItem, Signable, VerifyItem};
 use model_types::{Algorithm, Encoding, Family, HashFunction, SaltLength, Scheme};
 
 use super::batch::{Batch, run, split_versioned, versioned_in};
-use super::hash_choice::HashChoice;
+use super::hash_choice::{HashChoice, reads_either_field};
 use super::tools::hash_function;
 use crate::call::{Call, HandlerResult, NamedKey};
 use crate::error::{KeyOperation, VaultError};
@@ -184,11 +184,7 @@ async fn verify_signatures(call: &Call<'_>, batch: &Batch<'_>) -> HandlerResult 
     // A version from release 0.3 may have signed under either rule, if it was migrated from Vault.
     let is_old = |item: &Fields<'_>| {
         let version = item.text("signature").and_then(|text| Ok(split_versioned(&text, "")?.0));
-        named
-            .key
-            .as_ref()
-            .zip(version.ok())
-            .is_some_and(|(key, version)| !key.follows_vault(version))
+        reads_either_field(&named, version.ok())
     };
     if choice.depends_on_version() && batch.items().iter().any(is_old) {
         let by_old_rule = verify_with(call, batch, &named, &choice.by_either_field).await?;
