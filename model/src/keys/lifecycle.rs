@@ -41,7 +41,7 @@ pub struct KeyLifecycle {
     /// Stored after this struct, whose encoding is fixed by state format 4.
     #[serde(skip)]
     pub transit: TransitProperties,
-    /// Stored after `transit`.
+    /// Serialized separately from this struct, like `transit`, so that older formats keep their bytes.
     #[serde(skip)]
     pub extensions: KeyExtensions,
 }
@@ -50,8 +50,8 @@ pub struct KeyLifecycle {
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct KeyExtensions {
     pub name: NameStatus,
-    /// The first version that was added in state format 6. Where Vault's API gave other results than
-    /// Vault in release 0.3, the versions before this one keep those results.
+    /// The first version that was added in state format 6. Release 0.3 computed some signatures and
+    /// HMACs differently from Vault, and the versions before this one keep doing so.
     pub follows_vault_from: Option<Version>,
     /// Whether the key has made an HMAC through Vault's API, although that is not its purpose.
     pub has_made_hmacs: bool,

@@ -188,8 +188,8 @@ impl AttributeEdit {
             stored.extend(new);
             return Ok(());
         };
-        // The name of a key that was not made through KMIP is shown, but not stored. So is the
-        // Original Creation Date of a generated key.
+        // Some values are computed instead of stored, and so cannot be edited: the name of a key
+        // that was not created through KMIP, and the Original Creation Date of a generated key.
         let at =
             stored.iter().position(|it| attributes::stored::from_stored(it).as_ref() == Some(old));
         let at = at.ok_or_else(|| read_only(&self.name))?;

@@ -21,7 +21,8 @@ pub(super) async fn get_attributes(session: &mut Session<'_>, payload: &Item) ->
     let names = references.map(encoding::parse_reference).collect::<Result<BTreeSet<_>, _>>()?;
     let (object, version) = (session.load(payload).await?, session.version);
     let mut attributes = attributes_of(&object);
-    // Some attributes are withheld for PyKMIP's sake, but it cannot parse this response in any case.
+    // Attributes that PyKMIP cannot parse are normally omitted. It cannot parse an Alternative Name
+    // either, so a response that has one may as well be complete.
     let is_complete = attributes.iter().any(|it| it.item.tag == tag::ALTERNATIVE_NAME);
     let is_wanted = |it: &Attribute| {
         it.exists_in(version)

@@ -60,7 +60,8 @@ pub(crate) async fn show(call: &Call<'_>) -> HandlerResult {
     Ok(Reply::data_and_top_level(tuning))
 }
 
-/// Start-up scripts enable their mounts each time, and expect Vault's error for one that exists.
+/// Rejects a request to enable a mount. For a mount that exists it returns Vault's error, `path is
+/// already in use`, which start-up scripts expect and ignore.
 pub(crate) async fn enable(call: &Call<'_>) -> HandlerResult {
     let mounts = &call.options.mounts;
     let is_auth = call.matched.route.endpoint == Endpoint::EnableAuth;

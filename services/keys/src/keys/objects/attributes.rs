@@ -86,8 +86,8 @@ impl KeyObject {
     }
 
     /// Whether a search should list the key. Databases fetch every key that a general search lists,
-    /// and fail if they cannot. So a foreign key that the caller may only use must be asked for by an
-    /// attribute such as its name.
+    /// and fail if they cannot. So a key that the caller may use, but neither owns nor may fetch, is
+    /// listed only if the search names an attribute.
     fn is_listed(
         &self,
         authz: &AuthorizationContext<'_>,
