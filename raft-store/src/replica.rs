@@ -140,7 +140,7 @@ impl Replica {
                 .iter()
                 .map(|voter_set| voter_set.iter().copied().map(NodeId).collect())
                 .collect(),
-            learners: membership.learner_ids().map(NodeId).collect(),
+            learners: membership.non_write_voter_ids().map(NodeId).collect(),
             replication,
             millis_since_quorum_ack: quorum_ack
                 .map(|millis| u64::try_from(millis).unwrap_or(u64::MAX)),

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use bytes::Bytes;
 use openraft::impls::leader_id_std;
 use openraft::type_config::alias;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -23,15 +24,16 @@ pub(crate) type Vote = alias::VoteOf<TypeConfig>;
 pub(crate) type CommittedLeader = alias::CommittedLeaderIdOf<TypeConfig>;
 pub(crate) type Membership = alias::StoredMembershipOf<TypeConfig>;
 pub(crate) type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
-pub(crate) type Payload = openraft::EntryPayload<Proposal, u64, ()>;
+pub(crate) type Members = openraft::Membership<u64, ()>;
+pub(crate) type Payload = openraft::EntryPayload<Proposal, Members>;
 
 /// An encoded `model::Command`. It is stored and replicated as opaque bytes.
 #[derive(Clone, PartialEq)]
-pub(crate) struct Proposal(pub(crate) Vec<u8>);
+pub(crate) struct Proposal(pub(crate) Bytes);
 
 /// The outcome of applying a log entry (`None` for Raft's internal entries) and the index of its
 /// audit leaf.
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Debug)]
 pub(crate) struct ApplyResult(pub(crate) Option<model::Outcome>, pub(crate) Option<u64>);
 
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
@@ -71,19 +73,19 @@ impl Serialize for Proposal {
 
 impl<'de> Deserialize<'de> for Proposal {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Bytes;
-        impl serde::de::Visitor<'_> for Bytes {
+        struct ProposalVisitor;
+        impl serde::de::Visitor<'_> for ProposalVisitor {
             type Value = Proposal;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("bytes")
             }
             fn visit_bytes<E>(self, bytes: &[u8]) -> Result<Proposal, E> {
-                Ok(Proposal(bytes.to_vec()))
+                Ok(Proposal(Bytes::copy_from_slice(bytes)))
             }
             fn visit_byte_buf<E>(self, bytes: Vec<u8>) -> Result<Proposal, E> {
-                Ok(Proposal(bytes))
+                Ok(Proposal(bytes.into()))
             }
         }
-        deserializer.deserialize_byte_buf(Bytes)
+        deserializer.deserialize_byte_buf(ProposalVisitor)
     }
 }

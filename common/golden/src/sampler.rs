@@ -157,7 +157,7 @@ impl Sampler {
         let location = if owner.is_some() { Vec::new() } else { self.location() };
         self.add_target(location, empty);
         let is_filled = self.is_filled() && self.target.get(self.path.len()) != Some(&empty);
-        // Fill the value anyway if its type has refused to be empty. For example, openraft encodes
+        // Fill the value anyway if its type has refused to be empty. For example, a Raft vote encodes
         // a required node id as an `Option` and rejects `None`.
         is_filled || !self.try_choice(EMPTY)
     }

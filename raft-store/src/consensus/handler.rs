@@ -11,15 +11,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use model_types::NodeId;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::RaftError;
-use openraft::raft::VoteRequest;
+use openraft::raft::{TransferLeaderRequest, VoteRequest};
 use serde::Serialize;
 use tokio::sync::{Mutex, watch};
 use transport::{BoxFuture, Channel, PeerCaller, PeerRejection, Service, UploadBody};
 
 use crate::consensus::leader_contact::LeaderContact;
 use crate::consensus::messages::{
-    LeaderConfirmation, RaftMessage, SnapshotHeader, SnapshotOffer, SnapshotPart,
+    AppendReply, LeaderConfirmation, RaftMessage, SnapshotHeader, SnapshotOffer, SnapshotPart,
+    SnapshotReply, TransferRejection, VoteReply,
 };
 use crate::consensus::raft::{Raft, read_index, term};
 use crate::consensus::readiness::Readiness;
@@ -127,6 +127,7 @@ impl RaftHandler {
         let message: RaftMessage = decode(&request).map_err(|error| invalid(&error))?;
         match message {
             RaftMessage::Append(append) => {
+                let append = append.into_request().map_err(|error| invalid(&error))?;
                 self.check_sender(from, &append.vote)?;
                 self.validate(from, |own_term| check_append(&append, own_term))?;
                 let committed = index_of(append.leader_commit.as_ref());
@@ -139,31 +140,35 @@ impl RaftHandler {
                 if !append.entries.is_empty() && !self.budget.admit_entries(request.len() as u64) {
                     return Err(PeerRejection::StorageFull);
                 }
-                encode_response(self.withhold_if_fenced(self.raft()?.append_entries(append)).await?)
+                let last = append.last_log_id();
+                let response = self.withhold_if_fenced(self.raft()?.append_entries(append)).await?;
+                encode_response(response.map(|result| AppendReply::new(&result, last)))
             }
-            RaftMessage::Vote(mut request) => {
+            RaftMessage::Vote(rpc) => {
+                let mut request = VoteRequest::new(rpc.vote, rpc.last_log_id);
                 self.check_candidate(from, &request)?;
                 self.promises.record_vote(from, &request.vote);
-                if request.leadership_transfer && !self.is_transfer_target(&request.vote).await {
-                    // The candidate claims a leadership transfer that the leader did not announce.
-                    // Clear the flag, so that openraft denies the vote while the current leader's
-                    // lease lasts.
-                    request.leadership_transfer = false;
+                if rpc.leadership_transfer {
+                    request.leadership_transfer_from = self.transferring_leader(&rpc.vote).await;
                 }
-                encode_response(self.withhold_if_fenced(self.raft()?.vote(request)).await?)
+                let response = self.withhold_if_fenced(self.raft()?.vote(request)).await?;
+                encode_response(response.map(VoteReply::from))
             }
-            RaftMessage::PreVote(request) => {
+            RaftMessage::PreVote(rpc) => {
+                let request = VoteRequest::new(rpc.vote, rpc.last_log_id);
                 self.check_candidate(from, &request)?;
-                encode_response(self.raft()?.pre_vote(request).await)
+                encode_response(self.raft()?.pre_vote(request).await.map(VoteReply::from))
             }
-            RaftMessage::TransferLeader(request) => {
+            RaftMessage::TransferLeader(rpc) => {
+                let request = TransferLeaderRequest::from(rpc);
                 self.check_sender(from, request.from_leader())?;
                 self.validate(from, |own_term| check_leader(request.from_leader(), own_term))?;
                 self.check_not_fenced()?;
                 if self.raft()?.metrics().borrow_watched().vote == *request.from_leader() {
                     self.successor.record(&request);
                 }
-                encode_response::<_, RaftFatal>(self.raft()?.handle_transfer_leader(request).await)
+                let response = self.raft()?.handle_transfer_leader(request).await;
+                encode_response(response.map(|result| result.map_err(TransferRejection::from)))
             }
             RaftMessage::LeaderConfirmation => Ok(encode(&self.confirm_leadership().await?).into()),
             RaftMessage::Storage => Ok(encode(&self.budget.storage()).into()),
@@ -226,10 +231,14 @@ impl RaftHandler {
         check.map_err(|error| self.fatal.raise(error.to_string())) == Ok(PromiseCheck::Passed)
     }
 
-    async fn is_transfer_target(&self, candidate: &Vote) -> bool {
-        let cluster = self.state.read(|view| model::view::cluster(view)).ok().flatten();
-        cluster.is_some_and(|cluster| cluster.format < TRANSFER_CHECK_FORMAT)
-            || self.successor.matches(candidate).await
+    /// Returns the vote of the leader that is transferring its leadership to `candidate`. Without
+    /// that vote, openraft denies the candidate while the current leader's lease lasts.
+    async fn transferring_leader(&self, candidate: &Vote) -> Option<Vote> {
+        let cluster = self.state.read(|view| model::view::cluster(view)).ok()?;
+        if cluster.is_some_and(|cluster| cluster.format < TRANSFER_CHECK_FORMAT) {
+            return Some(self.raft.get()?.metrics().borrow_watched().vote);
+        }
+        self.successor.announced_by(candidate).await
     }
 
     /// Runs a Raft call but withholds its response if this node is fenced because it may have lost
@@ -383,10 +392,9 @@ impl RaftHandler {
         }
         let meta = file.meta.clone();
         let snapshot = RaftSnapshot { meta, snapshot: file };
-        encode_response(
-            self.withhold_if_fenced(self.raft()?.install_full_snapshot(header.vote, snapshot))
-                .await?,
-        )
+        let installing = self.raft()?.install_full_snapshot(header.vote, snapshot);
+        let response = self.withhold_if_fenced(installing).await?;
+        encode_response(response.map(|response| SnapshotReply { vote: response.vote }))
     }
 }
 
@@ -402,33 +410,10 @@ fn read_part(snapshots: &SnapshotDirectory, part: SnapshotPart) -> io::Result<By
     Ok(bytes.into())
 }
 
-fn encode_response<T: Serialize, E: Into<RaftStopped>>(
-    result: Result<T, E>,
-) -> Result<Bytes, PeerRejection> {
-    match result {
-        Ok(response) => Ok(encode(&response).into()),
-        Err(error) => {
-            let RaftStopped(reason) = error.into();
-            Err(PeerRejection::Unavailable(reason))
-        }
-    }
-}
-
-/// The error message of a Raft instance that has stopped.
-struct RaftStopped(String);
-
-type RaftFatal = openraft::errors::Fatal<TypeConfig>;
-
-impl From<RaftError<TypeConfig>> for RaftStopped {
-    fn from(error: RaftError<TypeConfig>) -> Self {
-        Self(error.to_string())
-    }
-}
-
-impl From<RaftFatal> for RaftStopped {
-    fn from(error: RaftFatal) -> Self {
-        Self(error.to_string())
-    }
+/// Encodes the result of a call to Raft, which fails only if Raft has stopped.
+fn encode_response(result: Result<impl Serialize, impl ToString>) -> Result<Bytes, PeerRejection> {
+    let response = result.map_err(|error| PeerRejection::Unavailable(error.to_string()))?;
+    Ok(encode(&response).into())
 }
 
 fn invalid(error: &io::Error) -> PeerRejection {

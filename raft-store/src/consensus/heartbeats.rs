@@ -56,8 +56,6 @@ impl HeartbeatSender {
         loop {
             ticks.tick().await;
             let Some(status) = self.leadership_status(last_contact) else { return };
-            // openraft's timer only starts elections, so a leader saves its wake-ups.
-            self.raft.runtime_config().tick(!matches!(status, LeadershipStatus::Leader));
             let has_quorum = match &status {
                 LeadershipStatus::Follower | LeadershipStatus::Leader => true,
                 LeadershipStatus::QuorumLost(voters) => {

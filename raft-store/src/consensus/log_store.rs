@@ -9,8 +9,8 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 
 use crate::state::StateStore;
-use crate::storage::codec::{decode, encode};
 use crate::storage::completion::completion;
+use crate::storage::raft_format::{decode, encode};
 use crate::types::{Entry, LogId, Payload, TypeConfig, Vote, log_id};
 
 /// The size limit for the entries in one `AppendEntries` RPC. A single larger entry is still sent.

@@ -14,8 +14,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{AnyError, OptionalSend};
 use serde::de::DeserializeOwned;
@@ -23,7 +23,9 @@ use tokio::time::Instant;
 use transport::{CallError, Channel, NotSent, PeerRejection, Peers, UploadTimeouts};
 
 use crate::config::AddressBook;
-use crate::consensus::messages::{RaftMessage, SnapshotHeader};
+use crate::consensus::messages::{
+    AppendReply, RaftMessage, SnapshotHeader, SnapshotReply, TransferRejection, VoteReply,
+};
 use crate::consensus::piggyback;
 use crate::consensus::successor::TransferTarget;
 use crate::disk_budget::{DiskBudget, DiskStatus};
@@ -206,7 +208,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         &mut self,
         mut request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> CallResult<AppendEntriesResponse<TypeConfig>> {
+    ) -> CallResult<AppendResult<TypeConfig>> {
         if request.entries.is_empty() && self.network.heartbeats_paused.load(Ordering::Relaxed) {
             let description =
                 AnyError::error("heartbeats are paused because this leader cannot reach a quorum");
@@ -234,39 +236,29 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         request.leader_commit = self.network.durable.durable_up_to(request.leader_commit);
         let (vote, prev_log_id, committed) =
             (request.vote, request.prev_log_id, request.leader_commit);
-        let last = request.entries.last().map(|entry| entry.log_id).or(prev_log_id);
-        let response = self.call(&RaftMessage::Append(request), time_limit).await?;
+        let last = request.last_log_id();
+        let reply: AppendReply =
+            self.call(&RaftMessage::Append(request.into()), time_limit).await?;
+        let response = reply.into_result(prev_log_id, last).ok_or_else(|| {
+            Unreachable::new(&AnyError::error("the follower's response does not fit the request"))
+        })?;
         let (promises, node) = (&self.network.promises, NodeId(self.target));
-        match (&response, prev_log_id) {
-            (AppendEntriesResponse::Success, _) => {
-                promises.record_ack(node, &vote, last, committed);
-            }
-            (AppendEntriesResponse::PartialSuccess(matched), _)
-                if !(prev_log_id..=last).contains(matched) =>
-            {
-                let description =
-                    AnyError::error("the follower acknowledged entries that were not sent");
-                return Err(Unreachable::new(&description).into());
-            }
-            (AppendEntriesResponse::PartialSuccess(last), _) => {
-                promises.record_ack(node, &vote, *last, committed);
-            }
-            (AppendEntriesResponse::Conflict, Some(prev_log_id))
-                if !promises.may_lack(node, &vote, &prev_log_id) =>
+        match &response {
+            Ok(matched) => promises.record_ack(node, &vote, *matched, committed),
+            Err(AppendError::Conflict { log_id, .. })
+                if !promises.may_lack(node, &vote, log_id) =>
             {
                 promises.block(node);
                 FENCED_MEMBERS.inc();
                 tracing::error!(
                     %node,
-                    index = prev_log_id.index(),
+                    index = log_id.index(),
                     "a member lacks an entry that it had acknowledged: ignoring its responses"
                 );
                 return Err(self.lost_entries());
             }
-            (AppendEntriesResponse::HigherVote(peer_vote), _) => {
-                self.validate_term(peer_vote, &vote)?;
-            }
-            (AppendEntriesResponse::Conflict, _) => {}
+            Err(AppendError::Conflict { .. }) => {}
+            Err(AppendError::HigherVote(peer_vote)) => self.validate_term(peer_vote, &vote)?,
         }
         Ok(response)
     }
@@ -275,7 +267,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         &mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'_, CallResult<BoxStream<'_, CallResult<StreamAppendResult<TypeConfig>>>>>
+    ) -> BoxFuture<'_, CallResult<BoxStream<'_, CallResult<AppendResult<TypeConfig>>>>>
     where
         S: futures_util::Stream<Item = AppendEntriesRequest<TypeConfig>>
             + OptionalSend
@@ -292,13 +284,13 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
     ) -> CallResult<VoteResponse<TypeConfig>> {
         let (node, own_vote) = (NodeId(self.target), request.vote);
         self.check_not_blocked(option.hard_ttl()).await?;
-        let response: VoteResponse<_> =
-            self.call(&RaftMessage::Vote(request), option.hard_ttl()).await?;
+        let response: VoteReply =
+            self.call(&RaftMessage::Vote(request.into()), option.hard_ttl()).await?;
         self.validate_term(&response.vote, &own_vote)?;
         // Whether or not the vote was granted, the response carries the vote that the peer has
         // persisted.
         self.network.promises.record_vote(node, &response.vote);
-        Ok(response)
+        Ok(response.into())
     }
 
     // Must be implemented: openraft's default grants every pre-vote.
@@ -309,10 +301,10 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
     ) -> CallResult<VoteResponse<TypeConfig>> {
         self.check_not_blocked(option.hard_ttl()).await?;
         let own_vote = request.vote;
-        let response: VoteResponse<_> =
-            self.call(&RaftMessage::PreVote(request), option.hard_ttl()).await?;
+        let response: VoteReply =
+            self.call(&RaftMessage::PreVote(request.into()), option.hard_ttl()).await?;
         self.validate_term(&response.vote, &own_vote)?;
-        Ok(response)
+        Ok(response.into())
     }
 
     async fn full_snapshot(
@@ -340,13 +332,13 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
             response = sent => {
                 let response = response.map_err(|error| rpc_error(&error))?;
                 SNAPSHOT_SENDS.inc();
-                let response: SnapshotResponse<TypeConfig> = decode(&response)
+                let response: SnapshotReply = decode(&response)
                     .map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))?;
                 self.validate_term(&response.vote, &vote)?;
                 if response.vote.leader_id() == vote.leader_id() {
                     self.network.promises.record_committed(NodeId(self.target), last);
                 }
-                Ok(response)
+                Ok(SnapshotResponse::new(response.vote))
             }
         };
         drop(source);
@@ -359,7 +351,10 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         option: RPCOption,
     ) -> CallResult<TransferLeaderResponse<TypeConfig>> {
         self.network.successor.record(&request);
-        self.call(&RaftMessage::TransferLeader(request), option.hard_ttl()).await
+        let message = RaftMessage::TransferLeader(request.into());
+        let response: Result<(), TransferRejection> =
+            self.call(&message, option.hard_ttl()).await?;
+        Ok(response.map_err(Into::into))
     }
 }
 

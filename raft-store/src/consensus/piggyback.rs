@@ -64,7 +64,7 @@ mod tests {
             entries: (bytes > 0)
                 .then(|| Entry {
                     log_id: log_id(1, commit + 1),
-                    payload: EntryPayload::Normal(Proposal(vec![0; bytes])),
+                    payload: EntryPayload::Normal(Proposal(vec![0; bytes].into())),
                 })
                 .into_iter()
                 .collect(),

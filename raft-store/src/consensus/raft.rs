@@ -18,9 +18,8 @@ pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 pub(crate) fn raft_config(config: &Config) -> Result<openraft::Config, OpenError> {
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let heartbeat = config.heartbeat.max(config.election_min * 19 / 20);
-    // Estimate the period of openraft's timer tick, about a fifth of the heartbeat interval. An
-    // election can start one tick late, so the tick is subtracted from the maximum election timeout
-    // below.
+    // Nodes of release 0.3 shorten the leader's lease by one tick of their election timer. Use the
+    // same lease, because an early election assumes that it ends at the same time on all voters.
     let tick = (heartbeat / 5).min(config.election_max.saturating_sub(config.election_min) / 4);
     openraft::Config {
         cluster_name: config.cluster.to_string(),
@@ -28,6 +27,7 @@ pub(crate) fn raft_config(config: &Config) -> Result<openraft::Config, OpenError
         // heartbeats, so openraft sends none by itself.
         heartbeat_interval: millis(heartbeat),
         enable_heartbeat: false,
+        enable_tick: false,
         // Do not let openraft skip heartbeats, because followers treat a silent leader as
         // unreachable.
         heartbeat_min_interval: Some(0),
@@ -35,9 +35,8 @@ pub(crate) fn raft_config(config: &Config) -> Result<openraft::Config, OpenError
         // openraft also uses the maximum election timeout as the leader's lease.
         election_timeout_max: millis(config.election_max).saturating_sub(millis(tick)),
         enable_pre_vote: Some(true),
-        // A restarted leader must win a new election. It replicates entries before syncing them, so
-        // it may have lost some that followers hold, and would write different ones at the same
-        // index and term.
+        // Otherwise a restarted leader campaigns at once and without a pre-vote, even if it cannot
+        // serve requests yet.
         enable_leader_restore: Some(false),
         // The entry limit can be high, because `LogStore` also limits each RPC by size.
         max_payload_entries: 1024,
@@ -45,7 +44,7 @@ pub(crate) fn raft_config(config: &Config) -> Result<openraft::Config, OpenError
         // snapshot and purge the log, based on sizes in bytes.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
-        backoff: "20ms 40ms 80ms ...500ms".into(),
+        backoff: Some("20ms 40ms 80ms ...500ms".into()),
         ..openraft::Config::default()
     }
     .validate()
@@ -74,9 +73,23 @@ pub(crate) fn read_index(time_limit: Duration) -> LinearizerOption {
 pub(crate) async fn skip_to_term(raft: &Raft, term: u64) -> io::Result<()> {
     /// An ID that no node has, because node IDs start at 1.
     const NO_NODE: u64 = 0;
-    // Build the vote request so that neither a leader's lease nor the log up-to-date check can
-    // reject it.
-    let (vote, last_log_id) = (Vote::new(term, NO_NODE), Some(log_id(term, 0)));
-    let request = VoteRequest { vote, last_log_id, leadership_transfer: true };
-    raft.vote(request).await.map(drop).map_err(io::Error::other)
+    let mut current = raft.metrics().borrow_watched().vote;
+    loop {
+        // Claim a transfer from the current leader and the newest possible log, so that neither the
+        // lease nor the log up-to-date check rejects the request.
+        let request = VoteRequest {
+            vote: Vote::new(term, NO_NODE),
+            last_log_id: Some(log_id(term, 0)),
+            leadership_transfer_from: Some(current),
+        };
+        let vote = raft.vote(request).await.map_err(io::Error::other)?.vote;
+        if vote.leader_id().term >= term {
+            return Ok(());
+        }
+        if vote == current {
+            return Err(io::Error::other(format!("Raft refused to advance to term {term}")));
+        }
+        // The request named the wrong leader, because the vote had changed meanwhile.
+        current = vote;
+    }
 }

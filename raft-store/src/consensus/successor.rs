@@ -1,7 +1,7 @@
 //! Remembers the target of a leadership transfer.
 //!
 //! A vote request flagged as a transfer is granted even during the leader's lease. openraft trusts
-//! that flag, so this module checks that the leader really chose the candidate.
+//! that claim, so this module checks that the leader really chose the candidate.
 
 use std::time::Duration;
 
@@ -19,21 +19,25 @@ pub(crate) const TRANSFER_CHECK_FORMAT: u16 = 4;
 /// target's vote request.
 const ANNOUNCEMENT_WAIT: Duration = Duration::from_millis(100);
 
-/// Holds the vote that the target of a leadership transfer is expected to request.
+/// Holds the vote of the leader that last announced a transfer, and the vote that its target is
+/// expected to request.
 #[derive(Debug, Default)]
-pub(crate) struct TransferTarget(watch::Sender<Option<Vote>>);
+pub(crate) struct TransferTarget(watch::Sender<Option<(Vote, Vote)>>);
 
 impl TransferTarget {
     /// Records the target of a leadership transfer. `request` must come from the current leader.
     pub(crate) fn record(&self, request: &TransferLeaderRequest<TypeConfig>) {
-        let term = request.from_leader().leader_id().term + 1;
-        self.0.send_replace(Some(Vote::new(term, *request.to_node_id())));
+        let leader = *request.from_leader();
+        let target = Vote::new(leader.leader_id().term + 1, *request.to_node_id());
+        self.0.send_replace(Some((leader, target)));
     }
 
-    pub(crate) async fn matches(&self, candidate: &Vote) -> bool {
-        let mut target = self.0.subscribe();
-        timeout(ANNOUNCEMENT_WAIT, target.wait_for(|target| target.as_ref() == Some(candidate)))
-            .await
-            .is_ok()
+    /// Returns the vote of the leader that announced a transfer to `candidate`, if one did.
+    pub(crate) async fn announced_by(&self, candidate: &Vote) -> Option<Vote> {
+        let mut transfers = self.0.subscribe();
+        let announced =
+            transfers.wait_for(|transfer| transfer.is_some_and(|(_, target)| target == *candidate));
+        let transfer = *timeout(ANNOUNCEMENT_WAIT, announced).await.ok()?.ok()?;
+        transfer.map(|(leader, _)| leader)
     }
 }

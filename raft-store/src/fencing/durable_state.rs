@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::fencing::promises::{PeerPromises, is_same_leader};
 use crate::state::StateStore;
-use crate::storage::codec::decode;
+use crate::storage::raft_format::decode;
 use crate::types::{LogId, Vote, log_id};
 
 #[derive(Clone, Debug)]

@@ -14,6 +14,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use model_types::NodeId;
 use serde::{Deserialize, Serialize};
 
+use crate::storage::raft_format;
 use crate::types::{LogId, Vote};
 
 /// The latest vote and acknowledgements seen from one member. Sent between nodes, so its encoding
@@ -21,11 +22,14 @@ use crate::types::{LogId, Vote};
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Serialize)]
 pub(crate) struct PeerPromises {
     /// The last vote that the member cast or requested.
+    #[serde(with = "raft_format")]
     pub(crate) vote: Option<Vote>,
     /// The leader that the member last followed, and the last entry it acknowledged to that leader.
     /// A later leader may truncate the entry.
+    #[serde(with = "raft_format")]
     pub(crate) accepted: Option<(Vote, LogId)>,
     /// The last committed entry that the member is known to have stored. No leader may truncate it.
+    #[serde(with = "raft_format")]
     pub(crate) held: Option<LogId>,
 }
 

@@ -1,8 +1,8 @@
 //! Transfers leadership to another voter, and reclaims it if the transfer fails.
 //!
 //! Once a transfer starts, openraft rejects proposals and stops heartbeats, so the cluster has no
-//! leader until the target is elected. If that never happens, this node must start an election
-//! itself.
+//! leader until the target is elected. If that never happens, openraft starts an election, but
+//! only while this node may campaign. This module covers the other case.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,16 +10,15 @@ use std::time::Duration;
 use model_types::NodeId;
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::raft::VoteRequest;
 use tokio::sync::{RwLock, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use transport::BoxFuture;
 
 use crate::consensus::leader_watch::CurrentLeader;
-use crate::consensus::raft::Raft;
+use crate::consensus::raft::{Raft, skip_to_term};
 use crate::error::TransferError;
 use crate::replica::Replica;
-use crate::types::{Vote, index_of};
+use crate::types::index_of;
 
 impl Replica {
     /// Transfers leadership to voter `to` and waits until it is elected. Proposals are rejected
@@ -139,14 +138,10 @@ impl LeadershipTransfer {
         }
     }
 
-    /// Aborts a stalled transfer. This node steps down by voting for the target in the next term,
-    /// then starts an election. The target never learns of that vote, so cannot win with it.
+    /// Aborts a stalled transfer: this node steps down by advancing to the next term, and then
+    /// starts an election.
     async fn reclaim_leadership(&self) -> Result<(), TransferError> {
-        let last_log_id = self.raft.data_metrics().borrow_watched().last_log;
-        let vote = Vote::new(self.term + 1, self.to.0);
-        let mut request = VoteRequest::new(vote, last_log_id);
-        request.leadership_transfer = true;
-        self.raft.vote(request).await.map_err(|_| TransferError::Stopped)?;
+        skip_to_term(&self.raft, self.term + 1).await.map_err(|_| TransferError::Stopped)?;
         self.raft.trigger().elect(true).await.map_err(|_| TransferError::Stopped)
     }
 }

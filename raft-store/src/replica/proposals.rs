@@ -62,7 +62,7 @@ impl Replica {
     ) -> BoxFuture<'_, Result<CommittedCommand, ProposeError>> {
         Box::pin(async move {
             const RETRY_INTERVAL: Duration = Duration::from_millis(5);
-            let proposal = Proposal(command.to_bytes());
+            let proposal = Proposal(command.to_bytes().into());
             // Only the leader checks disk space. On a follower, the proposal fails with `NotLeader`
             // below.
             let (budget, is_audit_only) = (&self.0.budget, command.change.is_audit_only());

@@ -13,8 +13,8 @@ use crate::config::Config;
 use crate::error::OpenError;
 use crate::recovery::{ReplicaIdentity, lock_empty_dir, log_options, open_directories};
 use crate::snapshots::{SnapshotDirectory, SnapshotFile, SnapshotWriter};
-use crate::storage::codec::encode;
 use crate::storage::completion::completion;
+use crate::storage::raft_format::encode;
 use crate::types::{Membership, SnapshotMeta, Vote, log_id};
 
 /// The number of records read per scan.

@@ -20,7 +20,7 @@ use crate::error::OpenError;
 use crate::fatal::FatalSignal;
 use crate::recovery::{self, OpenStorage};
 use crate::state::{Overlay, StateStore, evaluate_batch};
-use crate::storage::codec::decode;
+use crate::storage::raft_format::decode;
 use crate::storage::state_meta::StateMeta;
 use crate::types::{LogId, index_of, term_of};
 

@@ -24,6 +24,7 @@ use wal::{DataFile, Files};
 use crate::storage::codec::{decode, encode};
 use crate::storage::digest::DigestKey;
 use crate::storage::files::{FileReader, FileWriter, corruption_error};
+use crate::storage::raft_format;
 use crate::storage::state_meta::StateMeta;
 use crate::types::{SnapshotMeta, index_of, term_of};
 
@@ -79,6 +80,7 @@ pub(crate) struct SnapshotOrigin {
 #[derive(Deserialize, Serialize)]
 struct Header {
     origin: SnapshotOrigin,
+    #[serde(with = "raft_format")]
     meta: SnapshotMeta,
 }
 

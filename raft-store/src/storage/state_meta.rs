@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::storage::codec::{decode, encode};
 use crate::storage::corruption::Corruption;
 use crate::storage::digest::{DigestKey, SetDigest};
+use crate::storage::raft_format;
 use crate::types::{LogId, Membership, index_of};
 
 /// The sled key of the metadata. Keys that start with a zero byte are reserved for this crate.
@@ -23,7 +24,9 @@ pub(crate) struct StateMeta {
 
 #[derive(Deserialize, Serialize)]
 struct StoredMeta {
+    #[serde(with = "raft_format")]
     applied: Option<LogId>,
+    #[serde(with = "raft_format")]
     membership: Membership,
     digest: [u8; 32],
     records: u64,

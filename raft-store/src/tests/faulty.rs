@@ -3,19 +3,19 @@
 use std::time::Duration;
 
 use model_types::NodeId;
-use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
+use openraft::raft::{TransferLeaderRequest, VoteRequest};
 use transport::{Bytes, CallError, Channel};
 
 use super::commands::switch_format;
 use super::test_cluster::{
     TestCluster, commit_with_retry, fenced_by, test_deadline, wait_until, with_timeout,
 };
-use crate::consensus::messages::RaftMessage;
+use crate::consensus::messages::{RaftMessage, VoteReply, VoteRpc};
 use crate::consensus::raft::skip_to_term;
 use crate::fencing::promises::PeerPromises;
 use crate::fencing::validation::TERM_JUMP_MAX;
 use crate::storage::codec::{decode, encode};
-use crate::types::{TypeConfig, Vote, log_id};
+use crate::types::{Vote, log_id};
 
 async fn send_message(
     cluster: &TestCluster,
@@ -30,9 +30,9 @@ async fn send_message(
 /// Whether node 3 obtains a vote by claiming to be the target of a leadership transfer.
 async fn gets_vote(cluster: &TestCluster, voter: u64, term: u64) -> Result<bool, CallError> {
     let (vote, last_log_id) = (Vote::new(term, 3), Some(log_id(term, 1 << 40)));
-    let request = RaftMessage::Vote(VoteRequest { vote, last_log_id, leadership_transfer: true });
+    let request = RaftMessage::Vote(VoteRpc { vote, last_log_id, leadership_transfer: true });
     let response = send_message(cluster, 3, voter, &request).await?;
-    Ok(decode::<VoteResponse<TypeConfig>>(&response).expect("the response decodes").vote_granted)
+    Ok(decode::<VoteReply>(&response).expect("the response decodes").vote_granted)
 }
 
 fn voted_in(term: u64) -> RaftMessage {
@@ -84,7 +84,7 @@ async fn only_the_chosen_target_may_claim_a_transfer() {
     replicas[1].wait_applied(index, test_deadline()).await.expect("the entry is applied");
     let term = replicas[0].status().term;
     let transfer = TransferLeaderRequest::new(Vote::new_committed(term, 3), 3, None);
-    let self_transfer = RaftMessage::TransferLeader(transfer);
+    let self_transfer = RaftMessage::TransferLeader(transfer.into());
     for node in [1, 2] {
         send_message(&cluster, 3, node, &self_transfer).await.expect("the node responds");
         assert!(
@@ -134,8 +134,23 @@ async fn fenced_node_does_not_vote_and_stops_on_a_second_report() {
 async fn member_cannot_impersonate_another() {
     let mut cluster = TestCluster::new(3);
     cluster.form().await;
-    let forged_vote = RaftMessage::Vote(VoteRequest::new(Vote::new(9, 2), None));
+    let forged_vote = RaftMessage::Vote(VoteRequest::new(Vote::new(9, 2), None).into());
     let rejected =
         send_message(&cluster, 3, 1, &forged_vote).await.expect_err("the message is rejected");
     assert!(rejected.to_string().contains("node 3 claims to be node 2"), "{rejected}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lease_does_not_keep_a_node_from_skipping_terms() {
+    for node in [1, 2] {
+        let mut cluster = TestCluster::new(3);
+        cluster.adjust = |config| config.election_max = Duration::from_mins(5);
+        cluster.form().await;
+        let raft = &cluster.replica(node).0.raft;
+        for term in [1000, 500] {
+            skip_to_term(raft, term).await.expect("the node is running");
+            let vote = raft.with_raft_state(|state| *state.vote_ref()).await.unwrap();
+            assert!(vote.leader_id().term >= 1000, "node {node}: {vote}");
+        }
+    }
 }

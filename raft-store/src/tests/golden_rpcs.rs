@@ -5,15 +5,14 @@
 //! gives the same meaning to the same bytes.
 
 use golden::{Codec, Decoded, Suite};
-use openraft::raft::{
-    AppendEntriesResponse, SnapshotResponse, TransferLeaderResponse, VoteResponse,
-};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::consensus::messages::{LeaderConfirmation, RaftMessage, SnapshotHeader, SnapshotOffer};
+use crate::consensus::messages::{
+    AppendReply, LeaderConfirmation, RaftMessage, SnapshotHeader, SnapshotOffer, SnapshotReply,
+    TransferRejection, VoteReply,
+};
 use crate::fencing::promises::PeerPromises;
-use crate::types::TypeConfig;
 use crate::{DiskStatus, storage::codec};
 
 struct Postcard;
@@ -40,9 +39,9 @@ fn raft_messages_match_the_golden_file() {
     );
     // Two responses need no sample below: the pre-vote response has the same type as the vote
     // response, and snapshot chunks are returned as raw bytes.
-    suite.message::<AppendEntriesResponse<TypeConfig>>("append.response");
-    suite.message::<VoteResponse<TypeConfig>>("vote.response");
-    suite.message::<TransferLeaderResponse<TypeConfig>>("transfer_leader.response");
+    suite.message::<AppendReply>("append.response");
+    suite.message::<VoteReply>("vote.response");
+    suite.message::<Result<(), TransferRejection>>("transfer_leader.response");
     suite.message::<DiskStatus>("storage.response");
     suite.message::<PeerPromises>("get_promises.response");
     suite.message::<bool>("check_promises.response");
@@ -50,7 +49,7 @@ fn raft_messages_match_the_golden_file() {
     suite.message::<LeaderConfirmation>("confirm_leader.response");
 
     suite.message::<SnapshotHeader>("snapshot.header");
-    suite.message::<SnapshotResponse<TypeConfig>>("snapshot.response");
+    suite.message::<SnapshotReply>("snapshot.response");
 
     suite.check(env!("CARGO_MANIFEST_DIR"), "rpcs.txt");
 }

@@ -1,22 +1,19 @@
 //! Golden tests for the encoding of every request and response between replicas.
 //!
-//! The messages contain openraft's own types, and postcard tolerates no added or missing field, so
-//! an openraft upgrade could break compatibility with released nodes. `GOLDEN=write` adds new
-//! messages to the golden file and keeps existing lines.
+//! The samples start as openraft's values, so that they also cover the conversions. `GOLDEN=write`
+//! adds new messages to the golden file and keeps existing lines.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::consensus::messages::{
-    LeaderConfirmation, RaftMessage, SnapshotHeader, SnapshotOffer, SnapshotPart,
+    AppendReply, LeaderConfirmation, RaftMessage, SnapshotHeader, SnapshotOffer, SnapshotPart,
+    SnapshotReply, VoteReply,
 };
 use crate::fencing::promises::PeerPromises;
 use crate::storage::codec::{decode, encode};
@@ -51,7 +48,7 @@ fn requests() -> Vec<(&'static str, RaftMessage)> {
     let entry = |index, payload| Entry { log_id: log_id(7, index), payload };
     let entries = vec![
         entry(301, Payload::Blank),
-        entry(302, Payload::Normal(Proposal(b"command".to_vec()))),
+        entry(302, Payload::Normal(Proposal(b"command".to_vec().into()))),
         entry(303, Payload::Membership(members())),
     ];
     let append = AppendEntriesRequest {
@@ -60,18 +57,18 @@ fn requests() -> Vec<(&'static str, RaftMessage)> {
         leader_commit: Some(log_id(7, 299)),
         entries,
     };
-    let vote_request = |leadership_transfer| VoteRequest {
+    let vote_request = |is_transfer: bool| VoteRequest {
         vote: Vote::new(8, 3),
         last_log_id: last(),
-        leadership_transfer,
+        leadership_transfer_from: is_transfer.then(vote),
     };
     let transfer = TransferLeaderRequest::new(vote(), 3, last());
     let all = vec![
-        RaftMessage::Append(append),
-        RaftMessage::Vote(vote_request(false)),
-        RaftMessage::Vote(vote_request(true)),
-        RaftMessage::PreVote(vote_request(false)),
-        RaftMessage::TransferLeader(transfer),
+        RaftMessage::Append(append.into()),
+        RaftMessage::Vote(vote_request(false).into()),
+        RaftMessage::Vote(vote_request(true).into()),
+        RaftMessage::PreVote(vote_request(false).into()),
+        RaftMessage::TransferLeader(transfer.into()),
         RaftMessage::Storage,
         RaftMessage::Promised,
         RaftMessage::CheckPromises(promised()),
@@ -109,14 +106,13 @@ fn bytes<T: Serialize + DeserializeOwned>(value: &T) -> Vec<u8> {
 }
 
 fn all() -> Vec<(String, Vec<u8>)> {
-    type Appended = AppendEntriesResponse<TypeConfig>;
     let responses = [
-        ("appended", bytes(&Appended::Success)),
-        ("appended-partly", bytes(&Appended::PartialSuccess(last()))),
-        ("append-conflicts", bytes(&Appended::Conflict)),
-        ("append-higher-vote", bytes(&Appended::HigherVote(vote()))),
-        ("voted", bytes(&VoteResponse::<TypeConfig>::new(vote(), last(), true))),
-        ("snapshot-installed", bytes(&SnapshotResponse::<TypeConfig>::new(vote()))),
+        ("appended", bytes(&AppendReply::Success)),
+        ("appended-partly", bytes(&AppendReply::PartialSuccess(last()))),
+        ("append-conflicts", bytes(&AppendReply::Conflict)),
+        ("append-higher-vote", bytes(&AppendReply::HigherVote(vote()))),
+        ("voted", bytes(&VoteReply::from(VoteResponse::<TypeConfig>::new(vote(), last(), true)))),
+        ("snapshot-installed", bytes(&SnapshotReply { vote: vote() })),
         ("promised-told", bytes(&promised())),
         ("offered", bytes(&Some(SnapshotOffer { meta: meta(), bytes: 4096 }))),
         (

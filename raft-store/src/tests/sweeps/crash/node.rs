@@ -51,10 +51,10 @@ pub(super) fn entry(index: u64, term: u64, number: u64) -> Entry {
             vec![[1, 2, 3].into()],
             [],
         )),
-        1 => EntryPayload::Normal(Proposal(initialise().to_bytes())),
-        2 => EntryPayload::Normal(Proposal(switch_format(model::AUDIT_FORMAT).to_bytes())),
-        FIRST_AUDITED_INDEX => EntryPayload::Normal(Proposal(begin_audit(4).to_bytes())),
-        number => EntryPayload::Normal(Proposal(create_key(number).to_bytes())),
+        1 => EntryPayload::Normal(Proposal(initialise().to_bytes().into())),
+        2 => EntryPayload::Normal(Proposal(switch_format(model::AUDIT_FORMAT).to_bytes().into())),
+        FIRST_AUDITED_INDEX => EntryPayload::Normal(Proposal(begin_audit(4).to_bytes().into())),
+        number => EntryPayload::Normal(Proposal(create_key(number).to_bytes().into())),
     };
     Entry { log_id: log_id(term, index), payload }
 }

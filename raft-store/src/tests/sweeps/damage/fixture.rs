@@ -45,8 +45,9 @@ impl LogContents {
         let identity = wal::LogOwner { cluster: CLUSTER.0, node: VICTIM };
         let options = wal::Options { segment_bytes: SEGMENT, ..wal::Options::new(identity) };
         let (log, actual) = wal::Log::open(scratch, options).ok()?;
-        let vote: Option<crate::types::Vote> =
-            actual.vote.map(|vote| crate::storage::codec::decode(&vote).expect("the vote decodes"));
+        let vote: Option<crate::types::Vote> = actual
+            .vote
+            .map(|vote| crate::storage::raft_format::decode(&vote).expect("the vote decodes"));
         let first = actual.purged.map_or(0, |purged| purged.index + 1);
         let last = actual.last.map_or(0, |(last, _)| last);
         let entries = log.read(first..=last).expect("the log was verified when it was opened");
