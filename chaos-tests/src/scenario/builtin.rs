@@ -25,6 +25,7 @@ pub const SCENARIOS: &[(&str, &str)] = embed![
     "log-corruption",
     "lost-state",
     "membership",
+    "mixed-versions",
     "partitions",
     "paused-leader",
     "power-loss",

@@ -182,6 +182,7 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
             "a_killed_cluster_of_0_3_opens_with_an_old_node",
             "a_cluster_of_the_newest_release_is_upgraded_and_back",
             "the_lists_hold_all_that_was_released",
+            "e2e::faults::scenarios::long::mixed_versions",
             "e2e::faults::scenarios::long::rolling_upgrade",
             "e2e::faults::scenarios::as_root::soak",
         ],

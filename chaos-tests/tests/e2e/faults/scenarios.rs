@@ -61,6 +61,7 @@ mod long {
         kek_rotation,
         log_corruption,
         membership,
+        mixed_versions,
         quick,
         revocation,
         rolling_restart,
