@@ -49,6 +49,11 @@ pub struct Config {
     /// The time over which the background scrubber spreads one corruption check of all records and
     /// snapshots.
     pub scrub_interval: Duration,
+    /// The pause between the steps of the first scrub, which verifies what startup has skipped.
+    pub first_scrub_pause: Duration,
+    /// Startup checks every chunk of a snapshot, and of the sorted runs, up to this size. That
+    /// takes a few milliseconds, and repairs damage without a second restart.
+    pub startup_check_bytes: u64,
     /// How long the write-ahead log must be idle before it saves its end position in a separate
     /// file. Recovery compares the log with that position to detect lost entries.
     pub log_idle_mark: Duration,
@@ -87,6 +92,8 @@ impl Config {
             format_max: model::FORMAT,
             housekeeping: Duration::from_millis(500),
             scrub_interval: Duration::from_hours(24),
+            first_scrub_pause: Duration::from_millis(2),
+            startup_check_bytes: 32 << 20,
             log_idle_mark: Duration::from_millis(10),
             files: Arc::new(RealFiles),
         }

@@ -1,14 +1,16 @@
 //! Raft consensus and storage for the replicated state. The entry point is [`Replica`].
 //!
 //! A replica runs openraft on a write-ahead log ([`wal`]). The snapshot and the log are the source
-//! of truth; sled only caches changes since the snapshot. At startup, the snapshot and sled are
-//! checked against a keyed digest of all records, and the state is rebuilt on a mismatch.
+//! of truth; sled only caches changes since the snapshot. Every chunk of records is checked
+//! against an authenticated index before use, and the state is rebuilt on a mismatch.
 //!
 //! ```text
 //! dir/  LOCK  node.json  doubt.json (while the node is fenced)
 //!       log/        the log, the vote, the markers            (crate wal)
 //!       state/      CURRENT  OPENING  gen-<n>/                 (sled, one generation in use)
+//!                   VERIFY  <n>-<index>.index
 //!       snapshots/  <index>-<term>.snapshot                    (newest two, and the state's base)
+//!                   <index>-<term>.index
 //!       audit/      the leaves of the audit log                (or on a disk of its own)
 //!       quarantine/ corrupt files, kept for an operator to inspect
 //! ```
@@ -61,5 +63,5 @@ pub use restore::seed::{SeedSummary, seed_replica};
 pub use restore::survivor::SurvivingReplica;
 pub use startup::RecoveredReplica;
 pub use state::{StateReader, View};
-pub use status::{ReplicaStatus, Role, StateDigest};
+pub use status::{ReplicaStatus, Role, SnapshotProgress, StateDigest};
 pub use subscribers::Subscriber;

@@ -3,7 +3,7 @@
 //! 1. Lock the directory and check that it belongs to this replica.
 //! 2. Verify the log and the vote. The node does not start if they are corrupt.
 //! 3. Move corrupt snapshots to the quarantine directory.
-//! 4. Verify the state, and [`rebuild`] it if it is corrupt or ends before the log begins.
+//! 4. Verify the state's index. [`rebuild`] the state if it is corrupt or ends before the log begins.
 //! 5. Query the reachable peers. The node does not start if two of them report that it has lost a
 //!    vote or an acknowledged entry.
 
@@ -32,9 +32,10 @@ use crate::error::OpenError;
 use crate::fatal::FatalSignal;
 use crate::leaves::{ExtraLeaves, LeafStore};
 use crate::metrics::{WAL_SYNC_SECONDS, WAL_SYNCS};
-use crate::snapshots::{SnapshotDirectory, SnapshotOrigin};
-use crate::state::{FormatCheckError, Generations, OpenGeneration, StateStore, View};
-use crate::storage::digest::DigestKey;
+use crate::snapshots::SnapshotDirectory;
+use crate::state::{
+    DamageMonitor, FormatCheckError, Generations, OpenGeneration, StateStore, View,
+};
 use crate::storage::files::{make_dir, read};
 
 /// The open log, state and snapshots of a recovered replica.
@@ -139,16 +140,15 @@ pub(crate) fn log_options(config: &Config) -> wal::Options {
 pub(crate) fn open_directories(
     config: &Config,
 ) -> Result<(Generations, SnapshotDirectory), OpenError> {
-    let (state, dir) = (config.dir.join("state"), config.dir.join("snapshots"));
-    let key = DigestKey::new(&config.lineage.0);
-    let origin = SnapshotOrigin { cluster: config.cluster, lineage: config.lineage };
-    let (files, quarantine) = (&config.files, config.dir.join("quarantine"));
+    let mut config = config.clone();
+    if DamageMonitor::new(&config).is_full_check_requested() {
+        tracing::warn!("checking the whole state, because the last run could not read or write it");
+        config.startup_check_bytes = u64::MAX;
+    }
     let snapshots =
-        SnapshotDirectory::open(Arc::clone(files), dir.clone(), &quarantine, origin, key.clone());
-    let snapshots = snapshots.map_err(OpenError::io(dir))?;
-    let cache = config.sled_cache_bytes;
-    let generations = Generations::new(Arc::clone(files), state.clone(), quarantine, cache, key);
-    Ok((generations.map_err(OpenError::io(state))?, snapshots))
+        SnapshotDirectory::open(&config).map_err(OpenError::io(config.dir.join("snapshots")))?;
+    let generations = Generations::new(&config).map_err(OpenError::io(config.dir.join("state")))?;
+    Ok((generations, snapshots))
 }
 
 /// Fails if the state is ahead of the log. Entries are applied only once durable, so this means
@@ -175,6 +175,7 @@ fn open_store(
     loaded: OpenGeneration,
     snapshots: &SnapshotDirectory,
 ) -> Result<Arc<StateStore>, OpenError> {
+    generations.damage().start(fatal).map_err(OpenError::io(&config.dir))?;
     View::new(&loaded).check_format(config.format_max).map_err(|error| match error {
         FormatCheckError::Newer(newer) => OpenError::Format { dir: config.dir.clone(), newer },
         FormatCheckError::Unreadable(read_error) => {

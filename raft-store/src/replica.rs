@@ -135,6 +135,7 @@ impl Replica {
             last_log_index: metrics.last_log_index.unwrap_or(0),
             purged_index: index_of(metrics.purged.as_ref()),
             snapshot_index: self.0.snapshots.newest().map_or(0, |file| file.index()),
+            snapshot_progress: *self.0.snapshots.progress(),
             voters: membership
                 .get_joint_config()
                 .iter()

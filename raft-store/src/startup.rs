@@ -233,6 +233,7 @@ impl RecoveredReplica {
                 store: Arc::clone(&store),
                 snapshots: Arc::clone(&snapshots),
                 interval: config.scrub_interval,
+                first_pause: config.first_scrub_pause,
             };
             runtime.handle().spawn(scrub.run().boxed());
             runtime

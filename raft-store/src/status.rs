@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model_types::NodeId;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::disk_budget::DiskStatus;
 use crate::recovery::RecoveryReport;
@@ -27,6 +27,13 @@ pub struct StateDigest {
     pub value: String,
 }
 
+/// How far a snapshot build has come.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct SnapshotProgress {
+    pub records_written: u64,
+    pub records: u64,
+}
+
 /// A replica's role, log positions, membership and disk status.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct ReplicaStatus {
@@ -42,6 +49,8 @@ pub struct ReplicaStatus {
     /// The log is purged up to and including this index.
     pub purged_index: u64,
     pub snapshot_index: u64,
+    /// Set while a snapshot is being built.
+    pub snapshot_progress: Option<SnapshotProgress>,
     /// The voter set, or both the old and the new set during joint consensus.
     pub voters: Vec<BTreeSet<NodeId>>,
     pub learners: BTreeSet<NodeId>,

@@ -2,19 +2,27 @@
 
 use std::ops::Range;
 
+use aws_lc_rs::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 
 /// The SHA-256 hash of a Merkle tree node.
 pub type Hash = [u8; 32];
 
 /// Hashes a leaf as in RFC 6962: SHA-256 of a zero byte followed by the leaf.
 pub fn leaf_hash(leaf: &[u8]) -> Hash {
-    Sha256::new().chain_update([0]).chain_update(leaf).finalize().into()
+    sha256(&[&[0], leaf].concat())
 }
 
 pub(crate) fn node_hash(left: &Hash, right: &Hash) -> Hash {
-    Sha256::new().chain_update([1]).chain_update(left).chain_update(right).finalize().into()
+    let mut node = [1; 65];
+    node[1..33].copy_from_slice(left);
+    node[33..].copy_from_slice(right);
+    sha256(&node)
+}
+
+/// Uses AWS-LC, which also has vectorized code for processors without SHA instructions.
+fn sha256(bytes: &[u8]) -> Hash {
+    digest(&SHA256, bytes).as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
 /// Combines the hashes of adjacent, equally sized subtrees into their root. Returns `None` unless
@@ -135,5 +143,5 @@ impl TryFrom<(u64, Vec<Hash>)> for Frontier {
 /// Combines the hashes of adjacent subtrees, in order of decreasing size, into their root.
 pub(crate) fn fold(hashes: &[Hash]) -> Hash {
     let root = hashes.iter().rev().copied().reduce(|right, left| node_hash(&left, &right));
-    root.unwrap_or_else(|| Sha256::digest([]).into())
+    root.unwrap_or_else(|| sha256(&[]))
 }

@@ -1,4 +1,4 @@
-//! `backup verify`: restores a backup into a temporary directory and reports its contents.
+//! `backup verify`: reads a backup as `restore` does, and reports its contents.
 //!
 //! It works offline and checks only internal consistency. It does not prove that a cluster made the
 //! backup, because anyone can encrypt to a public key.
@@ -13,8 +13,7 @@ use cli::backup::{Backup, Command, Verify};
 use cli::{CliError, GlobalOptions, facts};
 use crypto::backup::{DecryptingReader, Identities, IdentityError};
 use model::{Cluster, view};
-use raft_store::View;
-use raft_store::backup::{BackupSummary, test_restore};
+use raft_store::backup::{BackupRecords, BackupSummary};
 use serde::Serialize;
 
 use super::key_counts::KeyCounts;
@@ -60,23 +59,13 @@ pub(crate) fn verify(backup: Backup, global: &GlobalOptions) -> ExitCode {
 }
 
 fn verify_backup(Verify { file, identity, scratch }: &Verify) -> Result<BackupReport, CliError> {
-    let to_error = |path: &Path, error: &dyn std::fmt::Display| {
-        CliError::local(format_args!("{}: {error}", path.display()))
-    };
-    let source = identities(identity).and_then(|it| open(file, &it)).map_err(CliError::local)?;
-
-    let mut temp_dir = tempfile::Builder::new();
-    let temp_dir = temp_dir.prefix("strongroom-verify-");
-    let temp_dir = match scratch {
-        Some(scratch) => temp_dir.tempdir_in(scratch),
-        None => temp_dir.tempdir(),
-    };
-    let temp_dir =
-        temp_dir.map_err(|error| to_error(Path::new("the scratch directory"), &error))?;
-    let (summary, contents) =
-        test_restore(source, temp_dir.path(), summarize).map_err(|error| to_error(file, &error))?;
-    let (cluster, key_counts) = contents.map_err(|error| to_error(file, &error))?;
-    let cluster = check_cluster(cluster, &summary).map_err(|error| to_error(file, &error))?;
+    let identities = identities(identity).map_err(CliError::local)?;
+    let scratch = scratch_file(&scratch.clone().unwrap_or_else(std::env::temp_dir));
+    let LoadedBackup { records, summary, cluster } = scratch
+        .and_then(|scratch| read_backup(file, &identities, scratch))
+        .map_err(CliError::local)?;
+    let key_counts = KeyCounts::count(&records)
+        .map_err(|error| CliError::local(format_args!("{}: {error}", file.display())))?;
     Ok(BackupReport {
         cluster_id: summary.cluster.to_string(),
         lineage_id: summary.lineage.to_string(),
@@ -88,6 +77,33 @@ fn verify_backup(Verify { file, identity, scratch }: &Verify) -> Result<BackupRe
         bytes: summary.bytes,
         state_digest: summary.digest,
     })
+}
+
+/// A backup that was fully read and verified.
+pub(crate) struct LoadedBackup {
+    pub(crate) records: BackupRecords,
+    pub(crate) summary: BackupSummary,
+    pub(crate) cluster: Cluster,
+}
+
+/// Decrypts a backup into the empty file `scratch`, and verifies it. The keys in it stay wrapped.
+pub(crate) fn read_backup(
+    file: &Path,
+    identities: &Identities,
+    scratch: File,
+) -> Result<LoadedBackup, String> {
+    let to_error = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
+    let (summary, records) = BackupRecords::read(&mut open(file, identities)?, scratch)
+        .map_err(|error| to_error(&error))?;
+    let cluster = view::cluster(&records).map_err(|error| to_error(&error))?;
+    let cluster = check_cluster(cluster, &summary).map_err(|error| to_error(&error))?;
+    Ok(LoadedBackup { records, summary, cluster })
+}
+
+/// Creates a file without a name, which disappears even if the process is killed.
+pub(crate) fn scratch_file(dir: &Path) -> Result<File, String> {
+    tempfile::tempfile_in(dir)
+        .map_err(|error| format!("cannot create a scratch file in {}: {error}", dir.display()))
 }
 
 /// Opens a backup file as a decrypting reader.
@@ -120,10 +136,7 @@ pub(crate) fn identities(identity: &Path) -> Result<Identities, String> {
 
 /// Checks that a backup's data belongs to the cluster named in the backup's header, and has a
 /// format version that this program can read.
-pub(crate) fn check_cluster(
-    cluster: Option<Cluster>,
-    summary: &BackupSummary,
-) -> Result<Cluster, String> {
+fn check_cluster(cluster: Option<Cluster>, summary: &BackupSummary) -> Result<Cluster, String> {
     let cluster = cluster.ok_or("it holds no cluster")?;
     if (cluster.id, cluster.lineage) != (summary.cluster, summary.lineage) {
         return Err("its records belong to another cluster than its header".into());
@@ -131,9 +144,4 @@ pub(crate) fn check_cluster(
     model::check_format_supported(cluster.format, model::FORMAT)
         .map_err(|newer| newer.to_string())?;
     Ok(cluster)
-}
-
-/// Reads the cluster's metadata from a backup's data, and counts the user-created keys.
-fn summarize(records: &View<'_>) -> Result<(Option<Cluster>, KeyCounts), model::StateReadError> {
-    Ok((view::cluster(records)?, KeyCounts::count(records)?))
 }

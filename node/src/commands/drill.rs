@@ -12,9 +12,10 @@ use cli::{CliError, GlobalOptions, facts};
 use crypto::kit::KitPrivateKey;
 use model::view;
 use model_types::KitId;
+use rustix::fs::{MemfdFlags, memfd_create};
 use serde::Serialize;
 
-use super::restore::{LoadedBackup, read_backup};
+use super::backup::{LoadedBackup, read_backup};
 use super::shared::text;
 use super::succession::needed_epochs;
 
@@ -53,8 +54,10 @@ fn drill_backup(
     identity: &Path,
 ) -> Result<BackupDrillReport, CliError> {
     let to_error = |error: String| CliError::local(format_args!("{}: {error}", file.display()));
+    // A drill must work on a machine without a writable disk.
+    let scratch = memfd_create("backup", MemfdFlags::CLOEXEC).map_err(CliError::local)?;
     let LoadedBackup { records, summary, .. } = super::backup::identities(identity)
-        .and_then(|it| read_backup(file, &it))
+        .and_then(|identities| read_backup(file, &identities, scratch.into()))
         .map_err(CliError::local)?;
     let id = KitId(kit.id());
     let mut epochs = Vec::new();

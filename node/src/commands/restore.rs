@@ -1,14 +1,12 @@
 //! `strongroom restore`: creates a new cluster from a backup, on an empty node.
 //!
-//! Before writing anything, it verifies the whole backup, the operator signatures, and that the HSM
+//! Before changing anything, it verifies the whole backup, the operator signatures, and that the HSM
 //! can obtain every KEK in use. The HSM may already hold a KEK, may have belonged to a member of
 //! the old cluster, or may receive the KEK from a recovery kit.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use crypto::backup::Identities;
 use crypto::kit::KitPrivateKey;
 use crypto::sign::OperatorPublic;
 use crypto::signed::{SignedStatement, TOMBSTONES};
@@ -18,7 +16,7 @@ use model::{
     TombstoneState, Tombstones, view,
 };
 use model_types::{KeyId, KitId, Lineage, Time, Version};
-use raft_store::backup::{BackupReader, BackupSummary};
+use raft_store::backup::BackupSummary;
 use trust::MemberStatement;
 
 use super::archives::AuditArchives;
@@ -70,18 +68,14 @@ pub(crate) fn run(restore: Restore) -> ExitCode {
     run_offline(&file, restore.sysexits, |config| restore_cluster(config, restore))
 }
 
-/// A backup that was fully read into memory and verified.
-pub(crate) struct LoadedBackup {
-    pub(crate) records: BTreeMap<Vec<u8>, Vec<u8>>,
-    pub(crate) summary: BackupSummary,
-    cluster: Cluster,
-}
-
 async fn restore_cluster(config: Config, restore: Restore) -> Result<(), CommandError> {
     let Restore { from, identity, kit_shares, tombstones, audit, signers, reason, .. } = restore;
+    // Use the data directory's disk, because a container's temporary directory is often in memory.
+    let disk = config.data_dir.ancestors().find(|dir| dir.is_dir());
+    let scratch = backup::scratch_file(disk.unwrap_or(Path::new(".")))?;
     let read = tokio::task::spawn_blocking(move || {
         let identities = backup::identities(&identity)?;
-        let backup = read_backup(&from, &identities)?;
+        let backup = backup::read_backup(&from, &identities, scratch)?;
         let archives = AuditArchives::verify(audit.as_deref(), identities, &backup.records)?;
         Ok::<_, String>((backup, archives))
     });
@@ -134,20 +128,6 @@ async fn restore_cluster(config: Config, restore: Restore) -> Result<(), Command
         seed_replica(&dir, &config, successor, records, leaves.as_mut().map(|it| it as _))
     });
     Ok(report.await.map_err(text)??.print()?)
-}
-
-pub(crate) fn read_backup(file: &Path, identities: &Identities) -> Result<LoadedBackup, String> {
-    let to_error = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
-    let source = backup::open(file, identities)?;
-    let mut reader = BackupReader::new(source).map_err(|error| to_error(&error))?;
-    let mut records = BTreeMap::new();
-    while let Some(chunk) = reader.next_chunk().map_err(|error| to_error(&error))? {
-        records.extend(chunk);
-    }
-    let summary = reader.summary().ok_or_else(|| to_error(&"the backup is truncated"))?;
-    let cluster = view::cluster(&records).map_err(|error| to_error(&error))?;
-    let cluster = backup::check_cluster(cluster, &summary).map_err(|error| to_error(&error))?;
-    Ok(LoadedBackup { records, summary, cluster })
 }
 
 fn read_tombstones(file: &Path, cluster: &Cluster) -> Result<Tombstones, String> {

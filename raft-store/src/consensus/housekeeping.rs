@@ -196,7 +196,7 @@ impl Housekeeping {
         // Require some Raft log growth too, because without new entries a snapshot would free
         // nothing.
         let tree_grew = log > limit / 16 && self.store.sled_bytes() > limit.max(SLED_BYTES_MIN);
-        log > limit || tree_grew || self.store.has_many_runs()
+        log > limit || tree_grew || self.store.has_many_runs() || self.snapshots.is_requested()
     }
 
     fn publish_metrics(&self, raft: &RaftMetrics<TypeConfig>) {

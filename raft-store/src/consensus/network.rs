@@ -35,7 +35,7 @@ use crate::fencing::invalid_messages::InvalidMessageMonitor;
 use crate::fencing::promises::PromiseTracker;
 use crate::fencing::validation::check_term;
 use crate::metrics::{FENCED_MEMBERS, SNAPSHOT_SENDS};
-use crate::snapshots::{RaftSnapshot, SnapshotDirectory, SnapshotFile};
+use crate::snapshots::{RaftSnapshot, SnapshotDirectory, SnapshotFile, processing_time_max};
 use crate::storage::codec::{decode, encode};
 use crate::storage::files::FileReader;
 use crate::storage::files::run_blocking;
@@ -325,8 +325,9 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
         let file = run_blocking(move || FileReader::new(snapshots.disk().open(&path)?)).await;
         let file = file.map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))?;
         let header = Bytes::from(encode(&SnapshotHeader { vote, meta: snapshot.meta }));
-        let sent =
-            self.network.peers.send(self.target, &address, header, chunks(file), SNAPSHOT_TIMEOUTS);
+        let response = SNAPSHOT_TIMEOUTS.response + processing_time_max(source.bytes);
+        let timeouts = UploadTimeouts { response, ..SNAPSHOT_TIMEOUTS };
+        let sent = self.network.peers.send(self.target, &address, header, chunks(file), timeouts);
         let sent = tokio::select! {
             closed = cancel => Err(closed.into()),
             response = sent => {

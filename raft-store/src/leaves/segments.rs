@@ -61,7 +61,7 @@ impl SegmentFiles {
         dir: PathBuf,
         (width, size): (u64, u64),
         extra_leaves: ExtraLeaves,
-        trusted: impl Fn(u64) -> Option<(u64, Hash)>,
+        trusted: impl Fn(u64) -> io::Result<Option<(u64, Hash)>>,
     ) -> io::Result<Self> {
         let mut names = match files.list(&dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -90,12 +90,12 @@ impl SegmentFiles {
                         &segments.path(first, COMPLETE_EXT),
                         &segments.path(first, PARTIAL_EXT),
                     )?;
-                    segments.load_partial(first, extra_leaves, trusted(first))?;
+                    segments.load_partial(first, extra_leaves, trusted(first)?)?;
                 }
                 PARTIAL_EXT if segments.complete.contains_key(&first) => {
                     segments.files.remove(&segments.path(first, extension))?;
                 }
-                PARTIAL_EXT => segments.load_partial(first, extra_leaves, trusted(first))?,
+                PARTIAL_EXT => segments.load_partial(first, extra_leaves, trusted(first)?)?,
                 _ => {}
             }
         }

@@ -228,11 +228,11 @@ fn load(
     let trusted = |first: u64| {
         let segment = Subtree { level: tail.level, index: first >> tail.level };
         let end = segment.leaves().end;
-        Some(if end <= tail.size {
-            (end, stored_root(records, segment)?)
-        } else {
-            (tail.size, tail.tree.root())
-        })
+        if end > tail.size {
+            return Ok(Some((tail.size, tail.tree.root())));
+        }
+        let root = view::audit_subtree(records, segment).map_err(io::Error::other)?;
+        Ok(root.map(|root| (end, root)))
     };
     Ok((SegmentFiles::open(files, dir, (1 << tail.level, tail.size), extra_leaves, trusted)?, tail))
 }

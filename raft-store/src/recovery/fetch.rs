@@ -18,7 +18,7 @@ use transport::CallError;
 use crate::consensus::messages::RaftMessage;
 use crate::consensus::messages::{SnapshotOffer, SnapshotPart};
 use crate::recovery::peer_client::{KnownPeer, RecoveryClient};
-use crate::snapshots::{SnapshotDirectory, SnapshotFile};
+use crate::snapshots::{SnapshotDirectory, SnapshotFile, processing_time_max};
 use crate::storage::files::FileWriter;
 use crate::types::index_of;
 
@@ -26,7 +26,8 @@ use crate::types::index_of;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 const OFFER_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-const PART_TIMEOUT: Duration = Duration::from_secs(10);
+/// Long enough for a slow link. The connection's idle timeout detects a stalled one much earlier.
+const PART_TIMEOUT: Duration = Duration::from_mins(2);
 /// The maximum number of consecutive retries for one snapshot chunk.
 const RETRIES_MAX: u32 = 10;
 
@@ -83,13 +84,20 @@ impl SnapshotFetcher {
         snapshots: &SnapshotDirectory,
         index: u64,
     ) -> Result<SnapshotFile, FetchError> {
-        let deadline = Instant::now() + FETCH_TIMEOUT;
+        let started = Instant::now();
+        let mut build_time = Duration::ZERO;
         if peers.is_empty() {
             return Err(FetchError::NoMember);
         }
         let mut last_error = FetchError::NoRecentSnapshot;
-        while Instant::now() < deadline {
-            for (peer, offer) in self.offers(peers, index).await {
+        while started.elapsed() < FETCH_TIMEOUT + build_time {
+            build_time = Duration::ZERO;
+            for (peer, offer) in self.offers(peers).await {
+                if index_of(offer.meta.last_log_id.as_ref()) < index {
+                    // The request has made the peer start a newer snapshot.
+                    build_time = build_time.max(processing_time_max(offer.bytes));
+                    continue;
+                }
                 let (node, index) = (peer.node, index_of(offer.meta.last_log_id.as_ref()));
                 tracing::info!(%node, index, bytes = offer.bytes, "fetching a snapshot");
                 match self.download(&peer, &offer, snapshots).await {
@@ -105,9 +113,8 @@ impl SnapshotFetcher {
         Err(last_error)
     }
 
-    /// Asks the peers for snapshots that include log entry `index`, and returns their offers,
-    /// newest first.
-    async fn offers(&self, peers: &[KnownPeer], index: u64) -> Vec<(KnownPeer, SnapshotOffer)> {
+    /// Asks the peers for their snapshots, and returns the offers, newest first.
+    async fn offers(&self, peers: &[KnownPeer]) -> Vec<(KnownPeer, SnapshotOffer)> {
         let mut requests = JoinSet::new();
         for peer in peers.iter().cloned() {
             let peers = self.client.clone();
@@ -119,7 +126,6 @@ impl SnapshotFetcher {
         }
         let mut offers: Vec<_> = requests.join_all().await.into_iter().flatten().collect();
         let last_index = |offer: &SnapshotOffer| index_of(offer.meta.last_log_id.as_ref());
-        offers.retain(|(_, offer)| last_index(offer) >= index);
         offers.sort_by_key(|(_, offer)| std::cmp::Reverse(last_index(offer)));
         offers
     }

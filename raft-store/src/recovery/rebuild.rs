@@ -123,6 +123,14 @@ fn from_snapshots(
     purged: u64,
 ) -> Result<Option<OpenGeneration>, OpenError> {
     for snapshot in snapshots.all().into_iter().filter(|snapshot| snapshot.index() >= purged) {
+        // Startup may have checked only this snapshot's index, and the damage may be in its chunks.
+        if !snapshot.contents.is_computed
+            && let Err(error) = snapshots.verify(&snapshot.path)
+        {
+            tracing::error!(path = %snapshot.path.display(), %error, "a snapshot is damaged");
+            snapshots.quarantine(&snapshot);
+            continue;
+        }
         // Check the snapshot against the local log, because it may have been fetched from a peer,
         // now or during an interrupted startup.
         check_log_matches(&snapshot, log)?;

@@ -16,6 +16,7 @@ use crate::types::index_of;
 
 impl Replica {
     /// Builds a snapshot that holds everything applied by now, and returns its index.
+    /// The build continues if the deadline passes.
     pub fn snapshot(&self, deadline: Instant) -> BoxFuture<'_, Result<u64, SnapshotError>> {
         Box::pin(async move {
             const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -30,6 +31,7 @@ impl Replica {
                 if !self.0.budget.fits(size_estimate(&self.0.store.meta())) {
                     return Err(SnapshotError::StorageFull);
                 }
+                self.0.snapshots.request(target_index);
                 if Instant::now() >= deadline {
                     return Err(SnapshotError::Timeout);
                 }

@@ -72,8 +72,7 @@ fn write_snapshot(
     for page in merged_pages(base, changes) {
         writer.records(&page.map_err(io::Error::other)?)?;
     }
-    writer.finish()?;
-    snapshots.add(&snapshots.verify(&temporary)?)
+    snapshots.add(&SnapshotFile::new(snapshots.disk(), &temporary, meta, writer.finish()?)?)
 }
 
 /// Creates an empty log that starts after `index`, with a vote for this node in `term`.

@@ -9,20 +9,26 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use openraft::type_config::alias::SnapshotOf;
 use wal::Files;
 
+use crate::config::Config;
 use crate::metrics::SNAPSHOT_DAMAGED;
+use crate::snapshots::chunk::ChunkLocation;
 use crate::snapshots::format::{
-    self, SnapshotIndex, SnapshotOrigin, read_chunk, verify_header_and_footer,
+    self, SnapshotIndex, SnapshotOrigin, SnapshotReader, read_chunk, verify_header_and_footer,
 };
+use crate::status::SnapshotProgress;
 use crate::storage::digest::DigestKey;
-use crate::storage::files::{FileReader, FileWriter, make_dir, publish, remove_gradually};
+use crate::storage::files::{
+    FileReader, FileWriter, make_dir, publish, remove_gradually, remove_if_exists,
+};
+use crate::storage::{index_file, raft_format};
 use crate::types::{SnapshotMeta, TypeConfig, index_of};
 
 /// The number of snapshots to retain. The log is purged only up to the older one, so that losing
 /// either is recoverable.
 const RETAINED_SNAPSHOTS: usize = 2;
 
-/// A handle to a verified snapshot file. Hold a clone while reading the file, so that the cleanup
-/// of old snapshots does not truncate it.
+/// A handle to a snapshot file and its index. Hold a clone while reading the file, so that the
+/// cleanup of old snapshots does not truncate it.
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotFile {
     pub(crate) path: PathBuf,
@@ -48,6 +54,9 @@ pub(crate) struct SnapshotDirectory {
     base: Mutex<Option<PathBuf>>,
     temporaries: AtomicU64,
     retained_count: AtomicUsize,
+    /// The log index up to which an operator or a backup has requested a snapshot.
+    requested_index: AtomicU64,
+    progress: Mutex<Option<SnapshotProgress>>,
 }
 
 /// The result of trying to quarantine a corrupt snapshot.
@@ -62,13 +71,12 @@ pub(crate) enum QuarantineOutcome {
 }
 
 impl SnapshotFile {
-    fn verify(
+    pub(crate) fn new(
         disk: &dyn Files,
         path: &Path,
-        origin: SnapshotOrigin,
-        key: &DigestKey,
+        meta: SnapshotMeta,
+        contents: SnapshotIndex,
     ) -> io::Result<Self> {
-        let (meta, contents) = format::verify(disk, path, origin, key)?;
         let bytes = disk.open(path)?.size()?;
         Ok(Self { path: path.to_path_buf(), meta, bytes, contents: Arc::new(contents) })
     }
@@ -83,50 +91,86 @@ impl SnapshotFile {
 }
 
 impl SnapshotDirectory {
-    /// Verifies every snapshot in the directory. Damaged ones go to the quarantine.
-    pub(crate) fn open(
-        disk: Arc<dyn Files>,
-        dir: PathBuf,
-        quarantine: &Path,
-        origin: SnapshotOrigin,
-        key: DigestKey,
-    ) -> io::Result<Self> {
-        make_dir(&*disk, &dir)?;
-        let mut files = Vec::new();
-        for name in disk.list(&dir)? {
-            let path = dir.join(&name);
-            if path.extension().is_none_or(|extension| extension != "snapshot") {
-                // Delete temporary files left by an interrupted upload or build.
-                disk.remove(&path)?;
-                continue;
+    /// Opens every snapshot in the directory. Those found damaged go to the quarantine.
+    pub(crate) fn open(config: &Config) -> io::Result<Self> {
+        let snapshots = Self {
+            disk: Arc::clone(&config.files),
+            dir: config.dir.join("snapshots"),
+            quarantine: config.dir.join("quarantine"),
+            origin: SnapshotOrigin { cluster: config.cluster, lineage: config.lineage },
+            key: DigestKey::new(&config.lineage.0),
+            files: Mutex::default(),
+            base: Mutex::default(),
+            temporaries: AtomicU64::new(0),
+            retained_count: RETAINED_SNAPSHOTS.into(),
+            requested_index: AtomicU64::new(0),
+            progress: Mutex::default(),
+        };
+        let disk = snapshots.disk();
+        make_dir(disk, &snapshots.dir)?;
+        let paths = disk.list(&snapshots.dir)?.into_iter().map(|name| snapshots.dir.join(name));
+        let (paths, others): (Vec<_>, Vec<_>) = paths
+            .partition(|path| path.extension().is_some_and(|extension| extension == "snapshot"));
+        // Delete the files left by an interrupted upload, build or removal.
+        for other in others {
+            if !paths.iter().any(|path| index_path(path) == other) {
+                disk.remove(&other)?;
             }
-            match SnapshotFile::verify(&*disk, &path, origin, &key) {
-                Ok(file) => files.push(file),
+        }
+        for path in paths {
+            match snapshots.load(&path, config.startup_check_bytes) {
+                Ok(file) => snapshots.files().push(file),
                 // A snapshot from a newer release is not corrupt. Fail, and leave it in place for
                 // that release.
                 Err(error) if error.kind() == io::ErrorKind::Unsupported => {
+                    let name = path.file_name().unwrap_or_default().display();
                     return Err(io::Error::new(error.kind(), format!("{name}: {error}")));
                 }
                 Err(error) => {
                     tracing::error!(path = %path.display(), %error, "a snapshot is damaged");
-                    move_to_quarantine(&*disk, &path, quarantine)?;
+                    move_to_quarantine(disk, &path, &snapshots.quarantine)?;
                 }
             }
         }
-        files.sort_by_key(SnapshotFile::index);
-        let (files, base, temporaries) = (Mutex::new(files), Mutex::default(), AtomicU64::new(0));
-        let quarantine = quarantine.to_path_buf();
-        Ok(Self {
-            disk,
-            dir,
-            quarantine,
-            origin,
-            key,
-            files,
-            base,
-            temporaries,
-            retained_count: RETAINED_SNAPSHOTS.into(),
-        })
+        snapshots.files().sort_by_key(SnapshotFile::index);
+        Ok(snapshots)
+    }
+
+    /// Opens a snapshot through its saved index, and checks its chunks only if it has at most
+    /// `check_bytes`. Without a matching index, verifies the whole file and saves one.
+    fn load(&self, path: &Path, check_bytes: u64) -> io::Result<SnapshotFile> {
+        let meta = SnapshotReader::new(&mut FileReader::new(self.disk.open(path)?)?)?.meta;
+        let binding = raft_format::encode(&meta);
+        if let Some(index) = index_file::load(self.disk(), &index_path(path), &self.key, &binding) {
+            let file = SnapshotFile::new(self.disk(), path, meta, index)?;
+            let chunks = if file.bytes <= check_bytes { &file.contents.chunks[..] } else { &[] };
+            if self.check(&file, chunks).is_ok() {
+                return Ok(file);
+            }
+        }
+        tracing::info!(path = %path.display(), "verifying a snapshot that has no matching index");
+        self.verify(path).inspect(|file| self.save_index(file, path))
+    }
+
+    /// Saves the index of `file`, whose final name is `path`.
+    fn save_index(&self, file: &SnapshotFile, path: &Path) {
+        let binding = raft_format::encode(&file.meta);
+        index_file::save(self.disk(), &index_path(path), &self.key, &binding, &*file.contents);
+    }
+
+    /// Requests a snapshot that includes log entry `index`. Housekeeping builds it, even if the
+    /// caller stops waiting.
+    pub(crate) fn request(&self, index: u64) {
+        self.requested_index.fetch_max(index, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_requested(&self) -> bool {
+        self.newest().map_or(0, |file| file.index()) < self.requested_index.load(Ordering::Relaxed)
+    }
+
+    /// The progress of the running snapshot build, if there is one.
+    pub(crate) fn progress(&self) -> MutexGuard<'_, Option<SnapshotProgress>> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn disk(&self) -> &dyn Files {
@@ -196,18 +240,17 @@ impl SnapshotDirectory {
 
     /// Reads and verifies a whole snapshot file, and returns a handle with its metadata.
     pub(crate) fn verify(&self, path: &Path) -> io::Result<SnapshotFile> {
-        SnapshotFile::verify(self.disk(), path, self.origin, &self.key)
+        let mut source = FileReader::buffered(self.disk(), path)?;
+        let mut reader = SnapshotReader::of_cluster(&mut source, self.origin)?;
+        let index = reader.verify()?;
+        SnapshotFile::new(self.disk(), path, reader.meta, index)
     }
 
-    /// Verifies chunk number `chunk` of a snapshot file, or the header and footer if that number is
-    /// past the last chunk. Returns whether more remains to be verified. An error means that the
-    /// file is corrupt.
-    pub(crate) fn recheck(&self, file: &SnapshotFile, chunk: usize) -> io::Result<bool> {
-        match file.contents.chunks.get(chunk) {
-            Some(location) => read_chunk(&*self.disk.open(&file.path)?, location).map(|_| true),
-            None => verify_header_and_footer(self.disk(), &file.path, self.origin, &file.contents)
-                .map(|()| false),
-        }
+    /// Verifies the header, the footer and the given chunks of a snapshot against its index.
+    pub(crate) fn check(&self, file: &SnapshotFile, chunks: &[ChunkLocation]) -> io::Result<()> {
+        verify_header_and_footer(self.disk(), &file.path, self.origin, &file.contents)?;
+        let data = self.disk.open(&file.path)?;
+        chunks.iter().try_for_each(|location| read_chunk(&*data, location).map(drop))
     }
 
     /// Moves a corrupt snapshot to the quarantine directory. If the running state machine reads its
@@ -242,6 +285,7 @@ impl SnapshotDirectory {
         }
         let final_path = self.dir.join(format::file_name(&file.meta));
         if file.path != final_path {
+            self.save_index(&file, &final_path);
             publish(self.disk(), &file.path, &final_path)?;
             file.path = final_path;
         }
@@ -285,6 +329,7 @@ impl SnapshotDirectory {
     /// Deletes a snapshot file. The caller must already have removed it from the list of retained
     /// snapshots, so that no new reader can open it.
     fn remove(&self, file: &SnapshotFile) -> io::Result<()> {
+        remove_if_exists(self.disk(), &index_path(&file.path))?;
         if Arc::strong_count(&file.contents) > 1 {
             // The snapshot is still being read. Unlink it without truncating, so that open handles
             // stay valid.
@@ -303,8 +348,13 @@ impl SnapshotDirectory {
     }
 }
 
+fn index_path(snapshot: &Path) -> PathBuf {
+    snapshot.with_extension(index_file::EXTENSION)
+}
+
 fn move_to_quarantine(disk: &dyn Files, path: &Path, quarantine: &Path) -> io::Result<()> {
     SNAPSHOT_DAMAGED.inc();
+    remove_if_exists(disk, &index_path(path))?;
     make_dir(disk, quarantine)?;
     disk.rename(path, &quarantine.join(path.file_name().unwrap_or_default()))?;
     path.parent().map_or(Ok(()), |dir| disk.sync_dir(dir))

@@ -11,18 +11,20 @@
 //! is a version byte followed by postcard. A file is invalid if the footer is missing or is
 //! followed by more data.
 
-use std::io::{self, BufReader, Read, Write};
+use std::io::{self, Read, Write};
 use std::path::Path;
 use std::sync::mpsc::sync_channel;
+use std::time::Duration;
 
+use aws_lc_rs::digest::{Context, SHA256};
 use model::Record;
 use model_types::{ClusterId, Lineage};
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 use wal::{DataFile, Files};
 
+use crate::snapshots::chunk::{CHUNK_RECORDS, ChunkLocation, encode_chunk, records};
 use crate::storage::codec::{decode, encode};
-use crate::storage::digest::DigestKey;
+use crate::storage::digest::{DigestKey, SetDigest};
 use crate::storage::files::{FileReader, FileWriter, corruption_error};
 use crate::storage::raft_format;
 use crate::storage::state_meta::StateMeta;
@@ -38,36 +40,28 @@ const HEAD_BYTES: usize = 9;
 /// How many chunks the reading thread may queue for the thread that computes the digest.
 const CHUNKS_AHEAD: usize = 16;
 
-/// Records in the order of their keys.
-pub(crate) type Chunk = Vec<Record>;
-
-/// The number of records per chunk. Looking up one record reads its whole chunk.
-pub(crate) const CHUNK_RECORDS: usize = 64;
-
 /// The maximum size of a block in a snapshot file. A larger length indicates corruption, because a
 /// block holds at most 64 records of a few KiB each.
 const BLOCK_BYTES_MAX: u32 = 64 << 20;
 
-/// An index entry with a chunk's first key and file position, so that a lookup reads only that
-/// chunk.
-#[derive(Clone, Debug)]
-pub(crate) struct ChunkLocation {
-    pub(crate) first: Box<[u8]>,
-    pub(crate) offset: u64,
-    pub(crate) length: u32,
-    /// The number of records before the chunk.
-    pub(crate) ordinal: u64,
-}
-
-/// The chunk index and record totals, collected while verifying a snapshot.
-#[derive(Debug, Default)]
+/// The chunk index and the footer of a snapshot, collected while writing or verifying it.
+#[derive(Debug, Default, Deserialize, Serialize)]
 pub(crate) struct SnapshotIndex {
     /// One index entry per chunk, in key order.
     pub(crate) chunks: Vec<ChunkLocation>,
-    /// The digest, count and total size of the snapshot's records. The log position and membership
-    /// in this `StateMeta` are unset.
-    pub(crate) totals: StateMeta,
-    last: Vec<u8>,
+    footer: Footer,
+    /// Whether this process computed the index from the records, instead of loading it.
+    #[serde(skip)]
+    pub(crate) is_computed: bool,
+}
+
+impl SnapshotIndex {
+    /// Returns the digest, count and total size of the snapshot's records. The log position and
+    /// membership in the result are unset.
+    pub(crate) fn totals(&self) -> StateMeta {
+        let Footer { records, bytes, digest, .. } = self.footer;
+        StateMeta { digest: SetDigest::from_bytes(digest), records, bytes, ..StateMeta::default() }
+    }
 }
 
 /// The cluster that a snapshot belongs to.
@@ -84,26 +78,134 @@ struct Header {
     meta: SnapshotMeta,
 }
 
-#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
-pub(crate) struct Footer {
+#[derive(Debug, Default, Deserialize, PartialEq, Serialize)]
+struct Footer {
     records: u64,
     bytes: u64,
     digest: [u8; 32],
     sha256: [u8; 32],
 }
 
-impl Footer {
-    pub(crate) fn matches(&self, state_meta: &StateMeta) -> bool {
-        (self.records, self.bytes) == (state_meta.records, state_meta.bytes)
-            && self.digest == state_meta.digest.to_bytes()
+struct Block {
+    kind: u8,
+    length: u32,
+    checksum: u32,
+    body: Vec<u8>,
+}
+
+impl Block {
+    fn new(kind: u8, body: Vec<u8>) -> io::Result<Self> {
+        let length = u32::try_from(body.len()).ok().filter(|length| *length <= BLOCK_BYTES_MAX);
+        let length = length.ok_or_else(|| corruption_error("a block is too long"))?;
+        let mut block = Self { kind, length, checksum: 0, body };
+        block.checksum = crc32c::crc32c_append(crc32c::crc32c(&block.head()[..5]), &block.body);
+        Ok(block)
+    }
+
+    /// Reads a block and verifies its checksum.
+    fn read(source: &mut dyn Read) -> io::Result<Self> {
+        let mut head = [0; HEAD_BYTES];
+        source.read_exact(&mut head)?;
+        let length = u32::from_le_bytes(head[1..5].try_into().expect("the slice has four bytes"));
+        if length > BLOCK_BYTES_MAX {
+            return Err(corruption_error("a block is too long"));
+        }
+        let mut body = vec![0; length as usize];
+        source.read_exact(&mut body)?;
+        let block = Self::new(head[0], body)?;
+        if block.head() == head {
+            Ok(block)
+        } else {
+            Err(corruption_error("a checksum does not match"))
+        }
+    }
+
+    fn write(&self, target: &mut dyn Write) -> io::Result<()> {
+        target.write_all(&self.head())?;
+        target.write_all(&self.body)
+    }
+
+    fn head(&self) -> [u8; HEAD_BYTES] {
+        let mut head = [self.kind; HEAD_BYTES];
+        head[1..5].copy_from_slice(&self.length.to_le_bytes());
+        head[5..].copy_from_slice(&self.checksum.to_le_bytes());
+        head
     }
 }
 
+/// The length and the hash of the part of a file that has been read or written.
+struct FilePrefix {
+    bytes: u64,
+    hash: Context,
+}
+
+impl FilePrefix {
+    fn new(header: &Block) -> Self {
+        let mut prefix = Self { bytes: MAGIC.len() as u64, hash: Context::new(&SHA256) };
+        prefix.hash.update(MAGIC);
+        prefix.add(header);
+        prefix
+    }
+
+    /// Adds the next block, and returns its offset.
+    fn add(&mut self, block: &Block) -> u64 {
+        self.hash.update(&block.head());
+        self.hash.update(&block.body);
+        let offset = self.bytes;
+        self.bytes += (HEAD_BYTES + block.body.len()) as u64;
+        offset
+    }
+}
+
+struct IndexBuilder {
+    key: DigestKey,
+    chunks: Vec<ChunkLocation>,
+    totals: StateMeta,
+    last_key: Vec<u8>,
+}
+
+impl IndexBuilder {
+    fn new(origin: SnapshotOrigin) -> Self {
+        let key = DigestKey::new(&origin.lineage.0);
+        Self { key, chunks: Vec::new(), totals: StateMeta::default(), last_key: Vec::new() }
+    }
+
+    fn add(&mut self, offset: u64, chunk: &Block) -> io::Result<()> {
+        let ordinal = self.totals.records;
+        let mut first = None;
+        for record in records(&chunk.body) {
+            let (name, value) = record?;
+            // A duplicate key would be counted twice but stored once. Keys that start with a zero
+            // byte are reserved for metadata.
+            if *name <= *self.last_key || name[0] == 0 {
+                return Err(corruption_error("the snapshot's records are out of order"));
+            }
+            name.clone_into(&mut self.last_key);
+            first.get_or_insert(name);
+            self.totals.update_totals(&self.key, name, None, Some(value));
+        }
+        let first = first.ok_or_else(|| corruption_error("a chunk is empty"))?.into();
+        let Block { length, checksum, .. } = *chunk;
+        self.chunks.push(ChunkLocation { first, offset, length, checksum, ordinal });
+        Ok(())
+    }
+
+    fn finish(self, file: FilePrefix) -> SnapshotIndex {
+        let footer = Footer {
+            records: self.totals.records,
+            bytes: self.totals.bytes,
+            digest: self.totals.digest.to_bytes(),
+            sha256: file.hash.finish().as_ref().try_into().expect("SHA-256 has 32 bytes"),
+        };
+        SnapshotIndex { chunks: self.chunks, footer, is_computed: true }
+    }
+}
+
+/// Writes a snapshot, and builds its index on the way.
 pub(crate) struct SnapshotWriter {
     file: FileWriter,
-    hash: Sha256,
-    key: DigestKey,
-    totals: StateMeta,
+    written: FilePrefix,
+    index: IndexBuilder,
 }
 
 impl SnapshotWriter {
@@ -114,81 +216,42 @@ impl SnapshotWriter {
         meta: &SnapshotMeta,
     ) -> io::Result<Self> {
         let mut file = FileWriter::create(files, path)?;
+        let header = Block::new(HEADER, encode(&Header { origin, meta: meta.clone() }))?;
         file.write_all(MAGIC)?;
-        let (hash, key) = (Sha256::new_with_prefix(MAGIC), DigestKey::new(&origin.lineage.0));
-        let mut writer = Self { file, hash, key, totals: StateMeta::default() };
-        writer.block(HEADER, &encode(&Header { origin, meta: meta.clone() }))?;
-        Ok(writer)
+        header.write(&mut file)?;
+        Ok(Self { file, written: FilePrefix::new(&header), index: IndexBuilder::new(origin) })
     }
 
     /// Appends records, which must be in ascending key order.
     pub(crate) fn records(&mut self, records: &[Record]) -> io::Result<()> {
         for chunk in records.chunks(CHUNK_RECORDS) {
-            for (name, value) in chunk {
-                self.totals.update_totals(&self.key, name, None, Some(value));
-            }
-            self.block(CHUNK, &encode(&chunk))?;
+            let block = Block::new(CHUNK, encode_chunk(chunk))?;
+            self.index.add(self.written.add(&block), &block)?;
+            block.write(&mut self.file)?;
         }
         Ok(())
     }
 
-    /// Returns the digest, count and total size of the records written so far. The log position and
-    /// membership in the result are unset.
-    pub(crate) fn totals(&self) -> &StateMeta {
-        &self.totals
-    }
-
     /// Writes the footer and syncs the file's contents, but not its directory entry.
-    pub(crate) fn finish(mut self) -> io::Result<()> {
-        let footer = Footer {
-            records: self.totals.records,
-            bytes: self.totals.bytes,
-            digest: self.totals.digest.to_bytes(),
-            sha256: self.hash.clone().finalize().into(),
-        };
-        self.block(FOOTER, &encode(&footer))?;
-        self.file.finish()
-    }
-
-    fn block(&mut self, kind: u8, body: &[u8]) -> io::Result<()> {
-        let length = u32::try_from(body.len()).map_err(io::Error::other)?;
-        let head = head(kind, length, body);
-        self.hash.update(head);
-        self.hash.update(body);
-        self.file.write_all(&head)?;
-        self.file.write_all(body)
+    pub(crate) fn finish(mut self) -> io::Result<SnapshotIndex> {
+        let index = self.index.finish(self.written);
+        Block::new(FOOTER, encode(&index.footer))?.write(&mut self.file)?;
+        self.file.finish()?;
+        Ok(index)
     }
 }
 
-/// Reads and verifies a snapshot sequentially. The snapshot is known to be intact only after the
-/// footer has been read.
-#[derive(Debug)]
-pub(crate) struct SnapshotReader<R = BufReader<FileReader>> {
-    source: R,
-    hash: Sha256,
-    origin: SnapshotOrigin,
-    meta: SnapshotMeta,
-    /// The last key read, used to check that keys ascend.
-    last: Vec<u8>,
-    footer: Option<Footer>,
-    /// The file offset of the next block.
-    offset: u64,
+/// Reads a snapshot sequentially.
+pub(crate) struct SnapshotReader<'a> {
+    source: &'a mut dyn Read,
+    header: Block,
+    pub(crate) origin: SnapshotOrigin,
+    pub(crate) meta: SnapshotMeta,
 }
 
-impl SnapshotReader {
-    pub(crate) fn open(files: &dyn Files, path: &Path, origin: SnapshotOrigin) -> io::Result<Self> {
-        let reader = Self::new(FileReader::buffered(files, path)?)?;
-        if reader.origin != origin {
-            return Err(corruption_error("the snapshot belongs to another cluster"));
-        }
-        Ok(reader)
-    }
-}
-
-impl<R: Read> SnapshotReader<R> {
-    /// Reads a snapshot's header, without checking which cluster it belongs to. `source` should be
-    /// buffered.
-    pub(crate) fn new(mut source: R) -> io::Result<Self> {
+impl<'a> SnapshotReader<'a> {
+    /// Reads a snapshot's header, without checking which cluster it belongs to.
+    pub(crate) fn new(source: &'a mut dyn Read) -> io::Result<Self> {
         let mut magic = [0; 8];
         source.read_exact(&mut magic)?;
         if let [b'S', b'R', b'S', b'N', b'A', b'P', version @ ..] = magic
@@ -203,241 +266,120 @@ impl<R: Read> SnapshotReader<R> {
         if magic != *MAGIC {
             return Err(corruption_error("the file is not a snapshot in a supported format"));
         }
-        let mut hash = Sha256::new_with_prefix(MAGIC);
-        let (HEADER, body) = block(&mut source, &mut hash)? else {
+        let header = Block::read(source)?;
+        if header.kind != HEADER {
             return Err(corruption_error("the snapshot header is missing"));
-        };
-        let Header { origin, meta } = decode(&body)?;
-        let at = (MAGIC.len() + HEAD_BYTES + body.len()) as u64;
-        Ok(Self { source, hash, origin, meta, last: Vec::new(), footer: None, offset: at })
-    }
-
-    pub(crate) fn origin(&self) -> SnapshotOrigin {
-        self.origin
-    }
-
-    pub(crate) fn meta(&self) -> &SnapshotMeta {
-        &self.meta
-    }
-
-    /// Returns the footer, or `None` until all chunks have been read.
-    pub(crate) fn footer(&self) -> Option<&Footer> {
-        self.footer.as_ref()
-    }
-
-    /// Reads the next chunk of the snapshot without decoding it, and returns its file offset and
-    /// bytes.
-    fn next_body(&mut self) -> io::Result<Option<(u64, Vec<u8>)>> {
-        if self.footer.is_some() {
-            return Ok(None);
         }
-        let sha256: [u8; 32] = self.hash.clone().finalize().into();
-        let offset = self.offset;
-        let (kind, body) = block(&mut self.source, &mut self.hash)?;
-        self.offset += (HEAD_BYTES + body.len()) as u64;
-        match (kind, body) {
-            (CHUNK, body) => Ok(Some((offset, body))),
-            (FOOTER, body) => {
-                let footer: Footer = decode(&body)?;
-                if footer.sha256 != sha256 {
-                    return Err(corruption_error("the snapshot's hash does not match"));
-                }
-                if self.source.read(&mut [0])? != 0 {
-                    return Err(corruption_error("the snapshot has trailing bytes"));
-                }
-                self.footer = Some(footer);
-                Ok(None)
-            }
-            _ => Err(corruption_error("the snapshot has a block of an unknown kind")),
+        let Header { origin, meta } = decode(&header.body)?;
+        Ok(Self { source, header, origin, meta })
+    }
+
+    /// Reads the header of a snapshot that must belong to `origin`.
+    pub(crate) fn of_cluster(source: &'a mut dyn Read, origin: SnapshotOrigin) -> io::Result<Self> {
+        let reader = Self::new(source)?;
+        if reader.origin != origin {
+            return Err(corruption_error("the snapshot belongs to another cluster"));
         }
+        Ok(reader)
     }
 
-    /// Reads the next chunk of records, checking that their keys ascend.
-    pub(crate) fn next_chunk(&mut self) -> io::Result<Option<Chunk>> {
-        let Some((_, body)) = self.next_body()? else { return Ok(None) };
-        let chunk: Chunk = decode(&body)?;
-        chunk.iter().try_for_each(|(name, _)| check_key_order(&mut self.last, name))?;
-        Ok(Some(chunk))
-    }
-}
-
-/// Checks that keys strictly ascend, since a duplicate would be counted twice but stored once. Also
-/// rejects keys that start with a zero byte, which are reserved for metadata.
-fn check_key_order(last: &mut Vec<u8>, name: &[u8]) -> io::Result<()> {
-    if *name <= **last || name[0] == 0 {
-        return Err(corruption_error("the snapshot's records are out of order"));
-    }
-    last.clear();
-    last.extend_from_slice(name);
-    Ok(())
-}
-
-fn block(source: &mut impl Read, hash: &mut Sha256) -> io::Result<(u8, Vec<u8>)> {
-    let mut head_read = [0; HEAD_BYTES];
-    source.read_exact(&mut head_read)?;
-    let length = u32::from_le_bytes(head_read[1..5].try_into().expect("the slice has four bytes"));
-    if length > BLOCK_BYTES_MAX {
-        return Err(corruption_error("a block is too long"));
-    }
-    let mut body = vec![0; length as usize];
-    source.read_exact(&mut body)?;
-    if head(head_read[0], length, &body) != head_read {
-        return Err(corruption_error("a checksum does not match"));
-    }
-    hash.update(head_read);
-    hash.update(&body);
-    Ok((head_read[0], body))
-}
-
-/// Reads and verifies a whole snapshot file. Returns its Raft metadata and an index of its chunks
-/// of records.
-pub(crate) fn verify(
-    files: &dyn Files,
-    path: &Path,
-    origin: SnapshotOrigin,
-    key: &DigestKey,
-) -> io::Result<(SnapshotMeta, SnapshotIndex)> {
-    let mut reader = SnapshotReader::open(files, path, origin)?;
-    // Use two threads, because hashing the file and computing the record digest take about equally
-    // long.
-    let contents = std::thread::scope(|scope| {
-        let (sender, receiver) = sync_channel::<(u64, Vec<u8>)>(CHUNKS_AHEAD);
-        let summing = std::thread::Builder::new().spawn_scoped(scope, move || {
-            let mut contents = SnapshotIndex::default();
-            receiver.iter().try_for_each(|(offset, body)| contents.add(key, offset, &body))?;
-            Ok::<_, io::Error>(contents)
+    /// Reads and verifies the rest of the snapshot, and returns its index.
+    pub(crate) fn verify(&mut self) -> io::Result<SnapshotIndex> {
+        let mut file = FilePrefix::new(&self.header);
+        let mut index = IndexBuilder::new(self.origin);
+        // Use two threads: one reads and hashes the file, and the other computes the record digest.
+        let footer = std::thread::scope(|scope| {
+            let (sender, receiver) = sync_channel::<(u64, Block)>(CHUNKS_AHEAD);
+            let indexing = std::thread::Builder::new().spawn_scoped(scope, || {
+                receiver.into_iter().try_for_each(|(offset, chunk)| index.add(offset, &chunk))
+            })?;
+            // Sending fails if the other thread has found corruption. Its error takes precedence.
+            let footer = self.read_chunks(|chunk| {
+                sender.send((file.add(&chunk), chunk)).map_err(io::Error::other)
+            });
+            drop(sender);
+            indexing.join().map_err(|_| io::Error::other("the digest thread panicked"))?.and(footer)
         })?;
-        let read = loop {
-            match reader.next_body() {
-                Ok(Some(body)) => {
-                    // Sending fails if the digest thread has found corruption. Its error is
-                    // returned below.
-                    if sender.send(body).is_err() {
-                        break Ok(());
-                    }
-                }
-                Ok(None) => break Ok(()),
-                Err(error) => break Err(error),
+        let index = index.finish(file);
+        check_footer(&footer, &index, self.source)?;
+        Ok(index)
+    }
+
+    /// Copies the whole snapshot. Compares it with its index, instead of hashing it again.
+    pub(crate) fn copy_to(
+        &mut self,
+        index: &SnapshotIndex,
+        target: &mut dyn Write,
+    ) -> io::Result<()> {
+        target.write_all(MAGIC)?;
+        self.header.write(target)?;
+        for location in &index.chunks {
+            read_indexed_block(self.source, location)?.write(target)?;
+        }
+        let footer = Block::read(self.source)?;
+        check_footer(&footer, index, self.source)?;
+        footer.write(target)
+    }
+
+    /// Calls `visit` with each chunk, and returns the block after the last one.
+    fn read_chunks(&mut self, mut visit: impl FnMut(Block) -> io::Result<()>) -> io::Result<Block> {
+        loop {
+            let block = Block::read(self.source)?;
+            if block.kind != CHUNK {
+                return Ok(block);
             }
-        };
-        drop(sender);
-        let summed = summing.join().map_err(|_| io::Error::other("the digest thread panicked"))?;
-        read.and(summed)
-    })?;
-    if !reader.footer().is_some_and(|footer| footer.matches(&contents.totals)) {
-        return Err(corruption_error("its records do not match its digest"));
-    }
-    Ok((reader.meta, contents))
-}
-
-impl SnapshotIndex {
-    fn add(&mut self, key: &DigestKey, offset: u64, body: &[u8]) -> io::Result<()> {
-        let ordinal = self.totals.records;
-        let mut first = None;
-        for record in records(body) {
-            let (name, value) = record?;
-            check_key_order(&mut self.last, name)?;
-            first.get_or_insert(name);
-            self.totals.update_totals(key, name, None, Some(value));
+            visit(block)?;
         }
-        if let Some(first) = first {
-            let length = u32::try_from(body.len()).map_err(io::Error::other)?;
-            self.chunks.push(ChunkLocation { first: first.into(), offset, length, ordinal });
-        }
-        Ok(())
     }
 }
 
-/// Reads one chunk of records from a snapshot file and verifies its checksum.
+/// Reads one chunk of records from a snapshot file, and verifies it against its index entry.
 pub(crate) fn read_chunk(file: &dyn DataFile, location: &ChunkLocation) -> io::Result<Vec<u8>> {
-    let mut block = vec![0; HEAD_BYTES + location.length as usize];
-    file.read_exact_at(&mut block, location.offset)?;
-    let body = block.split_off(HEAD_BYTES);
-    if block != head(CHUNK, location.length, &body) {
-        return Err(corruption_error("a checksum does not match"));
-    }
-    Ok(body)
+    let mut bytes = vec![0; HEAD_BYTES + location.length as usize];
+    file.read_exact_at(&mut bytes, location.offset)?;
+    Ok(read_indexed_block(&mut bytes.as_slice(), location)?.body)
 }
 
-/// Rereads and verifies a snapshot's header and footer.
+fn read_indexed_block(source: &mut dyn Read, location: &ChunkLocation) -> io::Result<Block> {
+    let block = Block::read(source)?;
+    if (block.length, block.checksum) != (location.length, location.checksum) {
+        return Err(corruption_error("a chunk does not match the snapshot's index"));
+    }
+    Ok(block)
+}
+
+/// Verifies a snapshot's header, and that the file ends with the footer in `index`. The footer has
+/// the hash of the whole file, so it identifies the file.
 pub(crate) fn verify_header_and_footer(
     files: &dyn Files,
     path: &Path,
     origin: SnapshotOrigin,
-    contents: &SnapshotIndex,
+    index: &SnapshotIndex,
 ) -> io::Result<()> {
-    let reader = SnapshotReader::open(files, path, origin)?;
-    let after =
-        |location: &ChunkLocation| location.offset + HEAD_BYTES as u64 + u64::from(location.length);
-    let mut end = reader.source.into_inner();
-    end.skip_to(contents.chunks.last().map_or(reader.offset, after));
-    let (FOOTER, body) = block(&mut end, &mut Sha256::new())? else {
+    let mut file = FileReader::new(files.open(path)?)?;
+    SnapshotReader::of_cluster(&mut file, origin)?;
+    if let Some(last) = index.chunks.last() {
+        file.skip_to(last.offset + HEAD_BYTES as u64 + u64::from(last.length));
+    }
+    check_footer(&Block::read(&mut file)?, index, &mut file)
+}
+
+/// Checks that `block` is the footer that `index` expects, and that nothing follows it in `rest`.
+fn check_footer(block: &Block, index: &SnapshotIndex, rest: &mut dyn Read) -> io::Result<()> {
+    if block.kind != FOOTER {
         return Err(corruption_error("the snapshot footer is missing"));
-    };
-    let footer: Footer = decode(&body)?;
-    if !footer.matches(&contents.totals) || end.read(&mut [0])? != 0 {
-        return Err(corruption_error("the snapshot footer does not match the records"));
+    }
+    let footer: Footer = decode(&block.body)?;
+    if footer.sha256 != index.footer.sha256 {
+        return Err(corruption_error("the snapshot's hash does not match"));
+    }
+    if footer != index.footer {
+        return Err(corruption_error("its records do not match its digest"));
+    }
+    if rest.read(&mut [0])? != 0 {
+        return Err(corruption_error("the snapshot has trailing bytes"));
     }
     Ok(())
-}
-
-/// Iterates over the keys and values in a postcard-encoded chunk without copying them.
-pub(crate) fn records(body: &[u8]) -> RecordIter<'_> {
-    let mut rest = body;
-    let remaining = match take(&mut rest, 1) {
-        Some([crate::storage::codec::FORMAT]) => take_length(&mut rest),
-        _ => None,
-    };
-    RecordIter { rest, remaining }
-}
-
-pub(crate) struct RecordIter<'a> {
-    rest: &'a [u8],
-    /// The number of records left in the chunk, or `None` if the chunk is corrupt.
-    remaining: Option<usize>,
-}
-
-impl<'a> Iterator for RecordIter<'a> {
-    type Item = io::Result<(&'a [u8], &'a [u8])>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        if self.remaining == Some(0) && self.rest.is_empty() {
-            return None;
-        }
-        let mut part = || {
-            let length = take_length(&mut self.rest)?;
-            take(&mut self.rest, length)
-        };
-        let record = self
-            .remaining
-            .filter(|remaining| *remaining > 0)
-            .and_then(|_| Some((part()?, part()?)));
-        self.remaining =
-            record.and(self.remaining).map_or(Some(0), |remaining| Some(remaining - 1));
-        if record.is_none() {
-            self.rest = &[];
-        }
-        Some(record.ok_or_else(|| corruption_error("a chunk is malformed")))
-    }
-}
-
-fn take<'a>(bytes: &mut &'a [u8], count: usize) -> Option<&'a [u8]> {
-    let (taken, rest) = bytes.split_at_checked(count)?;
-    *bytes = rest;
-    Some(taken)
-}
-
-/// A varint as postcard writes it: seven bits per byte, lowest first.
-fn take_length(bytes: &mut &[u8]) -> Option<usize> {
-    let mut length = 0;
-    for shift in (0..=28).step_by(7) {
-        let [byte] = take(bytes, 1)? else { return None };
-        length |= usize::from(byte & 0x7f) << shift;
-        if byte & 0x80 == 0 {
-            return Some(length);
-        }
-    }
-    None
 }
 
 /// The largest size that a snapshot of this state can have.
@@ -447,18 +389,14 @@ pub(crate) fn size_estimate(state_meta: &StateMeta) -> u64 {
     HEAD + state_meta.bytes + PER_RECORD * state_meta.records
 }
 
+/// How long a slow peer may take to build or verify a snapshot of this size: 4 MiB per second.
+pub(crate) fn processing_time_max(bytes: u64) -> Duration {
+    Duration::from_secs(bytes / (4 << 20))
+}
+
 /// `<index>-<term>.snapshot`. Sorting by name sorts by index.
 pub(crate) fn file_name(meta: &SnapshotMeta) -> String {
     let index = index_of(meta.last_log_id.as_ref());
     let term = term_of(meta.last_log_id.as_ref());
     format!("{index:020}-{term:020}.snapshot")
-}
-
-fn head(kind: u8, length: u32, body: &[u8]) -> [u8; HEAD_BYTES] {
-    let mut head = [0; HEAD_BYTES];
-    head[0] = kind;
-    head[1..5].copy_from_slice(&length.to_le_bytes());
-    let crc = crc32c::crc32c_append(crc32c::crc32c(&head[..5]), body);
-    head[5..].copy_from_slice(&crc.to_le_bytes());
-    head
 }

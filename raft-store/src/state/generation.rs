@@ -14,15 +14,20 @@ use std::time::{Duration, Instant};
 use thiserror::Error;
 use wal::Files;
 
+use crate::config::Config;
 use crate::snapshots::{SnapshotDirectory, SnapshotFile};
 use crate::state::current::CurrentPointer;
+use crate::state::damage::DamageMonitor;
 use crate::state::layer::Layer;
+use crate::state::layers_index::LayersIndex;
 use crate::state::open_generation::OpenGeneration;
+use crate::state::run;
 use crate::storage::corruption::Corruption;
 use crate::storage::digest::DigestKey;
 use crate::storage::files::{
     corruption_error, make_dir, read, remove_if_exists, unix_seconds, write_durably,
 };
+use crate::storage::index_file;
 use crate::storage::state_meta::{META_KEY, StateMeta};
 
 /// How long to wait for sled's file lock, which is released shortly after a database is dropped.
@@ -45,6 +50,8 @@ pub(crate) struct Generations {
     key: DigestKey,
     /// The sequence number for the next sled directory, which will be named `gen-<n>`.
     next: AtomicU64,
+    startup_check_bytes: u64,
+    damage: Arc<DamageMonitor>,
 }
 
 /// An error from opening the state's sled directory.
@@ -60,18 +67,27 @@ pub(crate) enum GenerationError {
 }
 
 impl Generations {
-    pub(crate) fn new(
-        disk: Arc<dyn Files>,
-        dir: PathBuf,
-        quarantine: PathBuf,
-        cache_bytes: u64,
-        key: DigestKey,
-    ) -> io::Result<Self> {
+    pub(crate) fn new(config: &Config) -> io::Result<Self> {
+        let disk = Arc::clone(&config.files);
+        let dir = config.dir.join("state");
         make_dir(&*disk, &dir)?;
         let number = |name: &String| name.strip_prefix("gen-")?.parse::<u64>().ok();
         let highest = disk.list(&dir)?.iter().filter_map(number).max().unwrap_or(0);
         let next = AtomicU64::new(highest + 1);
-        Ok(Self { disk, dir, quarantine, cache_bytes, key, next })
+        Ok(Self {
+            disk,
+            dir,
+            quarantine: config.dir.join("quarantine"),
+            cache_bytes: config.sled_cache_bytes,
+            key: DigestKey::new(&config.lineage.0),
+            next,
+            startup_check_bytes: config.startup_check_bytes,
+            damage: Arc::new(DamageMonitor::new(config)),
+        })
+    }
+
+    pub(crate) fn damage(&self) -> &DamageMonitor {
+        &self.damage
     }
 
     pub(crate) fn key(&self) -> &DigestKey {
@@ -115,8 +131,8 @@ impl Generations {
         write_durably(&*self.disk, &self.path(number).join(CORRUPT_MARKER), reason.as_bytes())
     }
 
-    /// Opens a sled directory together with the snapshot that its changes apply to, and verifies
-    /// all records.
+    /// Opens a sled directory together with the snapshot that its changes apply to. Verifies its
+    /// index or, if it has no matching one, all its records.
     pub(crate) fn open(
         &self,
         current: &CurrentPointer,
@@ -137,21 +153,85 @@ impl Generations {
         }
         let text = format!("{}\n", crashes + 1);
         write_durably(&*self.disk, &marker, text.as_bytes()).map_err(GenerationError::Marker)?;
-        let checked = panics::contain(|| {
-            let base = current.base.as_ref().map(|name| self.base(name, snapshots)).transpose()?;
-            let tree = self.open_tree(current.number)?;
-            OpenGeneration::load_and_verify(current.number, tree, base, &self.key)
-        });
+        let checked = panics::contain(|| self.load(current, snapshots));
         let loaded =
             checked.unwrap_or_else(|panicked| Err(Corruption::new(format!("sled: {panicked}"))));
         self.disk.remove(&marker).map_err(GenerationError::Marker)?;
         loaded.map_err(GenerationError::Corrupt)
     }
 
+    fn load(
+        &self,
+        current: &CurrentPointer,
+        snapshots: &SnapshotDirectory,
+    ) -> Result<OpenGeneration, Corruption> {
+        let sled = |error: sled::Error| Corruption::from_sled(&error);
+        let base = current.base.as_ref().map(|name| self.base(name, snapshots)).transpose()?;
+        let tree = self.open_tree(current.number)?;
+        let sealed = tree.get(META_KEY).map_err(sled)?;
+        let sealed = sealed.ok_or_else(|| Corruption::new("the metadata is missing"))?;
+        let meta = StateMeta::open(&self.key, &sealed)?;
+        let last_run = run::last(&tree)?;
+        run::remove_after(&tree, last_run).map_err(sled)?;
+
+        let binding = self.index_binding(current, &meta);
+        let index =
+            index_file::load(&*self.disk, &self.index_path(current, &meta), &self.key, &binding);
+        let mut loaded =
+            OpenGeneration::new(current.number, tree, base, meta, Arc::clone(&self.damage));
+        if let Some(index) = index
+            && loaded.load_indexed(index, last_run, self.startup_check_bytes)?
+        {
+            return Ok(loaded);
+        }
+        if last_run > 0 {
+            tracing::info!(runs = last_run, "verifying a state that has no matching index");
+        }
+        loaded.load_and_verify(last_run, &self.key)?;
+        if let Some(index) = loaded.layers_index() {
+            self.save_index(current, &loaded.meta, &index);
+        }
+        Ok(loaded)
+    }
+
+    /// Saves the index of a generation as of `meta`. Earlier indexes stay, because a crash may
+    /// leave sled with earlier metadata.
+    pub(super) fn save_index(
+        &self,
+        current: &CurrentPointer,
+        meta: &StateMeta,
+        index: &LayersIndex,
+    ) {
+        let binding = self.index_binding(current, meta);
+        index_file::save(&*self.disk, &self.index_path(current, meta), &self.key, &binding, index);
+    }
+
+    /// Deletes all indexes but one. Errors are ignored, because a leftover index is never used.
+    pub(super) fn remove_other_indexes(&self, current: &CurrentPointer, meta: &StateMeta) {
+        let keep = self.index_path(current, meta);
+        for name in self.disk.list(&self.dir).unwrap_or_default() {
+            let path = self.dir.join(name);
+            if index_file::is_index(&path) && path != keep {
+                let _ = self.disk.remove(&path);
+            }
+        }
+    }
+
+    fn index_path(&self, current: &CurrentPointer, meta: &StateMeta) -> PathBuf {
+        self.dir.join(format!("{:06}-{}.{}", current.number, meta.index(), index_file::EXTENSION))
+    }
+
+    /// Identifies the generation, its base snapshot, the applied log ID and the digest of all records.
+    fn index_binding(&self, current: &CurrentPointer, meta: &StateMeta) -> Vec<u8> {
+        [current.to_string().into_bytes(), meta.seal(&self.key)].concat()
+    }
+
     fn base(&self, name: &str, snapshots: &SnapshotDirectory) -> Result<Layer, Corruption> {
         let missing = || Corruption::new("its base snapshot is damaged or missing");
         let snapshot = snapshots.find(name).ok_or_else(missing)?;
-        Layer::snapshot(&*self.disk, snapshot)
+        self.disk
+            .open(&snapshot.path)
+            .and_then(|file| Layer::snapshot(file, snapshot))
             .map_err(|error| Corruption::new(format!("cannot open its base snapshot: {error}")))
     }
 
@@ -192,11 +272,11 @@ impl Generations {
         &self,
         snapshot: &SnapshotFile,
     ) -> io::Result<OpenGeneration> {
-        let base = Layer::snapshot(&*self.disk, snapshot.clone())?;
+        let base = Layer::snapshot(self.disk.open(&snapshot.path)?, snapshot.clone())?;
         let state_meta = StateMeta {
             applied: snapshot.meta.last_log_id,
             membership: snapshot.meta.last_membership.clone(),
-            ..snapshot.contents.totals.clone()
+            ..snapshot.contents.totals()
         };
         self.create(Some(base), state_meta)
     }
@@ -208,7 +288,7 @@ impl Generations {
         let tree = self.open_tree(number).map_err(|damage| io::Error::other(damage.to_string()))?;
         tree.insert(META_KEY, state_meta.seal(&self.key)).map_err(io::Error::other)?;
         self.sync(number, &tree)?;
-        Ok(OpenGeneration::new(number, tree, base, state_meta))
+        Ok(OpenGeneration::new(number, tree, base, state_meta, Arc::clone(&self.damage)))
     }
 
     /// sled's `flush` writes without a sync on Linux, so the file is synced here.

@@ -2,14 +2,13 @@
 //! in sled.
 //!
 //! Layers are divided into chunks and read in place. A bitmap hides records that were later
-//! overwritten or deleted. It is not persisted, but rebuilt when the state is opened. Snapshot
-//! chunks are verified on every disk read; sled verifies its own data.
+//! overwritten or deleted. Each chunk is verified against the index whenever it is read from disk.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use model::{Record, StateReadError};
-use wal::{DataFile, Files};
+use wal::DataFile;
 
 use crate::snapshots::{CHUNK_RECORDS, ChunkLocation, SnapshotFile, read_chunk};
 use crate::state::chunk::ParsedChunk;
@@ -47,15 +46,14 @@ enum LayerSource {
 type CachedChunk = (usize, Arc<ParsedChunk>);
 
 /// The result of looking up a key in one on-disk layer of the LSM tree.
-pub(super) struct LayerRecord {
+pub(crate) struct LayerRecord {
     pub(super) ordinal: u64,
-    pub(super) value: Vec<u8>,
+    pub(crate) value: Vec<u8>,
 }
 
 impl Layer {
-    pub(crate) fn snapshot(disk: &dyn Files, snapshot: SnapshotFile) -> io::Result<Self> {
-        let file = disk.open(&snapshot.path)?;
-        let records = snapshot.contents.totals.records;
+    pub(crate) fn snapshot(file: Arc<dyn DataFile>, snapshot: SnapshotFile) -> io::Result<Self> {
+        let records = snapshot.contents.totals().records;
         Self::new(LayerSource::Snapshot { snapshot, file }, records, SNAPSHOT_SLOTS)
     }
 
@@ -88,9 +86,27 @@ impl Layer {
             .map_err(|error| self.body.read_error(&error))
     }
 
-    /// Copies the bitmap of superseded records from `other`, which must contain the same records.
-    pub(super) fn copy_hidden_from(&mut self, other: &Self) {
-        self.hidden.clone_from(&other.hidden);
+    /// The bitmap of superseded records.
+    pub(super) fn hidden(&self) -> &[u64] {
+        &self.hidden
+    }
+
+    /// Replaces the bitmap of superseded records with that of a layer with the same records.
+    pub(super) fn set_hidden(&mut self, hidden: &[u64]) {
+        self.hidden.copy_from_slice(hidden);
+    }
+
+    /// Returns the index of this sorted run, or `None` if the layer is a snapshot.
+    pub(super) fn run_index(&self) -> Option<&Arc<RunIndex>> {
+        match &self.body.source {
+            LayerSource::Snapshot { .. } => None,
+            LayerSource::Run { contents, .. } => Some(contents),
+        }
+    }
+
+    /// Verifies every chunk against the index.
+    pub(super) fn check(&self) -> Result<(), StateReadError> {
+        (0..self.chunk_index().len()).try_for_each(|chunk| self.body.read(chunk).map(drop))
     }
 
     /// Returns the snapshot file behind this layer, or `None` if the layer is stored in sled.
@@ -130,7 +146,7 @@ impl Layer {
     }
 
     /// Looks up `key`, ignoring a record that has since been overwritten or deleted.
-    pub(super) fn find(&self, key: &[u8]) -> Result<Option<LayerRecord>, StateReadError> {
+    pub(crate) fn find(&self, key: &[u8]) -> Result<Option<LayerRecord>, StateReadError> {
         if let LayerSource::Run { contents, .. } = &self.body.source
             && !contents.filter.may_contain(key)
         {
@@ -174,7 +190,7 @@ impl Layer {
     }
 
     /// Returns up to `limit` live records with `prefix`, in key order, starting at key `start`.
-    fn scan(
+    pub(crate) fn scan(
         &self,
         prefix: &[u8],
         start: &[u8],
@@ -284,7 +300,9 @@ impl LayerData {
             LayerSource::Snapshot { snapshot, file } => {
                 read_chunk(&**file, &snapshot.contents.chunks[number])
             }
-            LayerSource::Run { tree, number: run, .. } => run::read_chunk(tree, *run, number),
+            LayerSource::Run { tree, number: run, contents } => {
+                run::read_chunk(tree, *run, &contents.chunks[number])
+            }
         };
         body.and_then(ParsedChunk::parse).map_err(|error| self.read_error(&error))
     }

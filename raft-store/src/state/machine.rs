@@ -3,6 +3,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Instant;
 
 use futures_util::{Stream, StreamExt};
 use model::{Change, Changes, Command, StateReadError};
@@ -84,6 +85,7 @@ impl StateMachine {
     async fn apply_batch(&self, batch: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
         let Some((last, _)) = batch.last() else { return Ok(()) };
         self.await_log(last.log_id.index()).await?;
+        let started = Instant::now();
         let (entries, responders): (Vec<Entry>, Vec<_>) = batch.into_iter().unzip();
         let effects =
             evaluate_batch(&self.store, entries, self.format_max).map_err(io::Error::other)?;
@@ -104,6 +106,7 @@ impl StateMachine {
                 self.subscribers.applied(change, &response.receipt);
             }
         }
+        self.store.record_apply_time(started.elapsed());
         for (responder, reply) in responders.into_iter().zip(effects.replies) {
             if let Some(responder) = responder {
                 responder.send(reply);

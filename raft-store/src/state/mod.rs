@@ -6,11 +6,13 @@
 
 mod chunk;
 mod current;
+mod damage;
 mod filter;
 mod flusher;
 mod freeze;
 mod generation;
 mod layer;
+mod layers_index;
 mod log_size;
 mod machine;
 mod memtable;
@@ -24,7 +26,9 @@ mod snapshot_builder;
 mod store;
 mod view;
 
+pub(crate) use damage::DamageMonitor;
 pub(crate) use generation::{GenerationError, Generations};
+pub(crate) use layer::Layer;
 pub(crate) use log_size::LogSize;
 pub(crate) use machine::{StateMachine, evaluate_batch};
 pub(crate) use open_generation::OpenGeneration;
@@ -33,5 +37,5 @@ pub(crate) use overlay::Overlay;
 pub(crate) use snapshot_builder::build;
 pub use store::StateReader;
 pub(crate) use store::StateStore;
-pub(crate) use view::FormatCheckError;
 pub use view::View;
+pub(crate) use view::{FormatCheckError, scan_start};

@@ -10,14 +10,16 @@ use model::{Changes, Record, StateReadError};
 
 use crate::snapshots::SnapshotFile;
 use crate::state::current::CurrentPointer;
+use crate::state::damage::DamageMonitor;
 use crate::state::freeze::FrozenState;
 use crate::state::layer::Layer;
+use crate::state::layers_index::LayersIndex;
 use crate::state::memtable::Memtable;
 use crate::state::merge::{Sources, merged};
 use crate::state::run;
 use crate::storage::corruption::Corruption;
 use crate::storage::digest::DigestKey;
-use crate::storage::state_meta::{META_KEY, StateMeta};
+use crate::storage::state_meta::StateMeta;
 
 /// The length of the prefix that marks a sled key as a tombstone, in databases written by older
 /// releases (state format versions 1 and 2). The rest of the sled key is the deleted key.
@@ -43,6 +45,7 @@ pub(crate) struct OpenGeneration {
     pub(crate) meta: StateMeta,
     /// The applied log ID, membership and record digest as last written to sled.
     pub(super) stored_meta: StateMeta,
+    damage: Arc<DamageMonitor>,
 }
 
 #[derive(Debug)]
@@ -57,6 +60,8 @@ pub(super) struct PendingRun {
     pub(super) number: u32,
     pub(super) memtable: Arc<Memtable>,
     pub(super) meta: StateMeta,
+    /// The index of the older layers, as of `meta`.
+    pub(super) index: LayersIndex,
 }
 
 /// The current locations and values of the records that a write is about to change.
@@ -78,13 +83,14 @@ enum RecordLocation {
 }
 
 impl OpenGeneration {
-    /// Creates a database whose only records are those of the snapshot `base`, if any. `state_meta`
-    /// must describe that snapshot and already be synced to sled.
+    /// Creates a database whose only layer is the snapshot `base`, if any. `state_meta` is the
+    /// metadata in sled. If sled has records too, call `load_indexed` or `load_and_verify` next.
     pub(super) fn new(
         number: u64,
         tree: sled::Db,
         base: Option<Layer>,
         state_meta: StateMeta,
+        damage: Arc<DamageMonitor>,
     ) -> Self {
         let layers = base.into_iter().collect();
         let (memtable, stored) = (Memtable::default(), state_meta.clone());
@@ -98,38 +104,56 @@ impl OpenGeneration {
             moves: 0,
             meta: state_meta,
             stored_meta: stored,
+            damage,
         }
     }
 
-    /// Loads the state from sled, and fails if the records do not match the stored digest.
-    pub(super) fn load_and_verify(
-        number: u64,
-        tree: sled::Db,
-        base: Option<Layer>,
-        key: &DigestKey,
-    ) -> Result<Self, Corruption> {
-        let sled = |error: sled::Error| Corruption::from_sled(&error);
-        let sealed = tree.get(META_KEY).map_err(sled)?;
-        let state_meta = StateMeta::open(
-            key,
-            &sealed.ok_or_else(|| Corruption::new("the metadata is missing"))?,
-        )?;
-        let mut loaded = Self::new(number, tree, base, StateMeta::default());
-        if let Some(file) = loaded.base() {
-            loaded.meta = file.contents.totals.clone();
+    /// Opens the sorted runs up to number `last` through their saved index, and reads them only if
+    /// they have at most `check_bytes`. Returns `false` if the index does not fit.
+    pub(super) fn load_indexed(
+        &mut self,
+        index: LayersIndex,
+        last: u32,
+        check_bytes: u64,
+    ) -> Result<bool, Corruption> {
+        let is_checked = index.run_bytes() <= check_bytes;
+        let Some(layers) = index.into_layers(self.layers.first().cloned(), &self.tree, last) else {
+            return Ok(false);
+        };
+        if layers.iter().map(Layer::live_count).sum::<u64>() != self.meta.records {
+            return Ok(false);
         }
-        for legacy_record in run::legacy_records(&loaded.tree) {
+        self.layers = layers;
+        self.run = last;
+        if is_checked {
+            self.runs_after(0).iter().try_for_each(Layer::check)?;
+        }
+        Ok(true)
+    }
+
+    /// Returns the index to save, or `None` if there are no sorted runs or the memtable has changes.
+    pub(super) fn layers_index(&self) -> Option<LayersIndex> {
+        (self.run > 0 && self.memtable.is_empty()).then(|| LayersIndex::of(&self.layers))
+    }
+
+    /// Reads the sorted runs up to number `last`, and fails if the records do not match the stored
+    /// digest.
+    pub(super) fn load_and_verify(&mut self, last: u32, key: &DigestKey) -> Result<(), Corruption> {
+        let sled = |error: sled::Error| Corruption::from_sled(&error);
+        let state_meta = std::mem::take(&mut self.meta);
+        if let Some(file) = self.base() {
+            self.meta = file.contents.totals();
+        }
+        for legacy_record in run::legacy_records(&self.tree) {
             let (name, value) = legacy_record.map_err(sled)?;
             let change = match name.first() {
                 Some(0) => (name[TOMBSTONE_PREFIX_LEN..].to_vec(), None),
                 _ => (name.to_vec(), Some(value.to_vec())),
             };
-            loaded.put(key, [change].into())?;
+            self.put(key, [change].into())?;
         }
-        let last = run::last(&loaded.tree)?;
-        run::remove_after(&loaded.tree, last).map_err(sled)?;
         for number in 1..=last {
-            let Self { tree, layers, meta: totals, .. } = &mut loaded;
+            let Self { tree, layers, meta: totals, .. } = self;
             let contents = run::read(tree, number, |name, value| {
                 let mut before = None;
                 for layer in layers.iter_mut() {
@@ -141,11 +165,11 @@ impl OpenGeneration {
                 totals.update_totals(key, name, before.as_deref(), value);
                 Ok(())
             })?;
-            let layer = Layer::run(loaded.tree.clone(), number, Arc::new(contents));
-            loaded.layers.push(layer?);
+            let layer = Layer::run(self.tree.clone(), number, Arc::new(contents));
+            self.layers.push(layer?);
         }
-        loaded.run = last;
-        let result = &loaded.meta;
+        self.run = last;
+        let result = &self.meta;
         if !result.has_same_totals(&state_meta) {
             return Err(Corruption::new(format!(
                 "its records do not match its digest: found {} records of {} bytes, expected {} \
@@ -153,9 +177,8 @@ impl OpenGeneration {
                 result.records, result.bytes, state_meta.records, state_meta.bytes
             )));
         }
-        loaded.stored_meta = state_meta.clone();
-        loaded.meta = state_meta;
-        Ok(loaded)
+        self.meta = state_meta;
+        Ok(())
     }
 
     pub(crate) fn current(&self) -> CurrentPointer {
@@ -173,6 +196,10 @@ impl OpenGeneration {
     }
 
     fn find(&self, name: &[u8]) -> Result<Option<(RecordLocation, Vec<u8>)>, StateReadError> {
+        self.damage.guard(|| self.search(name))
+    }
+
+    fn search(&self, name: &[u8]) -> Result<Option<(RecordLocation, Vec<u8>)>, StateReadError> {
         if let Some(value) = self.memtable.get(name) {
             return Ok(Some((RecordLocation::Memtable, value.clone())));
         }
@@ -209,15 +236,10 @@ impl OpenGeneration {
         for layer in &self.layers {
             sources.push(Box::new(layer.iter_from(prefix, start, limit)));
         }
-        let mut result = Vec::new();
-        for record in merged(sources).take(limit) {
-            let record = record?;
-            if !record.0.starts_with(prefix) {
-                break;
-            }
-            result.push(record);
-        }
-        Ok(result)
+        let records = merged(sources)
+            .take(limit)
+            .take_while(|record| !matches!(record, Ok((name, _)) if !name.starts_with(prefix)));
+        self.damage.guard(|| records.collect())
     }
 
     /// Prepares a write: locates the records that will change, and updates the digest and totals in
@@ -330,7 +352,7 @@ impl OpenGeneration {
     /// those runs.
     pub(super) fn take_over(&mut self, before: &mut Self, run: u32) -> Result<(), StateReadError> {
         for (new_layer, old_layer) in self.layers.iter_mut().skip(1).zip(before.runs_after(run)) {
-            new_layer.copy_hidden_from(old_layer);
+            new_layer.set_hidden(old_layer.hidden());
         }
         let layers: u64 = self.layers.iter().map(Layer::live_count).sum();
         let visible = layers + before.memtable.records().len() as u64;
@@ -352,7 +374,13 @@ impl OpenGeneration {
         self.moves += 1;
         self.run += u32::from(!memtable.is_empty());
         let (tree, state_meta) = (self.tree.clone(), self.meta.clone());
-        PendingRun { tree, number: self.run, memtable, meta: state_meta }
+        PendingRun {
+            tree,
+            number: self.run,
+            memtable,
+            meta: state_meta,
+            index: LayersIndex::of(&self.layers),
+        }
     }
 
     /// Completes a flush by replacing the flushed memtable with its on-disk layer.

@@ -12,8 +12,9 @@
 use std::io;
 
 use model::StateReadError;
+use serde::{Deserialize, Serialize};
 
-use crate::snapshots::{ChunkLocation, records};
+use crate::snapshots::{ChunkLocation, encode_chunk, records};
 use crate::state::filter::BloomFilter;
 use crate::state::memtable::Memtable;
 use crate::storage::codec::{decode, encode};
@@ -33,23 +34,21 @@ const PART_BYTES: usize = 4000;
 /// batches, and recovery discards it unless the last one was written.
 const PARTS_PER_BATCH: usize = 64;
 
-/// The in-memory index of a sorted run: chunk locations, Bloom filter and record count.
-#[derive(Debug)]
+/// The index of a sorted run: chunk locations, Bloom filter and record count.
+#[derive(Debug, Deserialize, Serialize)]
 pub(super) struct RunIndex {
     /// One index entry for each chunk of records in this sorted run. The chunks are stored in sled
-    /// and not in a file, so the entries' file offsets are unused.
+    /// and not in a file, so an entry's offset is the chunk's part number.
     pub(super) chunks: Vec<ChunkLocation>,
     pub(super) filter: BloomFilter,
     pub(super) records: u64,
 }
 
-/// Writes a memtable as a sorted run, followed by the state metadata. Both are durable after the
-/// next sync.
+/// Writes a memtable as a sorted run. A restart discards it unless [`commit`] follows.
 pub(super) fn write(
     tree: &sled::Db,
     number: u32,
     memtable: &Memtable,
-    sealed_meta: Vec<u8>,
 ) -> Result<RunIndex, StateReadError> {
     let mut writer = RunWriter::new(tree, number);
     let names: Vec<_> = memtable.removed().collect();
@@ -61,18 +60,28 @@ pub(super) fn write(
     for (part, chunk) in
         (0..).zip(split_into_parts(&records, |(name, value)| name.len() + value.len()))
     {
-        let body = encode(&chunk);
-        chunks.add(chunk.iter().map(|(name, _)| name.as_slice()), body.len());
+        let body = encode_chunk(chunk);
+        chunks.add(chunk.iter().map(|(name, _)| name.as_slice()), &body);
         writer.insert(RECORDS, part, body)?;
     }
-    let mut batch = writer.batch;
+    tree.apply_batch(writer.batch).map_err(|error| sled_error(&error))?;
+    Ok(chunks)
+}
+
+/// Atomically marks the runs up to `number` as complete, and stores the state's metadata. Both are
+/// durable after the next sync.
+pub(super) fn commit(
+    tree: &sled::Db,
+    number: u32,
+    sealed_meta: Vec<u8>,
+) -> Result<(), StateReadError> {
+    let mut batch = sled::Batch::default();
     for legacy_record in legacy_records(tree) {
         batch.remove(legacy_record.map_err(|error| sled_error(&error))?.0);
     }
     batch.insert(&LAST_RUN_KEY, &number.to_be_bytes());
     batch.insert(&META_KEY, sealed_meta);
-    tree.apply_batch(batch).map_err(|error| sled_error(&error))?;
-    Ok(chunks)
+    tree.apply_batch(batch).map_err(|error| sled_error(&error))
 }
 
 /// Returns the number of the last completely written sorted run, or 0 if there is none.
@@ -113,7 +122,7 @@ pub(super) fn read(
             visit(name, Some(value))?;
             names.push(name);
         }
-        chunks.add(names.into_iter(), body.len());
+        chunks.add(names.into_iter(), &body);
     }
     Ok(chunks)
 }
@@ -160,10 +169,22 @@ pub(super) fn copy(
     target.apply_batch(writer.batch).map_err(|error| sled_error(&error))
 }
 
-pub(super) fn read_chunk(tree: &sled::Tree, number: u32, part: usize) -> io::Result<Vec<u8>> {
-    let part = u32::try_from(part).map_err(io::Error::other)?;
-    let body = tree.get(key(number, RECORDS, part)).map_err(io::Error::other)?;
-    Ok(body.ok_or_else(|| corruption_error("a chunk is missing"))?.to_vec())
+/// Reads one chunk of a sorted run, and verifies it against its index entry.
+pub(super) fn read_chunk(
+    tree: &sled::Tree,
+    number: u32,
+    location: &ChunkLocation,
+) -> io::Result<Vec<u8>> {
+    let part = u32::try_from(location.offset).map_err(io::Error::other)?;
+    // sled panics on some kinds of corrupt data.
+    let body =
+        panics::contain(|| tree.get(key(number, RECORDS, part))).map_err(io::Error::other)?;
+    let body =
+        body.map_err(io::Error::other)?.ok_or_else(|| corruption_error("a chunk is missing"))?;
+    if body.len() != location.length as usize || crc32c::crc32c(&body) != location.checksum {
+        return Err(corruption_error("a chunk does not match the index"));
+    }
+    Ok(body.to_vec())
 }
 
 /// Iterates over data in the layout of older releases (state format versions 1 and 2), which used
@@ -232,13 +253,14 @@ impl RunIndex {
         Self { chunks: Vec::new(), filter: BloomFilter::new(records), records: 0 }
     }
 
-    fn add<'a>(&mut self, names: impl Iterator<Item = &'a [u8]>, length: usize) {
+    fn add<'a>(&mut self, names: impl Iterator<Item = &'a [u8]>, body: &[u8]) {
         let mut names = names.inspect(|name| self.filter.add(name)).peekable();
         let Some(first) = names.peek().map(|name| Box::from(*name)) else { return };
         let position = ChunkLocation {
             first,
             offset: self.chunks.len() as u64,
-            length: u32::try_from(length).unwrap_or(u32::MAX),
+            length: u32::try_from(body.len()).unwrap_or(u32::MAX),
+            checksum: crc32c::crc32c(body),
             ordinal: self.records,
         };
         self.records += names.count() as u64;

@@ -9,11 +9,12 @@ use openraft::RaftSnapshotBuilder;
 
 use crate::metrics::{SNAPSHOT_ABORTS, SNAPSHOT_BUILD_SECONDS, SNAPSHOT_BUILDS};
 use crate::snapshots::{
-    CHUNK_RECORDS, Chunk, RaftSnapshot, SnapshotDirectory, SnapshotFile, SnapshotWriter,
+    CHUNK_RECORDS, RaftSnapshot, SnapshotDirectory, SnapshotFile, SnapshotWriter,
 };
 use crate::state::freeze::FrozenState;
 use crate::state::log_size::LogSize;
 use crate::state::store::StateStore;
+use crate::status::SnapshotProgress;
 use crate::storage::files::corruption_error;
 use crate::storage::files::run_blocking;
 use crate::types::{SnapshotMeta, TypeConfig};
@@ -89,7 +90,9 @@ pub(crate) fn build(
     frozen: &FrozenState,
 ) -> io::Result<SnapshotFile> {
     let temporary = snapshots.temporary_path();
-    write(store, snapshots, frozen, &temporary).inspect_err(|_| {
+    let built = write(store, snapshots, frozen, &temporary);
+    *snapshots.progress() = None;
+    built.inspect_err(|_| {
         // Delete the incomplete snapshot to free its disk space.
         let _ = snapshots.disk().remove(&temporary);
     })
@@ -109,27 +112,30 @@ fn write(
     let mut writer =
         SnapshotWriter::create(snapshots.disk(), temporary, snapshots.origin(), &meta)?;
     let mut records = frozen.records();
+    let mut progress = SnapshotProgress { records_written: 0, records: frozen.meta.records };
     loop {
+        *snapshots.progress() = Some(progress);
         if !store.is_current(frozen) {
             // A newer snapshot from the leader was installed during the build, so return that one.
             let _ = snapshots.disk().remove(temporary);
             let newest = snapshots.newest();
             return newest.ok_or_else(|| io::Error::other("the installed snapshot is gone"));
         }
-        let chunk = records.by_ref().take(CHUNK_RECORDS).collect::<Result<Chunk, _>>();
-        let chunk = chunk.map_err(io::Error::other)?;
+        let read = || records.by_ref().take(CHUNK_RECORDS).collect::<Result<Vec<_>, _>>();
+        let chunk = store.generations().damage().guard(read).map_err(io::Error::other)?;
         if chunk.is_empty() {
             break;
         }
         writer.records(&chunk)?;
+        progress.records_written += chunk.len() as u64;
     }
-    if !writer.totals().has_same_totals(&frozen.meta) {
+    let index = writer.finish()?;
+    if !index.totals().has_same_totals(&frozen.meta) {
         let description = "its records do not match its digest any more";
         store.mark_corrupt(description);
         return Err(corruption_error(description));
     }
-    writer.finish()?;
-    let file = snapshots.add(&snapshots.verify(temporary)?)?;
+    let file = snapshots.add(&SnapshotFile::new(snapshots.disk(), temporary, meta, index)?)?;
     store.rebase(frozen, &file)?;
     SNAPSHOT_BUILDS.inc();
     SNAPSHOT_BUILD_SECONDS.record(started.elapsed());

@@ -9,17 +9,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use model::{Changes, StateReadError};
 use tokio::sync::oneshot;
 
 use crate::fatal::FatalSignal;
 use crate::leaves::{LeafStore, is_disk_full};
+use crate::state::damage::damage_message;
 use crate::state::flusher::{self, FlushRequest};
 use crate::state::freeze::FrozenState;
 use crate::state::generation::Generations;
 use crate::state::layer::Layer;
-use crate::state::open_generation::OpenGeneration;
+use crate::state::open_generation::{OpenGeneration, PendingRun};
 use crate::state::read_check::ReentrancyGuard;
 use crate::state::run;
 use crate::state::scrub_pass::ScrubPass;
@@ -29,18 +31,23 @@ use crate::storage::files::unix_seconds;
 use crate::storage::state_meta::{META_KEY, StateMeta};
 use crate::types::term_of;
 
-/// The memtable is flushed when it reaches this size, which bounds the log replay after a crash.
+/// The memtable is flushed when it reaches this size.
 const MEMTABLE_BYTES_MAX: usize = 24 << 20;
 
-/// The state machine is flushed each time this many bytes are added to the audit log, to bound Raft
-/// log replay after a crash. The memtable's size limit is not enough, because log entries that only
-/// add audit records hardly fill the memtable.
+/// The state is flushed once the entries since the last flush took this long to apply. Replaying
+/// them after a crash takes about as long, whatever they contain.
+const REPLAY_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// The state is also flushed each time this many bytes are added to the audit log.
 const LEAVES_SYNCED_BYTES: u64 = 64 << 20;
 /// Buffered audit leaves are written to their files each time this many bytes accumulate.
 const LEAVES_WRITTEN_BYTES: u64 = 1 << 20;
 /// A snapshot is built once this many flushed memtables (sorted runs) have accumulated. The
 /// snapshot merges them, which matters because a lookup of a missing key must check every run.
-const RUNS_MAX: usize = 16;
+const RUNS_MAX: u64 = 16;
+/// A larger state makes snapshots more expensive. It may have one run for each multiple of this
+/// size, up to four times `RUNS_MAX`.
+const STATE_BYTES_PER_RUN: u64 = 8 << 20;
 
 /// Read access to a replica's records, without the rest of the replica.
 #[derive(Clone, Debug)]
@@ -70,6 +77,8 @@ pub(crate) struct StateStore {
     scrub_pass: Mutex<Option<ScrubPass>>,
     /// The Unix time in seconds of the last completed scrub, or 0 if there was none.
     scrubbed: AtomicU64,
+    /// How long the entries since the last flush took to apply.
+    replay_time: Mutex<Duration>,
     flusher: Mutex<Option<(Sender<FlushRequest>, JoinHandle<()>)>>,
 }
 
@@ -101,6 +110,7 @@ impl StateStore {
             fatal,
             scrub_pass: Mutex::default(),
             scrubbed: AtomicU64::new(0),
+            replay_time: Mutex::default(),
             flusher: Mutex::new(None),
         });
         let (requests, queue) = flusher::queue();
@@ -190,6 +200,15 @@ impl StateStore {
         Ok(())
     }
 
+    /// Records how long a batch took to apply, and starts a flush if a replay would take too long.
+    pub(crate) fn record_apply_time(&self, elapsed: Duration) {
+        let mut total = self.replay_time();
+        if *total < REPLAY_TIME_MAX && *total + elapsed >= REPLAY_TIME_MAX {
+            self.send_to_flusher(FlushRequest::Write);
+        }
+        *total += elapsed;
+    }
+
     /// Checks the next `records` records for corruption, and returns whether the scan is complete.
     /// An error means that the state is corrupt.
     pub(crate) fn scrub(&self, records: usize) -> Result<bool, Corruption> {
@@ -231,10 +250,7 @@ impl StateStore {
         if let Err(error) = self.generations.mark_corrupt(number, reason) {
             tracing::error!(%error, "cannot mark the state as damaged for the next startup");
         }
-        self.fatal.raise(format!(
-            "the state is damaged: {reason}. Restart this node to rebuild it. If the restart fails, \
-             check this machine's disk and memory"
-        ));
+        self.fatal.raise(damage_message(reason));
     }
 
     /// Changes a record without updating the digest, as a failing disk would.
@@ -297,8 +313,9 @@ impl StateStore {
 
     /// Whether so many sorted runs have accumulated that a snapshot should compact them.
     pub(crate) fn has_many_runs(&self) -> bool {
-        let (runs, _) = self.inner().loaded.runs_and_memtable_bytes();
-        runs >= RUNS_MAX
+        let loaded = &self.inner().loaded;
+        let (runs, _) = loaded.runs_and_memtable_bytes();
+        runs as u64 >= (loaded.meta.bytes / STATE_BYTES_PER_RUN).clamp(RUNS_MAX, 4 * RUNS_MAX)
     }
 
     pub(crate) fn durable_index(&self) -> u64 {
@@ -333,6 +350,8 @@ impl StateStore {
 
     fn make_durable(&self, durable_generation: &mut u64) -> io::Result<()> {
         self.write_run(durable_generation).inspect_err(|error| {
+            // The cause may be a damaged page that startup did not read.
+            self.generations.damage().request_full_check();
             // A failed fsync is fatal. The kernel may have dropped the dirty pages, so a retry
             // would falsely report success.
             self.fatal.raise(format!("cannot sync the state to disk: {error}"));
@@ -340,6 +359,7 @@ impl StateStore {
     }
 
     fn write_run(&self, durable_generation: &mut u64) -> io::Result<()> {
+        *self.replay_time() = Duration::ZERO;
         let (current, pending) = {
             let StoreInner { loaded, .. } = &mut *self.inner_mut();
             let current = loaded.current();
@@ -351,19 +371,24 @@ impl StateStore {
         // Sync the audit leaves first. Once the applied index is durable, log replay no longer
         // regenerates them.
         self.leaves.sync()?;
-        let sealed = pending.meta.seal(self.generations.key());
-        let written = run::write(&pending.tree, pending.number, &pending.memtable, sealed);
-        let synced = self.generations.sync(current.number, &pending.tree);
-        let index = pending.meta.index();
-        let contents = written.map_err(io::Error::other)?;
-        let layer = Layer::run(pending.tree, pending.number, Arc::new(contents))?;
-        self.inner_mut().loaded.finish_flush(layer, pending.meta).map_err(io::Error::other)?;
+        let PendingRun { tree, number, memtable, meta, mut index } = pending;
+        let contents = run::write(&tree, number, &memtable).map_err(io::Error::other)?;
+        let layer = Layer::run(tree.clone(), number, Arc::new(contents))?;
+        if !memtable.is_empty() {
+            index.push(&layer);
+        }
+        // Save the index before the metadata, so that a crash at any point leaves a matching index.
+        self.generations.save_index(&current, &meta, &index);
+        run::commit(&tree, number, meta.seal(self.generations.key())).map_err(io::Error::other)?;
+        let synced = self.generations.sync(current.number, &tree);
+        self.inner_mut().loaded.finish_flush(layer, meta.clone()).map_err(io::Error::other)?;
         synced?;
         if *durable_generation != current.number {
             self.generations.activate(&current)?;
             self.generations.remove(std::mem::replace(durable_generation, current.number));
         }
-        self.durable.fetch_max(index, Ordering::AcqRel);
+        self.generations.remove_other_indexes(&current, &meta);
+        self.durable.fetch_max(meta.index(), Ordering::AcqRel);
         Ok(())
     }
 
@@ -384,6 +409,10 @@ impl StateStore {
 
     fn durable_generation(&self) -> MutexGuard<'_, u64> {
         self.durable_generation.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn replay_time(&self) -> MutexGuard<'_, Duration> {
+        self.replay_time.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn scrub_pass(&self) -> MutexGuard<'_, Option<ScrubPass>> {

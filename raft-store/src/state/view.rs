@@ -47,8 +47,14 @@ impl Records for View<'_> {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Record>, StateReadError> {
-        // The next key after `after` is `after` followed by a zero byte.
-        let start = after.filter(|after| *after >= prefix).map(|after| [after, &[0]].concat());
-        self.0.scan(prefix, start.as_deref().unwrap_or(prefix), limit)
+        self.0.scan(prefix, &scan_start(prefix, after), limit)
     }
+}
+
+/// Returns the lowest key that a scan of `prefix` can return, if it continues after the key `after`.
+pub(crate) fn scan_start(prefix: &[u8], after: Option<&[u8]>) -> Vec<u8> {
+    // The next key after `after` is `after` followed by a zero byte.
+    after
+        .filter(|after| *after >= prefix)
+        .map_or_else(|| prefix.to_vec(), |after| [after, &[0]].concat())
 }

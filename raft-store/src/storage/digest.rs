@@ -5,21 +5,22 @@
 //! accidental corruption (after a bit flip, sled has been seen to return an older state without an
 //! error). It does not stop an attacker who knows the lineage ID.
 
-use hmac::{Hmac, KeyInit, Mac};
-use sha2::Sha256;
+use std::sync::Arc;
+
+use aws_lc_rs::hmac;
 
 /// The HMAC key for the digest of all replicated records. It comes from the lineage ID, which
 /// identifies a cluster across restores, so that the digests of unrelated clusters differ even if
 /// their records are equal.
 #[derive(Clone)]
-pub(crate) struct DigestKey(Hmac<Sha256>);
+pub(crate) struct DigestKey(Arc<hmac::Key>);
 
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct SetDigest([u64; 4]);
 
 impl DigestKey {
     pub(crate) fn new(lineage: &[u8]) -> Self {
-        Self(Hmac::new_from_slice(lineage).expect("HMAC takes keys of any length"))
+        Self(Arc::new(hmac::Key::new(hmac::HMAC_SHA256, lineage)))
     }
 
     pub(crate) fn record(&self, key: &[u8], value: &[u8]) -> SetDigest {
@@ -33,11 +34,11 @@ impl DigestKey {
     }
 
     fn mac(&self, parts: &[&[u8]]) -> [u8; 32] {
-        let mut mac = self.0.clone();
+        let mut mac = hmac::Context::with_key(&self.0);
         for part in parts {
             mac.update(part);
         }
-        mac.finalize().into_bytes().into()
+        mac.sign().as_ref().try_into().expect("SHA-256 has 32 bytes")
     }
 }
 

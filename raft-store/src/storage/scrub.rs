@@ -1,5 +1,5 @@
 //! A background scrubber that slowly rereads the records, snapshots and audit files to find
-//! corruption in rarely used data.
+//! corruption in rarely used data. Its first pass is quick, and verifies what startup has skipped.
 //!
 //! A corrupt snapshot is quarantined and a new one is built. The state and its base snapshot cannot
 //! be repaired while Raft runs, so the state is marked corrupt and the process stops. The next
@@ -18,8 +18,10 @@ use crate::state::StateStore;
 use crate::storage::corruption::Corruption;
 use crate::storage::files::run_blocking;
 
-/// The number of state records checked per scrub step. Snapshots are checked one chunk per step.
+/// The number of state records checked per scrub step.
 const STEP_RECORDS: usize = 256;
+/// The number of chunks of a snapshot checked per scrub step.
+const STEP_CHUNKS: usize = 32;
 
 pub(crate) struct Scrubber {
     pub(crate) raft: Raft,
@@ -27,13 +29,15 @@ pub(crate) struct Scrubber {
     pub(crate) snapshots: Arc<SnapshotDirectory>,
     /// The target duration of one full scrub.
     pub(crate) interval: Duration,
+    /// The longest pause between the steps of the first scrub.
+    pub(crate) first_pause: Duration,
 }
 
 impl Scrubber {
     /// Scrubs repeatedly until the state is found corrupt or Raft stops.
     pub(crate) async fn run(self) {
+        let mut pause = self.pause().min(self.first_pause);
         loop {
-            let pause = self.pause();
             if let Err(why) = self.read_state(pause).await {
                 SCRUB_DAMAGE[Damaged::State].inc();
                 self.store.mark_corrupt(&why.to_string());
@@ -58,16 +62,20 @@ impl Scrubber {
             }
             let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
             SCRUB_FINISHED.set(now.as_secs_f64());
+            pause = self.pause();
         }
     }
 
     /// Returns how long to sleep before each step of the corruption scan, so that a full scan takes
-    /// the configured interval. The scan also sleeps before its first step, because startup has
-    /// just verified the data.
+    /// the configured interval.
     fn pause(&self) -> Duration {
         let state_steps = 1 + self.store.meta().records / STEP_RECORDS as u64;
-        let snapshot_steps: usize =
-            self.snapshots.all().iter().map(|file| 1 + file.contents.chunks.len()).sum();
+        let snapshot_steps: usize = self
+            .snapshots
+            .all()
+            .iter()
+            .map(|file| 1 + file.contents.chunks.len() / STEP_CHUNKS)
+            .sum();
         self.interval / u32::try_from(state_steps + snapshot_steps as u64).unwrap_or(u32::MAX)
     }
 
@@ -75,33 +83,36 @@ impl Scrubber {
         loop {
             sleep(pause).await;
             let store = Arc::clone(&self.store);
-            let step = run_blocking(move || {
-                // Catch panics and treat them as corruption, because sled panics on some kinds of
-                // corrupt data.
-                let step = panics::contain(|| store.scrub(STEP_RECORDS));
-                Ok(step.unwrap_or_else(|_| Err(Corruption::new("sled panicked"))))
-            });
-            match step.await {
-                Ok(Ok(false)) => {}
-                Ok(Ok(true)) => return Ok(()),
-                Ok(Err(reason)) => return Err(reason),
-                // The blocking task was cancelled because the runtime is shutting down. Wait to be
-                // dropped instead of reporting corruption.
-                Err(_) => std::future::pending().await,
+            if run_step(move || store.scrub(STEP_RECORDS)).await? {
+                return Ok(());
             }
         }
     }
 
     async fn read_snapshot(&self, file: &SnapshotFile, pause: Duration) -> Result<(), Corruption> {
-        for chunk in 0.. {
+        let count = file.contents.chunks.len();
+        for first in (0..=count).step_by(STEP_CHUNKS) {
             sleep(pause).await;
-            let (snapshots, file) = (Arc::clone(&self.snapshots), file.clone());
-            let read = run_blocking(move || snapshots.recheck(&file, chunk)).await;
-            if !read? {
-                break;
-            }
+            let snapshots = Arc::clone(&self.snapshots);
+            let file = file.clone();
+            let chunks = first..count.min(first + STEP_CHUNKS);
+            run_step(move || Ok(snapshots.check(&file, &file.contents.chunks[chunks])?)).await?;
         }
         Ok(())
+    }
+}
+
+/// Runs one step of a scrub on a blocking thread.
+async fn run_step<T: Send + 'static>(
+    step: impl FnOnce() -> Result<T, Corruption> + Send + 'static,
+) -> Result<T, Corruption> {
+    match run_blocking(move || Ok(panics::contain(step))).await {
+        Ok(Ok(result)) => result,
+        // sled panics on some kinds of corrupt data.
+        Ok(Err(panic)) => Err(Corruption::new(panic.to_string())),
+        // The blocking task was cancelled because the runtime is shutting down. Wait to be dropped
+        // instead of reporting corruption.
+        Err(_) => std::future::pending().await,
     }
 }
 

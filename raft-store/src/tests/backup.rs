@@ -1,12 +1,17 @@
 //! Tests that a backup is a complete, consistent copy of the state, and that corrupt backups are
 //! rejected.
 
+use model::Records;
 use std::io::{self, Read};
 
 use super::commands::{CLUSTER, LINEAGE, create_key, has_key};
-use super::test_cluster::{TestCluster, test_deadline, with_timeout};
+use super::test_cluster::{TestCluster, test_deadline, wait_until, with_timeout};
 use crate::Replica;
-use crate::backup::{self, BackupReader, BackupSummary};
+use crate::backup::{self, BackupRecords, BackupSummary};
+
+fn read_records(mut file: &[u8]) -> io::Result<(BackupSummary, BackupRecords)> {
+    BackupRecords::read(&mut file, tempfile::tempfile()?)
+}
 
 async fn export_backup(replica: &Replica) -> (Vec<u8>, BackupSummary) {
     let export = replica.export(test_deadline()).await.expect("the export succeeds");
@@ -42,21 +47,11 @@ async fn backup_is_a_point_in_time_copy() {
     assert_eq!((summary.cluster, summary.lineage), (CLUSTER, LINEAGE));
     assert!(summary.index >= before.applied_index);
 
-    let mut reader = BackupReader::new(file.as_slice()).expect("the backup header is valid");
-    assert_eq!((reader.index(), reader.term()), (summary.index, summary.term));
-    assert_eq!(reader.summary(), None, "the summary needs the whole backup");
-    let mut records = 0;
-    while let Some(chunk) = reader.next_chunk().expect("the data is intact") {
-        records += chunk.len() as u64;
-    }
-    assert_eq!(records, summary.records);
-    assert_eq!(reader.summary(), Some(summary.clone()));
-
-    let temporary = tempfile::tempdir().expect("a directory");
-    let (restored, keys) = backup::test_restore(file.as_slice(), temporary.path(), |view| {
-        (1..=600).filter(|number| has_key(view, *number)).count()
-    })
-    .expect("the backup restores");
+    let (restored, records) = read_records(&file).expect("the backup restores");
+    let all = records.scan(&[], None, usize::MAX).expect("read succeeds");
+    assert_eq!(all.len() as u64, summary.records);
+    assert_eq!(records.scan(&[], Some(&all[99].0), 200).unwrap(), all[100..300]);
+    let keys = (1..=600).filter(|number| has_key(&records, *number)).count();
     assert_eq!(restored, summary);
     assert!((400..=600).contains(&keys), "{keys}");
 
@@ -90,10 +85,9 @@ async fn corrupt_backup_is_rejected() {
     }
     let longer = file.as_slice().chain(&b"\0"[..]);
     assert!(backup::inspect(longer).is_err(), "a byte was added");
-    let temporary = tempfile::tempdir().expect("a directory");
     let mut bad = file.clone();
     bad[file.len() / 2] ^= 1;
-    assert!(backup::test_restore(bad.as_slice(), temporary.path(), |_| ()).is_err());
+    assert!(read_records(&bad).is_err());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -108,4 +102,33 @@ async fn export_stays_readable_after_its_snapshot_is_replaced() {
     let index = export.index();
     assert_eq!(export.copy_to(&mut io::sink()).expect("the data is intact").index, index);
     with_timeout(10, cluster.stop(1)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_snapshot_is_built_after_its_request_has_timed_out() {
+    let mut cluster = TestCluster::new(1);
+    let replica = cluster.form().await.remove(0);
+    let index = replica.status().applied_index;
+    let built = replica.snapshot(tokio::time::Instant::now()).await;
+    assert!(matches!(built, Err(crate::SnapshotError::Timeout)), "{built:?}");
+    wait_until("the snapshot is built", || replica.status().snapshot_index >= index).await;
+    wait_until("the build ends", || replica.status().snapshot_progress.is_none()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_snapshot_is_not_exported() {
+    let mut cluster = TestCluster::new(1);
+    cluster.adjust = |config| config.first_scrub_pause = std::time::Duration::MAX;
+    let replica = cluster.form().await.remove(0);
+    let (file, _) = export_backup(&replica).await;
+    let snapshots = &replica.0.snapshots;
+    with_timeout(10, cluster.stop(1)).await;
+    for at in 0..file.len() {
+        let (snapshot, source) = snapshots.open_newest().unwrap().unwrap();
+        let mut bad = file.clone();
+        bad[at] ^= 1;
+        snapshots.disk().open(&snapshot.path).unwrap().write_all_at(&bad, 0).unwrap();
+        let copied = backup::SnapshotExport::new(snapshot, source).copy_to(&mut io::sink());
+        assert!(copied.is_err(), "byte {at} was flipped");
+    }
 }

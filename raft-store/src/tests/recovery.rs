@@ -162,7 +162,7 @@ async fn startup_fails_with_purged_log_and_no_state_or_snapshot() {
     copy(&cluster.dir(1), &saved_dir);
     fs::remove_dir_all(cluster.dir(1).join("state")).expect("removal succeeds");
     // Recovery succeeds if only one of the two snapshots is corrupt.
-    let snapshots = files_with_suffix(&cluster.dir(1).join("snapshots"), "");
+    let snapshots = files_with_suffix(&cluster.dir(1).join("snapshots"), ".snapshot");
     assert_eq!(snapshots.len(), 2);
     damage(&snapshots[1]);
     let (replica, report) = reopen(&mut cluster).await;

@@ -145,3 +145,16 @@ async fn corrupt_base_snapshot_counts_as_corrupt_state() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damage_that_startup_skipped_is_found_at_once() {
+    let mut cluster = TestCluster::new(1);
+    cluster.adjust = |config| config.startup_check_bytes = 0;
+    let replica = cluster.form().await.remove(0);
+    let oldest = two_snapshots(&cluster, &replica).await.remove(0);
+    drop(replica);
+    with_timeout(10, cluster.stop(1)).await;
+    flip(&oldest, |length| length / 2);
+    cluster.open(1).await.expect("the node restarts");
+    wait_until("the snapshot is quarantined", || !oldest.exists()).await;
+}

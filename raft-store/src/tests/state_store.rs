@@ -1,6 +1,8 @@
 //! Tests that the state store behaves like a `BTreeMap` across writes, flushes, snapshots and
 //! restarts.
 
+mod indexes;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -8,14 +10,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use model::{Changes, Records};
 use proptest::prelude::*;
-use wal::RealFiles;
 
 use super::commands::{CLUSTER, LINEAGE};
 use crate::fatal::FatalSignal;
-use crate::snapshots::{SnapshotDirectory, SnapshotOrigin};
+use crate::snapshots::SnapshotDirectory;
 use crate::state::build;
-use crate::state::{Generations, StateStore};
-use crate::storage::digest::DigestKey;
+use crate::state::{GenerationError, StateStore};
 use crate::storage::state_meta::StateMeta;
 use crate::types::log_id;
 
@@ -26,6 +26,7 @@ enum Step {
     Snapshot(Changes),
     Flush,
     Reopen,
+    ReopenWithoutIndexes,
 }
 
 struct StoreFixture {
@@ -35,17 +36,21 @@ struct StoreFixture {
 }
 
 impl StoreFixture {
+    /// Opens the store, and verifies its digest.
     fn open(dir: &Path) -> Self {
-        let (disk, key) = (Arc::new(RealFiles), DigestKey::new(&LINEAGE.0));
-        let (state, quarantine) = (dir.join("state"), dir.join("quarantine"));
-        let origin = SnapshotOrigin { cluster: CLUSTER, lineage: LINEAGE };
-        let snapshots = dir.join("snapshots");
-        let snapshots =
-            SnapshotDirectory::open(disk.clone(), snapshots, &quarantine, origin, key.clone());
-        let snapshots = snapshots.expect("opening succeeds");
-        let generations = Generations::new(disk, state, quarantine, 1 << 20, key).expect("a dir");
+        let fixture = Self::open_unverified(dir).expect("the data is intact");
+        assert!(fixture.store.scrub(usize::MAX).expect("the records match the digest"));
+        fixture
+    }
+
+    fn open_unverified(dir: &Path) -> Result<Self, GenerationError> {
+        let mut config = crate::Config::new(dir, model_types::NodeId(1), CLUSTER, LINEAGE);
+        config.sled_cache_bytes = 1 << 20;
+        config.startup_check_bytes = 0;
+        let (generations, snapshots) =
+            crate::recovery::open_directories(&config).expect("opening succeeds");
         let loaded = match generations.current().expect("read succeeds") {
-            Some(current) => generations.open(&current, &snapshots).expect("the data is intact"),
+            Some(current) => generations.open(&current, &snapshots)?,
             None => {
                 let loaded = generations.create_empty().expect("write succeeds");
                 generations.activate(&loaded.current()).expect("the generation is activated");
@@ -53,12 +58,6 @@ impl StoreFixture {
             }
         };
         let index = loaded.meta.index();
-        let config = crate::Config::new(
-            generations.path(0),
-            model_types::NodeId(1),
-            model_types::ClusterId([0; 16]),
-            model_types::Lineage([0; 16]),
-        );
         let leaves = crate::leaves::LeafStore::open(
             &config,
             &BTreeMap::new(),
@@ -68,7 +67,8 @@ impl StoreFixture {
         let store =
             StateStore::new(generations, loaded, leaves, FatalSignal::new()).expect("a store");
         snapshots.set_base(store.base());
-        Self { store, snapshots, index }
+        store.generations().damage().start(store.fatal()).expect("write succeeds");
+        Ok(Self { store, snapshots, index })
     }
 
     fn commit(&mut self, changes: &Changes) {
@@ -99,6 +99,7 @@ fn step() -> impl Strategy<Value = Step> {
         2 => changes(40).prop_map(Step::Snapshot),
         2 => Just(Step::Flush),
         1 => Just(Step::Reopen),
+        1 => Just(Step::ReopenWithoutIndexes),
     ]
 }
 
@@ -144,6 +145,11 @@ proptest! {
                     }
                 }
                 Step::Flush => rig.store.flush_now().expect("flush succeeds"),
+                Step::ReopenWithoutIndexes => {
+                    rig.close();
+                    indexes::remove_all(dir.path());
+                    rig = StoreFixture::open(dir.path());
+                }
                 Step::Reopen => {
                     rig.close();
                     rig = StoreFixture::open(dir.path());

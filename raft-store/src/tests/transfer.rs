@@ -57,7 +57,7 @@ async fn only_an_intact_snapshot_is_installed() {
         .pop()
         .expect("a snapshot exists");
     let bytes = fs::read(&built).expect("read succeeds");
-    let meta = SnapshotReader::new(&bytes[..]).expect("the value is valid").meta().clone();
+    let meta = SnapshotReader::new(&mut &bytes[..]).expect("the value is valid").meta;
     let vote = Vote::new_committed(leader.status().term, 1);
 
     let receiver = cluster.create(2).await;

@@ -42,7 +42,7 @@ pub struct Options {
 /// The timeouts of a streamed upload.
 #[derive(Clone, Copy, Debug)]
 pub struct UploadTimeouts {
-    /// The time allowed to read each chunk from the source, and again to send it.
+    /// The time allowed to read each chunk from the source, and to send each 64 KiB of it.
     pub chunk: Duration,
     /// The time allowed for the response after the last chunk is sent.
     pub response: Duration,

@@ -19,6 +19,9 @@ use crate::options::UploadTimeouts;
 /// closing.
 const REJECTION_WAIT: Duration = Duration::from_secs(1);
 
+/// The timeout applies to each piece of this size, so that a slow link does not count as stalled.
+const PIECE_BYTES_MAX: usize = 64 << 10;
+
 /// Sends an upload's header, chunks and end frame. Reads concurrently, because the receiver may
 /// reject the upload at any time.
 pub(crate) async fn send(
@@ -31,7 +34,8 @@ pub(crate) async fn send(
     if header.len() > frame_bytes_max {
         return Err(NotSent::TooLarge { bytes: header.len(), max: frame_bytes_max }.into());
     }
-    reader.idle_timeout = timeouts.response.max(timeouts.chunk);
+    // The receiver sends nothing during the upload, so only the writes can detect a stall.
+    reader.idle_timeout = Duration::MAX;
     let mut response = pin!(read_response(&mut reader));
     let sent = tokio::select! {
         biased;
@@ -63,7 +67,7 @@ async fn write(
             timeout(chunk_timeout, body.next()).await.map_err(|_| ResponseLost::Deadline)?;
         let Some(chunk) = chunk else { break };
         let chunk = chunk.map_err(|error| ResponseLost::Source(error.to_string()))?;
-        for piece in chunk.chunks(frame_bytes_max) {
+        for piece in chunk.chunks(frame_bytes_max.min(PIECE_BYTES_MAX)) {
             put(writer, FrameKind::Chunk, piece, chunk_timeout).await?;
         }
     }

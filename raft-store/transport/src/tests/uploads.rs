@@ -10,7 +10,7 @@ use futures_util::{StreamExt, stream};
 use tokio::time::{sleep, timeout};
 
 use super::fixture::{CHUNK, CLIENT, SERVER, UPLOAD_TIMEOUTS, pair, promptly};
-use crate::{CallError, Options, PeerRejection, ResponseLost, UploadAborted};
+use crate::{CallError, Options, PeerRejection, ResponseLost, UploadAborted, UploadTimeouts};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn upload_applies_backpressure() {
@@ -85,4 +85,26 @@ async fn interrupted_upload_never_appears_complete() {
     assert!(matches!(sent, Err(CallError::Unknown(_))), "{sent:?}");
     let received = promptly(pair.server.uploads.recv()).await.unwrap();
     assert!(matches!(received, Err(UploadAborted::Removed)), "{received:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn upload_times_out_only_when_it_stalls() {
+    const CHUNKS: usize = 30;
+    let limit = Duration::from_secs(2);
+    let timeouts = UploadTimeouts { chunk: limit, response: limit };
+    let pair = pair(Options::default()).await;
+    let address = &pair.server.address;
+    pair.server.service.gate.add_permits(CHUNKS * 3);
+
+    let slow = stream::iter(0..CHUNKS).then(|_| async {
+        sleep(limit / 20).await;
+        Ok(Bytes::from_static(b"x"))
+    });
+    let sent = pair.client.send(SERVER, address, "".into(), slow, timeouts).await;
+    assert_eq!(sent.unwrap(), CHUNKS.to_string());
+
+    // The receiver stops reading when its permits run out.
+    let endless = stream::repeat_with(|| Ok(Bytes::from_static(&CHUNK)));
+    let sent = pair.client.send(SERVER, address, "".into(), endless, timeouts).await;
+    assert!(matches!(sent, Err(CallError::Unknown(ResponseLost::Deadline))), "{sent:?}");
 }

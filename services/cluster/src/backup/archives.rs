@@ -13,7 +13,7 @@ use model_types::{ClusterId, NodeId};
 use raft_store::backup::publish;
 use raft_store::{AuditFiles, DiskSpace, FreeSpace};
 
-use super::folder::{BackupFolder, HashingWriter};
+use super::folder::{BackupFolder, ChecksumWriter};
 
 /// Disk space that audit archives must leave free, on top of room for two backups, because key
 /// backups take priority. Capped at a quarter of the disk.
@@ -56,7 +56,7 @@ impl BackupFolder<'_> {
         log: &AuditFiles,
         (cluster, node): (ClusterId, NodeId),
         backup_bytes: u64,
-        fill: impl Fn(Range<u64>, &mut HashingWriter) -> io::Result<()>,
+        fill: impl Fn(Range<u64>, &mut ChecksumWriter) -> io::Result<()>,
     ) -> io::Result<()> {
         // Fail if the backup folder is missing. It may be unmounted, and creating it would write to
         // the wrong disk.

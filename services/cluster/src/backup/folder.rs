@@ -11,7 +11,6 @@ use std::time::{Duration, UNIX_EPOCH};
 use model_types::{Lineage, NodeId, Time};
 use pipeline::Environment;
 use raft_store::backup::{FileReader, FileWriter, Files, publish};
-use sha2::{Digest, Sha256};
 
 use crate::protocol::VerifiedBackup;
 
@@ -30,7 +29,7 @@ impl BackupFolder<'_> {
         index: u64,
         node: NodeId,
         keep: usize,
-        fill: impl FnOnce(&mut HashingWriter) -> io::Result<()>,
+        fill: impl FnOnce(&mut ChecksumWriter) -> io::Result<()>,
     ) -> io::Result<VerifiedBackup> {
         let temp_path = self.path.join(format!(".strongroom-{node}.tmp"));
         let bytes = self.write(&temp_path, fill).inspect_err(|_| {
@@ -50,14 +49,14 @@ impl BackupFolder<'_> {
     pub(super) fn write(
         &self,
         temp_path: &Path,
-        fill: impl FnOnce(&mut HashingWriter) -> io::Result<()>,
+        fill: impl FnOnce(&mut ChecksumWriter) -> io::Result<()>,
     ) -> io::Result<u64> {
         let file = FileWriter::create(self.files, temp_path)?;
-        let mut target = HashingWriter { file, hash: Sha256::new(), bytes: 0 };
+        let mut target = ChecksumWriter { file, checksum: 0, bytes: 0 };
         fill(&mut target)?;
-        let HashingWriter { file, hash, bytes } = target;
+        let ChecksumWriter { file, checksum, bytes } = target;
         file.finish()?;
-        if self.read_back(temp_path)? != (hash.finalize().into(), bytes) {
+        if self.read_back(temp_path)? != (checksum, bytes) {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
                 "the data read back differs from the data written",
@@ -66,15 +65,15 @@ impl BackupFolder<'_> {
         Ok(bytes)
     }
 
-    fn read_back(&self, path: &Path) -> io::Result<([u8; 32], u64)> {
-        let (mut file, mut hash) = (FileReader::new(self.files.open(path)?)?, Sha256::new());
+    fn read_back(&self, path: &Path) -> io::Result<(u32, u64)> {
+        let (mut file, mut checksum) = (FileReader::new(self.files.open(path)?)?, 0);
         let mut bytes = 0;
         loop {
             let chunk = file.read_chunk()?;
             if chunk.is_empty() {
-                return Ok((hash.finalize().into(), bytes));
+                return Ok((checksum, bytes));
             }
-            hash.update(&chunk);
+            checksum = crc32c::crc32c_append(checksum, &chunk);
             bytes += chunk.len() as u64;
         }
     }
@@ -94,16 +93,16 @@ impl BackupFolder<'_> {
 }
 
 /// A file writer that hashes and counts the bytes of a backup for read-back verification.
-pub(crate) struct HashingWriter {
+pub(crate) struct ChecksumWriter {
     file: FileWriter,
-    hash: Sha256,
+    checksum: u32,
     bytes: u64,
 }
 
-impl Write for HashingWriter {
+impl Write for ChecksumWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.file.write_all(bytes)?;
-        self.hash.update(bytes);
+        self.checksum = crc32c::crc32c_append(self.checksum, bytes);
         self.bytes += bytes.len() as u64;
         Ok(bytes.len())
     }

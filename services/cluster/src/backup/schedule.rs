@@ -24,7 +24,7 @@ use raft_store::backup::RealFiles;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::folder::{BackupFolder, HashingWriter};
+use super::folder::{BackupFolder, ChecksumWriter};
 use super::stream::{BackupService, SNAPSHOT_TIMEOUT, export_error};
 use crate::handles::Handles;
 use crate::lock::lock;
@@ -221,7 +221,7 @@ impl ScheduledBackups {
             let (lineage, node, index) =
                 (handles.local.lineage(), handles.local.node_id(), export.index());
             let folder = BackupFolder { files: &RealFiles, path: &schedule.folder, lineage };
-            let encrypted = |target: &mut HashingWriter, fill: Fill<'_>| {
+            let encrypted = |target: &mut ChecksumWriter, fill: Fill<'_>| {
                 let target = CancellableWriter { target, stop: || condition.is_draining() };
                 let mut encrypting = EncryptingWriter::start(&schedule.recipients, target)?;
                 fill(&mut encrypting)?;

@@ -37,6 +37,7 @@ pub(super) fn config(disk: &SimulatedDisk, root: &Path, idle_mark: Duration) -> 
     let mut config = Config::new(root.join(REPLICA), NodeId(1), CLUSTER, LINEAGE);
     config.segment_bytes = 8 << 10;
     config.sled_cache_bytes = 8 << 20;
+    config.startup_check_bytes = 0;
     config.log_idle_mark = idle_mark;
     config.audit_disk = (super::super::size("SWEEP_DISKS", 1) > 1).then(|| root.to_owned());
     config.files = Arc::new(disk.clone());
@@ -128,5 +129,7 @@ pub(super) fn error_text(error: impl ToString) -> String {
 pub(super) fn open(config: &Config) -> Result<NodeStorage, String> {
     let opened =
         recovery::open(config, &FatalSignal::new(), &recovery::no_peers).map_err(error_text)?;
+    // Startup has checked only the indexes, so also compare all records with the digest.
+    opened.store.scrub(usize::MAX).map_err(error_text)?;
     Ok(NodeStorage::new(opened, config))
 }

@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::storage::index_file::is_index;
+
 /// A restarted member that has not caught up within this time counts as hung.
 pub(super) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -58,6 +60,8 @@ pub(super) fn kind(path: &Path) -> &'static str {
         _ if path.extension().is_some_and(|it| it == "leaves") => "audit segment",
         _ if path.extension().is_some_and(|it| it == "piece") => "audit piece",
         _ if path.extension().is_some_and(|it| it == "idx") => "audit sidecar",
+        _ if is_index(path) && text.starts_with("state/") => "state index",
+        _ if is_index(path) => "snapshot index",
         _ if name.starts_with("segment-") => "log segment",
         _ if name.starts_with("spare-") => "spare segment",
         _ if name.starts_with("snap.") => "sled snap",

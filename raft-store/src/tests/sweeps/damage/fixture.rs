@@ -117,6 +117,9 @@ impl CorruptionFixture {
         cluster.adjust = |config| {
             config.segment_bytes = SEGMENT;
             config.snapshot_log_bytes = 48 << 10;
+            // Only the indexes and the checks on each read may protect the member.
+            config.startup_check_bytes = 0;
+            config.first_scrub_pause = Duration::MAX;
             // Use long election timeouts, because several test clusters share the machine.
             config.election_min = Duration::from_secs(2);
             config.election_max = Duration::from_secs(4);
@@ -274,7 +277,21 @@ impl CorruptionFixture {
         self.start().await
     }
 
+    /// Starts the member. If it finds damage in use and stops, restarts it as a supervisor would.
     pub(super) async fn start(&mut self) -> Verdict {
+        let marker = self.cluster.dir(VICTIM).join("state/VERIFY");
+        let verdict = self.start_once().await;
+        if !matches!(verdict, Verdict::Rejected(_)) || !marker.exists() {
+            return verdict;
+        }
+        let verdict = self.start_once().await;
+        let Verdict::Repaired(how) = verdict else {
+            return Verdict::Wrong(format!("damage found in use was not repaired: {verdict:?}"));
+        };
+        Verdict::Repaired(format!("found in use, then {how}"))
+    }
+
+    async fn start_once(&mut self) -> Verdict {
         let log_verdict = self.log_verdict();
         let (victim, report) = match self.cluster.open(VICTIM).await {
             Ok(opened) => opened,
@@ -357,7 +374,21 @@ impl CorruptionFixture {
             let (victim_digest, leader_digest) =
                 (victim.status().state_digest, self.leader.status().state_digest);
             if victim_digest.index == leader_digest.index {
-                let (actual, expected) = (records(victim), records(&self.leader));
+                let expected = records(&self.leader).expect("read succeeds");
+                // Lookups use the Bloom filters, which scans do not.
+                let is_wrong = |(name, value): &&model::Record| {
+                    victim
+                        .read(|view| view.get(name))
+                        .is_ok_and(|actual| actual.as_ref() != Some(value))
+                };
+                if let Some((name, _)) = expected.iter().find(is_wrong) {
+                    return Some(Some(format!("record {name:?} is missing or differs")));
+                }
+                let Ok(actual) = records(victim) else {
+                    // The member must now stop, which the caller waits for.
+                    tokio::time::sleep(CATCH_UP_TIMEOUT).await;
+                    return None;
+                };
                 return Some(if victim_digest != leader_digest {
                     Some(format!("{victim_digest:?} is not {leader_digest:?}"))
                 } else if actual != expected {
@@ -390,8 +421,8 @@ pub(super) fn add_leftover_files(intact: &Path, stale_copy: &Path) {
     fs::write(intact.join("snapshots/aside-0.tmp"), [7; 100]).expect("write succeeds");
 }
 
-pub(super) fn records(replica: &Replica) -> Vec<model::Record> {
-    replica.read(|view| view.scan(&[], None, usize::MAX).expect("read succeeds"))
+pub(super) fn records(replica: &Replica) -> Result<Vec<model::Record>, model::StateReadError> {
+    replica.read(|view| view.scan(&[], None, usize::MAX))
 }
 
 pub(super) fn error_variant(error: &OpenError) -> String {
