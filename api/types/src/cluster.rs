@@ -78,6 +78,13 @@ pub struct ClusterStatus {
     /// began to track destructions, in version 4 of its storage format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_destruction: Option<LastDestruction>,
+    /// The last Raft log index in the leader's newest snapshot, or 0 if it has none. Absent if the
+    /// leader runs release 0.3 or earlier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_index: Option<u64>,
+    /// Present while the leader builds a snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_progress: Option<SnapshotProgress>,
 }
 
 /// A key that needs action from its owner after a restore, a recovery or the loss of an HSM.
@@ -112,4 +119,12 @@ pub struct TransferLeader {
 pub struct Snapshot {
     /// The index of the last Raft log entry in the snapshot.
     pub index: u64,
+}
+
+/// How many of the state's records a snapshot build has written.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct SnapshotProgress {
+    pub records_written: u64,
+    pub records: u64,
 }

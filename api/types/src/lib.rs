@@ -59,7 +59,9 @@ pub use cluster::settings::{
     PlaintextExportPatch, ServeOnPatch, Settings, SettingsPatch,
 };
 pub use cluster::succession::{Succession, SuccessionCause};
-pub use cluster::{ClusterStatus, KeyToRotate, Snapshot, Survives, TransferLeader};
+pub use cluster::{
+    ClusterStatus, KeyToRotate, Snapshot, SnapshotProgress, Survives, TransferLeader,
+};
 pub use extended::{Extended, Extension};
 pub use keys::agreement::*;
 pub use keys::aliases::*;

@@ -11,3 +11,4 @@ pub(crate) mod overview;
 pub(crate) mod quorum;
 pub(crate) mod removal;
 pub(crate) mod settings;
+pub(crate) mod snapshot;

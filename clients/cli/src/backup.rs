@@ -6,11 +6,13 @@
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueHint};
 use crypto::backup::{Identities, Recipient};
 use crypto::sign::OperatorKey;
 use crypto::signed::{SignedStatement, TOMBSTONES};
+use indicatif::ProgressBar;
 use tokio::runtime::Handle;
 use wire::MakeBackup;
 
@@ -107,7 +109,12 @@ async fn take(options: CreateOptions, global: &GlobalOptions) -> Result<(), CliE
     if target.is_terminal() {
         return Err(CliError::local("a backup cannot go to a terminal: name a file with --out"));
     }
-    let mut download = global.client()?.backup(&MakeBackup { recipients }).await?;
+    let client = global.client()?;
+    let spinner = ProgressBar::new_spinner().with_message("the node is writing a snapshot");
+    spinner.enable_steady_tick(Duration::from_millis(200));
+    let download = client.backup(&MakeBackup { recipients }).await;
+    spinner.finish_and_clear();
+    let mut download = download?;
     let (node, index) = (download.head().node.clone(), download.head().index);
     let bar = progress(download.length().unwrap_or(0));
     let runtime = Handle::current();

@@ -83,6 +83,11 @@ pub(crate) fn to_response(status: ClusterStatus) -> wire::ClusterStatus {
         exposures: status.exposures.into_iter().map(exposure).collect(),
         installation: status.installation.map(auto_bootstrap),
         exposed_keys: status.exposed_keys.into_iter().map(key_to_rotate).collect(),
+        snapshot_index: status.snapshot_index,
+        snapshot_progress: status.snapshot_progress.map(|progress| wire::SnapshotProgress {
+            records_written: progress.records_written,
+            records: progress.records,
+        }),
         keys_to_rotate: status.left_out.into_iter().map(key_to_rotate).collect(),
         last_destruction: status.destroyed.map(|(at, remains)| wire::LastDestruction {
             at: render::time(at),

@@ -8,6 +8,7 @@ use crate::admin::node::NodeArgument;
 use crate::admin::overview::describe;
 use crate::admin::removal::{Evict, Remove};
 use crate::admin::settings::SetSettings;
+use crate::admin::snapshot;
 use crate::display::output::{facts, notice};
 use crate::{CliError, GlobalOptions, admin::kek};
 
@@ -74,7 +75,7 @@ pub enum Command {
     Ca,
     /// Replace the CA that issues the nodes' certificates
     RotateCa(RotateCa),
-    /// Write a Raft snapshot now
+    /// Write a Raft snapshot on the leader now, and wait until it is complete
     Snapshot,
     /// Show the settings, or change those that are given
     Settings(SetSettings),
@@ -173,7 +174,7 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
                  ca` before then"
             ))
         }
-        Command::Snapshot => match client()?.snapshot().await? {
+        Command::Snapshot => match snapshot::build(&client()?).await? {
             Some(snapshot) => {
                 global.show(&snapshot, |snapshot| format!("snapshot at index {}", snapshot.index))
             }

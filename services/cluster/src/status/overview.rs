@@ -88,6 +88,12 @@ pub struct ClusterStatus {
     /// accepted the risk.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exposed_keys: Vec<(Namespace, String)>,
+    /// The last log index in the responding node's newest snapshot. Release 0.3 does not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_index: Option<u64>,
+    /// Set while the responding node builds a snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_progress: Option<raft_store::SnapshotProgress>,
 }
 
 /// The status of the active KEK and of any rotation in progress.
@@ -178,6 +184,8 @@ impl StatusService {
             audit: None,
             left_out: follow_ups.to_rotate,
             exposed_keys: follow_ups.exposed,
+            snapshot_index: Some(status.snapshot_index),
+            snapshot_progress: status.snapshot_progress,
             destroyed: stored.deletion.map(|last| {
                 (last.at, self.locate_residual_copies(last.revision, &log_starts, last_backup))
             }),

@@ -277,6 +277,14 @@ class LastDestruction:
 
 
 @dataclass(frozen=True, slots=True)
+class SnapshotProgress:
+    """How many of the state's records a snapshot build has written."""
+
+    records_written: int
+    records: int
+
+
+@dataclass(frozen=True, slots=True)
 class Cluster:
     """The status of the cluster."""
 
@@ -305,6 +313,10 @@ class Cluster:
     last_destruction: LastDestruction | None = None
     exposed_keys: list[KeyToRotate] = field(default_factory=list)
     """Keys that a lost HSM exposed, until each is marked compromised or its exposure is accepted."""
+    snapshot_index: int | None = None
+    """The last Raft log index in the leader's newest snapshot."""
+    snapshot_progress: SnapshotProgress | None = None
+    """Set while the leader builds a snapshot."""
 
 
 @dataclass(frozen=True, slots=True)
