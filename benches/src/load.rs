@@ -136,6 +136,21 @@ impl LoadTarget {
         connection.exchange(request).await
     }
 
+    /// Sends `count` unmeasured requests on 64 connections, for example to create keys.
+    pub async fn send_all(&self, count: usize, request: impl Fn(usize) -> Request) {
+        const CONNECTIONS: usize = 64;
+        let send_share = async |first: usize| {
+            let mut connection = Connection::open(self, self.addresses[0]).await;
+            for number in (first..count).step_by(CONNECTIONS) {
+                connection.exchange(&request(number)).await;
+                if number > 0 && number.is_multiple_of(100_000) {
+                    eprintln!("{number} of {count} requests");
+                }
+            }
+        };
+        futures_util::future::join_all((0..CONNECTIONS.min(count)).map(send_share)).await;
+    }
+
     /// Sends the requests sequentially on one connection, and returns the latency of each.
     pub async fn time_each(&self, requests: impl IntoIterator<Item = &Request>) -> Vec<Duration> {
         let mut connection = Connection::open(self, self.addresses[0]).await;

@@ -15,17 +15,17 @@ pub fn resident_mib() -> (u64, u64) {
 
 /// Returns the current and peak resident memory of `process`, in MiB.
 pub fn process_resident_mib(process: u32) -> (u64, u64) {
-    let status =
-        fs::read_to_string(format!("/proc/{process}/status")).expect("the process is running");
+    try_process_resident_mib(process).expect("the process is running")
+}
+
+/// Like [`process_resident_mib`], but returns `None` if the process has exited.
+pub fn try_process_resident_mib(process: u32) -> Option<(u64, u64)> {
+    let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
     let field = |name: &str| {
-        let line = status
-            .lines()
-            .find_map(|line| line.strip_prefix(name))
-            .expect("the status file has the field");
-        let kib = line.split_whitespace().nth(1).and_then(|kib| kib.parse::<u64>().ok());
-        kib.expect("a number of KiB") / 1024
+        let line = status.lines().find_map(|line| line.strip_prefix(name))?;
+        Some(line.split_whitespace().nth(1)?.parse::<u64>().ok()? / 1024)
     };
-    (field("VmRSS"), field("VmHWM"))
+    field("VmRSS").zip(field("VmHWM"))
 }
 
 /// Returns a directory's disk usage in bytes. Files deleted during the scan count as zero.

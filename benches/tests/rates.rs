@@ -34,7 +34,12 @@ fn protocol_cost_reports_its_figures() {
 #[test]
 fn latency_reports_its_figures_beside_vault() {
     let output = tempfile::tempdir().unwrap();
-    let figures = ["idle node: resident MiB", "1 caller: median, at most 1.5 times Vault's"];
+    let figures = [
+        "idle node: resident MiB",
+        "disk sync: ms",
+        "1 against 1, encrypt, 1 caller: median relative to Vault",
+        "3 against 3, create, 64 callers: CPU time relative to Vault",
+    ];
     assert_reports(
         Command::new(env!("CARGO_BIN_EXE_latency")).env("BENCH_OUTPUT", output.path()),
         &figures,
@@ -68,6 +73,12 @@ fn console_reports_its_figures() {
     let figures =
         ["overview: ms", "evidence report: s", "Encrypt/s with three live pages open, ratio"];
     assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_console")), &figures);
+}
+
+#[test]
+fn large_node_reports_its_figures() {
+    let figures = ["this build: start to first decryption, s", "restore: peak MiB"];
+    assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_large-node")), &figures);
 }
 
 fn assert_reports(measurement: &mut Command, figures: &[&str]) {

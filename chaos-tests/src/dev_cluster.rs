@@ -58,8 +58,13 @@ impl DevCluster {
     /// Starts a test cluster from empty data directories. This is slower than `start`, which may
     /// copy the files of a cluster that an earlier test bootstrapped.
     pub async fn bootstrap(options: &ClusterOptions) -> Self {
+        Self::bootstrap_with(binary(), options).await
+    }
+
+    /// Like `bootstrap`, but with the given `strongroom` binary.
+    pub async fn bootstrap_with(binary: PathBuf, options: &ClusterOptions) -> Self {
         let ports = Ports::reserve();
-        Self::bootstrap_on(options, &ports).await.with_ports(ports)
+        Self::bootstrap_on(binary, options, &ports).await.with_ports(ports)
     }
 
     /// Keeps the ports reserved until the cluster is dropped.
@@ -68,8 +73,7 @@ impl DevCluster {
         self
     }
 
-    async fn bootstrap_on(options: &ClusterOptions, ports: &Ports) -> Self {
-        let binary = binary();
+    async fn bootstrap_on(binary: PathBuf, options: &ClusterOptions, ports: &Ports) -> Self {
         let folder = TempDir::with_prefix("strongroom-chaos-").expect("a temporary folder");
         let routes = ports.proxy_routes(options.nodes);
         let proxy = match options.network {

@@ -109,7 +109,7 @@ fn check_thresholds(sizes: &BenchParams, figures: &Figures) -> ExitCode {
     print_figure("peak_mib", peak);
     let thresholds = [
         ("open_seconds", 30.0),
-        ("peak_mib", 600.0),
+        ("peak_mib", 550.0),
         ("snapshot_build_seconds", 60.0),
         ("snapshot_install_seconds", 60.0),
         ("p99_ratio_median", 3.0),

@@ -16,7 +16,7 @@ impl DevCluster {
         let ports = Ports::reserve();
         match archive_for(options, &ports) {
             Some(archive) => start_copy(options, ports, archive).await,
-            None => Self::bootstrap_on(options, &ports).await.with_ports(ports),
+            None => Self::bootstrap_on(binary(), options, &ports).await.with_ports(ports),
         }
     }
 }
@@ -38,7 +38,7 @@ fn archive_for(options: &ClusterOptions, ports: &Ports) -> Option<PathBuf> {
 /// `ports`.
 async fn start_copy(options: &ClusterOptions, ports: Ports, archive: PathBuf) -> DevCluster {
     if !archive.exists() {
-        let mut original = DevCluster::bootstrap_on(options, &ports).await;
+        let mut original = DevCluster::bootstrap_on(binary(), options, &ports).await;
         original.await_caught_up().await;
         dev::stop(&mut original.dev);
         fs::create_dir_all(archive.parent().expect("the path has a parent")).expect("a folder");
