@@ -162,6 +162,12 @@ impl<'a> Record<'a> {
         if head[9] > 1 || head[10..16] != [0; 6] || u64_at(head, 16) == u64::MAX {
             return None;
         }
+        // A file is never synced beyond the record being written. Recovery tries every offset of a
+        // recycled segment, where an old record's index and term can look like a length and a kind.
+        // Without this test, it would compute a checksum of megabytes for each of them.
+        if u64_at(head, 32) > offset {
+            return None;
+        }
         let length = u32_at(head, 0) as usize;
         let record = bytes.get(..record_bytes(length))?;
         if checksum(salt, offset, record) != u32_at(head, 4) {
@@ -260,4 +266,21 @@ mod tests {
 
     const GOLDEN_HEADER: u32 = 0x7d68_31b2;
     const GOLDEN_RECORD: u32 = 0xf36c_30a9;
+
+    #[test]
+    fn a_record_cannot_claim_a_sync_beyond_its_own_offset() {
+        for (synced_upto, is_valid) in [(256, true), (264, false)] {
+            let record = Record {
+                kind: RecordKind::Entry,
+                flag: false,
+                index: 1,
+                term: 1,
+                synced_upto,
+                payload: b"",
+            };
+            let mut bytes = Vec::new();
+            record.encode(7, 256, &mut bytes);
+            assert_eq!(Record::decode(7, 256, &bytes).is_some(), is_valid);
+        }
+    }
 }

@@ -133,6 +133,8 @@ struct LogReplay<'a> {
     metadata: LogMetadata,
     index: EntryIndex,
     live: VecDeque<LiveSegment>,
+    /// Reused for each segment, because fresh memory costs more than reading a cached file.
+    buffer: Vec<u8>,
 }
 
 /// A segment's contents and the extent of its valid records.
@@ -153,7 +155,7 @@ impl<'a> LogReplay<'a> {
     fn new(dir: &'a Path, files: &'a dyn Files, identity: LogOwner, marker: TailMarker) -> Self {
         let (metadata, index, live) =
             (LogMetadata::default(), EntryIndex::default(), VecDeque::new());
-        Self { dir, files, identity, marker, metadata, index, live }
+        Self { dir, files, identity, marker, metadata, index, live, buffer: Vec::new() }
     }
 
     /// Reads a segment that has a successor, and so must have an end record.
@@ -162,6 +164,7 @@ impl<'a> LogReplay<'a> {
         if !scanned.ended {
             return Err(OpenError::damaged(scanned.path, scanned.end, "a record is damaged"));
         }
+        self.buffer = scanned.bytes;
         Ok(())
     }
 
@@ -260,7 +263,7 @@ impl<'a> LogReplay<'a> {
         Ok(ScannedSegment { path, segment, fresh, bytes, end, start, ended })
     }
 
-    fn load(&self, path: &Path) -> Result<LoadedSegment, OpenError> {
+    fn load(&mut self, path: &Path) -> Result<LoadedSegment, OpenError> {
         let io = |source| OpenError::Io { path: path.to_owned(), source };
         let file = match self.files.open(path) {
             Ok(file) => file,
@@ -270,7 +273,10 @@ impl<'a> LogReplay<'a> {
             Err(error) => return Err(io(error)),
         };
         let size = file.size().map_err(io)?;
-        let mut bytes = vec![0; to_usize(size)];
+        let mut bytes = std::mem::take(&mut self.buffer);
+        if bytes.len() != to_usize(size) {
+            bytes = vec![0; to_usize(size)];
+        }
         file.read_exact_at(&mut bytes, 0).map_err(io)?;
         let header = SegmentHeader::decode(&bytes).map_err(|unreadable| match unreadable {
             HeaderError::Damaged(description) => OpenError::damaged(path, 0, description),
