@@ -47,6 +47,8 @@ pub(crate) struct BatchQueue<W> {
     applied: u64,
     /// Whether a task has been started that will call [`Self::take_batch`].
     is_claimed: bool,
+    /// The number of records in the previous batch.
+    previous_len: usize,
 }
 
 impl<W> BatchQueue<W> {
@@ -60,6 +62,7 @@ impl<W> BatchQueue<W> {
             in_flight: VecDeque::new(),
             applied: 0,
             is_claimed: false,
+            previous_len: 0,
         }
     }
 
@@ -83,6 +86,11 @@ impl<W> BatchQueue<W> {
         let is_new_claim = !self.is_claimed && self.can_propose();
         self.is_claimed |= is_new_claim;
         is_new_claim
+    }
+
+    /// Whether requests arrive concurrently, so that others are likely to join the claimed batch.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.previous_len > 1 || self.pending.len() > 1
     }
 
     fn can_propose(&self) -> bool {
@@ -122,6 +130,7 @@ impl<W> BatchQueue<W> {
         }
         self.read_sets.clear();
         batch.bases = read_sets.into_iter().map(Arc::unwrap_or_clone).collect();
+        self.previous_len = waiters.len();
         Some((batch, waiters))
     }
 

@@ -226,16 +226,23 @@ impl AuditCommitter {
         let (is_claimed, term) = (queue.claim_batch(), queue.term);
         PENDING.set(queue.pending.len());
         IN_FLIGHT.set(queue.in_flight.len());
+        let is_busy = queue.is_busy();
         drop(queue);
-        if is_claimed {
-            // Commit in a separate task, because the request that triggered the batch may be
-            // cancelled.
-            let committer = Arc::clone(self);
+        if !is_claimed {
+            return;
+        }
+        // Commit in a separate task, because the request that triggered the batch may be cancelled.
+        let committer = Arc::clone(self);
+        let start = move || committer.replica.runtime().spawn(committer.commit_batch(term));
+        if is_busy {
+            // Let the requests that can run now join the batch. On an idle node, this would only wake
+            // another thread.
             self.request_runtime.spawn(async move {
-                // Let the requests that can run now join the batch. An idle node has none.
                 tokio::task::yield_now().await;
-                committer.replica.runtime().spawn(Arc::clone(&committer).commit_batch(term));
+                start();
             });
+        } else {
+            start();
         }
     }
 

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 pub(super) enum FlushRequest {
     /// Flush the state in the background, because a lot of unsynced data has accumulated.
     Write,
-    /// Write the buffered audit leaves to their files, without syncing.
+    /// Write the buffered audit leaves to their files, and sync those.
     Leaves,
     Flush(oneshot::Sender<io::Result<()>>),
 }

@@ -36,11 +36,12 @@ const MEMTABLE_BYTES_MAX: usize = 24 << 20;
 
 /// The state is flushed once the entries since the last flush took this long to apply. Replaying
 /// them after a crash takes about as long, whatever they contain.
-const REPLAY_TIME_MAX: Duration = Duration::from_secs(1);
+const REPLAY_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// The state is also flushed each time this many bytes are added to the audit log.
 const LEAVES_SYNCED_BYTES: u64 = 64 << 20;
-/// Buffered audit leaves are written to their files each time this many bytes accumulate.
+/// Buffered audit leaves are written and synced each time this many bytes accumulate. Syncing many
+/// megabytes at once would stall the Raft log's syncs, on all nodes at the same time.
 const LEAVES_WRITTEN_BYTES: u64 = 1 << 20;
 /// A snapshot is built once this many flushed memtables (sorted runs) have accumulated. The
 /// snapshot merges them, which matters because a lookup of a missing key must check every run.
@@ -337,7 +338,7 @@ impl StateStore {
 
     fn serve(&self, request: &FlushRequest) -> io::Result<()> {
         let FlushRequest::Leaves = request else { return self.flush_now() };
-        self.leaves.write().inspect_err(|error| {
+        self.leaves.write().and_then(|()| self.leaves.sync_files()).inspect_err(|error| {
             if !is_disk_full(error) {
                 self.fatal.raise(format!("cannot write the audit files: {error}"));
             }

@@ -136,7 +136,7 @@ struct Appender {
 
 /// A large file is synced after every this many bytes, because one big fsync at the end would stall
 /// the Raft log's fsyncs.
-const UNSYNCED_MAX: u64 = 4 << 20;
+const UNSYNCED_MAX: u64 = 1 << 20;
 
 impl FileWriter {
     pub fn create(files: &dyn Files, path: &Path) -> io::Result<Self> {

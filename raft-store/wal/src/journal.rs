@@ -187,9 +187,8 @@ impl Journal {
     /// Preallocates part of the next segment file. Called between batches, after callers have been
     /// notified.
     pub(crate) fn preallocate(&mut self) {
-        if self.end > self.last().segment.bytes / 4 {
-            self.pool.preallocate();
-        }
+        // Each step delays the next batch, so spread the steps over the middle half of this segment.
+        self.pool.preallocate(2 * self.end.saturating_sub(self.last().segment.bytes / 4));
     }
 
     pub(crate) fn metadata(&self) -> &LogMetadata {

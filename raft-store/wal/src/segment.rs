@@ -121,13 +121,15 @@ impl SegmentPool {
     }
 
     /// Zero-fills part of the next segment file in advance, so that a segment switch rarely has to
-    /// wait. A failure is only logged.
-    pub(crate) fn preallocate(&mut self) {
+    /// wait. Does nothing if `due_bytes` are filled already. A failure is only logged.
+    pub(crate) fn preallocate(&mut self, due_bytes: u64) {
+        let filled = self.filling.as_ref().map_or(0, |(_, filled)| *filled);
         let failed_recently = self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY);
-        if !self.spares.is_empty() || failed_recently {
+        if !self.spares.is_empty() || failed_recently || filled >= due_bytes {
             return;
         }
-        let chunk = (self.segment_bytes / 64).clamp(PAGE_BYTES, CHUNK_BYTES_MAX);
+        let chunk = (due_bytes - filled).max(self.segment_bytes / 256);
+        let chunk = chunk.next_multiple_of(PAGE_BYTES).min(CHUNK_BYTES_MAX);
         if let Err(error) = self.fill(chunk, true) {
             tracing::warn!(%error, "no spare segment could be prepared");
             self.failed_at = Some(Instant::now());

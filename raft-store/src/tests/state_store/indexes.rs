@@ -130,7 +130,7 @@ async fn entries_that_are_slow_to_apply_are_flushed() {
     for index in [2, 4] {
         for _ in 0..2 {
             fixture.commit(&[(numbered_key(0), Some(value_of(0)))].into());
-            fixture.store.record_apply_time(Duration::from_millis(600));
+            fixture.store.record_apply_time(Duration::from_millis(1_200));
         }
         wait_until("the state is flushed", || fixture.store.durable_index() == index).await;
     }
