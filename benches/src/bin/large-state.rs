@@ -254,6 +254,8 @@ async fn open(discovery: &PeerDiscovery, sizes: &BenchParams) {
         assert!(primary.is_some(), "the key {key} is gone");
     }
     print_figure("read_key_us", started_at.elapsed().as_secs_f64() * 1e6 / to_f64(reads));
+    // Startup may have begun a snapshot, which would be timed together with the next one.
+    node.replica.snapshot(long_deadline()).await.expect("a snapshot");
     commit_command(&node, create_key(next(&numbers), sizes.keys + next(&numbers))).await;
     let started_at = Instant::now();
     node.replica.snapshot(long_deadline()).await.expect("a snapshot");

@@ -112,6 +112,10 @@ impl Block {
         }
         let mut body = vec![0; length as usize];
         source.read_exact(&mut body)?;
+        Self::verified(head, body)
+    }
+
+    fn verified(head: [u8; HEAD_BYTES], body: Vec<u8>) -> io::Result<Self> {
         let block = Self::new(head[0], body)?;
         if block.head() == head {
             Ok(block)
@@ -314,7 +318,7 @@ impl<'a> SnapshotReader<'a> {
         target.write_all(MAGIC)?;
         self.header.write(target)?;
         for location in &index.chunks {
-            read_indexed_block(self.source, location)?.write(target)?;
+            check_chunk(Block::read(self.source)?, location)?.write(target)?;
         }
         let footer = Block::read(self.source)?;
         check_footer(&footer, index, self.source)?;
@@ -337,11 +341,12 @@ impl<'a> SnapshotReader<'a> {
 pub(crate) fn read_chunk(file: &dyn DataFile, location: &ChunkLocation) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; HEAD_BYTES + location.length as usize];
     file.read_exact_at(&mut bytes, location.offset)?;
-    Ok(read_indexed_block(&mut bytes.as_slice(), location)?.body)
+    let head = *bytes.first_chunk().expect("the buffer includes the head");
+    bytes.drain(..HEAD_BYTES);
+    Ok(check_chunk(Block::verified(head, bytes)?, location)?.body)
 }
 
-fn read_indexed_block(source: &mut dyn Read, location: &ChunkLocation) -> io::Result<Block> {
-    let block = Block::read(source)?;
+fn check_chunk(block: Block, location: &ChunkLocation) -> io::Result<Block> {
     if (block.length, block.checksum) != (location.length, location.checksum) {
         return Err(corruption_error("a chunk does not match the snapshot's index"));
     }

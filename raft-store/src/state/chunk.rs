@@ -27,9 +27,19 @@ impl ParsedChunk {
         Ok(Self { body, spans })
     }
 
-    /// Iterates over the chunk's keys and values in key order.
-    pub(super) fn records(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        self.spans.iter().map(|[name, value]| (self.at(name), self.at(value)))
+    pub(super) fn len(&self) -> usize {
+        self.spans.len()
+    }
+
+    /// Returns the key and the value of the record at `position`.
+    pub(super) fn record(&self, position: usize) -> (&[u8], &[u8]) {
+        let [name, value] = &self.spans[position];
+        (self.at(name), self.at(value))
+    }
+
+    /// Counts the records whose keys are lower than `key`.
+    pub(super) fn count_before(&self, key: &[u8]) -> usize {
+        self.spans.partition_point(|[name, _]| self.at(name) < key)
     }
 
     /// Looks up `key`, and returns the record's position in the chunk and its value.
@@ -59,7 +69,8 @@ mod tests {
             assert_eq!(chunk.find(&[1, name[1] + 1]), None);
         }
         assert_eq!(chunk.find(&[1]), None);
-        assert!(chunk.records().eq(stored.iter().map(|(name, value)| (&name[..], &value[..]))));
+        let records = (0..chunk.len()).map(|position| chunk.record(position));
+        assert!(records.eq(stored.iter().map(|(name, value)| (&name[..], &value[..]))));
         assert!(ParsedChunk::parse(body[..body.len() - 1].to_vec()).is_err());
     }
 }

@@ -4,10 +4,11 @@
 
 use serde::{Deserialize, Serialize};
 
-/// With five bits set per key, about 1 % of the keys that are absent pass the filter.
-const BITS_PER_KEY: usize = 10;
+/// With five bits set per key, about 0.5 % of the keys that are absent pass the filter.
+const BITS_PER_KEY: usize = 16;
 const HASHES_PER_KEY: u64 = 5;
 
+/// All bits of a key are in one word, so that checking a sorted run costs at most one cache miss.
 #[derive(Debug, Deserialize, Serialize)]
 pub(super) struct BloomFilter(Vec<u64>);
 
@@ -18,25 +19,34 @@ impl BloomFilter {
     }
 
     pub(super) fn add(&mut self, key: &[u8]) {
-        for bit in self.bits(key) {
-            self.0[bit / 64] |= 1 << (bit % 64);
-        }
+        let hash = KeyHash::of(key);
+        let word = self.word(hash);
+        self.0[word] |= hash.bits;
     }
 
-    pub(super) fn may_contain(&self, key: &[u8]) -> bool {
-        self.bits(key).all(|bit| self.0[bit / 64] & (1 << (bit % 64)) != 0)
+    pub(super) fn may_contain(&self, hash: KeyHash) -> bool {
+        self.0[self.word(hash)] & hash.bits == hash.bits
     }
 
-    fn bits(&self, key: &[u8]) -> impl Iterator<Item = usize> + use<> {
-        let bits = self.0.len() as u64 * 64;
+    fn word(&self, hash: KeyHash) -> usize {
+        ((hash.fraction * self.0.len() as u64) >> 32) as usize
+    }
+}
+
+/// Where a key is in a filter of any size.
+#[derive(Clone, Copy)]
+pub(super) struct KeyHash {
+    /// The position of the key's word, in units of 2^-32 of the filter's length.
+    fraction: u64,
+    bits: u64,
+}
+
+impl KeyHash {
+    pub(super) fn of(key: &[u8]) -> Self {
         let hash = hash(key);
-        // Derive all hash functions from the two halves of one hash (Kirsch and Mitzenmacher,
-        // 2006).
-        let (start, step) = (hash & u64::from(u32::MAX), hash >> 32 | 1);
-        (0..HASHES_PER_KEY).map(move |round| {
-            let bit = start.wrapping_add(round.wrapping_mul(step)) % bits;
-            usize::try_from(bit).expect("the bit index fits in usize")
-        })
+        let bits =
+            (0..HASHES_PER_KEY).fold(0, |bits, round| bits | 1 << (hash >> (6 * round) & 63));
+        Self { fraction: hash >> 32, bits }
     }
 }
 
@@ -55,17 +65,14 @@ fn hash(key: &[u8]) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use super::BloomFilter;
+    use super::{BloomFilter, KeyHash};
 
     /// A saved filter that is read with other bit positions would hide existing records.
     #[test]
     fn bit_positions_match_saved_filters() {
-        let mut filter = BloomFilter::new(1);
+        let mut filter = BloomFilter::new(4_000);
         filter.add(b"record key");
-        assert_eq!(
-            (super::hash(b"record key"), filter.0[0]),
-            (0x2621_283b_f4d7_9215, 0x0000_0000_0021_0842)
-        );
+        assert_eq!(filter.0[148], 0x0230_0000_0020_0100);
     }
 
     #[test]
@@ -73,9 +80,11 @@ mod tests {
         let key = |number: u32| number.to_be_bytes();
         let mut filter = BloomFilter::new(10_000);
         (0..10_000).for_each(|number| filter.add(&key(number)));
-        assert!((0..10_000).all(|number| filter.may_contain(&key(number))));
-        let wrong = (10_000..20_000).filter(|number| filter.may_contain(&key(*number))).count();
+        assert!((0..10_000).all(|number| filter.may_contain(KeyHash::of(&key(number)))));
+        let wrong = (10_000..20_000)
+            .filter(|number| filter.may_contain(KeyHash::of(&key(*number))))
+            .count();
         assert!(wrong < 400, "{wrong}");
-        assert!(!BloomFilter::new(0).may_contain(b"anything"));
+        assert!(!BloomFilter::new(0).may_contain(KeyHash::of(b"anything")));
     }
 }

@@ -5,7 +5,7 @@
 
 use model::{Record, StateReadError};
 
-use crate::state::layer::Layer;
+use crate::state::layer::{Caching, Layer};
 use crate::state::memtable::Memtable;
 use crate::state::merge::{Sources, merged};
 use crate::storage::state_meta::StateMeta;
@@ -30,8 +30,8 @@ impl FrozenState {
     pub(crate) fn records(&self) -> impl Iterator<Item = Result<Record, StateReadError>> {
         let mut sources: Sources<'_> = vec![Box::new(self.memtable.iter_from(&[]).map(Ok))];
         for layer in &self.layers {
-            sources.push(Box::new(layer.all()));
+            sources.push(Box::new(layer.iter_from(&[], Caching::Bypass)));
         }
-        merged(sources)
+        merged(sources, &[])
     }
 }

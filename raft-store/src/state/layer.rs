@@ -10,16 +10,23 @@ use std::sync::{Arc, Mutex, PoisonError};
 use model::{Record, StateReadError};
 use wal::DataFile;
 
-use crate::snapshots::{CHUNK_RECORDS, ChunkLocation, SnapshotFile, read_chunk};
+use crate::snapshots::{ChunkLocation, SnapshotFile, read_chunk};
 use crate::state::chunk::ParsedChunk;
+use crate::state::filter::KeyHash;
+use crate::state::merge::{RecordRef, merged};
 use crate::state::run::{self, RunIndex};
 
 /// How many chunks of records are cached in memory for a snapshot file and, in the next constant,
 /// for each memtable flushed to sled. Both caches are direct-mapped.
 const SNAPSHOT_SLOTS: usize = 256;
 const RUN_SLOTS: usize = 64;
-/// The number of records that a scan first reads from a layer. Each further read doubles it.
-const INITIAL_SCAN_RECORDS: usize = 8;
+
+/// Whether a scan uses the chunk cache. A scan of all records would evict the chunks in use.
+#[derive(Clone, Copy)]
+pub(super) enum Caching {
+    Use,
+    Bypass,
+}
 
 /// Immutable sorted records, with a bitmap that hides the superseded ones. A clone gets its own
 /// bitmap, so later changes do not affect it.
@@ -147,8 +154,17 @@ impl Layer {
 
     /// Looks up `key`, ignoring a record that has since been overwritten or deleted.
     pub(crate) fn find(&self, key: &[u8]) -> Result<Option<LayerRecord>, StateReadError> {
+        self.find_hashed(key, KeyHash::of(key))
+    }
+
+    /// Like [`Self::find`], for a caller that looks up the same key in many layers.
+    pub(super) fn find_hashed(
+        &self,
+        key: &[u8],
+        hash: KeyHash,
+    ) -> Result<Option<LayerRecord>, StateReadError> {
         if let LayerSource::Run { contents, .. } = &self.body.source
-            && !contents.filter.may_contain(key)
+            && !contents.filter.may_contain(hash)
         {
             return Ok(None);
         }
@@ -159,33 +175,31 @@ impl Layer {
         Ok((!self.is_hidden(ordinal)).then(|| LayerRecord { ordinal, value: value.to_vec() }))
     }
 
-    /// Iterates in key order over the records with `prefix` from key `start` on, skipping
-    /// overwritten and deleted ones. `wanted` is the most records that the caller will consume, and
-    /// is used to avoid reading too far ahead.
+    /// Iterates in key order over the records from key `start` on, skipping overwritten and deleted
+    /// ones.
     pub(super) fn iter_from<'a>(
         &'a self,
-        prefix: &'a [u8],
-        start: &[u8],
-        wanted: usize,
-    ) -> impl Iterator<Item = Result<Record, StateReadError>> + use<'a> {
-        let mut step = wanted.clamp(1, INITIAL_SCAN_RECORDS);
-        let mut start = Some(start.to_vec());
-        let steps = std::iter::from_fn(move || {
-            let from = start.take()?;
-            let result = self.scan(prefix, &from, step);
-            if let Ok(result) = &result
-                && result.len() == step
-            {
-                // The next key after `name` is `name` followed by a zero byte.
-                start = result.last().map(|(name, _)| [name, &[0][..]].concat());
-                step = (2 * step).min(CHUNK_RECORDS);
+        start: &'a [u8],
+        caching: Caching,
+    ) -> impl Iterator<Item = Result<RecordRef<'a>, StateReadError>> {
+        let mut next_chunk = self.chunk_of(start).unwrap_or(0);
+        let mut current = None;
+        std::iter::from_fn(move || {
+            loop {
+                if let Some(record) = current.as_mut().and_then(Iterator::next) {
+                    return Some(Ok(record));
+                }
+                let number = self.next_live_chunk(next_chunk)?;
+                next_chunk = number + 1;
+                let chunk = match caching {
+                    Caching::Use => self.body.chunk(number),
+                    Caching::Bypass => self.body.read(number).map(Arc::new),
+                };
+                match chunk {
+                    Ok(chunk) => current = Some(self.live_records(number, chunk, start)),
+                    Err(error) => return Some(Err(error)),
+                }
             }
-            Some(result)
-        });
-        steps.flat_map(|step| {
-            let (records, error) =
-                step.map_or_else(|error| (Vec::new(), Some(error)), |records| (records, None));
-            records.into_iter().map(Ok).chain(error.map(Err))
         })
     }
 
@@ -196,50 +210,19 @@ impl Layer {
         start: &[u8],
         limit: usize,
     ) -> Result<Vec<Record>, StateReadError> {
-        let mut result = Vec::new();
-        let locations = self.chunk_index();
-        let mut chunk = self.chunk_of(start).unwrap_or(0);
-        while chunk < locations.len() && result.len() < limit {
-            let Some(next) = self.next_live_chunk(chunk) else { break };
-            chunk = next;
-            let body = self.body.chunk(chunk)?;
-            for (ordinal, (name, value)) in (locations[chunk].ordinal..).zip(body.records()) {
-                if name < start || self.is_hidden(ordinal) {
-                    continue;
-                }
-                if result.len() == limit || !name.starts_with(prefix) {
-                    return Ok(result);
-                }
-                result.push((name.to_vec(), value.to_vec()));
-            }
-            chunk += 1;
-        }
-        Ok(result)
+        merged(vec![Box::new(self.iter_from(start, Caching::Use))], prefix).take(limit).collect()
     }
 
-    /// Iterates over all live records in key order, bypassing the chunk cache.
-    pub(super) fn all(&self) -> impl Iterator<Item = Result<Record, StateReadError>> + '_ {
-        let mut next = 0;
-        let chunks = std::iter::from_fn(move || {
-            let chunk = self.next_live_chunk(next)?;
-            next = chunk + 1;
-            Some(self.live_records(chunk))
-        });
-        chunks.flat_map(|chunk| match chunk {
-            Ok(records) => records.into_iter().map(Ok).collect(),
-            Err(error) => vec![Err(error)],
-        })
-    }
-
-    fn live_records(&self, chunk: usize) -> Result<Vec<Record>, StateReadError> {
-        let body = self.body.read(chunk)?;
-        let mut live = Vec::new();
-        for (ordinal, (name, value)) in (self.chunk_index()[chunk].ordinal..).zip(body.records()) {
-            if !self.is_hidden(ordinal) {
-                live.push((name.to_vec(), value.to_vec()));
-            }
-        }
-        Ok(live)
+    fn live_records(
+        &self,
+        number: usize,
+        chunk: Arc<ParsedChunk>,
+        start: &[u8],
+    ) -> impl Iterator<Item = RecordRef<'_>> {
+        let first_ordinal = self.chunk_index()[number].ordinal;
+        (chunk.count_before(start)..chunk.len())
+            .filter(move |position| !self.is_hidden(first_ordinal + *position as u64))
+            .map(move |position| RecordRef::InChunk(Arc::clone(&chunk), position))
     }
 
     /// Returns the first chunk at or after `chunk` that has a live record, skipping fully

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use model::Record;
+use crate::state::merge::RecordRef;
 
 /// The approximate memory overhead of a map entry, excluding its key and value.
 const ENTRY_OVERHEAD_BYTES: usize = 96;
@@ -43,9 +43,12 @@ impl Memtable {
     }
 
     /// The records from `start` on, in order.
-    pub(super) fn iter_from<'a>(&'a self, start: &[u8]) -> impl Iterator<Item = Record> + use<'a> {
+    pub(super) fn iter_from<'a>(
+        &'a self,
+        start: &[u8],
+    ) -> impl Iterator<Item = RecordRef<'a>> + use<'a> {
         let result = self.records.range::<[u8], _>((Bound::Included(start), Bound::Unbounded));
-        result.map(|(name, value)| (name.clone(), value.clone()))
+        result.map(|(name, value)| RecordRef::InMemtable(name, value))
     }
 
     pub(super) fn records(&self) -> &BTreeMap<Vec<u8>, Vec<u8>> {

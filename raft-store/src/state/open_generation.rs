@@ -11,8 +11,9 @@ use model::{Changes, Record, StateReadError};
 use crate::snapshots::SnapshotFile;
 use crate::state::current::CurrentPointer;
 use crate::state::damage::DamageMonitor;
+use crate::state::filter::KeyHash;
 use crate::state::freeze::FrozenState;
-use crate::state::layer::Layer;
+use crate::state::layer::{Caching, Layer};
 use crate::state::layers_index::LayersIndex;
 use crate::state::memtable::Memtable;
 use crate::state::merge::{Sources, merged};
@@ -208,8 +209,9 @@ impl OpenGeneration {
         if let Some(value) = flushing.and_then(|flushing| flushing.memtable.get(name)) {
             return Ok(Some((RecordLocation::Flushing, value.clone())));
         }
+        let hash = KeyHash::of(name);
         for (number, layer) in self.layers.iter().enumerate().rev() {
-            if let Some(result) = layer.find(name)? {
+            if let Some(result) = layer.find_hashed(name, hash)? {
                 return Ok(Some((RecordLocation::Layer(number, result.ordinal), result.value)));
             }
         }
@@ -230,16 +232,13 @@ impl OpenGeneration {
         let mut sources: Sources<'_> = Vec::with_capacity(2 + self.layers.len());
         sources.push(Box::new(self.memtable.iter_from(start).map(Ok)));
         if let Some(Flushing { memtable, hidden }) = &self.flushing {
-            let visible = memtable.iter_from(start).filter(|(name, _)| !hidden.contains(name));
+            let visible = memtable.iter_from(start).filter(|record| !hidden.contains(record.key()));
             sources.push(Box::new(visible.map(Ok)));
         }
         for layer in &self.layers {
-            sources.push(Box::new(layer.iter_from(prefix, start, limit)));
+            sources.push(Box::new(layer.iter_from(start, Caching::Use)));
         }
-        let records = merged(sources)
-            .take(limit)
-            .take_while(|record| !matches!(record, Ok((name, _)) if !name.starts_with(prefix)));
-        self.damage.guard(|| records.collect())
+        self.damage.guard(|| merged(sources, prefix).take(limit).collect())
     }
 
     /// Prepares a write: locates the records that will change, and updates the digest and totals in

@@ -22,6 +22,7 @@ use crate::storage::files::run_blocking;
 const STEP_RECORDS: usize = 256;
 /// The number of chunks of a snapshot checked per scrub step.
 const STEP_CHUNKS: usize = 32;
+const BUILD_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) struct Scrubber {
     pub(crate) raft: Raft,
@@ -79,9 +80,23 @@ impl Scrubber {
         self.interval / u32::try_from(state_steps + snapshot_steps as u64).unwrap_or(u32::MAX)
     }
 
+    /// Sleeps for `pause`, and then until no snapshot is being built.
+    async fn wait(&self, pause: Duration) {
+        sleep(pause).await;
+        while self.snapshots.progress().is_some() {
+            sleep(BUILD_POLL_INTERVAL).await;
+        }
+    }
+
     async fn read_state(&self, pause: Duration) -> Result<(), Corruption> {
+        let base = self.store.base();
         loop {
-            sleep(pause).await;
+            self.wait(pause).await;
+            // Building or installing a snapshot verifies every record, which is all that the first
+            // scrub has to do. Starting again would keep a busy node scrubbing at this pace.
+            if pause == self.first_pause && self.store.base() != base {
+                return Ok(());
+            }
             let store = Arc::clone(&self.store);
             if run_step(move || store.scrub(STEP_RECORDS)).await? {
                 return Ok(());
@@ -92,7 +107,7 @@ impl Scrubber {
     async fn read_snapshot(&self, file: &SnapshotFile, pause: Duration) -> Result<(), Corruption> {
         let count = file.contents.chunks.len();
         for first in (0..=count).step_by(STEP_CHUNKS) {
-            sleep(pause).await;
+            self.wait(pause).await;
             let snapshots = Arc::clone(&self.snapshots);
             let file = file.clone();
             let chunks = first..count.min(first + STEP_CHUNKS);
