@@ -210,7 +210,8 @@ async fn check_stored_data(
         run.progress.set_length(total);
         run.progress.set_position(done);
     };
-    let audit = checks::audit::check(&client, history, serve_on, show_progress).await;
+    let legacy_terms = run.observations().legacy_terms.clone();
+    let audit = checks::audit::check(&client, history, serve_on, legacy_terms, show_progress).await;
     run.print("searching the nodes' files for plaintext keys");
     let mut paths = vec![run.cluster.folder.path()];
     paths.extend(run.cluster.nodes.iter().map(|node| &*node.log));

@@ -10,6 +10,8 @@ mod revocations;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
+
 use client::Client;
 use wire::ServeOn;
 
@@ -19,14 +21,16 @@ use crate::history::{Action, History, Operation, Outcome};
 use crate::units::count;
 
 /// Compares the cluster's whole audit log with the history. `progress` receives the number of
-/// records read so far and the size of the log.
+/// records read so far and the size of the log. In `legacy_terms`, release 0.3 or earlier led.
 pub async fn check(
     client: &Client,
     history: &History,
     serve_on: ServeOn,
+    legacy_terms: BTreeSet<u64>,
     progress: impl Fn(u64, u64),
 ) -> CheckResult {
     let mut comparison = LogComparison::new(history);
+    comparison.legacy_terms = legacy_terms;
     let last_receipt = history.0.iter().filter_map(|operation| operation.receipt).max();
     match download::each_record(client, last_receipt, |leaf| comparison.push(leaf), progress).await
     {

@@ -1,6 +1,7 @@
 //! The state that the nemeses and monitors of one run share.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -48,6 +49,8 @@ pub(super) struct RunState {
 pub(super) struct Observations {
     pub(super) faults: Vec<FaultRecord>,
     pub(super) leaders: Vec<LeaderChange>,
+    /// The terms whose leader ran release 0.3 or earlier.
+    pub(super) legacy_terms: BTreeSet<u64>,
     pub(super) planned_changes: Vec<PlannedChange>,
     pub(super) corruptions: Vec<CorruptionRecord>,
     pub(super) digests: DigestLog,

@@ -147,3 +147,21 @@ fn missing_evidence_is_inconclusive() {
         Verdict::Inconclusive
     );
 }
+
+#[test]
+fn only_a_leader_of_an_old_release_may_repeat_a_failure() {
+    for (legacy_term, verdict) in [(2, Verdict::Passed), (1, Verdict::Violation)] {
+        let (operation, mut leaf) = success((0, &Encrypt));
+        let history = History(vec![operation]);
+        let mut comparison = LogComparison::new(&history);
+        comparison.legacy_terms.insert(legacy_term);
+        comparison.push(&leaf);
+        leaf.stamp.outcome = RecordOutcome::Denied;
+        leaf.stamp.attempt = 1;
+        for term in [1, 2] {
+            leaf.stamp.term = term;
+            comparison.push(&leaf);
+        }
+        assert_eq!(comparison.finish().verdict, verdict);
+    }
+}
