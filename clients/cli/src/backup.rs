@@ -55,7 +55,7 @@ pub struct Verify {
     /// A file with the private key that opens the backup
     #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub identity: PathBuf,
-    /// The directory for temporary files, a few times as large as the backup
+    /// An existing directory for a temporary file as large as the backup
     #[arg(long, value_name = "DIRECTORY", value_hint = ValueHint::DirPath)]
     pub scratch: Option<PathBuf>,
 }

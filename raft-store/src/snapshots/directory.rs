@@ -148,7 +148,7 @@ impl SnapshotDirectory {
                 return Ok(file);
             }
         }
-        tracing::info!(path = %path.display(), "verifying a snapshot that has no matching index");
+        tracing::info!(path = %path.display(), "verifying a snapshot in full: its index is missing or differs");
         self.verify(path).inspect(|file| self.save_index(file, path))
     }
 
