@@ -122,7 +122,8 @@ pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report
     observations.faults.sort_by_key(|fault| fault.started);
     let mut checks = block_in_place(|| check_records(scenario, &history, &observations, healed_at));
     checks.extend([recovery, kmip]);
-    checks.extend(check_stored_data(&run, &history, scenario.cluster.serve_on).await);
+    checks
+        .extend(check_stored_data(&run, &history, &observations, scenario.cluster.serve_on).await);
     checks.sort_by_key(|result| result.id);
     run.progress.finish_and_clear();
 
@@ -201,6 +202,7 @@ fn check_records(
 async fn check_stored_data(
     run: &RunState,
     history: &History,
+    seen: &Observations,
     serve_on: wire::ServeOn,
 ) -> [CheckResult; 2] {
     let client = run.cluster.client_with(RECOVERY_TIMEOUT);
@@ -210,7 +212,7 @@ async fn check_stored_data(
         run.progress.set_length(total);
         run.progress.set_position(done);
     };
-    let legacy_terms = run.observations().legacy_terms.clone();
+    let legacy_terms = seen.legacy_terms.clone();
     let audit = checks::audit::check(&client, history, serve_on, legacy_terms, show_progress).await;
     run.print("searching the nodes' files for plaintext keys");
     let mut paths = vec![run.cluster.folder.path()];
