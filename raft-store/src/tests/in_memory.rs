@@ -52,11 +52,14 @@ impl Subscriber for RecordingSubscriber {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_replica_notifies_its_subscribers() {
     let mut cluster = TestCluster::in_memory(3);
-    let replicas = cluster.form().await;
     let subscribers = [(); 3].map(|()| Arc::new(RecordingSubscriber::default()));
-    for (replica, subscriber) in replicas.iter().zip(&subscribers) {
-        replica.subscribe(subscriber.clone());
-    }
+    let replicas = cluster
+        .form_with(|replicas| {
+            for (replica, subscriber) in replicas.iter().zip(&subscribers) {
+                replica.subscribe(subscriber.clone());
+            }
+        })
+        .await;
     // Subscribers must not hear of the second command (a deduplicated retry) or the third (a
     // duplicate key name).
     let taken = Command { operation: OperationId([9; 16]), ..create_key(1) };
@@ -64,11 +67,14 @@ async fn every_replica_notifies_its_subscribers() {
         let _ = replicas[0].propose(command, test_deadline()).await.expect("the proposal commits");
     }
     wait_until("all subscribers are notified", || {
-        subscribers.iter().all(|subscriber| subscriber.0.lock().expect("no panic").len() >= 2)
+        subscribers.iter().all(|subscriber| subscriber.0.lock().expect("no panic").len() >= 3)
     })
     .await;
     for subscriber in &subscribers {
-        assert_eq!(*subscriber.0.lock().expect("no panic"), ["CreateKey", "CreateKey"]);
+        assert_eq!(
+            *subscriber.0.lock().expect("no panic"),
+            ["Initialise", "CreateKey", "CreateKey"]
+        );
     }
     drop(replicas);
     for node in 1..=3 {

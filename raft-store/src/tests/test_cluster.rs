@@ -202,11 +202,17 @@ impl TestCluster {
 
     /// Starts all nodes and forms a cluster with node 1 as leader.
     pub(super) async fn form(&mut self) -> Vec<Replica> {
+        self.form_with(|_| ()).await
+    }
+
+    /// Like `form`, but first passes the empty replicas to `prepare`.
+    pub(super) async fn form_with(&mut self, prepare: impl FnOnce(&[Replica])) -> Vec<Replica> {
         let nodes: Vec<u64> = self.identities.keys().copied().collect();
         let mut replicas = Vec::new();
         for node in &nodes {
             replicas.push(self.create(*node).await);
         }
+        prepare(&replicas);
         let first = &replicas[0];
         first.initialise().await.expect("the cluster bootstraps");
         first
@@ -218,6 +224,12 @@ impl TestCluster {
         }
         let voters = nodes.iter().copied().map(NodeId).collect();
         first.set_voters(voters, test_deadline()).await.expect("the voters are set");
+        // A commit needs only a majority, and followers apply it later than the leader.
+        let formed = first.status().applied_index;
+        wait_until("all replicas apply the first entries", || {
+            replicas.iter().all(|replica| replica.status().applied_index >= formed)
+        })
+        .await;
         replicas
     }
 
