@@ -13,7 +13,8 @@
 
 use std::io::{self, Read, Write};
 use std::path::Path;
-use std::sync::mpsc::sync_channel;
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 use aws_lc_rs::digest::{Context, SHA256};
@@ -37,7 +38,7 @@ const FOOTER: u8 = 3;
 
 const HEAD_BYTES: usize = 9;
 
-/// How many chunks the reading thread may queue for the thread that computes the digest.
+/// How many chunks may wait for the thread that computes the digest.
 const CHUNKS_AHEAD: usize = 16;
 
 /// The maximum size of a block in a snapshot file. A larger length indicates corruption, because a
@@ -205,11 +206,43 @@ impl IndexBuilder {
     }
 }
 
+/// Runs an [`IndexBuilder`] on a second thread, because the digest of the records takes about as
+/// long as all other work on the file. The thread ends when this value is dropped.
+struct IndexThread {
+    chunks: SyncSender<(u64, Block)>,
+    thread: JoinHandle<io::Result<IndexBuilder>>,
+}
+
+impl IndexThread {
+    fn start(origin: SnapshotOrigin) -> io::Result<Self> {
+        let (chunks, receiver) = sync_channel::<(u64, Block)>(CHUNKS_AHEAD);
+        let thread =
+            std::thread::Builder::new().name("snapshot-index".into()).spawn(move || {
+                let mut index = IndexBuilder::new(origin);
+                receiver.into_iter().try_for_each(|(offset, chunk)| index.add(offset, &chunk))?;
+                Ok(index)
+            })?;
+        Ok(Self { chunks, thread })
+    }
+
+    fn add(&self, offset: u64, chunk: Block) {
+        // Sending fails only if the thread has found corruption, which `finish` reports.
+        let _ = self.chunks.send((offset, chunk));
+    }
+
+    fn finish(self, file: FilePrefix) -> io::Result<SnapshotIndex> {
+        drop(self.chunks);
+        let index =
+            self.thread.join().map_err(|_| io::Error::other("the digest thread panicked"))?;
+        Ok(index?.finish(file))
+    }
+}
+
 /// Writes a snapshot, and builds its index on the way.
 pub(crate) struct SnapshotWriter {
     file: FileWriter,
     written: FilePrefix,
-    index: IndexBuilder,
+    index: IndexThread,
 }
 
 impl SnapshotWriter {
@@ -223,22 +256,22 @@ impl SnapshotWriter {
         let header = Block::new(HEADER, encode(&Header { origin, meta: meta.clone() }))?;
         file.write_all(MAGIC)?;
         header.write(&mut file)?;
-        Ok(Self { file, written: FilePrefix::new(&header), index: IndexBuilder::new(origin) })
+        Ok(Self { file, written: FilePrefix::new(&header), index: IndexThread::start(origin)? })
     }
 
     /// Appends records, which must be in ascending key order.
     pub(crate) fn records(&mut self, records: &[Record]) -> io::Result<()> {
         for chunk in records.chunks(CHUNK_RECORDS) {
             let block = Block::new(CHUNK, encode_chunk(chunk))?;
-            self.index.add(self.written.add(&block), &block)?;
             block.write(&mut self.file)?;
+            self.index.add(self.written.add(&block), block);
         }
         Ok(())
     }
 
     /// Writes the footer and syncs the file's contents, but not its directory entry.
     pub(crate) fn finish(mut self) -> io::Result<SnapshotIndex> {
-        let index = self.index.finish(self.written);
+        let index = self.index.finish(self.written)?;
         Block::new(FOOTER, encode(&index.footer))?.write(&mut self.file)?;
         self.file.finish()?;
         Ok(index)
@@ -290,21 +323,15 @@ impl<'a> SnapshotReader<'a> {
     /// Reads and verifies the rest of the snapshot, and returns its index.
     pub(crate) fn verify(&mut self) -> io::Result<SnapshotIndex> {
         let mut file = FilePrefix::new(&self.header);
-        let mut index = IndexBuilder::new(self.origin);
-        // Use two threads: one reads and hashes the file, and the other computes the record digest.
-        let footer = std::thread::scope(|scope| {
-            let (sender, receiver) = sync_channel::<(u64, Block)>(CHUNKS_AHEAD);
-            let indexing = std::thread::Builder::new().spawn_scoped(scope, || {
-                receiver.into_iter().try_for_each(|(offset, chunk)| index.add(offset, &chunk))
-            })?;
-            // Sending fails if the other thread has found corruption. Its error takes precedence.
-            let footer = self.read_chunks(|chunk| {
-                sender.send((file.add(&chunk), chunk)).map_err(io::Error::other)
-            });
-            drop(sender);
-            indexing.join().map_err(|_| io::Error::other("the digest thread panicked"))?.and(footer)
-        })?;
-        let index = index.finish(file);
+        let index = IndexThread::start(self.origin)?;
+        let footer = loop {
+            let block = Block::read(self.source)?;
+            if block.kind != CHUNK {
+                break block;
+            }
+            index.add(file.add(&block), block);
+        };
+        let index = index.finish(file)?;
         check_footer(&footer, &index, self.source)?;
         Ok(index)
     }
@@ -323,17 +350,6 @@ impl<'a> SnapshotReader<'a> {
         let footer = Block::read(self.source)?;
         check_footer(&footer, index, self.source)?;
         footer.write(target)
-    }
-
-    /// Calls `visit` with each chunk, and returns the block after the last one.
-    fn read_chunks(&mut self, mut visit: impl FnMut(Block) -> io::Result<()>) -> io::Result<Block> {
-        loop {
-            let block = Block::read(self.source)?;
-            if block.kind != CHUNK {
-                return Ok(block);
-            }
-            visit(block)?;
-        }
     }
 }
 
