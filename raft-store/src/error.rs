@@ -38,7 +38,8 @@ pub enum OpenError {
     /// The state machine's data is corrupt or missing, and this node cannot rebuild it.
     #[error(
         "the state cannot be rebuilt on this node: {reason}. The log and the vote are intact. \
-         Remove this member and let it rejoin with an empty data directory under a new id"
+         Remove this member and let it rejoin with an empty data directory under a new id. If it is \
+         the only member, restore a backup"
     )]
     NoState { reason: String },
     /// The state was corrupted twice within an hour, which suggests a faulty disk or faulty memory.
