@@ -39,10 +39,10 @@ const MEMTABLE_BYTES_MAX: usize = 24 << 20;
 const REPLAY_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// The state is also flushed each time this many bytes are added to the audit log.
-const LEAVES_SYNCED_BYTES: u64 = 64 << 20;
+const LEAF_BYTES_PER_FLUSH: u64 = 64 << 20;
 /// Buffered audit leaves are written and synced each time this many bytes accumulate. Syncing many
 /// megabytes at once would stall the Raft log's syncs, on all nodes at the same time.
-const LEAVES_WRITTEN_BYTES: u64 = 1 << 20;
+const LEAF_BYTES_PER_SYNC: u64 = 1 << 20;
 /// A snapshot is built once this many flushed memtables (sorted runs) have accumulated. The
 /// snapshot merges them, which matters because a lookup of a missing key must check every run.
 const RUNS_MAX: u64 = 16;
@@ -163,8 +163,8 @@ impl StateStore {
     pub(crate) fn append(&self, head: &model::AuditHead, leaves: &[u8]) -> u64 {
         let (first, bytes) = self.leaves.append(head, leaves);
         let passes = |every: u64| bytes.start / every < bytes.end / every;
-        if passes(LEAVES_WRITTEN_BYTES) {
-            self.send_to_flusher(if passes(LEAVES_SYNCED_BYTES) {
+        if passes(LEAF_BYTES_PER_SYNC) {
+            self.send_to_flusher(if passes(LEAF_BYTES_PER_FLUSH) {
                 FlushRequest::Write
             } else {
                 FlushRequest::Leaves

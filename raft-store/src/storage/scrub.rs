@@ -37,9 +37,10 @@ pub(crate) struct Scrubber {
 impl Scrubber {
     /// Scrubs repeatedly until the state is found corrupt or Raft stops.
     pub(crate) async fn run(self) {
-        let mut pause = self.pause().min(self.first_pause);
+        let mut is_first = true;
         loop {
-            if let Err(why) = self.read_state(pause).await {
+            let pause = if is_first { self.pause().min(self.first_pause) } else { self.pause() };
+            if let Err(why) = self.read_state(pause, is_first).await {
                 SCRUB_DAMAGE[Damaged::State].inc();
                 self.store.mark_corrupt(&why.to_string());
                 return;
@@ -63,7 +64,7 @@ impl Scrubber {
             }
             let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
             SCRUB_FINISHED.set(now.as_secs_f64());
-            pause = self.pause();
+            is_first = false;
         }
     }
 
@@ -88,13 +89,13 @@ impl Scrubber {
         }
     }
 
-    async fn read_state(&self, pause: Duration) -> Result<(), Corruption> {
+    async fn read_state(&self, pause: Duration, is_first: bool) -> Result<(), Corruption> {
         let base = self.store.base();
         loop {
             self.wait(pause).await;
             // Building or installing a snapshot verifies every record, which is all that the first
             // scrub has to do. Starting again would keep a busy node scrubbing at this pace.
-            if pause == self.first_pause && self.store.base() != base {
+            if is_first && self.store.base() != base {
                 return Ok(());
             }
             let store = Arc::clone(&self.store);
