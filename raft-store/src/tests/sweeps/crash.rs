@@ -8,7 +8,7 @@ mod reference;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use wal::fault::{Random, Unsynced};
@@ -310,16 +310,18 @@ fn a_crash_at_every_file_operation_loses_nothing_acknowledged() {
     if std::env::var("SWEEP_CRASH").is_ok() {
         points = vec![(only.unwrap_or(0), size("SWEEP_CRASH", 0))];
     }
-    let next = AtomicU64::new(0);
+    let next = AtomicUsize::new(0);
     let worker = || {
         let runtime = runtime();
         let mut stats = CrashStats::default();
-        while let Some((seed, crash)) = points.get(
-            usize::try_from(next.fetch_add(1, Ordering::Relaxed)).expect("the count fits in usize"),
-        ) {
+        loop {
+            let number = next.fetch_add(1, Ordering::Relaxed);
+            let Some((seed, crash)) = points.get(number) else { return stats };
+            if number.is_multiple_of(500) {
+                println!("{number} of {}", points.len());
+            }
             stats.add(runtime.block_on(crash_at(&reference, *seed, *crash)));
         }
-        stats
     };
     let mut stats = CrashStats::default();
     std::thread::scope(|scope| {
