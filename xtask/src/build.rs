@@ -14,10 +14,10 @@ pub(crate) fn build_dev_server() -> Outcome<PathBuf> {
     Ok(target_directory()?.join("debug/strongroom"))
 }
 
-/// Builds the optimized `strongroom` binary, and returns its path.
-pub(crate) fn build_release_server() -> Outcome<PathBuf> {
-    run(&mut cargo(&["build", "--workspace", "--bin", "strongroom", "--release"]))?;
-    Ok(target_directory()?.join("release/strongroom"))
+/// Builds the `strongroom` binary with an optimizing Cargo profile, and returns its path.
+pub(crate) fn build_release_server(profile: &str) -> Outcome<PathBuf> {
+    run(&mut cargo(&["build", "--workspace", "--bin", "strongroom", "--profile", profile]))?;
+    Ok(target_directory()?.join(profile).join("strongroom"))
 }
 
 /// Builds a benchmark binary and returns its path. This is used instead of `cargo run`, which would

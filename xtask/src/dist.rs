@@ -15,8 +15,9 @@ pub(crate) fn dist() -> Outcome<PathBuf> {
     let [auditable, sbom] = tools::sbom_tools()?;
     let path = tools::path_with(&[auditable, sbom, python])?;
 
+    println!("The last step, link-time optimization, prints nothing for up to 20 minutes.");
     // cargo-auditable embeds the list of crates in the binary, for the SBOM and for scanners.
-    let build = ["auditable", "build", "--release", "--locked", "--package", "strongroom"];
+    let build = ["auditable", "build", "--profile=lto", "--locked", "--package", "strongroom"];
     run(cargo(&build).env("PATH", &path))?;
 
     let target = target_directory()?;
@@ -26,7 +27,7 @@ pub(crate) fn dist() -> Outcome<PathBuf> {
     }
     fs::create_dir(&out)?;
     let mut package = program(root().join("packaging/build.sh"), &[]);
-    run(package.arg(target.join("release/strongroom")).arg(&out).env("PATH", path))?;
+    run(package.arg(target.join("lto/strongroom")).arg(&out).env("PATH", path))?;
     println!("The files are in {}", out.display());
     Ok(out)
 }

@@ -199,7 +199,8 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
     }
     // Another xtask command builds the server itself.
     if measurement.cargo[0] != "xtask" {
-        command.env("STRONGROOM_BIN", build_release_server()?);
+        let profile = measurement.sizes.get("SERVER_PROFILE").map_or("release", String::as_str);
+        command.env("STRONGROOM_BIN", build_release_server(profile)?);
     }
     let start = Instant::now();
     let outcome = run_and_inspect(&mut command, |line| {
