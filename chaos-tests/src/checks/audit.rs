@@ -21,7 +21,8 @@ use crate::history::{Action, History, Operation, Outcome};
 use crate::units::count;
 
 /// Compares the cluster's whole audit log with the history. `progress` receives the number of
-/// records read so far and the size of the log. In `legacy_terms`, release 0.3 or earlier led.
+/// records read so far and the size of the log. `legacy_terms` lists the Raft terms whose leader
+/// ran release 0.3 or earlier.
 pub async fn check(
     client: &Client,
     history: &History,

@@ -59,7 +59,7 @@ async fn track_leader(run: Arc<RunState>, node: usize, reports: Arc<Mutex<Vec<Op
     }
 }
 
-/// Records the terms in which a node leads with release 0.3 or earlier, until it is upgraded.
+/// Records the terms in which a node is the leader while it runs release 0.3 or earlier.
 async fn track_legacy_terms(run: Arc<RunState>, index: usize) {
     let node = &run.cluster.nodes[index];
     let is_legacy =
