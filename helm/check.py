@@ -21,7 +21,8 @@ import yaml
 
 import laws
 import schemas
-from installations import FIRST_CHARTS, INSTALLATIONS, REFUSED, Values
+import sites
+from installations import ARBITER, FIRST_CHARTS, FIRST_SITE, INSTALLATIONS, JOINING_SITE, REFUSED, Values
 from render import CHART, Object, Release, render
 
 # As it was released; what its pods and volumes rest on is compared with it.
@@ -67,6 +68,8 @@ def problems() -> Iterator[str]:
     yield from of_restarts()
     yield from of_access()
     yield from of_maintenance()
+    yield from sites.problems()
+    yield from of_site_upgrades()
     yield from of_page((CHART / "README.md").read_text())
     with tempfile.TemporaryDirectory() as folder, helm.Chart.load(CHART) as chart:
         if not pathlib.Path(chart.save(folder)).name.startswith("strongroom-"):
@@ -131,7 +134,9 @@ def of_page(page: str) -> Iterator[str]:
     for language, text in re.findall(r"^```(\w+)\n(.*?)^```$", page, re.MULTILINE | re.DOTALL):
         if language == "yaml":
             values = device | yaml.safe_load(text)
-            yield from (f"README.md: {law}: {text}" for law in laws.broken(render(values).objects, 3))
+            objects = render(values).objects
+            replicas = values.get("replicas", 3)
+            yield from (f"README.md: {law}: {text}" for law in laws.broken(objects, replicas))
         else:
             yield from (f"README.md: {error}" for error in of_commands(text))
 
@@ -197,6 +202,28 @@ def of_upgrades() -> Iterator[str]:
             yield f"chart 0.1, {name}: an upgrade is refused that takes nothing"
         if f"run {repository}:0.1.0 already" not in refusal(values | image, there):
             yield f"chart 0.1, {name}: the program of before is given a configuration that it refuses"
+
+
+def of_site_upgrades() -> Iterator[str]:
+    """A release can become one of several sites, but cannot go back by accident or become an arbiter."""
+    for name, before, after, reason in (
+        ("external addresses", {}, FIRST_SITE, ""),
+        ("bootstrap to join", FIRST_SITE, JOINING_SITE, ""),
+        ("join to bootstrap", JOINING_SITE, FIRST_SITE, "join.peers must stay set"),
+        ("join to bootstrap, forced", JOINING_SITE, FIRST_SITE | {"upgrade": {"anyway": True}}, ""),
+        ("an arbiter", ARBITER, ARBITER, ""),
+        ("an arbiter without its values", ARBITER, {"upgrade": {"anyway": True}}, "to or from arbiter"),
+        ("a voter to an arbiter", JOINING_SITE, ARBITER, "to or from arbiter"),
+    ):
+        there = render(before).objects
+        error = refusal(after, there)
+        if reason not in error or (error and not reason):
+            yield f"upgrade, {name}: expected {reason!r}, got {error!r}"
+        if not error and immutable(render_with_values_of_before(after, there)) != immutable(there):
+            yield f"upgrade, {name}: --reuse-values gives another StatefulSet"
+    larger = {"replicas": 3, "external": {"hosts": [*FIRST_SITE["external"]["hosts"], "east-2.example"]}}
+    if any(pods(render(site)) != pods(render(site | larger)) for site in (FIRST_SITE, JOINING_SITE)):
+        yield "scaling a site restarts the nodes that stay"
 
 
 def first_chart_repository() -> str:
@@ -265,7 +292,7 @@ def of_restarts() -> Iterator[str]:
     """Pods are replaced for a change that concerns them, and for nothing else."""
     for name, installation in INSTALLATIONS.items():
         values = installation.values
-        if "zones" in values or "serials" in values.get("hsm", {}):
+        if values.keys() & {"zones", "external"} or "serials" in values.get("hsm", {}):
             continue
         if pods(render(values)) != pods(render(values | {"replicas": 7})):
             yield f"{name}: scaling restarts the nodes that stay"

@@ -70,6 +70,23 @@ FIRST_CHARTS: dict[str, Values] = {
     "a domain and labels of its own": {"clusterDomain": "k8s.example", "podLabels": {"team": "kms"}},
 }
 
+FIRST_SITE: Values = {"replicas": 2, "zone": "east", "external": {"hosts": ["east-0.example", "2001:db8::1"]}}
+JOIN: Values = {"peers": ["west-0.example:8444", "[2001:db8::2]:8444"]}
+JOINING_SITE: Values = FIRST_SITE | {"join": JOIN}
+ARBITER: Values = {
+    "replicas": 1,
+    "zone": "third",
+    "external": {"hosts": ["192.0.2.3"]},
+    "join": JOIN | {"role": "arbiter"},
+}
+STANDBYS: Values = {
+    "replicas": 2,
+    "zone": "far",
+    "external": {"hosts": ["far.example", "far.example"], "type": "NodePort", "firstNodePort": 30443},
+    "join": JOIN | {"role": "standby", "secretName": "token"},
+    "networkPolicy": {"peers": [{"ipBlock": {"cidr": "192.0.2.0/24"}}]},
+}
+
 INSTALLATIONS: dict[str, Installation] = {
     "as it comes": Installation(),
     "one node on one host": Installation({"replicas": 1, "antiAffinity": "preferred"}),
@@ -329,6 +346,21 @@ INSTALLATIONS: dict[str, Installation] = {
     "hosts that are taken away within minutes": Installation(
         {"drain": {"timeout": "90s"}, "terminationGracePeriodSeconds": 30, "podDisruptionBudget": {"enabled": False}}
     ),
+    "the first of several sites": Installation(FIRST_SITE),
+    "a site that joins": Installation(JOINING_SITE),
+    "a first site that now joins": Installation(JOINING_SITE | {"bootstrap": {"secretName": "a", "signed": True}}),
+    "standbys behind node ports": Installation(STANDBYS),
+    "an arbiter": Installation(ARBITER),
+    "an arbiter with all its settings": Installation(
+        ARBITER
+        | {
+            "metrics": {"expose": True, "serviceMonitor": {"enabled": True}},
+            "networkPolicy": {"scrapers": [MONITORING]},
+            "raft": {"heartbeat": "100ms"},
+            "storage": {"reserve": "1GiB"},
+            "audit": {"sizeMax": "2GiB"},
+        }
+    ),
     "a side-car": Installation({"extraContainers": [{"name": "logs", "image": "registry.example/shipper:2"}]}),
 }
 
@@ -417,5 +449,22 @@ REFUSED: dict[str, tuple[Values, str]] = {
     "a library that nothing would load": ({"hsm": {"module": "/opt/hsm/pkcs11.so"}}, "hsm.kind=pkcs11"),
     "labels by which no pod is found": ({"podLabels": {"app.kubernetes.io/name": "kms"}}, "podLabels"),
     "a grant without its secret": ({"bootstrap": {"signed": True}}, "secretName"),
+    "more nodes than configurations": (FIRST_SITE | {"replicas": 8}, "maximum"),
+    "one zone and several": ({"zone": "a", "zones": ["a", "b", "c"]}, "zone and zones exclude"),
+    "a site without a name": (FIRST_SITE | {"zone": ""}, "needs zone"),
+    "too few external hosts": (FIRST_SITE | {"replicas": 3}, "names 2 hosts, replicas is 3"),
+    "two pods at one address": (FIRST_SITE | {"external": {"hosts": ["a", "a"]}}, "a different host"),
+    "an external host with a port": (FIRST_SITE | {"external": {"hosts": ["a:1", "b:1"]}}, "external/hosts"),
+    "random node ports": (FIRST_SITE | {"external": {"hosts": ["a", "b"], "type": "NodePort"}}, "set together"),
+    "another selector": (FIRST_SITE | {"external": {"hosts": ["a", "b"], "spec": {"selector": {}}}}, "set selector"),
+    "peers of a single site": ({"networkPolicy": {"peers": [TEAM]}}, "need external.hosts"),
+    "joining without an external address": ({"join": JOIN}, "join.peers needs external.hosts"),
+    "a peer without its port": (FIRST_SITE | {"join": {"peers": ["west.example"]}}, "join/peers"),
+    "standbys of no cluster": (FIRST_SITE | {"join": {"role": "standby"}}, "need join.peers"),
+    "two arbiters": (ARBITER | FIRST_SITE, "must be 1 for an arbiter"),
+    "an arbiter with the bootstrap secret": (ARBITER | {"bootstrap": {"secretName": "a"}}, "bootstrap must not"),
+    "an arbiter with an HSM": (ARBITER | {"hsm": {"kind": "pkcs11", "module": "/a"}}, "hsm must not"),
+    "an arbiter with a certificate": (ARBITER | {"tls": {"secretName": "a"}}, "tls must not"),
+    "an arbiter that serves KMIP": (ARBITER | {"kmip": {"enabled": True}}, "kmip must not"),
     "a drain without an end": ({"drain": {"timeout": "0s"}}, "timeout"),
 }

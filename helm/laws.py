@@ -26,23 +26,25 @@ def broken(objects: list[Object], replicas: int) -> Iterator[str]:
         if not all(NAME.fullmatch(part) for part in parts):
             yield f"{kind} {name} is no name"
     (stateful,) = kinds["StatefulSet"]
+    *before, now = kinds["ConfigMap"]
+    is_arbiter = tomllib.loads(now["data"][f"{stateful['metadata']['name']}-0.toml"])["node"].get("arbiter", False)
     for pod in [stateful["spec"]["template"], *kinds["Pod"]]:
         if pod["spec"]["automountServiceAccountToken"] is not False:
             yield "an account's token is mounted"
-    yield from of_pods(stateful)
+    yield from of_pods(stateful, "HTTP" if is_arbiter else "HTTPS")
     yield from of_services(kinds["Service"], stateful)
     yield from of_selectors(objects, stateful)
     yield from of_ports(objects, stateful)
     yield from of_references(objects, stateful)
     yield from of_budget(kinds.get("PodDisruptionBudget", []), replicas)
     yield from of_secrets(kinds.get("Secret", []))
-    before, now = kinds["ConfigMap"]
     yield from of_configurations(now["data"], stateful, replicas)
     yield from of_token_review(now["data"], stateful, kinds.get("ClusterRoleBinding", []))
-    yield from of_first_chart(before["data"], replicas)
+    if not is_arbiter:
+        yield from of_first_chart(before[0]["data"], replicas)
 
 
-def of_pods(stateful: Object) -> Iterator[str]:
+def of_pods(stateful: Object, probe_scheme: str) -> Iterator[str]:
     pod = stateful["spec"]["template"]["spec"]
     container, *_ = pod["containers"]
     if pod["securityContext"]["runAsNonRoot"] is not True:
@@ -64,8 +66,10 @@ def of_pods(stateful: Object) -> Iterator[str]:
     if "terminationGracePeriodSeconds" in container["readinessProbe"]:
         yield "a readiness probe ends nobody"
     asked = {probe: container[probe]["httpGet"] for probe in ("startupProbe", "livenessProbe", "readinessProbe")}
-    if {one["scheme"] for one in asked.values()} != {"HTTPS"}:
-        yield "a probe without TLS"
+    if {one["scheme"] for one in asked.values()} != {probe_scheme}:
+        yield f"a probe does not use {probe_scheme}"
+    if not {one["port"] for one in asked.values()} <= {port["name"] for port in container["ports"]}:
+        yield "a probe uses a port that is not open"
     if asked["readinessProbe"]["path"] != "/v1/sys/settled":
         yield "an update does not ask whether it may go on"
 
@@ -105,6 +109,8 @@ def of_selectors(objects: list[Object], stateful: Object) -> Iterator[str]:
         if selector is None or one["kind"] == "ServiceMonitor":
             continue
         wanted = selector.get("matchLabels", selector).items()
+        if one["metadata"]["name"].endswith("-external"):
+            wanted -= {("statefulset.kubernetes.io/pod-name", one["metadata"]["name"].removesuffix("-external"))}
         if not wanted <= nodes.items():
             yield f"{one['kind']} does not find the nodes"
         if any(wanted <= labels.items() for labels in others):
@@ -142,7 +148,7 @@ def of_references(objects: list[Object], stateful: Object) -> Iterator[str]:
 def of_budget(budgets: list[Object], replicas: int) -> Iterator[str]:
     for budget in budgets:
         spared = budget["spec"]["maxUnavailable"]
-        if replicas > 1 and replicas - spared <= replicas // 2:
+        if spared > 1 and replicas - spared <= replicas // 2:
             yield f"a drain of hosts takes {spared} of {replicas}"
         if spared < 1:
             yield "a drain of hosts never ends"
@@ -174,15 +180,19 @@ def of_configurations(files: dict[str, str], stateful: Object, replicas: int) ->
         name = settings["node"]["name"]
         if file != f"{name}.toml":
             yield f"{file} is for {name}"
-        if settings["bootstrap"]["expect"] != members:
-            yield f"{file} expects {settings['bootstrap']['expect']}"
-        met = dict(zip(members, settings["bootstrap"]["peers"], strict=True))
-        if met.get(name, settings["peers"]["advertise"]) != settings["peers"]["advertise"]:
-            yield f"{file}: expected at {met[name]}, is at {settings['peers']['advertise']}"
+        if ("bootstrap" in settings) == ("join" in settings):
+            yield f"{file} must have either [bootstrap] or [join]"
+        if "bootstrap" in settings:
+            if settings["bootstrap"]["expect"] != members:
+                yield f"{file} expects {settings['bootstrap']['expect']}"
+            met = dict(zip(members, settings["bootstrap"]["peers"], strict=True))
+            if met.get(name, settings["peers"]["advertise"]) != settings["peers"]["advertise"]:
+                yield f"{file}: expected at {met[name]}, is at {settings['peers']['advertise']}"
         if ("zone" in settings["node"]) == ("zone_file" in settings["node"]):
             yield f"{file}: a zone from two places, or from none"
-        yield from (f"{file}: {host} is in no certificate" for host in settings["api"]["names"] if not is_host(host))
-        if not all(settings[part]["listen"].startswith("[::]:") for part in ("api", "peers")):
+        hosts = settings["api"]["names"] if "api" in settings else []
+        yield from (f"{file}: {host} is in no certificate" for host in hosts if not is_host(host))
+        if not all(settings[part]["listen"].startswith("[::]:") for part in settings.keys() & {"api", "peers"}):
             yield f"{file}: listens on one family only"
         exposed = not settings["admin"]["listen"].startswith("127.")
         if exposed != any(port["name"] == "admin" for port in container["ports"]):

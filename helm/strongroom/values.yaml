@@ -2,7 +2,7 @@
 # docs/reference/configuration.md. See "Production settings" in README.md before production use.
 
 # Number of voting nodes: 1, 3, 5 or 7. Three tolerate one failure, and five tolerate two. You can change
-# this at any time.
+# this at any time. With external.hosts, this counts only this site's nodes, and may be even.
 replicas: 3
 
 image:
@@ -24,6 +24,34 @@ clusterDomain: cluster.local
 # Zone name of each pod, in ordinal order. If empty, Kubernetes 1.35 and later supply the host's zone. Zones
 # do not affect scheduling. A change takes effect when the pod restarts.
 zones: []
+# One zone for all pods, instead of `zones`. In a cluster of several releases, this names the site.
+zone: ""
+
+# Gives each pod a Service for other sites (docs/operating/deploy.md, "Several Kubernetes clusters").
+external:
+  # The DNS name or IP address of each pod's Service, in ordinal order. Nodes advertise it to all peers (port
+  # 8444) and to clients (port 8443). A change takes effect when the pod restarts.
+  hosts: []
+  # LoadBalancer, NodePort or ClusterIP.
+  type: LoadBalancer
+  # With NodePort, pod N uses this port + 2N for the API and the next port for peers. Pods may share a host.
+  firstNodePort: 0
+  # Annotations and further `spec` fields of the Services, such as loadBalancerSourceRanges. `{pod}` expands
+  # to the pod's name, and `{host}` to its entry in `hosts`.
+  annotations: {}
+  spec: {}
+
+# Joins an existing cluster. The release then never creates a cluster, and ignores `bootstrap`. Nodes are
+# named after their pods, so each release of a cluster needs its own name or fullnameOverride.
+join:
+  # Peer addresses (host:port) of members other than the arbiter.
+  peers: []
+  # The role of the join token: voter, standby or arbiter. To change a member between voter and standby, run
+  # `strongroom cluster promote` or `demote`.
+  role: voter
+  # A Secret whose key `token` holds a join token (default <name>-join). Only a node with an empty volume
+  # needs it. The release's notes show how to create it.
+  secretName: ""
 
 # Settings with which the nodes form a cluster automatically, and rejoin after losing a volume.
 bootstrap:
@@ -190,7 +218,8 @@ log:
   level: info
 
 metrics:
-  # Serves metrics over plain HTTP to networkPolicy.scrapers. If false, metrics listen on loopback only.
+  # Serves metrics over plain HTTP to networkPolicy.scrapers. If false, metrics listen on loopback only,
+  # except on an arbiter, whose probes use the same port.
   expose: false
   serviceMonitor:
     enabled: false
@@ -222,6 +251,9 @@ networkPolicy:
   awsCallers: []
   kmipCallers: []
   vaultCallers: []
+  # With external.hosts: the sources of peer connections from all sites, including this one, after any address
+  # translation. An empty list admits every source. Peers always authenticate each other.
+  peers: []
 
 # The storage class cannot change after installation. To change the size, see "A larger volume" in
 # README.md.
@@ -279,7 +311,8 @@ startupSeconds: 300
 maintenance: false
 
 upgrade:
-  # Set to true to upgrade from chart 0.1 even though a pod is not ready, which can break the quorum.
+  # Set to true to upgrade from chart 0.1 even though a pod is not ready, which can break the quorum, or to
+  # go back from `join` to `bootstrap`.
   anyway: false
 
 test:

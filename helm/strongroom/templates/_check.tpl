@@ -3,7 +3,7 @@ What values.schema.json can not say: how values have to fit one another, and the
 reasons at once.
 */}}
 {{- define "strongroom.check" -}}
-{{- $reasons := list -}}
+{{- $reasons := include "strongroom.sites.errors" . | splitList "\n" | compact -}}
 {{- $values := .Values -}}
 {{- $replicas := int .Values.replicas -}}
 {{- $name := include "strongroom.fullname" . -}}
@@ -98,7 +98,7 @@ reasons at once.
 {{- end -}}
 
 {{- $pin := lookup "v1" "Secret" .Release.Namespace .Values.hsm.pinSecret.name -}}
-{{- if and $pin (not .Values.hsm.protectedAuthentication) (not (hasKey ($pin.data | default dict) .Values.hsm.pinSecret.key)) -}}
+{{- if and $pin (not (include "strongroom.arbiter" .)) (not .Values.hsm.protectedAuthentication) (not (hasKey ($pin.data | default dict) .Values.hsm.pinSecret.key)) -}}
 {{- $reasons = append $reasons (printf "the Secret %s has no key %q (hsm.pinSecret.key)" .Values.hsm.pinSecret.name .Values.hsm.pinSecret.key) -}}
 {{- end -}}
 
@@ -114,7 +114,7 @@ reasons at once.
 {{- end -}}
 {{- $files := (lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-config" $name)).data | default dict -}}
 {{- with index $files (printf "%s-0.toml" $name) -}}
-{{- if and (eq $replicas 1) (not (contains (printf "kind = %q" $values.hsm.kind) .)) -}}
+{{- if and (eq $replicas 1) (not (include "strongroom.arbiter" $)) (not (contains (printf "kind = %q" $values.hsm.kind) .)) -}}
 {{- $reasons = append $reasons "hsm.kind cannot change in a single-node cluster, because the keys would be lost with the old HSM slot. Set replicas=3 first" -}}
 {{- end -}}
 {{- end -}}

@@ -4,13 +4,15 @@ second one grows with `replicas`, is read again while the node runs, and so rest
 */}}
 {{- define "strongroom.config" -}}
 {{- $pod := printf "%s-%d" (include "strongroom.fullname" .root) (int .ordinal) -}}
-{{- $host := include "strongroom.host" (dict "root" .root "pod" $pod) -}}
+{{- $arbiter := include "strongroom.arbiter" .root -}}
 {{- $ordinal := int .ordinal -}}
 {{- with .root.Values -}}
 [node]
 name = {{ $pod | toJson }}
 data_dir = "/var/lib/strongroom"
-{{- if lt $ordinal (len (.zones | default list)) }}
+{{- if .zone }}
+zone = {{ toJson .zone }}
+{{- else if lt $ordinal (len (.zones | default list)) }}
 zone = {{ index .zones $ordinal | toJson }}
 {{- else }}
 zone_file = "/etc/strongroom/config/zone"
@@ -18,10 +20,13 @@ zone_file = "/etc/strongroom/config/zone"
 {{- with (.node).format_max }}
 format_max = {{ int . }}
 {{- end }}
+{{- if $arbiter }}
+arbiter = true
+{{- else }}
 
 [api]
 listen = "[::]:8443"
-advertise = {{ printf "%s:8443" $host | toJson }}
+advertise = {{ include "strongroom.address" (dict "root" $.root "ordinal" $ordinal "listener" "api") | toJson }}
 names = {{ include "strongroom.names" (dict "root" $.root "pod" $pod) }}
 {{- with (.api).idle_timeout }}
 idle_timeout = {{ toJson . }}
@@ -73,19 +78,21 @@ kv_mount = {{ toJson . }}
 {{- end }}
 {{- include "strongroom.proxies" . }}
 {{- end }}
+{{- end }}
 
 [peers]
 listen = "[::]:8444"
-advertise = {{ printf "%s:8444" $host | toJson }}
+advertise = {{ include "strongroom.address" (dict "root" $.root "ordinal" $ordinal "listener" "peers") | toJson }}
 
 [admin]
-listen = {{ ternary "[::]:8445" "127.0.0.1:8445" .metrics.expose | toJson }}
+listen = {{ ternary "127.0.0.1:8445" "[::]:8445" (empty (or .metrics.expose $arbiter)) | toJson }}
 {{- if include "strongroom.tls" $.root }}
 
 [tls]
 certificate = "/etc/strongroom/tls/tls.crt"
 key = "/etc/strongroom/tls/tls.key"
 {{- end }}
+{{- if not $arbiter }}
 
 [hsm]
 kind = {{ .hsm.kind | toJson }}
@@ -118,6 +125,7 @@ deadline = {{ toJson . }}
 [hsm.environment]
 {{- range $name, $value := . }}
 {{ toJson $name }} = {{ $value | replace "{pod}" $pod | toJson }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- range $section := list "raft" "cache" "storage" }}
@@ -154,7 +162,9 @@ client_key = "/etc/strongroom/outbound/sinks.key"
 {{- end }}
 {{- end }}
 {{- end }}
+{{- if not $arbiter }}
 {{- include "strongroom.config.access" (.access | default dict) }}
+{{- end }}
 {{- if (.outbound).proxy }}
 
 [outbound]
@@ -165,6 +175,12 @@ proxy_credentials_file = "/etc/strongroom/outbound/proxy"
 {{- with .outbound.noProxy }}
 no_proxy = {{ toJson . }}
 {{- end }}
+{{- end }}
+{{- with (.join).peers }}
+
+[join]
+peers = {{ toJson . }}
+token_file = "/etc/strongroom/config/join-token"
 {{- end }}
 
 [log]
@@ -209,7 +225,7 @@ ca_file = "/etc/strongroom/kubernetes/ca.crt"
 {{- range $ordinal := until (int .Values.replicas) -}}
 {{- $pod := printf "%s-%d" (include "strongroom.fullname" $root) $ordinal -}}
 {{- $expect = append $expect $pod -}}
-{{- $peers = append $peers (printf "%s:8444" (include "strongroom.host" (dict "root" $root "pod" $pod))) -}}
+{{- $peers = append $peers (include "strongroom.address" (dict "root" $root "ordinal" $ordinal "listener" "peers")) -}}
 {{- end -}}
 [bootstrap]
 expect = {{ toJson $expect }}

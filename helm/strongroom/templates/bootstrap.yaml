@@ -11,7 +11,7 @@ Without a cluster (`helm template`, Argo CD) each rendering would make another s
 and the pods wait for the one that you make.
 */}}
 {{- $name := include "strongroom.bootstrap.secretName" . -}}
-{{- if and (not (.Values.bootstrap).secretName) (include "strongroom.cluster" .) -}}
+{{- if and (not (.Values.join).peers) (not (.Values.bootstrap).secretName) (include "strongroom.cluster" .) -}}
 {{- $there := lookup "v1" "Secret" .Release.Namespace $name -}}
 {{- $annotations := ($there.metadata).annotations | default dict -}}
 {{- $inManifest := and (eq (get $annotations "meta.helm.sh/release-name") .Release.Name) (not (hasKey $annotations "helm.sh/hook")) -}}

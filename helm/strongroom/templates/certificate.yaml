@@ -17,7 +17,8 @@ spec:
   {{- $addresses := list "127.0.0.1" "::1" }}
   dnsNames:
     - localhost
-    {{- range include "strongroom.names" (dict "root" $ "pod" "*") | fromJsonArray }}
+    {{- $names := include "strongroom.names" (dict "root" $ "pod" "*") | fromJsonArray }}
+    {{- range concat $names (($.Values.external).hosts | default list) | uniq }}
     {{- if or (contains ":" .) (regexMatch "^[0-9.]+$" .) }}
     {{- $addresses = append $addresses . }}
     {{- else }}

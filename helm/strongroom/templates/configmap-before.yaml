@@ -1,3 +1,4 @@
+{{- if not (include "strongroom.arbiter" .) -}}
 # For pods of chart 0.1 alone: see _config_before.tpl.
 apiVersion: v1
 kind: ConfigMap
@@ -8,4 +9,5 @@ data:
 {{- range $ordinal := until (int .Values.replicas) }}
   {{ include "strongroom.fullname" $ }}-{{ $ordinal }}.toml: |
     {{- include "strongroom.before.config" (dict "root" $ "ordinal" $ordinal) | nindent 4 }}
+{{- end }}
 {{- end }}

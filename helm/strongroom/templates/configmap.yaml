@@ -9,7 +9,9 @@ data:
 {{- range $ordinal := until 7 }}
   {{ include "strongroom.fullname" $ }}-{{ $ordinal }}.toml: |
     {{- include "strongroom.config" (dict "root" $ "ordinal" $ordinal) | nindent 4 }}
+{{- if not ($.Values.join).peers }}
 {{ include "strongroom.config.bootstrap" $ | nindent 4 }}
+{{- end }}
 {{- end }}
 {{- with (.Values.bootstrap).operators }}
   operators: {{ toJson . }}

@@ -1,3 +1,4 @@
+{{- $arbiter := include "strongroom.arbiter" . -}}
 {{- if .Values.networkPolicy.enabled }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -9,6 +10,14 @@ spec:
     matchLabels: {{- include "strongroom.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
+    {{- if $arbiter }}
+    - ports:
+        - port: admin
+          protocol: TCP
+      from:
+        - podSelector:
+            matchLabels: {{- include "strongroom.test.labels" . | nindent 14 }}
+    {{- else }}
     - ports:
         - port: api
           protocol: TCP
@@ -20,6 +29,7 @@ spec:
             matchLabels: {{- include "strongroom.test.labels" $ | nindent 14 }}
         {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- end }}
     {{- range include "strongroom.protocols" . | fromYamlArray }}
     - ports:
         - port: {{ .name }}
@@ -31,9 +41,14 @@ spec:
     - ports:
         - port: peers
           protocol: TCP
+      {{- if or .Values.networkPolicy.peers (not (.Values.external).hosts) }}
       from:
         - podSelector:
             matchLabels: {{- include "strongroom.selector" . | nindent 14 }}
+        {{- with .Values.networkPolicy.peers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- end }}
     {{- if and .Values.metrics.expose .Values.networkPolicy.scrapers }}
     - ports:
         - port: admin

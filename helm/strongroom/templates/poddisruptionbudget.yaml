@@ -1,6 +1,6 @@
 {{- if ne (toString (.Values.podDisruptionBudget).enabled) "false" }}
 # As many as the quorum can spare. A single node has none to spare, and would hold up every drain of
-# its host for ever: it may go.
+# its host for ever: it may go. A budget sees only its own release; `strongroom drain` protects the quorum across sites.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -1,3 +1,5 @@
+{{- $arbiter := include "strongroom.arbiter" . -}}
+{{- if not $arbiter -}}
 # For callers: any node serves any call, and only those that can are listed.
 apiVersion: v1
 kind: Service
@@ -27,6 +29,7 @@ spec:
       targetPort: {{ .name }}
     {{- end }}
 ---
+{{- end }}
 # For peers: they must find one another before any of them is ready.
 apiVersion: v1
 kind: Service
@@ -43,9 +46,11 @@ spec:
   publishNotReadyAddresses: true
   selector: {{- include "strongroom.selector" . | nindent 4 }}
   ports:
+    {{- if not $arbiter }}
     - name: api
       port: 8443
       targetPort: api
+    {{- end }}
     - name: peers
       port: 8444
       targetPort: peers

@@ -1,6 +1,9 @@
 {{- $tls := include "strongroom.tls" . -}}
 {{- $outbound := include "strongroom.outbound.sources" . | trim -}}
 {{- $grace := int .Values.terminationGracePeriodSeconds -}}
+{{- $arbiter := include "strongroom.arbiter" . -}}
+{{- $pin := not (or $arbiter .Values.hsm.protectedAuthentication) -}}
+{{- $probed := ternary "port: api, scheme: HTTPS" "port: admin, scheme: HTTP" (empty $arbiter) -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -99,23 +102,27 @@ spec:
                   fieldPath: metadata.name
             - name: STRONGROOM_CONFIG
               value: /etc/strongroom/config/$(POD_NAME).toml
+            {{- if not $arbiter }}
             - name: STRONGROOM_ADDR
               value: https://localhost:8443
             - name: STRONGROOM_CACERT
               value: {{ ternary "/etc/strongroom/tls/ca.crt" "/var/lib/strongroom/tls.crt" (ne $tls "") }}
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
           ports:
+            {{- if not $arbiter }}
             - name: api
               containerPort: 8443
+            {{- end }}
             - name: peers
               containerPort: 8444
             {{- range include "strongroom.protocols" . | fromYamlArray }}
             - name: {{ .name }}
               containerPort: {{ .port }}
             {{- end }}
-            {{- if .Values.metrics.expose }}
+            {{- if or .Values.metrics.expose $arbiter }}
             - name: admin
               containerPort: 8445
             {{- end }}
@@ -130,19 +137,19 @@ spec:
           # Alive is not the same as able: a node without a leader is not helped by a restart. Who is
           # restarted for this is not held for a day.
           startupProbe:
-            httpGet: {path: /v1/sys/live, port: api, scheme: HTTPS}
+            httpGet: {path: /v1/sys/live, {{ $probed }}}
             periodSeconds: 2
             failureThreshold: {{ div (add 1 (.Values.startupSeconds | default 300)) 2 }}
             terminationGracePeriodSeconds: {{ $grace }}
           livenessProbe:
-            httpGet: {path: /v1/sys/live, port: api, scheme: HTTPS}
+            httpGet: {path: /v1/sys/live, {{ $probed }}}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
             terminationGracePeriodSeconds: {{ $grace }}
           # Whether an update may go on past this pod. Before the cluster is founded it may.
           readinessProbe:
-            httpGet: {path: /v1/sys/settled, port: api, scheme: HTTPS}
+            httpGet: {path: /v1/sys/settled, {{ $probed }}}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
@@ -154,7 +161,7 @@ spec:
             - name: config
               mountPath: /etc/strongroom/config
               readOnly: true
-            {{- if not .Values.hsm.protectedAuthentication }}
+            {{- if $pin }}
             - name: pin
               mountPath: /etc/strongroom/secrets
               readOnly: true
@@ -187,7 +194,7 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       volumes:
-        # In one folder: the configurations, the secret of [bootstrap], and the zone of the host that the pod
+        # In one folder: the configurations, the secret of [bootstrap] or [join], and the zone of the host that the pod
         # was put on. Kubernetes says it from 1.35 on; before that the file is empty.
         - name: config
           projected:
@@ -195,6 +202,14 @@ spec:
             sources:
               - configMap:
                   name: {{ include "strongroom.fullname" . }}-config
+              {{- if (.Values.join).peers }}
+              # Optional, because a member restarts without a token.
+              - secret:
+                  name: {{ include "strongroom.join.secretName" . | quote }}
+                  optional: true
+                  items:
+                    - {key: token, path: join-token}
+              {{- else }}
               - secret:
                   name: {{ include "strongroom.bootstrap.secretName" . }}
                   items:
@@ -203,12 +218,13 @@ spec:
                     - {key: operators, path: operators}
                     - {key: grant, path: grant}
                     {{- end }}
+              {{- end }}
               - downwardAPI:
                   items:
                     - path: zone
                       fieldRef:
                         fieldPath: metadata.labels['topology.kubernetes.io/zone']
-        {{- if not .Values.hsm.protectedAuthentication }}
+        {{- if $pin }}
         - name: pin
           secret:
             secretName: {{ .Values.hsm.pinSecret.name }}

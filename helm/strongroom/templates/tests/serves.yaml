@@ -37,9 +37,13 @@ spec:
         - --retry-all-errors
         - --connect-timeout
         - "3"
+        {{- if include "strongroom.arbiter" . }}
+        - http://{{ include "strongroom.fullname" . }}-0.{{ $headless }}:8445/v1/sys/ready
+        {{- else }}
         - https://{{ include "strongroom.fullname" . }}:8443/v1/sys/ready
         {{- range $ordinal := until (int .Values.replicas) }}
         - https://{{ include "strongroom.fullname" $ }}-{{ $ordinal }}.{{ $headless }}:8443/v1/sys/ready
+        {{- end }}
         {{- end }}
       securityContext:
         allowPrivilegeEscalation: false
