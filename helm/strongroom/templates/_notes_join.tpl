@@ -4,7 +4,7 @@
 {{- $kubectl := printf "kubectl -n %s" .Release.Namespace -}}
 {{- $role := .Values.join.role | default "voter" -}}
 A node with an empty volume waits for a join token. The names {{ $name }}-* must be unique among all sites.
-With the address and credentials of the existing cluster, run:
+If there is such a node, run this with the address and credentials of the existing cluster:
 {{ if not (or (include "strongroom.arbiter" .) (include "strongroom.tls" .)) }}
   strongroom cluster settings
   {{- range include "strongroom.names" (dict "root" . "pod" "*") | fromJsonArray }}
@@ -20,7 +20,9 @@ With the address and credentials of the existing cluster, run:
     {{ $kubectl }} apply --server-side -f -
 
 --auto-approve signs with STRONGROOM_OPERATOR_KEY or --operator-key. Kubernetes can take two minutes to deliver the token.
-The nodes have joined when `helm test {{ .Release.Name }} -n {{ .Release.Namespace }}` passes.
+A pod is not ready until it has joined, so if you correct a value before then, delete the pod to apply it. Wait for the pods:
+
+  {{ $kubectl }} rollout status statefulset/{{ $name }}
 {{- $bootstrap := include "strongroom.bootstrap.secretName" . }}
 {{- if and (not (include "strongroom.arbiter" .)) (lookup "v1" "Secret" .Release.Namespace $bootstrap) }}
 
