@@ -271,3 +271,43 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="StrongroomIssuerFetchFailing",alertstate="firing",job="kms",severity="warning"}', value: 1}
           - {labels: 'ALERTS{alertname="StrongroomTokenReviewFailing",alertstate="firing",job="kms",severity="critical"}', value: 1}
+
+  - name: a site follows a leader elsewhere, and then loses contact with it
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_build_info{job="west",instance="n1"}', values: "1+0x20"}
+      - {series: 'strongroom_raft_leader{job="west",instance="n1"}', values: "0+0x20"}
+      - {series: 'strongroom_raft_leader_contact{job="west",instance="n1"}', values: "1+0x10 0+0x9"}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 10m, exp_samples: []}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 13m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="StrongroomNoLeader",alertstate="firing",job="west",severity="critical"}', value: 1}
+
+  - name: one standby falls behind across a leader change, one restarts, and one is only far away
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_standby_behind_seconds{job="kms",instance="n1",node="stuck"}', values: "0+60x12 stale"}
+      - {series: 'strongroom_standby_behind_seconds{job="kms",instance="n2",node="stuck"}', values: "_x13 780+60x2"}
+      - {series: 'strongroom_standby_behind_seconds{job="kms",instance="n2",node="restarts"}', values: "0+0x11 60+60x3"}
+      - {series: 'strongroom_standby_behind_seconds{job="kms",instance="n2",node="far"}', values: "0.3+0x15"}
+      - {series: 'strongroom_member_lag_entries{job="kms",instance="n2",node="far"}', values: "2000+0x15"}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="StrongroomStandbyBehind",alertstate="firing",job="kms",node="stuck",severity="warning"}', value: 1}
+
+  - name: another site makes the backups, and then stops
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_backup_interval_seconds{job="west",instance="n1"}', values: "300+0x70"}
+      - {series: 'strongroom_backup_last_verified_timestamp_seconds{job="west",instance="n1"}', values: "0+0x70"}
+      - {series: 'strongroom_backup_newest_timestamp_seconds{job="west",instance="n1"}', values: "0+60x40 2400+0x29"}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 40m, exp_samples: []}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 70m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="StrongroomBackupOverdue",alertstate="firing",job="west",severity="critical"}', value: 1}

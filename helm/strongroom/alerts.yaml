@@ -6,11 +6,12 @@ groups:
   - name: strongroom
     rules:
       # A cluster whose nodes are all down exports no metrics, and its scrape targets may be gone. The rule
-      # therefore also looks for jobs that had metrics during the last day.
+      # therefore also looks for jobs that had metrics during the last day. The leader may be at a site that
+      # this Prometheus does not scrape, so contact with it counts. Nodes before 0.4 do not report contact.
       - alert: StrongroomNoLeader
         expr: |
           (
-            max by (namespace, job) (strongroom_raft_leader)
+            max by (namespace, job) (strongroom_raft_leader_contact or strongroom_raft_leader)
             or 0 * max by (namespace, job) (max_over_time(strongroom_build_info[1d]))
           ) == 0
         for: 1m
@@ -81,14 +82,26 @@ groups:
           description: Start the node. If it is permanently lost, remove it with `strongroom cluster remove`.
           manual: docs/operating/troubleshooting.md#a-node-refuses-to-start
 
+      # A distant standby always has entries in flight, so its lag is judged in seconds.
       - alert: StrongroomNodeBehind
-        expr: max by (namespace, job, node) (strongroom_member_lag_entries) > 1024
+        expr: |
+          max by (namespace, job, node) (strongroom_member_lag_entries) > 1024
+          unless on (namespace, job, node) strongroom_standby_behind_seconds
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: Node {{ $labels.node }} is {{ $value }} log entries behind and is not catching up.
           description: Check the node for a full disk, a slow disk or a slow network.
           manual: docs/operating/troubleshooting.md#a-failing-disk
+
+      - alert: StrongroomStandbyBehind
+        expr: max by (namespace, job, node) (strongroom_standby_behind_seconds) > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Standby {{ $labels.node }} is {{ $value | humanizeDuration }} behind. A recovery from it would lose the changes of that period.
+          description: Check that the standby is running, and check its disk and its network link to the leader.
+          manual: docs/operating/sites.md#a-standby-falls-behind
 
       - alert: StrongroomLeaderChanges
         expr: max by (namespace, job) (delta(strongroom_raft_term[15m])) > 4
@@ -156,9 +169,11 @@ groups:
           description: A scan should finish every `storage.scrub_interval`, which is one day by default.
           manual: docs/operating/troubleshooting.md#damage-on-a-running-node
 
+      # Another site may have made the newest backup. Nodes before 0.4 report only their own backups.
       - alert: StrongroomBackupOverdue
         expr: |
-          time() - max by (namespace, job) (strongroom_backup_last_verified_timestamp_seconds)
+          time() - max by (namespace, job) (
+            strongroom_backup_newest_timestamp_seconds or strongroom_backup_last_verified_timestamp_seconds)
           > 2 * max by (namespace, job) (strongroom_backup_interval_seconds)
         for: 15m
         labels: {severity: critical}
