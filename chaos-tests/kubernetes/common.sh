@@ -23,6 +23,16 @@ eventually() {
     done
 }
 
+# Calls each of the named functions, and reports how long it took.
+run_steps() {
+    local step started
+    for step; do
+        started=$SECONDS
+        "$step"
+        echo "passed: $step in $((SECONDS - started)) s"
+    done
+}
+
 # Starts a program in the background, with its log in the current folder.
 start() {
     "$@" >"$1.log" 2>&1 &

@@ -66,6 +66,16 @@ upgrade() {
     if grep -E 'WARN.*(peers.advertise|data directory)' pods.log; then fail "a normal restart logs warnings"; fi
 }
 
+# The first step from one site to several.
+move_to_external_addresses() {
+    upgrade_with --set 'zone=east,external.type=NodePort,external.firstNodePort=30443' \
+        --set 'external.hosts={10.200.0.1,10.200.0.2,10.200.0.3}'
+    await_rollout
+    eventually status_is '.survives.nodes == 1 and all(.nodes[]; .zone == "east" and (.address | test(":3044[357]")))'
+    helm_test
+    decrypts
+}
+
 scale_up() {
     upgrade_with --set replicas=5
     await_rollout
@@ -106,8 +116,4 @@ roll_back_after_a_new_secret() {
     [ "$(bootstrap_secret)" = "$new" ] || fail "the rollback changed the bootstrap secret"
 }
 
-for step; do
-    started=$SECONDS
-    "$step"
-    echo "passed: $step in $((SECONDS - started)) s"
-done
+run_steps "$@"

@@ -1,9 +1,13 @@
 #!/bin/bash
-# Usage: volumes.sh NAMESPACE STATEFULSET. Creates the volumes for the claim template `data`, in the current folder.
-# They are local volumes, because `hostPath` ignores `fsGroup`. Pod N gets the volume on host N + 1.
+# Usage: volumes.sh NAMESPACE STATEFULSET [HOST...]
+# Creates the volumes for the claim template `data`, in the current folder.
+# They are local volumes, because `hostPath` ignores `fsGroup`. The pods get the hosts in order, by default all.
 . "$SCRIPTS/common.sh"
 
+(($# == 2)) || HOSTS=("${@:3}")
+ordinal=-1
 for host in "${HOSTS[@]}"; do
+    ordinal=$((ordinal + 1))
     mkdir "volume$host"
     cat <<END
 ---
@@ -13,7 +17,7 @@ metadata: {name: $1-$host}
 spec:
   accessModes: [ReadWriteOnce]
   capacity: {storage: 10Gi}
-  claimRef: {namespace: $1, name: data-$2-$((host - 1))}
+  claimRef: {namespace: $1, name: data-$2-$ordinal}
   local: {path: $PWD/volume$host}
   nodeAffinity:
     required:

@@ -25,9 +25,23 @@ fn a_release_is_upgraded_scaled_and_rolled_back() {
     ]);
 }
 
+#[test]
+fn a_running_release_moves_to_external_addresses() {
+    run(&["install", "move_to_external_addresses"]);
+}
+
+#[test]
+fn two_releases_and_an_arbiter_survive_the_loss_of_a_release() {
+    run_script("sites.sh", &[]);
+}
+
 fn run(steps: &[&str]) {
+    run_script("scenario.sh", steps);
+}
+
+fn run_script(name: &str, arguments: &[&str]) {
     kube::with_cluster(|mut command| {
-        let status = command.arg(kube::script("scenario.sh")).args(steps).status();
+        let status = command.arg(kube::script(name)).args(arguments).status();
         let status = status.expect("setpriv runs");
         assert!(status.success(), "{status}");
     });
