@@ -20,6 +20,7 @@ mod response;
 mod routes;
 
 pub use gateway::listener::ServeOptions;
+pub use handlers::sys::health_response;
 pub use legacy::serve_forwarded;
 pub use metrics::METRICS;
 pub use protocol::RestProtocol;

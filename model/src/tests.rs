@@ -32,6 +32,7 @@ mod serve_on;
 mod sessions;
 mod sign_in_links;
 mod sinks;
+mod sites;
 mod succession;
 mod tokens;
 mod tombstones;

@@ -15,6 +15,7 @@ use model_types::{ClusterId, Lineage, Minting};
 use serde::{Deserialize, Serialize};
 use trust::Operators;
 use wire::{Bytes64, Span};
+use zeroize::Zeroizing;
 
 pub(crate) use client::{AdminClient, AdminClientError};
 pub(crate) use error::AdminError;
@@ -30,6 +31,14 @@ pub(crate) const AWAITING_PIN: &str = "awaiting_pin";
 /// Returns the path of the admin socket in a data directory.
 pub(crate) fn socket(data_dir: &Path) -> PathBuf {
     data_dir.join("admin.sock")
+}
+
+/// Reads a join token from a file, which may hold the whole output of `cluster join-token`.
+pub(crate) fn read_join_token(file: &Path) -> Result<Zeroizing<String>, String> {
+    let text = files::read_text(file).map_err(|error| error.to_string())?;
+    let mut words =
+        text.split(|letter: char| letter.is_whitespace() || letter == '"' || letter == ',');
+    Ok(Zeroizing::new(words.find(|word| word.starts_with("sj.")).unwrap_or(&text).to_owned()))
 }
 
 /// A node's status, as reported on the admin socket.

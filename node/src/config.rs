@@ -4,6 +4,7 @@
 //! overrides, so the file alone determines how a node runs.
 
 mod access_control;
+mod arbiter;
 mod audit_log;
 mod backup;
 mod bootstrap;
@@ -11,6 +12,7 @@ mod console;
 mod endpoint;
 mod home;
 mod hsm;
+mod join;
 mod log;
 mod outbound_proxy;
 mod protocols;
@@ -36,6 +38,7 @@ pub(crate) use backup::BackupConfig;
 pub(crate) use bootstrap::BootstrapConfig;
 pub(crate) use endpoint::Endpoint;
 pub(crate) use hsm::{HsmConfig, Token};
+pub(crate) use join::JoinConfig;
 pub(crate) use log::{LogConfig, LogFormat};
 pub(crate) use protocols::{ListenerConfig, VaultConfig};
 pub(crate) use proxies::ProxyConfig;
@@ -64,7 +67,8 @@ pub(crate) struct Config {
     /// The newest format version of the replicated data that this node accepts. The cluster does
     /// not upgrade its data beyond this version.
     pub(crate) format_max: u16,
-    pub(crate) api: Endpoint,
+    /// `None` on an arbiter, which serves no clients.
+    pub(crate) api: Option<Endpoint>,
     /// Additional host names to include in the API certificate that the cluster issues.
     pub(crate) api_names: Vec<String>,
     /// How long an authenticated client's connection may stay idle between requests.
@@ -99,6 +103,7 @@ pub(crate) struct Config {
     pub(crate) backup: Option<BackupConfig>,
     /// Automatic bootstrap settings. If absent, the operator runs `init` or `join`.
     pub(crate) bootstrap: Option<BootstrapConfig>,
+    pub(crate) join: Option<JoinConfig>,
     pub(crate) log: LogConfig,
 }
 
@@ -163,6 +168,20 @@ impl Config {
         Ok(config)
     }
 
+    pub(crate) fn is_arbiter(&self) -> bool {
+        self.api.is_none()
+    }
+
+    /// The address at which clients reach this node. Empty for an arbiter.
+    pub(crate) fn api_address(&self) -> String {
+        self.api.as_ref().map(|api| api.advertise.clone()).unwrap_or_default()
+    }
+
+    /// Whether the node joins a cluster without `strongroom join`.
+    pub(crate) fn is_unattended(&self) -> bool {
+        self.bootstrap.is_some() || self.join.is_some()
+    }
+
     /// Logs warnings about settings that are valid but suspicious.
     pub(crate) fn warn(&self) {
         for (key, read_as) in self.suspicious_durations() {
@@ -223,9 +242,13 @@ impl Config {
         let data_dir = reader.required(&mut node, "data_dir", path);
         let newest = FORMAT.to_string();
         let format_max = reader.defaulted(&mut node, "format_max", &newest, format);
+        let is_arbiter = reader.flag(&mut node, "arbiter");
         reader.finish(node);
+        if is_arbiter {
+            arbiter::reject_unused_sections(&mut reader, &mut root);
+        }
 
-        let mut section = reader.section(&mut root, "api", true);
+        let mut section = reader.section(&mut root, "api", !is_arbiter);
         let mut api_names = if section.has("names") {
             reader.list(&mut section, "names", host_name).unwrap_or_default()
         } else {
@@ -268,7 +291,11 @@ impl Config {
             Some(TlsFiles { certificate: certificate?, key: key? })
         });
 
-        let hsm = hsm::read(&mut reader, &mut root);
+        let hsm = if is_arbiter {
+            data_dir.as_deref().map(arbiter::identity_token)
+        } else {
+            hsm::read(&mut reader, &mut root)
+        };
 
         let mut section = reader.section(&mut root, "cache", false);
         let cache = CacheOptions {
@@ -321,6 +348,7 @@ impl Config {
         let own = name.as_deref().zip(advertise);
         let bootstrap = root.has("bootstrap").then(|| bootstrap::read(&mut reader, &mut root, own));
 
+        let join = root.has("join").then(|| join::read(&mut reader, &mut root)).flatten();
         let log = log::read(&mut reader, &mut root);
 
         reader.finish(root);
@@ -336,7 +364,7 @@ impl Config {
                 zone_file,
                 data_dir: data_dir?,
                 format_max,
-                api: api?,
+                api: if is_arbiter { None } else { Some(api?) },
                 api_names,
                 api_idle_timeout,
                 api_stale_max,
@@ -367,6 +395,7 @@ impl Config {
                     Some(bootstrap) => Some(bootstrap?),
                     None => None,
                 },
+                join,
                 log,
             })
         };

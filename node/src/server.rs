@@ -124,7 +124,8 @@ async fn serve_as_member(
         Some(local) => Some(StartMode::Resume(local)),
         None => {
             let vault = protocols::serve_before_init(&node, optional.vault.as_ref())?;
-            let start_mode = wait_for_membership(&node, (&api, &peers), &mut requests, stop).await;
+            let start_mode =
+                wait_for_membership(&node, (api.as_ref(), &peers), &mut requests, stop).await;
             if let Some(listener) = vault {
                 listener.shutdown().await;
             }

@@ -98,6 +98,9 @@ pub(crate) fn token(
 ) -> Result<(TokenConfig, Option<&'static str>), OpenError> {
     Ok(match config.hsm.token.clone() {
         Token::Embedded { path, pin_file, own_pin_file } => {
+            if config.is_arbiter() && !path.exists() {
+                pin::generate(&pin_file)?;
+            }
             let TokenPin { pin, is_generated: own } =
                 pin::resolve(&path, &pin_file, own_pin_file.as_deref())?;
             let remark = own.then_some("ITS PIN IS IN THE SAME VOLUME");

@@ -7,6 +7,7 @@ use model_types::NodeId;
 pub struct NodeInfo {
     pub id: NodeId,
     pub name: String,
+    /// Empty on an arbiter.
     pub api_address: String,
     pub peer_address: String,
     pub zone: Option<String>,
@@ -29,5 +30,12 @@ pub struct AuditLogOptions {
 impl Default for AuditLogOptions {
     fn default() -> Self {
         Self { name: "strongroom".into(), segment_level: 16 }
+    }
+}
+
+impl NodeInfo {
+    /// Whether this node votes without holding the KEK or serving clients.
+    pub fn is_arbiter(&self) -> bool {
+        self.api_address.is_empty()
     }
 }

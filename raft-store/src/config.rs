@@ -106,4 +106,10 @@ pub trait AddressBook: Send + Sync + 'static {
     fn peer_address(&self, node: NodeId) -> Option<String>;
     /// All members with a known address; this node may be among them.
     fn members(&self) -> Vec<NodeId>;
+
+    /// Whether the member is meant to stay a learner. It may then be farther away than the
+    /// election timeouts allow for a voter.
+    fn is_standby(&self, _node: NodeId) -> bool {
+        false
+    }
 }

@@ -24,6 +24,8 @@ telemetry::label! {
 telemetry::metrics! {
     /// 1 if this node is the Raft leader, otherwise 0.
     RAFT_LEADER: Gauge = "strongroom_raft_leader";
+    /// 1 if this node hears from a leader, or leads and hears from a quorum, otherwise 0.
+    RAFT_LEADER_CONTACT: Gauge = "strongroom_raft_leader_contact";
     /// The Raft term. Every election increases it, so a steady increase is a problem.
     RAFT_TERM: Gauge = "strongroom_raft_term";
     /// Elections that this node started early, because the leader's host refused a connection.

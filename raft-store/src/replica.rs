@@ -212,6 +212,16 @@ impl Replica {
         self.time_since_leader().is_some_and(|ago| ago < span)
     }
 
+    /// Whether this node leads, and a quorum has responded so recently that it still denies its
+    /// votes to other candidates. This relies on clocks, so reads must not use it.
+    pub fn holds_lease(&self) -> bool {
+        let metrics = self.0.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let lease = Duration::from_millis(self.0.raft.config().election_timeout_max);
+        metrics.state.is_leader()
+            && self.0.handler.contact.time_since_contact(&metrics).is_some_and(|age| age < lease)
+    }
+
     /// Sets whether this node may start elections. Disable this while it cannot serve requests. It
     /// still votes and accepts leadership transfers.
     pub fn set_may_campaign(&self, enabled: bool) {

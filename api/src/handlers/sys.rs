@@ -28,7 +28,10 @@ pub(crate) async fn settled(dispatcher: Dispatcher<Services>, _: RestRequest) ->
 }
 
 pub(crate) async fn health(dispatcher: Dispatcher<Services>, _: RestRequest) -> HandlerResult {
-    Ok(unavailable_unless(dispatcher.is_ready(), Reply::json(&to_response(dispatcher.health()))?))
+    Ok(unavailable_unless(
+        dispatcher.is_ready(),
+        Reply::json(&health_response(dispatcher.health()))?,
+    ))
 }
 
 fn unavailable_unless(is_available: bool, reply: Reply) -> Reply {
@@ -38,7 +41,8 @@ fn unavailable_unless(is_available: bool, reply: Reply) -> Reply {
     Reply { retry_after: Some(1), ..reply.status(StatusCode::SERVICE_UNAVAILABLE) }
 }
 
-fn to_response(health: NodeHealth) -> wire::Health {
+/// Renders the body of `GET /v1/sys/health`.
+pub fn health_response(health: NodeHealth) -> wire::Health {
     wire::Health {
         node_id: Some(health.node_id.0),
         phase: phase(health.phase),

@@ -18,6 +18,7 @@ const CONTRACT: &str = "
     GET /v1/cluster/ca  POST /v1/cluster/rotate-ca  DELETE /v1/cluster/former-ca
     POST /v1/cluster/joins/{id}/approve  DELETE /v1/cluster/nodes/{id}
     POST /v1/cluster/transfer-leader  POST /v1/cluster/nodes/{id}/cordon
+    POST /v1/cluster/nodes/{id}/promote  POST /v1/cluster/nodes/{id}/demote
     POST /v1/cluster/nodes/{id}/uncordon  POST /v1/cluster/rotate-kek
     GET /v1/cluster/recovery-kits  POST /v1/cluster/recovery-kits
     DELETE /v1/cluster/recovery-kits/{id}

@@ -12,6 +12,7 @@ pub(crate) mod node;
 pub(crate) mod operators;
 pub(crate) mod recovery_kit;
 pub(crate) mod settings;
+mod sites;
 pub(crate) mod succession;
 
 use serde::{Deserialize, Serialize};
@@ -45,6 +46,12 @@ pub struct ClusterStatus {
     pub kek: Kek,
     pub nodes: Vec<NodeStatus>,
     pub survives: Survives,
+    /// The zones whose loss would leave the cluster without a quorum.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub critical_zones: Vec<String>,
+    /// The cluster setting `preferred_zone`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preferred_zone: Option<String>,
     /// The number of nodes that have a complete audit log. Absent if there is no audit log or no
     /// leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]

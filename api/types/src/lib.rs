@@ -46,7 +46,7 @@ pub use cluster::join::{Approve, Join, Joins};
 pub use cluster::join_token::{
     CreateJoinToken, GrantJoins, JoinToken, JoinTokenStatus, JoinTokens,
 };
-pub use cluster::kek::{Kek, KekState, OutgoingEpoch};
+pub use cluster::kek::{Kek, KekState, OutgoingEpoch, PendingEpoch};
 pub use cluster::node::{
     NodeHsm, NodeLeaving, NodeRecovery, NodeStatus, RecoveryPath, StateDigest,
 };
@@ -56,7 +56,8 @@ pub use cluster::recovery_kit::{
 };
 pub use cluster::settings::{
     AllSettingsPatch, AwsSettings, KmipSettings, KmipSettingsPatch, MoreSettings,
-    PlaintextExportPatch, ServeOnPatch, Settings, SettingsPatch,
+    PlaintextExportPatch, PreferredZonePatch, ServeOnPatch, Settings, SettingsPatch,
+    SettingsRequest,
 };
 pub use cluster::succession::{Succession, SuccessionCause};
 pub use cluster::{

@@ -344,6 +344,8 @@ def cluster(walk: Walk) -> None:
     walk.ask("transfer_leader")
     walk.ask("cordon_node", id=SPARE)
     walk.ask("uncordon_node", id=SPARE)
+    walk.ask("promote_node", id=SPARE)
+    walk.ask("demote_node", query={"force": "true"}, id=SPARE)
     walk.ask("remove_node", query={"hsm_lost": "true"}, id=SPARE)
     walk.ask("list_exposed_versions", id=SPARE)
     recipient = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"

@@ -10,5 +10,6 @@ pub(crate) mod operators_pem;
 pub(crate) mod overview;
 pub(crate) mod quorum;
 pub(crate) mod removal;
+pub(crate) mod roles;
 pub(crate) mod settings;
 pub(crate) mod snapshot;

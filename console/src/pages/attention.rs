@@ -83,6 +83,7 @@ pub(super) fn approvals(
 
 pub(super) fn cluster(status: &ClusterStatus, now: Time) -> Vec<Item> {
     let mut items: Vec<_> = status.nodes.iter().flat_map(node).collect();
+    items.extend(pending_kek(status));
     if status.survives.nodes == 0 {
         let severity = if status.nodes.len() > 2 { Severity::Urgent } else { Severity::Warning };
         items.push(severity.item(
@@ -119,7 +120,7 @@ pub(super) fn cluster(status: &ClusterStatus, now: Time) -> Vec<Item> {
             (None, None) => Some((
                 Severity::Warning,
                 "No backup has been made yet".to_owned(),
-                "Make one with `strongroom backup create`",
+                "Make one with `strongroom backup`",
             )),
             (None, Some(at)) if now.0.saturating_sub(at.0) > BACKUP_AGE_MAX => Some((
                 Severity::Warning,
@@ -131,6 +132,10 @@ pub(super) fn cluster(status: &ClusterStatus, now: Time) -> Vec<Item> {
     };
     items.extend(backup.map(|(severity, problem, advice)| severity.item(problem, advice, None)));
     items
+}
+
+pub(super) fn pending_kek(status: &ClusterStatus) -> Option<Item> {
+    Some(Severity::Warning.item("A KEK rotation is waiting", &status.describe_pending_kek()?, None))
 }
 
 pub(super) fn node(node: &NodeStatus) -> Vec<Item> {

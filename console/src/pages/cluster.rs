@@ -1,7 +1,5 @@
 //! The nodes by zone, and the failures that the cluster survives. Works without a leader.
 
-use std::collections::BTreeMap;
-
 use maud::{Markup, html};
 use model_types::Right;
 use tokio::time::timeout;
@@ -30,7 +28,12 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
     let own_id = context.request.console.gateway.dispatcher().node_id().0;
     let own_name =
         status.nodes.iter().find(|it| it.id == own_id).map_or("This node", |it| &it.name);
-    let problems: Vec<_> = status.nodes.iter().flat_map(attention::node).collect();
+    let problems: Vec<_> = status
+        .nodes
+        .iter()
+        .flat_map(attention::node)
+        .chain(attention::pending_kek(&status))
+        .collect();
     let leader = status.nodes.iter().find(|it| is_current && Some(it.id) == status.leader);
     let content = html! {
         h1 { "Cluster" }
@@ -38,7 +41,7 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
             @if let Some(leader) = leader {
                 p.notice.(if status.survives.nodes > 0 { "good" } else { "warn" }) {
                     strong { (leader.name) " is the leader. " }
-                    (survival(status.survives.nodes, status.survives.zones))
+                    (status.describe_survival().join(" "))
                     @if status.nodes.len() > 1 && status.nodes.iter().any(|it| it.zone.is_none()) {
                         " Each node without a zone counts as a zone of its own."
                     }
@@ -78,38 +81,13 @@ async fn fetch(context: &Context) -> Result<(ClusterStatus, bool)> {
     Ok((context.api.get(url.query("consistency", "stale")).await?, false))
 }
 
-fn survival(nodes: u32, zones: u32) -> String {
-    let any = |number: u32, noun| {
-        if number == 1 {
-            format!("any {noun}")
-        } else {
-            format!("any {}", count(number.into(), noun))
-        }
-    };
-    match (nodes, zones) {
-        (0, _) => "The cluster would not survive the loss of a node.".to_owned(),
-        (_, 0) => format!(
-            "The cluster survives the loss of {}, but not of a whole zone.",
-            any(nodes, "node")
-        ),
-        _ => format!(
-            "The cluster survives the loss of {} or {}.",
-            any(nodes, "node"),
-            any(zones, "zone")
-        ),
-    }
-}
-
 fn picture(status: &ClusterStatus, leader: Option<&NodeStatus>) -> Markup {
-    let mut zones: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for node in &status.nodes {
-        // A node without a zone counts as its own zone.
-        zones.entry(node.zone.as_deref().ok_or(node.id)).or_default().push(node);
-    }
-    let zone_height = 40 + NODE_HEIGHT * zones.values().map(Vec::len).max().unwrap_or(1);
+    let zones = status.zones();
+    let zone_height =
+        40 + NODE_HEIGHT * zones.iter().map(|(_, nodes)| nodes.len()).max().unwrap_or(1);
     let (width, height) = (ZONE_WIDTH * zones.len(), ZONES_TOP + zone_height + 2);
     let is_leader = |node: &NodeStatus| leader.is_some_and(|it| it.id == node.id);
-    let leader_zone = zones.values().position(|nodes| nodes.iter().any(|it| is_leader(it)));
+    let leader_zone = zones.iter().position(|(_, nodes)| nodes.iter().any(|it| is_leader(it)));
     let middle = |zone: usize| zone * ZONE_WIDTH + ZONE_WIDTH / 2;
     html! {
         figure {
@@ -122,7 +100,10 @@ fn picture(status: &ClusterStatus, leader: Option<&NodeStatus>) -> Markup {
                             d=(format!("M{} {ZONES_TOP} V12 H{} V{ZONES_TOP}", middle(from), middle(index))) {}
                     }
                     rect.zone x=(left) y=(ZONES_TOP) width=(ZONE_WIDTH - 20) height=(zone_height) rx="10" {}
-                    text.muted x=(left + 14) y=(ZONES_TOP + 24) { (clip(zone.unwrap_or("no zone"))) }
+                    text.muted x=(left + 14) y=(ZONES_TOP + 24) {
+                        (clip(zone.unwrap_or("no zone")))
+                        @if zone.is_some() && *zone == status.preferred_zone.as_deref() { " (preferred)" }
+                    }
                     @for (row, node) in nodes.iter().enumerate() {
                         (node_box(node, is_leader(node), left + 12, ZONES_TOP + 36 + row * NODE_HEIGHT))
                     }
@@ -136,17 +117,19 @@ fn node_box(node: &NodeStatus, is_leader: bool, x: usize, y: usize) -> Markup {
     let has_problem =
         node.phase.is_none() || node.hsm.as_ref().is_some_and(|it| it.state != HsmState::Healthy);
     html! {
-        rect.node.leader[is_leader].problem[has_problem] x=(x) y=(y) width=(ZONE_WIDTH - 44) height=(NODE_HEIGHT - 10) rx="8" {}
+        rect.node.standby[node.standby].leader[is_leader].problem[has_problem] x=(x) y=(y) width=(ZONE_WIDTH - 44) height=(NODE_HEIGHT - 10) rx="8" {}
         text.name x=(x + 12) y=(y + 24) { (clip(&node.name)) }
         text x=(x + 12) y=(y + 46) {
             @if node.phase.is_none() { "does not respond" }
             @else if is_leader { "★ leader" }
             @else {
-                (node.role.map_or("member", wire::Role::as_str))
-                @if let Some(lag) = node.lag { ", lag " (number(lag)) }
+                (node.role_name().unwrap_or("member"))
+                @if let Some(seconds) = node.behind_seconds { ", " (number(seconds)) " s behind" }
+                @else if let Some(lag) = node.lag { ", lag " (number(lag)) }
             }
         }
         @if let Some(hsm) = &node.hsm { text x=(x + 12) y=(y + 66) { "HSM " (hsm.state) } }
+        @if node.arbiter { text.muted x=(x + 12) y=(y + 66) { "votes, holds no keys" } }
     }
 }
 
@@ -164,7 +147,7 @@ fn node_table(context: &Context, status: &ClusterStatus) -> Markup {
         html! {
             td { strong { (node.name) } " " span.muted { "id " (node.id) } }
             td { (node.zone.as_deref().unwrap_or_default()) }
-            td { (node.role.map_or("", wire::Role::as_str)) @if node.cordoned { " " (badge("cordoned")) } }
+            td { (node.role_name().unwrap_or_default()) @if node.cordoned { " " (badge("cordoned")) } }
             td { (badge(node.phase.map_or("unreachable", wire::Phase::as_str))) }
             td { (node.lag.map(number).unwrap_or_default()) }
             td { @if let Some(hsm) = &node.hsm { (badge(hsm.state)) " " (hsm.kind) } }

@@ -2,8 +2,8 @@
 
 use access_service::ListPage;
 use cluster_service::{ClusterStatus, ExposedVersion, NewJoinToken};
-use model::{Enrolment, Join, JoinToken, Member};
-use model_types::{Action, NodeId, TokenId};
+use model::{Enrolment, Join, JoinToken, Member, SetRole};
+use model_types::{Action, MemberRole, NodeId, TokenId};
 use pipeline::{ChangeResponse, Error, Page, ReadResponse, RequestContext, RequestTarget};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -67,6 +67,18 @@ requests! {
     /// Allows a cordoned node to become leader again.
     UncordonNode { node: NodeId } -> ChangeResponse<Member>,
         on RequestTarget::Cluster, services.cluster.members.uncordon(context, request.node);
+
+    /// Makes a standby a voter. `force` accepts a lower fault tolerance.
+    PromoteNode { node: NodeId, force: bool } -> ChangeResponse<Member>,
+        on RequestTarget::Cluster,
+        services.cluster.members.set_role(
+            context, SetRole { node: request.node, role: MemberRole::Voter }, request.force);
+
+    /// Makes a voter a standby. `force` accepts a lower fault tolerance.
+    DemoteNode { node: NodeId, force: bool } -> ChangeResponse<Member>,
+        on RequestTarget::Cluster,
+        services.cluster.members.set_role(
+            context, SetRole { node: request.node, role: MemberRole::Learner }, request.force);
 
     /// Transfers leadership to `to`, or to the most suitable voter.
     TransferLeader { to: Option<NodeId> } -> ReadResponse<NodeId>,

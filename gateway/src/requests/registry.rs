@@ -59,6 +59,7 @@ registry! {
         ShowNamespace, UpdateNamespace, FreezeNamespace, ThawNamespace, DeleteNamespace,
         ShowCluster, CreateJoinToken, ListJoinTokens, RevokeJoinToken, GrantJoins, ListJoins,
         ApproveJoin, RemoveNode, ListExposedVersions, CordonNode, UncordonNode, TransferLeader,
+        PromoteNode, DemoteNode,
         RotateKek, ShowCa, RotateCa, DropFormerCa, ShowOperators, RotateOperators, ListRecoveryKits,
         PinRecoveryKit, DropRecoveryKit, MakeSnapshot, ListTombstones, ShowSettings, UpdateSettings,
         CreateSink, ListSinks, ShowSink, UpdateSink, DeleteSink, ListWitnesses, UpdateWitnesses,

@@ -54,7 +54,7 @@ impl ApplyContext<'_> {
     /// Builds the `members` field of an audit leaf. It lists the cluster's members, so that a
     /// verifier of the audit log knows which nodes should cosign its checkpoints.
     pub(crate) fn members_detail(&self) -> Result<(&'static str, String), StateReadError> {
-        let members = members::view::present_members(&self.draft)?;
+        let members = members::view::cosigners(&self.draft)?;
         let ids: Vec<_> = members.iter().map(|member| member.node.to_string()).collect();
         Ok(("members", ids.join(",")))
     }

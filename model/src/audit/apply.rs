@@ -93,7 +93,7 @@ impl ApplyContext<'_> {
 
     fn cosign(&mut self, cosign: &Cosign) -> Result<(), ApplyError> {
         let (mut log, size) = (self.audit_log()?, cosign.size);
-        let present = members::view::present_members(&self.draft)?;
+        let present = members::view::cosigners(&self.draft)?;
         let mut members = cosign.members.clone();
         members.retain(|node, _| present.iter().any(|member| member.node == *node));
         if let Some(head) = log.offered.clone().filter(|head| head.size == size)

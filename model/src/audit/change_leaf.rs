@@ -33,8 +33,12 @@ impl ApplyContext<'_> {
         }
         let mut details = change_details(&command.change);
         details.extend(result.map(receipt_details).unwrap_or_default());
-        let members =
-            matches!(result, Ok(Receipt::Member(_))).then(|| self.members_detail()).transpose()?;
+        let changes_cosigners = matches!(result, Ok(Receipt::Member(_)))
+            || (command.change.switches_to() >= Some(crate::FORMAT_6)
+                && crate::view::present_members(&self.draft)?
+                    .iter()
+                    .any(crate::Member::is_standby));
+        let members = changes_cosigners.then(|| self.members_detail()).transpose()?;
         let details = details.into_iter().filter_map(|(name, value)| Some((name, value?)));
         let mut leaf = Leaf {
             reason: result.err().unwrap_or_default().to_owned(),
@@ -177,6 +181,7 @@ fn change_details(change: &Change) -> Details {
         Change::Policy(change) => change.details(),
         Change::Issuer(change) => change.details(),
         Change::Approval(change) => change.details(),
+        Change::Member(crate::MemberChange::SetRole(it)) => vec![("role", text(it.role))],
         Change::Join(JoinChange::RevokeJoinToken(it)) => vec![("join_token", text(it.id))],
         Change::Join(JoinChange::GrantJoins(it)) => vec![("join_token", text(it.token))],
         Change::Member(crate::MemberChange::NameOperators(it)) => {
@@ -304,6 +309,14 @@ fn cluster_details(change: &ClusterChange) -> Details {
         let own = vec![("minting", it.minting.and_then(text)), ("serve_on", text(it.serve_on))];
         [keys(&it.others), own].concat()
     };
+    let protocols = |it: &crate::PatchProtocolSettings| {
+        let own = vec![
+            ("plaintext_export", it.protocols.plaintext_export.and_then(text)),
+            ("kmip.ecb", it.protocols.allows_ecb.and_then(text)),
+            ("kmip.process_compromised", it.protocols.processes_compromised.and_then(text)),
+        ];
+        [serve_on(&it.others), own].concat()
+    };
     match change {
         ClusterChange::Initialise(_) | ClusterChange::Tick(_) => Vec::new(),
         ClusterChange::SwitchFormat(it) => vec![("format", text(it.to))],
@@ -314,13 +327,10 @@ fn cluster_details(change: &ClusterChange) -> Details {
         ClusterChange::PatchAuditSettings(it) => audit(it),
         ClusterChange::PatchKeySettings(it) => keys(it),
         ClusterChange::PatchServeOn(it) => serve_on(it),
-        ClusterChange::PatchProtocolSettings(it) => {
-            let own = vec![
-                ("plaintext_export", it.protocols.plaintext_export.and_then(text)),
-                ("kmip.ecb", it.protocols.allows_ecb.and_then(text)),
-                ("kmip.process_compromised", it.protocols.processes_compromised.and_then(text)),
-            ];
-            [serve_on(&it.others), own].concat()
+        ClusterChange::PatchProtocolSettings(it) => protocols(it),
+        ClusterChange::PatchPreferredZone(it) => {
+            let zone = text(it.zone.as_deref().unwrap_or_default());
+            [protocols(&it.others), vec![("preferred_zone", zone)]].concat()
         }
         ClusterChange::PatchMinting(it) => {
             [keys(&it.others), vec![("minting", text(it.minting))]].concat()
@@ -345,6 +355,7 @@ fn receipt_details(receipt: &Receipt) -> Details {
                 ("node", text(member.node)),
                 ("name", text(&member.name)),
                 ("standing", text(standing)),
+                ("role", text(member.role).filter(|_| member.is_arbiter())),
             ]
         }
         _ => Vec::new(),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model_types::{NodeId, Span};
+use model_types::{MemberRole, NodeId, Span};
 
 use super::change::{ClusterChange, Initialise, PatchAuditSettings, PatchKeySettings};
 use super::settings::{
@@ -29,12 +29,11 @@ impl ApplyContext<'_> {
                 self.draft.put(at::certificate_names(), names.as_ref().unwrap_or(&initial.0));
                 Ok(Receipt::Done)
             }
-            ClusterChange::PatchProtocolSettings(it) => {
-                let mut settings = view::protocol_settings(&self.draft)?.patched(&it.protocols);
-                settings.revision = self.revision;
-                self.draft.put(at::protocol_settings(), &settings);
-                self.patch_up_to_serve_on(&it.others)
+            ClusterChange::PatchPreferredZone(it) => {
+                self.set_preferred_zone(it.zone.as_ref())?;
+                self.patch_up_to_protocols(&it.others)
             }
+            ClusterChange::PatchProtocolSettings(it) => self.patch_up_to_protocols(it),
             ClusterChange::PatchServeOn(it) => self.patch_up_to_serve_on(it),
             ClusterChange::PatchMinting(it) => {
                 self.set_minting(it.minting)?;
@@ -47,6 +46,38 @@ impl ApplyContext<'_> {
                 self.patch_kek_policy(&it.settings, &it.kek)
             }
         }
+    }
+
+    fn set_preferred_zone(&mut self, zone: Option<&String>) -> Result<(), ApplyError> {
+        let Some(zone) = zone else {
+            self.draft.remove(at::preferred_zone());
+            return Ok(());
+        };
+        let members = crate::view::present_members(&self.draft)?.into_iter();
+        let voters = members.filter(|member| member.role == MemberRole::Voter);
+        let zones: BTreeSet<String> = voters.filter_map(|member| member.zone).collect();
+        if !zones.contains(zone) {
+            let choices = if zones.is_empty() {
+                "set `node.zone` on the nodes first".to_owned()
+            } else {
+                Vec::from_iter(zones).join(", ")
+            };
+            let message =
+                format!("`preferred_zone` must be the zone of a voter with an HSM: {choices}");
+            return Err(Reject::Invalid(message).into());
+        }
+        self.draft.put(at::preferred_zone(), zone);
+        Ok(())
+    }
+
+    fn patch_up_to_protocols(
+        &mut self,
+        patch: &super::PatchProtocolSettings,
+    ) -> Result<Receipt, ApplyError> {
+        let mut settings = view::protocol_settings(&self.draft)?.patched(&patch.protocols);
+        settings.revision = self.revision;
+        self.draft.put(at::protocol_settings(), &settings);
+        self.patch_up_to_serve_on(&patch.others)
     }
 
     fn patch_up_to_serve_on(&mut self, it: &super::PatchServeOn) -> Result<Receipt, ApplyError> {

@@ -42,6 +42,8 @@ changes! {
             sensitive [];
         PatchProtocolSettings -> (Settings, KekPolicy, Revision), since 5, reserve false, text true,
             sensitive [];
+        PatchPreferredZone -> (Settings, KekPolicy, Revision), since 6, reserve false, text true,
+            sensitive [];
     }
 }
 
@@ -123,6 +125,14 @@ pub struct PatchServeOn {
 pub struct PatchProtocolSettings {
     pub others: PatchServeOn,
     pub protocols: ProtocolSettingsPatch,
+}
+
+/// Sets or clears the zone in which the leader should be. Also carries every setting of
+/// `PatchProtocolSettings`.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct PatchPreferredZone {
+    pub others: PatchProtocolSettings,
+    pub zone: Option<String>,
 }
 
 /// Initializes the list of names allowed in node certificates, unless it already exists.

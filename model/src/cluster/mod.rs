@@ -9,8 +9,8 @@ pub(crate) mod view;
 
 pub use change::{
     BeginCertificateNames, ClusterChange, Initialise, PatchAuditSettings, PatchKekPolicy,
-    PatchKeySettings, PatchMinting, PatchProtocolSettings, PatchSafeguards, PatchServeOn,
-    PatchSettings, SwitchFormat, Tick,
+    PatchKeySettings, PatchMinting, PatchPreferredZone, PatchProtocolSettings, PatchSafeguards,
+    PatchServeOn, PatchSettings, SwitchFormat, Tick,
 };
 pub use settings::{
     CertificateNames, KEK_POLICY_FORMAT, KekPolicy, KekPolicyPatch, ProtocolSettings,

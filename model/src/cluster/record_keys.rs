@@ -24,6 +24,10 @@ pub(crate) fn serve_on() -> Vec<u8> {
     vec![tables::SERVE_ON]
 }
 
+pub(crate) fn preferred_zone() -> Vec<u8> {
+    vec![tables::PREFERRED_ZONE]
+}
+
 pub(crate) fn protocol_settings() -> Vec<u8> {
     vec![tables::PROTOCOL_SETTINGS]
 }

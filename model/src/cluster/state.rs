@@ -20,7 +20,8 @@ use trust::Operators;
 ///    accepted exposures; the `serve_on` setting; raw and opaque keys, attributes, KMIP objects and
 ///    registered client certificates; sign-in links; approvals.
 /// 6. Key names that can be used again; rotation schedules that do not restart; temporary AWS
-///    credentials; eviction of old sessions; larger KMIP objects.
+///    credentials; eviction of old sessions; larger KMIP objects; arbiters, role changes and the
+///    preferred zone.
 ///
 /// Formats 1 to 5 are released, so their bytes and semantics must never change. Format 6 can grow
 /// until it is released.

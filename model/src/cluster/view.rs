@@ -43,6 +43,11 @@ pub fn serve_on(records: &dyn Records) -> Result<ServeOn, StateReadError> {
     Ok(read(records, &at::serve_on())?.unwrap_or(ServeOn::Leader))
 }
 
+/// Returns the zone in which the leader should be, if one is set.
+pub fn preferred_zone(records: &dyn Records) -> Result<Option<String>, StateReadError> {
+    read(records, &at::preferred_zone())
+}
+
 pub fn protocol_settings(records: &dyn Records) -> Result<ProtocolSettings, StateReadError> {
     Ok(read(records, &at::protocol_settings())?.unwrap_or_default())
 }

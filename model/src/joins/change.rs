@@ -11,7 +11,8 @@ use crate::members::Member;
 changes! {
     /// A change to join tokens or join requests.
     JoinChange(change) {
-        CreateJoinToken -> JoinToken, since 1, reserve true, text true, sensitive [];
+        CreateJoinToken -> JoinToken, since if change.role == MemberRole::Arbiter { 6 } else { 1 },
+            reserve true, text true, sensitive [];
         RequestJoin -> Join, since 1, reserve true, text true, sensitive [];
         ApplyToJoin -> Join, since 3, reserve true, text true, sensitive [];
         ApproveJoin -> Member, since 1, reserve true, text true, sensitive [];

@@ -1,6 +1,6 @@
 //! Validates and records the join requests of new nodes.
 
-use model_types::NodeId;
+use model_types::{MemberRole, NodeId};
 use trust::{MemberStatement, decode};
 
 use super::change::{JoinApplication, RequestJoin};
@@ -71,6 +71,9 @@ impl ApplyContext<'_> {
         }
         self.check_token_limits(request, &join_token)?;
         let mut members = members::view::present_members(&self.draft)?;
+        if join_token.role == MemberRole::Arbiter {
+            request.check_arbiter(&members)?;
+        }
         if let Some(replaced) = request.replaces {
             let position = members.iter().position(|member| member.node == replaced);
             let Some(position) = position else {
@@ -179,6 +182,23 @@ impl ApplyContext<'_> {
 }
 
 impl JoinApplication {
+    /// Checks a request that was made with a join token for arbiters.
+    fn check_arbiter(&self, members: &[Member]) -> Result<(), Reject> {
+        if !self.enrolment.is_empty() || !self.api_address.is_empty() {
+            return Err(Reject::JoinRefused);
+        }
+        // Several arbiters could form a quorum in which no node holds the KEK.
+        match members.iter().find(|member| member.is_arbiter()) {
+            Some(arbiter) if self.replaces != Some(arbiter.node) => Err(Reject::WrongState(
+                format!("a cluster must have at most one arbiter: remove {} first", arbiter.name),
+            )),
+            None if self.replaces.is_some() => {
+                Err(Reject::WrongState("an arbiter can only replace another arbiter".into()))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
     /// Whether `join` is an earlier request from the same node with the same join token.
     fn is_retry_of(&self, join: &Join) -> bool {
         join.token == self.token

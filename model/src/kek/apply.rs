@@ -106,7 +106,9 @@ impl ApplyContext<'_> {
     /// of voters hold it, so that every surviving quorum includes a holder.
     fn acknowledge_epoch(&mut self, epoch: Epoch, node: NodeId) -> Result<Receipt, ApplyError> {
         let mut stored = self.epoch(epoch)?;
-        if !stored.shares.contains_key(&node) {
+        let is_arbiter =
+            crate::view::member(&self.draft, node)?.is_some_and(|member| member.is_arbiter());
+        if is_arbiter || !stored.shares.contains_key(&node) {
             return Err(
                 Reject::WrongState(format!("node {node} has no share of this KEK epoch")).into()
             );

@@ -85,6 +85,7 @@ impl Change {
                 | Self::Kek(crate::KekChange::Rewrap(_))
                 | Self::Use(_)
                 | Self::Access(crate::AccessChange::NoteGroups(_))
+                | Self::Member(crate::MemberChange::RecordStandbyProgress(_))
                 | Self::Namespace(crate::NamespaceChange::CountKeys(_))
                 | Self::Sink(crate::SinkChange::MoveSinks(_))
                 | Self::Witness(crate::WitnessChange::KeepCosignature(_))

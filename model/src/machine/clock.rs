@@ -12,6 +12,7 @@ use super::reject::Reject;
 use crate::at;
 use crate::cluster::ClusterChange;
 use crate::kek::KekEpoch;
+use crate::members::Member;
 
 /// How far the timestamp of one command may advance the state machine's clock. A larger jump needs
 /// clock readings from a majority of the voters.
@@ -41,12 +42,17 @@ impl ApplyContext<'_> {
     fn majority_time(&self, readings: &BTreeMap<NodeId, Time>) -> Result<Time, ApplyError> {
         // A member that was admitted but never started cannot report its clock, so it must not
         // count towards the required majority. Count only voters that have acknowledged the active
-        // KEK, which shows that they have run.
+        // KEK, which shows that they have run. An arbiter holds no KEK, so its reading shows that.
         let active = self.cluster()?.active_epoch;
         let stored = read::<KekEpoch>(&self.draft, &at::epoch(active))?
             .map(|epoch| epoch.acknowledged)
             .unwrap_or_default();
-        let voters: BTreeSet<_> = self.voters()?.intersection(&stored).copied().collect();
+        let has_run = |member: &Member| {
+            stored.contains(&member.node)
+                || (member.is_arbiter() && readings.contains_key(&member.node))
+        };
+        let voters = crate::view::members(&self.draft)?.into_iter().filter(Member::has_vote);
+        let voters: BTreeSet<_> = voters.filter(has_run).map(|member| member.node).collect();
         let mut clocks: Vec<Time> = readings
             .iter()
             .filter(|(node, _)| voters.contains(node))

@@ -191,4 +191,7 @@ stored! {
     Key::KeyChange::RotateOnDemand,
     Access::AccessChange::CreateSessionAccessKey,
     Access::AccessChange::SetTokenLifetime,
+    Member::MemberChange::SetRole,
+    Member::MemberChange::RecordStandbyProgress,
+    Cluster::ClusterChange::PatchPreferredZone,
 }

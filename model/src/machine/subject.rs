@@ -62,7 +62,10 @@ impl Change {
                     Some(format!("node {}, {:?}", it.node, it.standing))
                 }
                 MemberChange::MoveMember(it) => Some(format!("node {}", it.node)),
-                MemberChange::RotateOperators(_) | MemberChange::NameOperators(_) => None,
+                MemberChange::SetRole(it) => Some(format!("node {}, {}", it.node, it.role)),
+                MemberChange::RecordStandbyProgress(_)
+                | MemberChange::RotateOperators(_)
+                | MemberChange::NameOperators(_) => None,
             },
             Self::Join(change) => match change {
                 JoinChange::CreateJoinToken(it) => Some(it.id.to_string()),
@@ -92,6 +95,7 @@ impl Change {
                 ClusterChange::PatchMinting(it) => Some(format!("{it:?}")),
                 ClusterChange::PatchServeOn(it) => Some(format!("{it:?}")),
                 ClusterChange::PatchProtocolSettings(it) => Some(format!("{it:?}")),
+                ClusterChange::PatchPreferredZone(it) => Some(format!("{it:?}")),
                 ClusterChange::SwitchFormat(it) => Some(it.to.to_string()),
                 ClusterChange::Initialise(_) | ClusterChange::Tick(_) => None,
             },

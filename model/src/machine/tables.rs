@@ -113,6 +113,8 @@ pub(crate) const KEY_GRANT: u8 = 103;
 pub(crate) const KEY_GRANT_OF: u8 = 104;
 pub(crate) const POLICY_DOCUMENT: u8 = 105;
 pub(crate) const AUTOMATIC_VERSION: u8 = 106;
+pub(crate) const PREFERRED_ZONE: u8 = 107;
+pub(crate) const STANDBY_PROGRESS: u8 = 108;
 
 /// Builds a storage key from a table number and parts. Variable-length parts must be delimited or
 /// come last.

@@ -1,4 +1,4 @@
-//! Applies address changes, cordoning and removal of cluster members.
+//! Applies address changes, role changes, cordoning and removal of cluster members.
 
 use std::collections::BTreeSet;
 
@@ -19,6 +19,11 @@ impl ApplyContext<'_> {
             }
             MemberChange::RotateOperators(it) => self.rotate_operators(&it.link),
             MemberChange::NameOperators(it) => self.name_operators(&it.names),
+            MemberChange::SetRole(change) => self.set_role(change.node, change.role),
+            MemberChange::RecordStandbyProgress(progress) => {
+                self.draft.put(at::standby_progress(), &progress.0);
+                Ok(Receipt::Done)
+            }
         }
     }
 
@@ -27,18 +32,45 @@ impl ApplyContext<'_> {
         node: NodeId,
         to: MembershipState,
     ) -> Result<Receipt, ApplyError> {
-        let mut member = self.member(node)?;
-        if member.standing == MembershipState::Removed {
-            return Err(Reject::WrongState(format!("node {node} was removed")).into());
-        }
-        if to == MembershipState::Removed && self.voters()? == BTreeSet::from([node]) {
-            return Err(Reject::WrongState(format!(
-                "node {node} is the last voter: let another one join first"
-            ))
-            .into());
+        let mut member = self.present_member(node)?;
+        if to == MembershipState::Removed {
+            self.check_not_last_voter(node)?;
         }
         member.standing = to;
         self.put_member(&member)
+    }
+
+    fn set_role(&mut self, node: NodeId, role: MemberRole) -> Result<Receipt, ApplyError> {
+        let mut member = self.present_member(node)?;
+        if member.is_arbiter() || role == MemberRole::Arbiter {
+            let message = "a node cannot become an arbiter or stop being one: remove it, and let it \
+                           join again with the other role";
+            return Err(Reject::WrongState(message.into()).into());
+        }
+        if role == MemberRole::Learner {
+            self.check_not_last_voter(node)?;
+        }
+        member.role = role;
+        self.put_member(&member)
+    }
+
+    /// An arbiter does not count here, because it cannot serve.
+    fn check_not_last_voter(&self, node: NodeId) -> Result<(), ApplyError> {
+        let members = view::present_members(&self.draft)?;
+        let voters = members.iter().filter(|member| member.role == MemberRole::Voter);
+        if voters.map(|member| member.node).eq([node]) {
+            let message = format!("node {node} is the last voter: let another one join first");
+            return Err(Reject::WrongState(message).into());
+        }
+        Ok(())
+    }
+
+    fn present_member(&self, node: NodeId) -> Result<Member, ApplyError> {
+        let member = self.member(node)?;
+        if member.standing == MembershipState::Removed {
+            return Err(Reject::WrongState(format!("node {node} was removed")).into());
+        }
+        Ok(member)
     }
 
     fn move_member(
@@ -49,7 +81,9 @@ impl ApplyContext<'_> {
         zone: Option<&String>,
     ) -> Result<Receipt, ApplyError> {
         let mut member = self.member(node)?;
-        member.api_address = api_address.into();
+        if !member.is_arbiter() {
+            member.api_address = api_address.into();
+        }
         member.peer_address = peer_address.into();
         member.zone = zone.cloned();
         self.put_member(&member)
@@ -68,13 +102,11 @@ impl ApplyContext<'_> {
         Ok(Receipt::Member(Box::new(member.clone())))
     }
 
-    /// Returns the current members whose configured role is voter.
+    /// Returns the current members whose configured role is voter or arbiter.
     pub(crate) fn voters(&self) -> Result<BTreeSet<NodeId>, ApplyError> {
         Ok(view::members(&self.draft)?
             .into_iter()
-            .filter(|Member { role, standing, .. }| {
-                *role == MemberRole::Voter && *standing != MembershipState::Removed
-            })
+            .filter(Member::has_vote)
             .map(|member| member.node)
             .collect())
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model_types::{Name, NodeId};
+use model_types::{MemberRole, Name, NodeId, Time};
 use serde::{Deserialize, Serialize};
 use trust::OperatorsLink;
 
@@ -16,6 +16,8 @@ changes! {
         MoveMember -> Member, since 1, reserve true, text true, sensitive [];
         RotateOperators -> (), since 3, reserve true, text true, sensitive [];
         NameOperators -> (), since 5, reserve false, text true, sensitive [];
+        SetRole -> Member, since 6, reserve true, text false, sensitive [];
+        RecordStandbyProgress -> (), since 6, reserve true, text false, sensitive [];
     }
 }
 
@@ -25,6 +27,18 @@ pub struct SetStanding {
     pub node: NodeId,
     pub standing: MembershipState,
 }
+
+/// Promotes a standby to voter, or demotes a voter to standby.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct SetRole {
+    pub node: NodeId,
+    pub role: MemberRole,
+}
+
+/// Stores, for each standby, a time up to which it has every acknowledged change. A later leader
+/// needs this for the standbys that it cannot reach.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct RecordStandbyProgress(pub BTreeMap<NodeId, Time>);
 
 /// Updates a member's addresses and zone.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]

@@ -8,6 +8,9 @@ mod state;
 mod tolerance;
 pub(crate) mod view;
 
-pub use change::{MemberChange, MoveMember, NameOperators, RotateOperators, SetStanding};
+pub use change::{
+    MemberChange, MoveMember, NameOperators, RecordStandbyProgress, RotateOperators, SetRole,
+    SetStanding,
+};
 pub use state::{Member, MembershipState};
-pub use tolerance::{ToleratedFailures, Voter, tolerated_failures};
+pub use tolerance::{ToleratedFailures, Voter, critical_zones, has_quorum, tolerated_failures};

@@ -11,6 +11,10 @@ pub(crate) fn operators_link(number: u32) -> Vec<u8> {
     record_key(tables::OPERATORS, &[&number.to_be_bytes()])
 }
 
+pub(crate) fn standby_progress() -> Vec<u8> {
+    vec![tables::STANDBY_PROGRESS]
+}
+
 pub(crate) fn operator_names() -> Vec<u8> {
     vec![tables::OPERATOR_NAMES]
 }

@@ -32,10 +32,28 @@ pub struct Member {
 }
 
 impl Member {
+    /// Whether the member votes without holding the KEK.
+    pub fn is_arbiter(&self) -> bool {
+        self.role == MemberRole::Arbiter
+    }
+
+    /// Whether the member holds the KEK without voting.
+    pub fn is_standby(&self) -> bool {
+        self.role == MemberRole::Learner
+    }
+
+    /// Whether the member is meant to vote, and has not been removed.
+    pub fn has_vote(&self) -> bool {
+        !self.is_standby() && self.standing != MembershipState::Removed
+    }
+
     /// Verifies the operators' signatures on the member's admission statement, and returns the
     /// statement.
     pub fn verified(&self, trust_root: &TrustRoot) -> Result<MemberStatement, StatementError> {
         let statement = trust_root.verify_member(self.node, &self.statement, &self.signatures)?;
+        if statement.is_arbiter() != self.is_arbiter() {
+            return Err(StatementError::RoleMismatch(self.role));
+        }
         if statement.name == self.name {
             return Ok(statement);
         }

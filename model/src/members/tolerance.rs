@@ -1,6 +1,6 @@
 //! Computes how many node and zone failures the cluster can tolerate.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model_types::NodeId;
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,8 @@ pub struct Voter {
     pub node: NodeId,
     /// A node without a zone is its own zone.
     pub zone: Option<String>,
-    /// Whether the voter is caught up, has a healthy HSM and holds the active KEK.
+    /// Whether the voter is caught up, and holds the active KEK in a healthy HSM. An arbiter needs
+    /// no KEK: a cluster has only one, so every quorum includes a holder.
     pub is_healthy: bool,
 }
 
@@ -29,6 +30,20 @@ pub fn tolerated_failures(halves: &[Vec<Voter>]) -> ToleratedFailures {
     let minimum =
         |count: fn(&[Voter]) -> u32| halves.iter().map(|half| count(half)).min().unwrap_or(0);
     ToleratedFailures { nodes: minimum(nodes), zones: minimum(zones) }
+}
+
+/// Whether a majority of the voters is healthy.
+pub fn has_quorum(voters: &[Voter]) -> bool {
+    voters.iter().filter(|voter| voter.is_healthy).count() > voters.len() / 2
+}
+
+/// Returns the named zones without which no quorum of healthy voters would remain.
+pub fn critical_zones(halves: &[Vec<Voter>]) -> BTreeSet<String> {
+    let is_critical = |zone: &String| {
+        let remains = |voter: &&Voter| voter.is_healthy && voter.zone.as_ref() != Some(zone);
+        halves.iter().any(|half| half.iter().filter(remains).count() <= half.len() / 2)
+    };
+    halves.iter().flatten().filter_map(|voter| voter.zone.clone()).filter(is_critical).collect()
 }
 
 /// Returns how many more voters can fail. Unhealthy voters count as already failed.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model_types::{Name, NodeId};
+use model_types::{Name, NodeId, Time};
 use trust::OperatorsLink;
 
 use super::record_keys as at;
@@ -23,6 +23,21 @@ pub fn present_members(records: &dyn Records) -> Result<Vec<Member>, StateReadEr
     let mut members = members(records)?;
     members.retain(|member| member.standing != MembershipState::Removed);
     Ok(members)
+}
+
+/// Returns the members of which a majority must cosign an audit checkpoint. From state format 6 on,
+/// standbys are not among them, so that losing their region does not stop the checkpoints.
+pub fn cosigners(records: &dyn Records) -> Result<Vec<Member>, StateReadError> {
+    let mut members = present_members(records)?;
+    if crate::view::cluster(records)?.is_some_and(|cluster| cluster.format >= crate::FORMAT_6) {
+        members.retain(Member::has_vote);
+    }
+    Ok(members)
+}
+
+/// Returns, for each standby, a time up to which it has every acknowledged change.
+pub fn standby_progress(records: &dyn Records) -> Result<BTreeMap<NodeId, Time>, StateReadError> {
+    Ok(read(records, &at::standby_progress())?.unwrap_or_default())
 }
 
 /// Returns the signed history of changes to the operator set, oldest first.

@@ -102,7 +102,11 @@ impl ApplyContext<'_> {
 
     fn senders(&self, destination: &Destination) -> Result<BTreeSet<Sender>, ApplyError> {
         let members = members::view::present_members(&self.draft)?;
-        Ok(members.iter().map(|member| destination.sender(member.node)).collect())
+        Ok(members
+            .iter()
+            .filter(|member| !member.is_arbiter())
+            .map(|member| destination.sender(member.node))
+            .collect())
     }
 }
 

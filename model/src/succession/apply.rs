@@ -127,9 +127,15 @@ impl ApplyContext<'_> {
             }
             None => None,
         };
-        for table in
-            [tables::MEMBER, tables::JOIN, tables::JOIN_TOKEN, tables::ENROLMENT, tables::GRANT]
-        {
+        for table in [
+            tables::MEMBER,
+            tables::JOIN,
+            tables::JOIN_TOKEN,
+            tables::ENROLMENT,
+            tables::GRANT,
+            tables::STANDBY_PROGRESS,
+            tables::PREFERRED_ZONE,
+        ] {
             self.drop_table(records, table)?;
         }
         if let Some((token, grant)) = admission {

@@ -89,6 +89,8 @@ record_types! {
     12 => ExpiryEntry,
     13 | 15 | 28 => u64,
     14 | 16 | 27 | 95 | 106 => (),
+    107 => String,
+    108 => std::collections::BTreeMap<model_types::NodeId, Time>,
     17 => Cluster,
     18 => Settings,
     19 | 41 | 98 => Time,
@@ -398,6 +400,12 @@ fn released_names_match_golden_files() {
 fn format_6_session_changes_match_golden_files() {
     let files = ["commands-sessions.txt", "leaves-sessions.txt", "records-sessions.txt"];
     compare_audited(super::sessions::history(), files);
+}
+
+#[test]
+fn site_changes_match_golden_files() {
+    let files = ["commands-sites.txt", "leaves-sites.txt", "records-sites.txt"];
+    compare_audited(super::sites::history(), files);
 }
 
 #[test]

@@ -256,6 +256,7 @@ fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
             | ClusterChange::PatchMinting(_)
             | ClusterChange::PatchServeOn(_)
             | ClusterChange::PatchProtocolSettings(_)
+            | ClusterChange::PatchPreferredZone(_)
             | ClusterChange::PatchKekPolicy(_) => Vec::new(),
         },
         Change::Key(change) => match change {
@@ -318,6 +319,8 @@ fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
         Change::Member(change) => match change {
             MemberChange::SetStanding(_)
             | MemberChange::MoveMember(_)
+            | MemberChange::SetRole(_)
+            | MemberChange::RecordStandbyProgress(_)
             | MemberChange::NameOperators(_)
             | MemberChange::RotateOperators(_) => Vec::new(),
         },

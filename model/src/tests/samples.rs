@@ -419,6 +419,7 @@ fn samples_cover_every_change() {
         super::renewable_tokens::history().1,
         super::key_names::history().1,
         super::sessions::history().1,
+        super::sites::history().1,
     ];
     for (command, outcome) in commands.iter().flatten().zip(&outcomes) {
         assert!(outcome.is_ok(), "{outcome:?}: {command:?}");

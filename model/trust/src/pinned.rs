@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use model_types::{Lineage, NodeId};
+use model_types::{Lineage, MemberRole, NodeId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
@@ -47,6 +47,8 @@ pub enum StatementError {
     TooFewSigners { expected: u16, found: usize },
     #[error("the grant does not allow the node name {0}")]
     NotGranted(String),
+    #[error("the statement does not fit the role {0}")]
+    RoleMismatch(MemberRole),
     #[error("the grant's key did not sign the statement")]
     BadGrantSignature,
     #[error("the change of operators does not start from the pinned operators")]
@@ -135,7 +137,9 @@ impl TrustRoot {
             _ => None,
         };
         match voucher {
-            None => check_signers(&self.operators, signature::MEMBER, bytes, signatures)?,
+            None => {
+                check_signers(&self.operators, statement.signature_domain(), bytes, signatures)?;
+            }
             Some(voucher) => self.check_voucher(&voucher, &statement, bytes)?,
         }
         Ok(statement)
@@ -153,6 +157,10 @@ impl TrustRoot {
         let grant = self.verify_grant(&voucher.grant)?;
         if !grant.allows_name(&statement.name) {
             return Err(StatementError::NotGranted(statement.name.clone()));
+        }
+        // An arbiter has its grant's private key, and must not be able to admit a KEK holder.
+        if (grant.role == MemberRole::Arbiter) != statement.is_arbiter() {
+            return Err(StatementError::RoleMismatch(grant.role));
         }
         OperatorPublic(grant.key)
             .verify(signature::GRANTED_MEMBER, bytes, &voucher.signature)

@@ -13,6 +13,9 @@ use serde::{Deserialize, Serialize};
 /// The domain separator for operator signatures that admit a member.
 pub const MEMBER: &str = "member";
 
+/// The domain separator for operator signatures that admit an arbiter.
+pub const ARBITER: &str = "arbiter";
+
 /// The domain separator for operator signatures that approve a recovery kit.
 pub const KIT: &str = "recovery-kit";
 

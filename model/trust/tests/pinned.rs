@@ -2,7 +2,7 @@
 
 use crypto::sign::OperatorKey;
 use model_types::{KitId, Lineage, MemberRole, NodeId, Time, TokenId};
-use trust::signature::{GRANT, GRANTED_MEMBER, KIT, MEMBER, Signature};
+use trust::signature::{ARBITER, GRANT, GRANTED_MEMBER, KIT, MEMBER, Signature};
 use trust::{
     AdmissionGrant, GrantStatement, KitStatement, MemberStatement, Operators, StatementError,
     TrustRoot, Voucher, encode, identify_signers,
@@ -94,6 +94,40 @@ fn only_enough_pinned_operators_admit_exactly_this_member() {
         ("a byte follows", trailing, Err(StatementError::Malformed)),
     ] {
         assert_eq!(verify(&trust_root, &node), expected, "{case}");
+    }
+}
+
+#[test]
+fn approval_of_an_arbiter_never_admits_a_kek_holder() {
+    let (keys, trust_root) = operators(1, 1);
+    let delegate = OperatorKey::generate().unwrap();
+    let arbiter = MemberStatement { enrolment: Vec::new(), ..statement(4) };
+    for (domain, role) in [(ARBITER, MemberRole::Arbiter), (MEMBER, MemberRole::Voter)] {
+        let terms = GrantStatement {
+            lineage: LINEAGE,
+            token: TokenId([3; 16]),
+            key: delegate.public().0,
+            name: None,
+            name_pattern: None,
+            zone: None,
+            role,
+            uses: 1,
+            expires_at: Time(9),
+        }
+        .to_bytes();
+        let grant =
+            AdmissionGrant { signatures: signed_by(&[&keys[0]], GRANT, &terms), statement: terms };
+        for (bytes, valid_domain) in
+            [(arbiter.to_bytes(), ARBITER), (statement(4).to_bytes(), MEMBER)]
+        {
+            let signature = delegate.sign(GRANTED_MEMBER, &bytes).to_vec();
+            let voucher = encode(&Voucher { grant: grant.clone(), signature });
+            let granted = vec![Signature { by: delegate.public().0, bytes: voucher }];
+            for signatures in [signed_by(&[&keys[0]], domain, &bytes), granted] {
+                let verified = trust_root.verify_member(NodeId(4), &bytes, &signatures);
+                assert_eq!(verified.is_ok(), domain == valid_domain, "{domain}: {verified:?}");
+            }
+        }
     }
 }
 

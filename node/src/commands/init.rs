@@ -106,6 +106,12 @@ pub(crate) async fn run(init: Init) -> ExitCode {
 }
 
 async fn bootstrap(init: Init, config: &Config) -> Result<(), String> {
+    if config.is_arbiter() || config.join.is_some() {
+        return Err(format!(
+            "{} is configured to join a cluster, as an arbiter or with [join]: run `init` on another node",
+            config.name
+        ));
+    }
     let admin = AdminClient::new(&config.data_dir);
     init.check()?;
     admin.check_access()?;
@@ -152,7 +158,7 @@ async fn bootstrap(init: Init, config: &Config) -> Result<(), String> {
         print_stderr(format_args!("created the cluster {} with one node", bootstrapped.cluster_id));
         bootstrapped
     };
-    let (is_printed, address) = (printed.is_some(), format!("https://{}", config.api.advertise));
+    let (is_printed, address) = (printed.is_some(), format!("https://{}", config.api_address()));
     let operator_key = printed.map(|pem| pem.to_string());
     let output = InitOutput { founding: bootstrapped, operator_key };
     if !init.dual_control {

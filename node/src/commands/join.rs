@@ -66,11 +66,7 @@ impl JoinTokenOptions {
             }
             Self { .. } => PathBuf::from("/dev/stdin"),
         };
-        let read = files::read_text(&file).map_err(text)?;
-        // Extract the token, because the input may be the whole output of `cluster join-token`.
-        let words = read.split(|it: char| it.is_whitespace() || it == '"' || it == ',');
-        let token = words.into_iter().find(|word| word.starts_with("sj."));
-        Ok(Zeroizing::new(token.unwrap_or(&read).to_owned()))
+        Ok(admin::read_join_token(&file)?)
     }
 }
 
@@ -93,7 +89,7 @@ async fn request_join(join: Join) -> Result<(), CommandError> {
     }
     if node.unattended && !replace {
         print_stderr(format_args!(
-            "{} joins by itself: its configuration has [bootstrap]",
+            "{} joins by itself: its configuration has [bootstrap] or [join]",
             node.name
         ));
         return Ok(report_progress(&admin, true).await?);

@@ -87,12 +87,16 @@ pub(crate) async fn bootstrap_client(
 }
 
 /// Creates a single-use join token for the named node.
-pub(crate) async fn join_token(client: &Client, name: &str) -> Result<String, String> {
+pub(crate) async fn join_token(
+    client: &Client,
+    name: &str,
+    role: MemberRole,
+) -> Result<String, String> {
     let request = CreateJoinToken {
         name: Some(name.into()),
         name_pattern: None,
         zone: None,
-        role: Some(MemberRole::Voter),
+        role: Some(role),
         uses: Some(1),
         ttl: Span::from_millis(15 * 60 * 1000),
         auto_approve: None,
@@ -119,7 +123,7 @@ pub(crate) async fn approve(
             if statement.name != name || statement.fingerprint() != join.fingerprint {
                 return Err(format!("the statement about {name} is about another node"));
             }
-            let signature = key.sign(crypto::sign::MEMBER, bytes).to_vec();
+            let signature = key.sign(statement.signature_domain(), bytes).to_vec();
             let approval =
                 Approve { statement: join.statement, signature: Bytes64::from(signature) };
             return client.approve(&join.id, &approval).await.map_err(|error| error.to_string());
@@ -144,11 +148,13 @@ pub(crate) async fn wait_for_voters(
                 let ready = |node: &&wire::NodeStatus| {
                     let healthy = |hsm: &wire::NodeHsm| hsm.state == wire::HsmState::Healthy;
                     node.phase == Some(wire::Phase::Serving)
-                        && node.hsm.as_ref().is_some_and(healthy)
+                        && (node.arbiter || node.hsm.as_ref().is_some_and(healthy))
                 };
                 let voting = status.nodes.iter().filter(ready).count();
                 let tolerated = usize::try_from(status.survives.nodes).unwrap_or(0);
-                if voting == count && tolerated == (count - 1) / 2 {
+                let voters = status.nodes.iter().filter(|node| !node.standby).count();
+                let all_hold_kek = status.kek.absent.is_empty();
+                if voting == count && all_hold_kek && tolerated == voters.saturating_sub(1) / 2 {
                     return Ok(());
                 }
                 last = format!("{voting} of {count} nodes serve, {tolerated} may be lost");

@@ -77,10 +77,11 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
         let opened = tokio::task::spawn_blocking(move || SurvivingReplica::open(&replica)).await;
         let survivor = opened.map_err(text)??;
         print_stderr(format_args!(
-            "this node's log ends at {} and is known to be committed up to {}. Any changes \
-             acknowledged after its end are lost",
+            "this node's log ends at {} and is known to be committed up to {}. Its last change was made \
+             at {}. Any changes acknowledged after its end are lost",
             survivor.last_index(),
-            survivor.committed_index()
+            survivor.committed_index(),
+            wire::Time(view::now(&survivor).map_err(text)?.0)
         ));
         check_voters_are_gone(&survivor, &local, (slot, keys), &recover.gone).await?;
         let member = recover.signers.sign_first_member(&config, keys, &survivor)?;

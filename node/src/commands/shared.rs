@@ -50,6 +50,13 @@ pub(super) fn run_offline<F: Future<Output = Result<(), CommandError>>>(
 
 pub(super) fn load_offline_config(file: &Path) -> Result<Config, CommandError> {
     let config = Config::read(file)?;
+    if config.is_arbiter() {
+        let message = format!(
+            "{} is an arbiter, which holds no keys: run this on a node with an HSM",
+            config.name
+        );
+        return Err(CommandError { message, kind: ExitKind::Configuration });
+    }
     environment::apply(&config.hsm.environment).map_err(|error| CommandError {
         message: format!("[hsm.environment] cannot be applied: {error}"),
         kind: ExitKind::Configuration,

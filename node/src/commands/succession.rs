@@ -238,7 +238,7 @@ impl Signers {
             name: statement.name.clone(),
             signatures,
             statement: bytes,
-            api_address: config.api.advertise.clone(),
+            api_address: config.api_address(),
             peer_address: config.peers.advertise.clone(),
             zone: config.zone.clone(),
             role: MemberRole::Voter,

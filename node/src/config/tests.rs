@@ -33,7 +33,7 @@ fn reasons(text: &str) -> Vec<(usize, String)> {
 fn valid_file_is_parsed_with_defaults() {
     let config = Config::parse(GOOD, Path::new("f")).unwrap();
     assert_eq!(config.name, "n1");
-    assert_eq!(config.api.advertise, "127.0.0.1:8443");
+    assert_eq!(config.api_address(), "127.0.0.1:8443");
     assert_eq!(config.api_idle_timeout, Duration::from_secs(620));
     assert_eq!(config.api_stale_max, Duration::from_secs(10));
     assert_eq!(config.peers.advertise, "n1.example:8444");
@@ -52,6 +52,28 @@ fn valid_file_is_parsed_with_defaults() {
         let reason = format!("node.format_max must be from 1 to {FORMAT}");
         assert_eq!(reasons(&text), [(6, reason)]);
     }
+}
+
+#[test]
+fn arbiter_has_no_api_hsm_or_bootstrap_secret() {
+    let arbiter = "[node]\nname = 'c'\ndata_dir = '/d'\narbiter = true\n\
+                   [peers]\nlisten = '127.0.0.1:1'\n[admin]\nlisten = '127.0.0.1:2'\n";
+    assert!(Config::parse(arbiter, Path::new("f")).unwrap().is_arbiter());
+    for section in ["api", "tls", "aws", "kmip", "vault", "console", "hsm", "backup", "bootstrap"] {
+        let expected = format!("an arbiter must not have [{section}]");
+        let reasons = reasons(&format!("{arbiter}[{section}]\n"));
+        assert!(reasons.iter().any(|(line, reason)| *line == 9 && reason.starts_with(&expected)));
+    }
+}
+
+#[test]
+fn join_excludes_bootstrap() {
+    let joining = format!("{GOOD}[join]\npeers = ['a.example:8444']\ntoken_file = '/t'\n");
+    assert_eq!(
+        Config::parse(&joining, Path::new("f")).unwrap().join.unwrap().peers,
+        ["a.example:8444"]
+    );
+    assert!(reasons(&format!("{joining}[bootstrap]\n"))[0].1.contains("not both"));
 }
 
 #[test]

@@ -9,6 +9,7 @@ use hsm::Slot;
 use raft_store::Replica;
 use tokio::sync::{mpsc, oneshot};
 
+use super::node::NodeContext;
 use super::recovery;
 use crate::admin::base64::{decode, encode, operators, signatures};
 use crate::admin::{
@@ -20,7 +21,7 @@ use crate::admin::{
 /// replacement HSM: the user ran `join --replace`, and the current HSM is unhealthy.
 pub(super) async fn handle_requests(
     mut requests: mpsc::Receiver<AdminRequest>,
-    slot: &Slot,
+    NodeContext { config, slot, .. }: &NodeContext,
     replica: &Replica,
     cluster: &ClusterServices,
     dispatcher: &Dispatcher<Services>,
@@ -45,6 +46,14 @@ pub(super) async fn handle_requests(
                     let reason = result.err().map(|blockers| blockers.why.unwrap_or_default());
                     let _ = reply.send(Ok(DrainResponse { may_go: reason.is_none(), why: reason }));
                 });
+            }
+            request @ (AdminRequest::Claim(..)
+            | AdminRequest::NextRecovery(_)
+            | AdminRequest::RecoverAccess(..))
+                if config.is_arbiter() =>
+            {
+                request
+                    .reject("an arbiter must not see API tokens: run this on a node with an HSM");
             }
             AdminRequest::Claim(claim, reply) => {
                 let cluster = cluster.clone();

@@ -247,7 +247,7 @@ fn node_info(node: &NodeContext, local: &LocalMembership) -> NodeInfo {
     NodeInfo {
         id: local.node,
         name: local.name.clone(),
-        api_address: node.config.api.advertise.clone(),
+        api_address: node.config.api_address(),
         peer_address: node.config.peers.advertise.clone(),
         zone: node.config.zone.clone(),
         audit: node.config.audit.log_options.clone(),

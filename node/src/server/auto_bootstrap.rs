@@ -1,4 +1,4 @@
-//! Bootstraps or joins a cluster automatically, as configured in `[bootstrap]`.
+//! Bootstraps or joins a cluster automatically, as configured in `[bootstrap]` or `[join]`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,8 @@ use super::failure::ServerError;
 use super::joining::join;
 use super::listeners::duplicate_listener;
 use super::node::{NodeContext, StartMode};
-use crate::admin::{AWAITING_REPLACEMENT, Join};
+use crate::admin::{AWAITING_REPLACEMENT, Join, read_join_token};
+use crate::config::JoinConfig;
 
 /// How often to poll the other nodes listed in the `[bootstrap]` configuration.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -24,12 +25,17 @@ const RETRY_DELAY: LongWait = LongWait::from_secs(10);
 /// How long to keep trying to join a discovered cluster, before going back to polling the nodes
 /// listed in `[bootstrap]`.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
+const JOIN_RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// Bootstraps or joins a cluster automatically. Never completes without a `[bootstrap]` section.
+/// Bootstraps or joins a cluster automatically. Never completes without a `[bootstrap]` or `[join]`
+/// section.
 pub(super) async fn bootstrap_or_join(
     node: &NodeContext,
     peers_listener: &TcpListener,
 ) -> StartMode {
+    if let Some(config) = &node.config.join {
+        return join_as_configured(node, config).await;
+    }
     loop {
         let result = match node.auto_bootstrap() {
             Ok(Some(settings)) => discover_cluster(node, settings, peers_listener).await,
@@ -43,6 +49,33 @@ pub(super) async fn bootstrap_or_join(
             Err(reason) => report_waiting(node, reason.to_string(), false),
         }
         tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Asks to join until the node is admitted. The token is read for each attempt, because an operator
+/// may supply or replace it later.
+async fn join_as_configured(node: &NodeContext, config: &JoinConfig) -> StartMode {
+    // The list may be shared by all nodes of a site, and a node that is not a member does not answer.
+    let mut addresses = config.peers.clone();
+    addresses.retain(|address| *address != node.config.peers.advertise);
+    loop {
+        let token = read_join_token(&config.token_file)
+            .map_err(|reason| format!("join.token_file: {reason}"))
+            .and_then(|token| {
+                node.dir.mark_unfinished().map(|()| token).map_err(|error| error.to_string())
+            });
+        match token {
+            Ok(token) => {
+                let request =
+                    Join { token: token.to_string(), addresses: addresses.clone(), replace: true };
+                if let Some(start_mode) = join(node, &request, Instant::now() + JOIN_TIMEOUT).await
+                {
+                    return start_mode;
+                }
+            }
+            Err(reason) => report_waiting(node, reason, true),
+        }
+        tokio::time::sleep(JOIN_RETRY_DELAY).await;
     }
 }
 

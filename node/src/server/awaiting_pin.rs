@@ -26,7 +26,7 @@ pub(super) struct StartupContext<'a> {
     pub(super) config: &'a Config,
     pub(super) dir: &'a DataDir,
     pub(super) local: Option<&'a LocalMembership>,
-    pub(super) api: &'a TcpListener,
+    pub(super) api: Option<&'a TcpListener>,
     pub(super) connections_max: usize,
     pub(super) certificate: &'a ApiCertificate,
     pub(super) request_sender: &'a mpsc::Sender<AdminRequest>,
@@ -100,7 +100,7 @@ async fn next_retry_request(
 /// The temporary API and admin listeners that run until the HSM is open.
 struct InterimListeners {
     stage: watch::Sender<LifecycleState>,
-    api: ListenerTask,
+    api: Option<ListenerTask>,
     admin: JoinHandle<()>,
 }
 
@@ -129,7 +129,7 @@ impl InterimListeners {
         let admin = AdminState {
             name: config.name.clone(),
             fingerprint: String::new(),
-            unattended: config.bootstrap.is_some(),
+            unattended: config.is_unattended(),
             stage: stage_receiver,
             requests: (*request_sender).clone(),
         };
@@ -139,13 +139,16 @@ impl InterimListeners {
             stage: stage.subscribe(),
             connections_max: *connections_max,
         };
-        let api = startup_api.serve(api, certificate, &config.api_proxies)?;
+        let api =
+            api.map(|api| startup_api.serve(api, certificate, &config.api_proxies)).transpose()?;
         let admin = admin::spawn(admin::socket(&config.data_dir), admin);
         Ok(Self { stage, api, admin })
     }
 
     async fn shutdown(self) {
         self.admin.abort();
-        self.api.shutdown().await;
+        if let Some(api) = self.api {
+            api.shutdown().await;
+        }
     }
 }

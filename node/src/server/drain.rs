@@ -32,7 +32,7 @@ pub(super) async fn drain(slot: Slot, member: AssembledNode, mut running: Runnin
         timeout_at(started_at + LOAD_BALANCER_TIMEOUT, wait_for_load_balancers(&cluster));
     let transferred = timeout_at(started_at + SERVE_TIMEOUT, hand_over(&cluster));
     let _ = tokio::join!(deregistered, transferred);
-    let listeners = running.protocols.into_iter().chain([running.api]);
+    let listeners = running.listeners.into_iter();
     let listeners = futures_util::future::join_all(listeners.map(ListenerTask::shutdown));
     if timeout_at(started_at + SERVE_TIMEOUT, listeners).await.is_err() {
         warn!("abandoning the requests that are still in progress");

@@ -28,6 +28,11 @@ pub(crate) enum ServerError {
          an empty directory", .0.display()
     )]
     NoNodeFile(PathBuf),
+    #[error(
+        "`arbiter` in [node] must be {is_arbiter}, as it was when this node joined. To change it, remove \
+         the member and let it join again with an empty data directory"
+    )]
+    RoleChanged { is_arbiter: bool },
     #[error(transparent)]
     Slot(#[from] SlotError),
     #[error(transparent)]
@@ -65,9 +70,10 @@ impl ServerError {
             Self::NoNodeFile(_) => ExitKind::Data,
             Self::Slot(error) => ExitKind::from_slot_error(error),
             Self::Replica(error) => ExitKind::from_replica_error(error),
-            Self::Certificate(_) | Self::BootstrapFiles(_) | Self::Descriptors(_) => {
-                ExitKind::Configuration
-            }
+            Self::Certificate(_)
+            | Self::BootstrapFiles(_)
+            | Self::Descriptors(_)
+            | Self::RoleChanged { .. } => ExitKind::Configuration,
             Self::Removed(_) => ExitKind::Removed,
             Self::Listen { .. }
             | Self::BootstrapFilesChanged

@@ -32,13 +32,17 @@ pub(super) const DRAIN_GRANTED: DrainResponse = DrainResponse { may_go: true, wh
 /// Serves health checks until the node belongs to a cluster. Returns `None` on shutdown.
 pub(super) async fn wait_for_membership(
     node: &NodeContext,
-    (api, peers): (&TcpListener, &TcpListener),
+    (api, peers): (Option<&TcpListener>, &TcpListener),
     requests: &mut mpsc::Receiver<AdminRequest>,
     stop: &CancellationToken,
 ) -> Result<Option<StartMode>, ServerError> {
     let (kind, stage) = (slot::kind(&node.config), node.stage.subscribe());
     let startup_api =
         StartupApi { kind, slot: Some(node.slot.clone()), stage, connections_max: node.budget.api };
+    let Some(api) = api else {
+        drop(node.admin_probes.send_replace(startup_api.probes()));
+        return Ok(wait_for_start_mode(node, peers, requests, stop).await);
+    };
     let server_task = startup_api.serve(api, &node.certificate, &node.config.api_proxies)?;
     let start_mode = wait_for_start_mode(node, peers, requests, stop).await;
     server_task.shutdown().await;
@@ -53,13 +57,19 @@ async fn wait_for_start_mode(
     requests: &mut mpsc::Receiver<AdminRequest>,
     stop: &CancellationToken,
 ) -> Option<StartMode> {
-    let Config { file, api, peers: own, bootstrap, .. } = &node.config;
-    if bootstrap.is_none() && node.replaced_membership.is_none() {
-        info!(
-            api = %api.listen, peers = %own.listen,
-            "this node belongs to no cluster yet: `strongroom init --operator-key FILE --config \
-             {0}` creates one, `strongroom join --config {0}` joins one", file.display()
-        );
+    let Config { file, api, peers: own, .. } = &node.config;
+    if !node.config.is_unattended() && node.replaced_membership.is_none() {
+        match api {
+            Some(api) => info!(
+                api = %api.listen, peers = %own.listen,
+                "this node belongs to no cluster yet: `strongroom init --operator-key FILE --config \
+                 {0}` creates one, `strongroom join --config {0}` joins one", file.display()
+            ),
+            None => info!(
+                "this arbiter belongs to no cluster yet: `strongroom join --config {}` joins one",
+                file.display()
+            ),
+        }
     }
     let (mut prepared, mut next) = (None, None);
     let automatic = bootstrap_or_join(node, peers);
@@ -88,6 +98,11 @@ async fn wait_for_start_mode(
                     "[bootstrap] is configured: this node creates or joins a cluster \
                      automatically",
                 );
+            }
+            request @ (AdminRequest::Prepare(_) | AdminRequest::Bootstrap(..))
+                if node.config.is_arbiter() || node.config.join.is_some() =>
+            {
+                request.reject("an arbiter, or a node with [join], can only join a cluster");
             }
             AdminRequest::Prepare(reply) => {
                 let result = cluster_service::prepare(

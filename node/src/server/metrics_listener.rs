@@ -1,18 +1,21 @@
 //! Serves `/metrics` over plain HTTP on the admin port, intended for loopback or a monitoring
-//! network.
+//! network. An arbiter has no API port, so it also serves its health checks here.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use axum::Router;
+use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
+use axum::{Json, Router};
+use cluster_service::NodeCondition;
 use connection_limiter::{ConnectionLimiter, ConnectionPermit};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::failure::ServerError;
@@ -24,7 +27,14 @@ const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 const HEAD_BYTES_MAX: usize = 16 << 10;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-pub(super) fn serve(address: SocketAddr, connections_max: usize) -> Result<(), ServerError> {
+/// Sets the health checks that the admin port serves in addition to its own routes.
+pub(super) type AdminProbes = watch::Sender<Router>;
+
+pub(super) fn serve(
+    address: SocketAddr,
+    connections_max: usize,
+) -> Result<AdminProbes, ServerError> {
+    let (sender, probes) = watch::channel(Router::new());
     let listener = listeners::bind("admin", address)?;
     let router =
         Router::new().route("/metrics", get(page)).route("/v1/sys/live", get(StatusCode::OK));
@@ -33,10 +43,11 @@ pub(super) fn serve(address: SocketAddr, connections_max: usize) -> Result<(), S
         loop {
             match connection_limiter::accept(&listener).await {
                 Ok((stream, from)) => {
+                    let router = router.clone().merge(probes.borrow().clone());
                     tokio::spawn(serve_connection(
                         stream,
                         limiter.admit(from.ip().into()).await,
-                        router.clone(),
+                        router,
                     ));
                 }
                 Err(error) => {
@@ -46,7 +57,28 @@ pub(super) fn serve(address: SocketAddr, connections_max: usize) -> Result<(), S
             }
         }
     });
-    Ok(())
+    Ok(sender)
+}
+
+/// Returns the health checks of an arbiter that has joined its cluster.
+pub(super) fn member_probes(condition: NodeCondition) -> Router {
+    let status = |is_ok| if is_ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    let ready = move |State(node): State<NodeCondition>| async move {
+        let ready = node.is_ready();
+        (status(ready), Json(wire::Ready { ready }))
+    };
+    let settled = move |State(node): State<NodeCondition>| async move {
+        let settled = node.is_settled();
+        (status(settled), Json(wire::Settled { settled }))
+    };
+    let health = move |State(node): State<NodeCondition>| async move {
+        (status(node.is_ready()), Json(api::health_response(node.health())))
+    };
+    Router::new()
+        .route("/v1/sys/ready", get(ready))
+        .route("/v1/sys/settled", get(settled))
+        .route("/v1/sys/health", get(health))
+        .with_state(condition)
 }
 
 /// Serves one connection without keep-alive or concurrent streams, because this endpoint is

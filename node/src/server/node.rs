@@ -12,6 +12,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::bootstrap_files::{self, BootstrapFileError};
 use super::descriptors::DescriptorBudget;
+use super::metrics_listener::AdminProbes;
 use crate::admin::{AdminError, BootstrapResponse, LifecycleState};
 use crate::config::Config;
 use crate::data_dir::{DataDir, LocalMembership};
@@ -34,6 +35,7 @@ pub(super) struct NodeContext {
     /// The expected members, from the `[bootstrap]` section.
     pub(super) expected: watch::Receiver<ExpectedMembers>,
     pub(super) budget: DescriptorBudget,
+    pub(super) admin_probes: AdminProbes,
 }
 
 /// How the node enters its cluster: by resuming, bootstrapping or joining.
@@ -57,7 +59,7 @@ impl NodeContext {
     pub(super) fn joining_node(&self, replace: bool) -> JoiningNode {
         JoiningNode {
             name: self.config.name.clone(),
-            api_address: self.config.api.advertise.clone(),
+            api_address: self.config.api_address(),
             peer_address: self.config.peers.advertise.clone(),
             zone: self.config.zone.clone(),
             format_max: self.config.format_max,

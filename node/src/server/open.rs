@@ -26,7 +26,8 @@ pub(super) struct OpenedNode {
     pub(super) node: NodeContext,
     /// The stored membership, if the node is already a member.
     pub(super) local: Option<LocalMembership>,
-    pub(super) api: TcpListener,
+    /// `None` on an arbiter.
+    pub(super) api: Option<TcpListener>,
     pub(super) peers: TcpListener,
     pub(super) optional: OptionalListeners,
     /// Incoming requests from the admin socket.
@@ -47,37 +48,45 @@ pub(super) async fn open(
     stop: &CancellationToken,
 ) -> Result<Option<OpenedNode>, ServerError> {
     let budget = DescriptorBudget::claim()?;
-    let api = listeners::bind("api", config.api.listen)?;
-    let peers = listeners::bind("peers", config.peers.listen)?;
+
     let bind = |section, address: Option<_>| match address {
         Some(address) => listeners::bind(section, address).map(Some),
         None => Ok(None),
     };
+    let api = bind("api", config.api.as_ref().map(|api| api.listen))?;
+    let peers = listeners::bind("peers", config.peers.listen)?;
     let optional = OptionalListeners {
         aws: bind("aws", config.aws.as_ref().map(|it| it.listen))?,
         kmip: bind("kmip", config.kmip.as_ref().map(|it| it.listener.listen))?,
         vault: bind("vault", config.vault.as_ref().map(|it| it.listener.listen))?,
         plain_console: bind("console", config.console.plain_listen)?,
     };
-    metrics_listener::serve(config.admin_listen, budget.metrics)?;
+    let admin_probes = metrics_listener::serve(config.admin_listen, budget.metrics)?;
     let dir = DataDir::lock(&config.data_dir)?;
     dir.clear_unfinished()?;
     let local = dir.read(&config.name)?;
     if local.is_none() && dir.has_replica() {
         return Err(ServerError::NoNodeFile(config.data_dir));
     }
+    let own =
+        local.as_ref().and_then(|local| local.seeds.iter().find(|seed| seed.node == local.node));
+    if let Some(own) = own.filter(|own| own.is_arbiter() != config.is_arbiter()) {
+        return Err(ServerError::RoleChanged { is_arbiter: own.is_arbiter() });
+    }
     let warnings = Warnings::default();
     warnings.report(WarningKind::OpenFiles, budget.check_recommended());
     let certificate = match &config.tls {
         Some(files) => certificate::load_and_watch(files, &warnings)?,
-        None => ApiCertificate::self_signed(host(&config.api.advertise))?,
+        None => ApiCertificate::self_signed(host(
+            &config.api.as_ref().unwrap_or(&config.peers).advertise,
+        ))?,
     };
     let (request_sender, mut requests) = mpsc::channel(4);
     let startup = StartupContext {
         config: &config,
         dir: &dir,
         local: local.as_ref(),
-        api: &api,
+        api: api.as_ref(),
         connections_max: budget.api,
         certificate: &certificate,
         request_sender: &request_sender,
@@ -86,7 +95,9 @@ pub(super) async fn open(
         return Ok(None);
     };
 
-    let fingerprint = fingerprint(&keys.enrolment_spki, &keys.identity_spki);
+    // An arbiter's statement has no enrolment key.
+    let enrolment = if config.is_arbiter() { &[] } else { &keys.enrolment_spki[..] };
+    let fingerprint = fingerprint(enrolment, &keys.identity_spki);
     let token = slot.info();
     info!(
         name = %config.name, %fingerprint, slot = token.kind, serial = token.serial,
@@ -108,7 +119,7 @@ pub(super) async fn open(
     };
     let (stage, stage_receiver) =
         watch::channel(initial_state(&config, local.as_ref(), lost.as_ref()));
-    let (name, unattended) = (config.name.clone(), config.bootstrap.is_some());
+    let (name, unattended) = (config.name.clone(), config.is_unattended());
     let admin = AdminState {
         name,
         fingerprint,
@@ -139,6 +150,7 @@ pub(super) async fn open(
         warnings,
         expected,
         budget,
+        admin_probes,
     };
     Ok(Some(OpenedNode { node, local, api, peers, optional, requests }))
 }
@@ -159,7 +171,7 @@ fn initial_state(
     // Only an empty node that waits for a manual `init` or `join` starts out "settled", which lets
     // a rolling deployment move on to the next node. A node with `[bootstrap]` must first contact
     // its peers.
-    let settled = local.is_none() && lost.is_none() && config.bootstrap.is_none();
+    let settled = local.is_none() && lost.is_none() && !config.is_unattended();
     LifecycleState { phase, note, settled, ..LifecycleState::default() }
 }
 

@@ -95,6 +95,11 @@ impl PeerRouter {
     ) -> Result<Bytes, PeerRejection> {
         match (channel, from) {
             (Channel::Forward, PeerCaller::Member(node)) => match request.first() {
+                Some(&(REQUEST_PREFIX | AUDIT_RECORDS_PREFIX | LEGACY_REQUEST_PREFIX))
+                    if self.handlers()?.members.involves_arbiter(NodeId(node)) =>
+                {
+                    Err(PeerRejection::Denied("an arbiter takes no part in client requests".into()))
+                }
                 Some(&REQUEST_PREFIX) => Ok(gateway::serve_forwarded(
                     &self.handlers()?.services,
                     NodeId(node),
@@ -192,6 +197,11 @@ impl Forwarder for PeerForwarder {
         deadline: Instant,
     ) -> BoxFuture<'_, Result<Bytes, ForwardError>> {
         Box::pin(async move {
+            // Every client request leaves the node here. While an arbiter leads, the dispatcher
+            // therefore holds the request as it does during an election.
+            if self.addresses.is_arbiter(to) {
+                return Err(ForwardError::NotSent);
+            }
             let Some(address) = raft_store::AddressBook::peer_address(&*self.addresses, to) else {
                 return Err(ForwardError::NotSent);
             };

@@ -66,9 +66,10 @@ pub(super) fn serve(
             options(node, &config.listener),
         ));
     }
-    if let Some((listener, config)) = vault.zip(node.config.vault.as_ref()) {
-        let port_offset =
-            i32::from(config.listener.listen.port()) - i32::from(node.config.api.listen.port());
+    if let Some((listener, config)) = vault.zip(node.config.vault.as_ref())
+        && let Some(api) = &node.config.api
+    {
+        let port_offset = i32::from(config.listener.listen.port()) - i32::from(api.listen.port());
         let router = vault_api::router(
             gateway.clone(),
             VaultOptions { mounts: config.mounts.clone(), port_offset },

@@ -20,7 +20,7 @@ use super::failure::ServerError;
 use super::listeners::ListenerTask;
 use super::node::NodeContext;
 use super::open::OptionalListeners;
-use super::{admin_requests, certificate, protocols, seeds, stage};
+use super::{admin_requests, certificate, metrics_listener, protocols, seeds, stage};
 use crate::admin::AdminRequest;
 use crate::commands::Sysexits;
 use crate::config::BackupConfig;
@@ -44,9 +44,8 @@ pub(super) enum StopReason {
 
 /// The listeners and background tasks of a serving member.
 pub(super) struct RunningTasks {
-    pub(super) api: ListenerTask,
-    /// The listeners of the optional protocols.
-    pub(super) protocols: Vec<ListenerTask>,
+    /// The listeners of the API and of the optional protocols.
+    pub(super) listeners: Vec<ListenerTask>,
     pub(super) tasks: JoinSet<()>,
     pub(super) tasks_stop: CancellationToken,
     pub(super) cluster_tasks: Vec<JoinHandle<()>>,
@@ -57,7 +56,7 @@ pub(super) struct RunningTasks {
 pub(super) fn serve(
     node: &NodeContext,
     member: &AssembledNode,
-    api: TcpListener,
+    api: Option<TcpListener>,
     OptionalListeners { aws, kmip, vault, plain_console }: OptionalListeners,
 ) -> Result<RunningTasks, ServerError> {
     let AssembledNode { local_membership: local, roster, keys, cluster, gateway, router, .. } =
@@ -70,19 +69,12 @@ pub(super) fn serve(
     let until_stopped = |task: BoxFuture<'static, ()>| {
         tasks_stop.clone().run_until_cancelled_owned(task).map(drop).boxed()
     };
-    tasks.spawn(until_stopped(keys.clone().run_maintenance().boxed()));
-    tasks.spawn(until_stopped(member.access.clone().run_background_tasks().boxed()));
     let warnings = node.warnings.clone();
     let warn = move |problem: Option<&str>| {
         warnings.report(cluster_service::WarningKind::Audit, problem.map_or(Ok(()), Err));
     };
     let audit_tasks = member.audit.clone().run_background_tasks(Box::new(warn));
     tasks.spawn(until_stopped(audit_tasks.boxed()));
-    if node.config.tls.is_none() {
-        let (certificates, stop) = (cluster.certificates.clone(), tasks_stop.clone());
-        let (files, certificate) = (node.dir.certificate(), node.certificate.clone());
-        tasks.spawn(certificate::install_issued(certificates, files, certificate, stop).boxed());
-    }
     let (roster, dir) = (Arc::clone(roster), Arc::clone(&node.dir));
     tasks.spawn(
         seeds::sync_node_file(cluster.clone(), roster, dir, local.clone(), tasks_stop.clone())
@@ -98,13 +90,33 @@ pub(super) fn serve(
         .boxed(),
     );
 
-    let protocols = protocols::serve(node, gateway, aws, kmip, vault)?;
+    let Some(api) = api else {
+        let probes = metrics_listener::member_probes(cluster.condition.clone());
+        drop(node.admin_probes.send_replace(probes));
+        info!(node = %local.node, cluster = %local.cluster, "serving as an arbiter");
+        let listeners = Vec::new();
+        return Ok(RunningTasks {
+            listeners,
+            tasks,
+            tasks_stop,
+            cluster_tasks,
+            cluster_tasks_stop,
+        });
+    };
+    tasks.spawn(until_stopped(keys.clone().run_maintenance().boxed()));
+    tasks.spawn(until_stopped(member.access.clone().run_background_tasks().boxed()));
+    if node.config.tls.is_none() {
+        let (certificates, stop) = (cluster.certificates.clone(), tasks_stop.clone());
+        let (files, certificate) = (node.dir.certificate(), node.certificate.clone());
+        tasks.spawn(certificate::install_issued(certificates, files, certificate, stop).boxed());
+    }
+    let mut listeners = protocols::serve(node, gateway, aws, kmip, vault)?;
     let (stop, requests) = (CancellationToken::new(), gateway.dispatcher().clone());
     let tls = node.certificate.server_config(move || requests.wants_certificates())?;
     let stopped = stop.clone().cancelled_owned();
     let options = ServeOptions {
         idle_timeout: node.config.api_idle_timeout,
-        connections_max: node.budget.api - protocols.len() * protocols::connections_max(node),
+        connections_max: node.budget.api - listeners.len() * protocols::connections_max(node),
         ..node.config.api_proxies.serve_options()
     };
     let protocol = web_console::WithSessionCookies(RestProtocol { gateway: Some(gateway.clone()) });
@@ -120,9 +132,9 @@ pub(super) fn serve(
     let server = Arc::new(HttpServer::new(router, protocol, &options));
     let server_task =
         gateway::listener::serve(api, tls, server, Arc::new(gateway.clone()), stopped, options);
-    let api = ListenerTask { stop, task: tokio::spawn(server_task.boxed()) };
+    listeners.push(ListenerTask { stop, task: tokio::spawn(server_task.boxed()) });
     info!(node = %local.node, cluster = %local.cluster, "serving");
-    Ok(RunningTasks { api, protocols, tasks, tasks_stop, cluster_tasks, cluster_tasks_stop })
+    Ok(RunningTasks { listeners, tasks, tasks_stop, cluster_tasks, cluster_tasks_stop })
 }
 
 fn options(node: &NodeContext) -> cluster_service::TaskOptions {
@@ -152,7 +164,7 @@ pub(super) async fn wait_for_stop(
 ) -> Result<StopReason, ServerError> {
     Ok(tokio::select! {
         () = stop.cancelled() => StopReason::Requested,
-        () = admin_requests::handle_requests(requests, &node.slot, replica, cluster, gateway.dispatcher()) => StopReason::Replaced,
+        () = admin_requests::handle_requests(requests, node, replica, cluster, gateway.dispatcher()) => StopReason::Replaced,
         removal = cluster.removal_detector.wait() => match removal {
             RejoinReason::Removed => StopReason::Removed,
             RejoinReason::BootstrapFailed => StopReason::BootstrapAbandoned,

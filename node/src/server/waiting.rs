@@ -65,12 +65,15 @@ impl StartupApi {
     }
 
     fn router(self) -> Router {
+        let fallback = Router::new().fallback(no_leader).with_state(self.clone());
+        self.probes().route("/v1/sys/live", get(StatusCode::OK)).merge(fallback)
+    }
+
+    pub(super) fn probes(self) -> Router {
         Router::new()
-            .route("/v1/sys/live", get(StatusCode::OK))
             .route("/v1/sys/ready", get(StatusCode::SERVICE_UNAVAILABLE))
             .route("/v1/sys/settled", get(settled))
             .route("/v1/sys/health", get(health))
-            .fallback(no_leader)
             .with_state(self)
     }
 }

@@ -41,6 +41,11 @@ pub(crate) fn resolve(
             return Err(OpenError::PinFile { path: configured.into(), reason: reason.into() });
         }
         generate(generated_file)?;
+        tracing::warn!(
+            file = %generated_file.display(),
+            "no PIN is configured: the node generated one and stored it next to its token. Anyone \
+             with access to this volume has every key"
+        );
     }
     Ok(TokenPin { pin: read_pin(generated_file)?, is_generated: true })
 }
@@ -84,7 +89,7 @@ fn switch_to_configured(
     })
 }
 
-fn generate(generated_file: &Path) -> Result<(), OpenError> {
+pub(super) fn generate(generated_file: &Path) -> Result<(), OpenError> {
     let failed = |reason: String| OpenError::PinFile { path: generated_file.into(), reason };
     let pin = SecretBytes::random(24).map_err(|error| failed(error.to_string()))?;
     let text = pin.expose(|bytes| zeroize::Zeroizing::new(hex::encode(bytes)));
@@ -94,13 +99,7 @@ fn generate(generated_file: &Path) -> Result<(), OpenError> {
     let written = secret_file::write(&temp_path, text.as_bytes())
         .and_then(|()| fs::File::open(&temp_path)?.sync_all())
         .and_then(|()| fs::rename(&temp_path, generated_file));
-    written.map_err(|error| failed(error.to_string()))?;
-    tracing::warn!(
-        file = %generated_file.display(),
-        "no PIN is configured: the node generated one and stored it next to its token. Anyone \
-         with access to this volume has every key"
-    );
-    Ok(())
+    written.map_err(|error| failed(error.to_string()))
 }
 
 #[cfg(test)]

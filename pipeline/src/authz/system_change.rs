@@ -50,7 +50,7 @@ system_changes! {
     // New key versions after an HSM was lost or the cluster was restored.
     RotateExposed, RotateSucceeded,
     // Nodes that join, change their address, or are removed by scaling down.
-    RequestJoin, ApplyToJoin, AdmitGranted, MoveMember, SetStanding,
+    RequestJoin, ApplyToJoin, AdmitGranted, MoveMember, SetStanding, RecordStandbyProgress,
     // Changes with which a cluster bootstraps itself automatically, and later transfers control to
     // its human operators.
     ClaimFirstToken, ReplaceFirstToken, RotateOperators, CreateJoinToken, GrantJoins,

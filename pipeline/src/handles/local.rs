@@ -164,10 +164,10 @@ impl LocalState {
         self.leader() == Some(self.node_id())
     }
 
-    /// The address of a member's public API.
+    /// The address of a member's public API. An arbiter has none.
     pub fn api_address(&self, node: NodeId) -> Option<String> {
         let member = self.0.replica.read(|view| view::member(view, node)).ok().flatten();
-        member.map(|member| member.api_address)
+        member.filter(|member| !member.is_arbiter()).map(|member| member.api_address)
     }
 }
 

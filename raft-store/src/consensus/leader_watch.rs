@@ -13,6 +13,7 @@ use crate::consensus::leader_contact::LeaderContact;
 use crate::consensus::raft::Raft;
 use crate::disk_budget::DiskBudget;
 use crate::fatal::FatalSignal;
+use crate::metrics::RAFT_LEADER_CONTACT;
 
 /// The term and its leader, if one is known.
 pub(crate) type CurrentLeader = Option<(u64, NodeId)>;
@@ -61,6 +62,7 @@ impl LeaderWatch {
                 }
                 break;
             }
+            RAFT_LEADER_CONTACT.set(live_leader.is_some());
             if live_leader.is_some() {
                 self.contact.record_leader();
             }

@@ -41,9 +41,10 @@ use crate::storage::files::FileReader;
 use crate::storage::files::run_blocking;
 use crate::types::{TypeConfig, Vote};
 
-/// The minimum timeout for an `AppendEntries` RPC that carries entries. openraft's own timeout is
-/// one heartbeat interval, so RPCs to a follower with a slow disk would time out and be resent
-/// forever. A dead follower is detected by its broken connection instead.
+/// The minimum timeout for an `AppendEntries` RPC that carries entries or goes to a standby.
+/// openraft's own timeout is one heartbeat interval, so RPCs to a distant standby or a follower
+/// with a slow disk would time out and be resent forever. A dead follower is detected by its broken
+/// connection instead.
 const APPEND_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 pub(crate) const SNAPSHOT_TIMEOUTS: UploadTimeouts = UploadTimeouts {
@@ -226,7 +227,8 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
             let description = AnyError::error("these entries are about to be purged");
             return Err(NetworkError::new(&description).into());
         }
-        let time_limit = if request.entries.is_empty() {
+        let is_standby = || self.network.addresses.is_standby(NodeId(self.target));
+        let time_limit = if request.entries.is_empty() && !is_standby() {
             option.hard_ttl()
         } else {
             option.hard_ttl().max(APPEND_TIMEOUT_MIN)

@@ -1,4 +1,4 @@
-//! Raft membership changes: adding, promoting and removing nodes.
+//! Raft membership changes: adding, promoting, demoting and removing nodes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -53,6 +53,15 @@ impl Replica {
         Box::pin(async move {
             self.change(ChangeMembers::AddVoterIds(BTreeSet::from([node.0])), true, deadline).await
         })
+    }
+
+    /// Makes a voter a learner.
+    pub fn demote(
+        &self,
+        node: NodeId,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<u64, MembershipError>> {
+        Box::pin(self.change(ChangeMembers::RemoveVoters(BTreeSet::from([node.0])), true, deadline))
     }
 
     /// Makes these nodes the voters, through a joint configuration. Other voters become learners.

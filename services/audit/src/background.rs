@@ -90,16 +90,20 @@ impl AuditService {
             let deliveries = async {
                 tokio::join!(self.run_sinks(&sink_positions), positions, self.run_witnesses())
             };
-            tokio::join!(
-                tags,
-                checkpoints,
-                cosignatures,
-                backfill,
-                retention,
-                counts,
-                self.build_summaries(),
-                deliveries
-            );
+            // An arbiter only keeps a copy of the log. It has no keys, callers or sinks.
+            let serving = async {
+                if !self.local.node().is_arbiter() {
+                    tokio::join!(
+                        tags,
+                        checkpoints,
+                        cosignatures,
+                        counts,
+                        self.build_summaries(),
+                        deliveries
+                    );
+                }
+            };
+            tokio::join!(backfill, retention, serving);
         })
     }
 

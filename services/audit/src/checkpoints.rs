@@ -79,7 +79,10 @@ impl AuditService {
         self.system.commit(SealHead { signed: None, offer: true }, commit_deadline()).await?;
         let (log, index) = (self.log()?.0, self.replica.status().applied_index);
         let (size, text) = proposed_checkpoint(&log)?;
-        let mut replies = self.call_all_peers(&AuditPeerRequest::Cosign { index }).await?;
+        let cosigners =
+            self.read(|view| view::cosigners(view))?.into_iter().map(|member| member.node);
+        let others = cosigners.filter(|node| *node != self.local.node_id()).collect();
+        let mut replies = self.call_peers(others, &AuditPeerRequest::Cosign { index }).await;
         replies.push((self.local.node_id(), self.cosign(index).await.ok()));
         let mut members = BTreeMap::new();
         for (node, reply) in replies {

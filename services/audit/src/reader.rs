@@ -293,9 +293,8 @@ impl AuditReader {
                 .map(|it| Bytes64([&it.by[..], &it.bytes].concat()))
                 .collect(),
         };
-        let (members, links) = self
-            .service
-            .read(|view| Ok((view::present_members(view)?, view::operators_links(view)?)))?;
+        let (members, links) =
+            self.service.read(|view| Ok((view::cosigners(view)?, view::operators_links(view)?)))?;
         Ok(AuditSigners {
             members: members.into_iter().map(|it| signed(it.statement, it.signatures)).collect(),
             operators: links.into_iter().map(|it| signed(it.statement, it.signatures)).collect(),

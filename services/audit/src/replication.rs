@@ -36,7 +36,8 @@ impl AuditService {
 
     pub(crate) async fn reports(&self) -> Result<MemberReports, Error> {
         let mut all = vec![(self.local.node_id(), Some(self.report().await?))];
-        for (node, reply) in self.call_all_peers(&AuditPeerRequest::Report).await? {
+        for (node, reply) in self.call_peers(self.other_members()?, &AuditPeerRequest::Report).await
+        {
             all.push((
                 node,
                 if let Some(AuditPeerResponse::Report(report)) = reply {

@@ -205,12 +205,13 @@ impl AuditService {
         trust::decode(&reply.ok()?).ok()
     }
 
-    pub(crate) async fn call_all_peers(
+    pub(crate) async fn call_peers(
         &self,
+        nodes: Vec<NodeId>,
         message: &AuditPeerRequest,
-    ) -> Result<Vec<(NodeId, Option<AuditPeerResponse>)>, Error> {
+    ) -> Vec<(NodeId, Option<AuditPeerResponse>)> {
         let call = |node| async move { (node, self.call_peer(node, message).await) };
-        Ok(join_all(self.other_members()?.into_iter().map(call)).await)
+        join_all(nodes.into_iter().map(call)).await
     }
 }
 

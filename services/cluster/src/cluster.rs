@@ -21,7 +21,7 @@ use crate::kek::{
     BulkRotator, DamagedVersions, EpochGenerator, KekService, Reconciler, Rewrapper, StateObserver,
     WrapRateLimiter,
 };
-use crate::leadership::{FitnessMonitor, Leadership, LogClock};
+use crate::leadership::{FitnessMonitor, Leadership, LogClock, PreferredZone, run_as_arbiter};
 use crate::membership::drain::DrainCoordinator;
 use crate::membership::joining::{
     AdmissionHandler, JoinApprovals, JoinHandler, JoinTokens, ReplacementChecker, UnwrapChallenges,
@@ -29,6 +29,7 @@ use crate::membership::joining::{
 use crate::membership::members::MemberService;
 use crate::membership::operators::OperatorRotation;
 use crate::membership::roster::Roster;
+use crate::metrics::ARBITER;
 use crate::peer::client::PeerClient;
 use crate::peer::discovery::AddressDiscovery;
 use crate::peer::handler::PeerHandler;
@@ -44,6 +45,7 @@ use crate::status::monitor::MemberMonitor;
 use crate::status::outage::OutageReporter;
 use crate::status::overview::StatusService;
 use crate::status::poller::StatusPoller;
+use crate::status::standbys::StandbyMonitor;
 use crate::token_cleanup::TokenSweeper;
 use crate::wake::ReconcilerWaker;
 
@@ -212,6 +214,7 @@ impl ClusterServices {
             verifier: Arc::default(),
         };
         let members = MemberService {
+            role_lock: Arc::default(),
             handles: handles.clone(),
             status_poller: status_poller.clone(),
             leadership: leadership.clone(),
@@ -241,6 +244,7 @@ impl ClusterServices {
         );
         let overview = StatusService {
             follow_ups: FollowUps::new(handles.clone()),
+            standbys: StandbyMonitor::new(handles.clone()),
             handles: handles.clone(),
             roster: roster.clone(),
             status_poller: status_poller.clone(),
@@ -251,6 +255,11 @@ impl ClusterServices {
             auto_admission: auto_admission.clone(),
         };
         let peer_handler = PeerHandler {
+            preferred_zone: PreferredZone {
+                leadership: leadership.clone(),
+                condition: condition.clone(),
+                peer_client: peer_client.clone(),
+            },
             handles: handles.clone(),
             condition: condition.clone(),
             reporter: reporter.clone(),
@@ -346,6 +355,26 @@ impl ClusterServices {
             unwrapper.clone(),
             self.peer_handler.discovery.clone(),
         );
+        let outages = OutageReporter {
+            handles: handles.clone(),
+            roster: self.background.roster.clone(),
+            status_poller: status_poller.clone(),
+            condition: self.condition.clone(),
+        };
+        let mut tasks = vec![
+            tokio::spawn(until_stopped(stop, reconciler.run())),
+            tokio::spawn(until_stopped(stop, self.condition.clone().warn_while_fenced())),
+            tokio::spawn(until_stopped(stop, introducer.run())),
+            tokio::spawn(until_stopped(stop, outages.run())),
+        ];
+        let is_arbiter = handles.local.node().is_arbiter();
+        ARBITER.set(is_arbiter);
+        if is_arbiter {
+            // Give the other voters one more election to find a leader among themselves.
+            let arbiter = run_as_arbiter(self.leadership.clone(), options.election_max);
+            tasks.push(tokio::spawn(until_stopped(stop, arbiter)));
+            return tasks;
+        }
         let fitness = FitnessMonitor::new(
             handles.clone(),
             unwrapper,
@@ -365,37 +394,31 @@ impl ClusterServices {
         let log_clock = LogClock::new(handles.clone(), peer_client.clone(), leadership, warnings);
         let monitor = MemberMonitor {
             handles: handles.clone(),
-            status_poller: status_poller.clone(),
-            round_trips,
-        };
-        let outages = OutageReporter {
-            handles: handles.clone(),
-            roster: self.background.roster.clone(),
             status_poller,
-            condition: self.condition.clone(),
+            round_trips,
+            standbys: self.overview.standbys.clone(),
         };
         let token_sweeper = TokenSweeper::new(handles);
-        let mut tasks = vec![
-            tokio::spawn(until_stopped(stop, reconciler.run())),
+        tasks.extend([
             tokio::spawn(until_stopped(stop, self.overview.follow_ups.clone().publish_metric())),
             tokio::spawn(until_stopped(stop, fitness.run())),
             tokio::spawn(until_stopped(stop, log_clock.run())),
-            tokio::spawn(until_stopped(stop, self.condition.clone().warn_while_fenced())),
+            tokio::spawn(until_stopped(stop, self.peer_handler.preferred_zone.clone().run())),
             tokio::spawn(until_stopped(
                 stop,
                 self.background.name_validator.clone().wait_for_allowlist(),
             )),
             tokio::spawn(until_stopped(stop, token_sweeper.run())),
-            tokio::spawn(until_stopped(stop, introducer.run())),
             tokio::spawn(until_stopped(stop, self.background.formats.clone().watch())),
             tokio::spawn(until_stopped(stop, self.authorities.clone().run())),
             tokio::spawn(until_stopped(stop, self.background.scheduled.clone().run())),
             tokio::spawn(until_stopped(stop, self.background.scheduled.clone().watch_folder())),
+            tokio::spawn(until_stopped(stop, self.background.scheduled.clone().publish_newest())),
             tokio::spawn(until_stopped(stop, self.background.scaling.clone().run())),
             tokio::spawn(until_stopped(stop, monitor.run())),
-            tokio::spawn(until_stopped(stop, outages.run())),
+            tokio::spawn(until_stopped(stop, self.overview.standbys.clone().run())),
             tokio::spawn(until_stopped(stop, self.takeover.clone().claim_first_token())),
-        ];
+        ]);
         if let Some(certificate) = &options.certificate {
             self.certificates.check_initial_certificate(certificate.current_pem.as_deref());
             let renew = self.certificates.clone().renew(certificate.clone());

@@ -1,16 +1,20 @@
 //! Leadership transfer and the choice of the next leader.
 
+mod arbiter;
 mod clock_skew;
 mod fitness;
 mod log_clock;
+mod preferred_zone;
 
+pub(crate) use arbiter::run_as_arbiter;
 pub(crate) use fitness::FitnessMonitor;
 pub(crate) use log_clock::LogClock;
+pub(crate) use preferred_zone::PreferredZone;
 
 use std::time::Duration;
 
 use model::{MembershipState, view};
-use model_types::NodeId;
+use model_types::{MemberRole, NodeId};
 use pipeline::{AuthorizationContext, ChangeCluster, Error, ReadResponse, RequestContext};
 use raft_store::TransferError;
 use tokio::sync::watch;
@@ -56,7 +60,7 @@ impl Leadership {
     ) -> Result<ReadResponse<NodeId>, Error> {
         let find = |view: &AuthorizationContext<'_>| match to {
             Some(node) => view::member(view, node)?
-                .map(|member| Some(member.standing))
+                .map(Some)
                 .ok_or_else(|| Error::NotFound(format!("node {node}").into())),
             None => Ok(None),
         };
@@ -70,7 +74,14 @@ impl Leadership {
             }
             Some(node) => {
                 let status = self.status_poller.statuses().await.remove(&node);
-                if let Some(reason) = unfit_reason(reported.value, status) {
+                let reason = match &reported.value {
+                    Some(member) if member.is_arbiter() => Some("it is an arbiter".into()),
+                    Some(member) if member.is_standby() => {
+                        Some("it does not vote: promote it first".into())
+                    }
+                    member => unfit_reason(member.as_ref().map(|member| member.standing), status),
+                };
+                if let Some(reason) = reason {
                     return Err(Error::WrongState(
                         format!("node {node} cannot lead: {reason}").into(),
                     ));
@@ -138,7 +149,7 @@ impl Leadership {
         }
     }
 
-    /// Returns the most up-to-date voter that reports itself fit to lead.
+    /// Returns the most suitable voter that reports itself fit to lead.
     pub(crate) async fn fit_successor(&self) -> Option<NodeId> {
         self.successor(|_, reported| reported.is_some_and(|reported| reported.fit)).await
     }
@@ -147,19 +158,57 @@ impl Leadership {
         &self,
         is_suitable: impl Fn(NodeId, Option<&NodeStatus>) -> bool,
     ) -> Option<NodeId> {
+        self.choose(self.candidates(), is_suitable).await
+    }
+
+    /// Polls the candidates, and returns the best of those that are suitable.
+    async fn choose(
+        &self,
+        candidates: Vec<Candidate>,
+        is_suitable: impl Fn(NodeId, Option<&NodeStatus>) -> bool,
+    ) -> Option<NodeId> {
+        let nodes = candidates.iter().map(|candidate| candidate.node).collect();
+        let statuses = self.status_poller.statuses_of(nodes).await;
+        let rank = |&Candidate { node, matched, is_preferred }: &Candidate| {
+            let is_fit = statuses.get(&node).is_some_and(|status| status.fit);
+            (is_fit, !self.clocks.is_skewed(node), is_preferred, matched, node)
+        };
+        candidates
+            .into_iter()
+            .filter(|candidate| is_suitable(candidate.node, statuses.get(&candidate.node)))
+            .max_by_key(rank)
+            .map(|candidate| candidate.node)
+    }
+
+    /// Returns the other voters that have caught up. An arbiter is never a candidate.
+    fn candidates(&self) -> Vec<Candidate> {
+        let local = &self.handles.local;
         let status = self.handles.replica.status();
         let matched = status.replication.unwrap_or_default();
-        let nodes = self.status_poller.statuses().await;
-        nodes
+        // A read error stops the replica anyway.
+        let members = local.read(|view| view::present_members(view)).unwrap_or_default();
+        let preferred_zone = local.read(|view| view::preferred_zone(view)).unwrap_or_default();
+        members
             .into_iter()
-            .filter(|(node, _)| *node != self.handles.local.node_id())
-            .filter(|(node, _)| status.voters.iter().all(|half| half.contains(node)))
-            .filter(|(node, reported)| is_suitable(*node, reported.as_ref().ok()))
-            .map(|(node, _)| (matched.get(&node).copied().unwrap_or(0), node))
-            .filter(|(matched, _)| is_caught_up(*matched, status.commit_index))
-            .max_by_key(|(matched, node)| (!self.clocks.is_skewed(*node), *matched, *node))
-            .map(|(_, node)| node)
+            .filter(|member| member.role == MemberRole::Voter && member.node != local.node_id())
+            .filter(|member| status.voters.iter().all(|half| half.contains(&member.node)))
+            .map(|member| Candidate {
+                node: member.node,
+                matched: matched.get(&member.node).copied().unwrap_or(0),
+                is_preferred: preferred_zone.is_some() && member.zone == preferred_zone,
+            })
+            .filter(|candidate| is_caught_up(candidate.matched, status.commit_index))
+            .collect()
     }
+}
+
+/// A voter to which the leadership could be transferred.
+struct Candidate {
+    node: NodeId,
+    /// The last log index that the voter has acknowledged in this term, or 0.
+    matched: u64,
+    /// Whether the voter is in the preferred zone.
+    is_preferred: bool,
 }
 
 /// Explains why a member should not lead and how to fix that. Returns `None` if it can lead.

@@ -54,7 +54,7 @@ pub use cluster::{ClusterServices, TaskOptions};
 pub use exposures::{ExposedVersion, ExposureService, ExposureView};
 pub use formats::{FormatSwitch, UpgradeBlocker};
 pub use handles::ClusterHandles;
-pub use kek::{KekService, KitSummary, OutgoingEpoch};
+pub use kek::{KekService, KitSummary, OutgoingEpoch, PendingEpoch};
 pub use leadership::Leadership;
 pub use membership::drain::DrainCoordinator;
 pub use membership::joining::{

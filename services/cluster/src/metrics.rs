@@ -22,12 +22,19 @@ telemetry::metrics! {
     MEMBER_UP: DynamicVec<Gauge> = "strongroom_member_up" by ["node"];
     /// Committed log entries that a node lacks. Only on the leader.
     MEMBER_LAG: DynamicVec<Gauge> = "strongroom_member_lag_entries" by ["node"];
+    /// The age of the oldest acknowledged change that a standby may lack, which is the possible data
+    /// loss. Only on the leader.
+    STANDBY_BEHIND: DynamicVec<Gauge> = "strongroom_standby_behind_seconds" by ["node"];
     /// The minimum round-trip time to a node over the last 30 seconds. Reported only by the leader.
     MEMBER_ROUND_TRIP: DynamicVec<Gauge> = "strongroom_member_round_trip_seconds" by ["node"];
     /// 1 while this node has a non-fatal problem with the setting, otherwise 0.
     WARNINGS: StaticVec<WarningKind, Gauge> = "strongroom_warnings";
     /// 1 on a leader that cannot use its HSM slot.
     CARETAKER: Gauge = "strongroom_caretaker";
+    /// 1 on an arbiter, otherwise 0.
+    ARBITER: Gauge = "strongroom_arbiter";
+    /// How often this arbiter had to lead until another voter had caught up.
+    ARBITER_TERMS: Counter = "strongroom_arbiter_terms_total";
 
     /// The active epoch of the KEK.
     KEK_EPOCH: Gauge = "strongroom_kek_epoch";
@@ -54,6 +61,9 @@ telemetry::metrics! {
 
     /// When this node last wrote and read back a scheduled backup, in Unix time; 0 if never.
     BACKUP_LAST_VERIFIED: Gauge = "strongroom_backup_last_verified_timestamp_seconds";
+    /// When any node last verified a scheduled backup, in Unix time; 0 if never. Only on nodes that
+    /// are configured to make backups.
+    BACKUP_NEWEST: Gauge = "strongroom_backup_newest_timestamp_seconds";
     /// How often the cluster makes a backup, on nodes that are configured to make them.
     BACKUP_INTERVAL: Gauge = "strongroom_backup_interval_seconds";
     /// Scheduled backups that failed on this node.

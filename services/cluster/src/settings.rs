@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use model::{
     AuditSettings, AuditSettingsPatch, KekPolicy, KekPolicyPatch, KeySettings, KeySettingsPatch,
-    PatchAuditSettings, PatchKekPolicy, PatchKeySettings, PatchMinting, PatchProtocolSettings,
-    PatchSafeguards, PatchServeOn, PatchSettings, ProtocolSettings, ProtocolSettingsPatch, Records,
-    SAFEGUARDS_FORMAT, SafeguardsPatch, view,
+    PatchAuditSettings, PatchKekPolicy, PatchKeySettings, PatchMinting, PatchPreferredZone,
+    PatchProtocolSettings, PatchSafeguards, PatchServeOn, PatchSettings, ProtocolSettings,
+    ProtocolSettingsPatch, Records, SAFEGUARDS_FORMAT, SafeguardsPatch, view,
 };
 use model_types::{Minting, ServeOn};
 use pipeline::{
@@ -51,6 +51,8 @@ pub struct ClusterSettings {
     pub serve_on: Option<ServeOn>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protocols: Option<ProtocolSettings>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preferred_zone: Option<String>,
 }
 
 /// A partial update of the cluster settings. Unset fields stay unchanged.
@@ -71,6 +73,9 @@ pub struct ClusterSettingsPatch {
     pub serve_on: Option<ServeOn>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protocols: Option<ProtocolSettingsPatch>,
+    /// An empty name clears the setting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preferred_zone: Option<String>,
 }
 
 impl SettingsService {
@@ -111,6 +116,7 @@ impl SettingsService {
             consent,
             serve_on,
             protocols,
+            preferred_zone,
         } = patch;
         // Authorize before taking the lock, so that an unauthorized caller cannot block other
         // updates.
@@ -164,13 +170,21 @@ impl SettingsService {
         let up_to_keys = |others| PatchKeySettings { others, keys: keys.unwrap_or_default() };
         let current = before.protocols.unwrap_or_default();
         let protocols = protocols.filter(|patch| current.patched(patch) != current);
-        let done = if let Some(protocols) = protocols {
+        let up_to_protocols = |others| {
             let serve_on = serve_on.or(before.serve_on).unwrap_or(ServeOn::Leader);
-            let others = PatchServeOn { others: up_to_keys(up_to_audit), minting, serve_on };
-            self.handles
-                .requests
-                .commit(context, permit, PatchProtocolSettings { others, protocols })
-                .await?
+            let others = PatchServeOn { others: up_to_keys(others), minting, serve_on };
+            PatchProtocolSettings { others, protocols: protocols.unwrap_or_default() }
+        };
+        let preferred_zone =
+            preferred_zone.or(before.preferred_zone.clone()).filter(|zone| !zone.is_empty());
+        let done = if preferred_zone != before.preferred_zone {
+            let change = PatchPreferredZone {
+                others: up_to_protocols(up_to_audit),
+                zone: preferred_zone.clone(),
+            };
+            self.handles.requests.commit(context, permit, change).await?
+        } else if protocols.is_some() {
+            self.handles.requests.commit(context, permit, up_to_protocols(up_to_audit)).await?
         } else if let Some(serve_on) = serve_on {
             let change = PatchServeOn { others: up_to_keys(up_to_audit), minting, serve_on };
             self.handles.requests.commit(context, permit, change).await?
@@ -203,6 +217,7 @@ impl SettingsService {
             minting: minting.or(before.minting),
             serve_on: serve_on.or(before.serve_on),
             protocols: Some(current.patched(&protocols.unwrap_or_default())),
+            preferred_zone,
         });
         Ok(ChangeResponse { revision: None, ..done })
     }
@@ -220,6 +235,7 @@ impl ClusterSettings {
             minting: Some(view::minting(records)?),
             serve_on: Some(view::serve_on(records)?),
             protocols: Some(view::protocol_settings(records)?),
+            preferred_zone: view::preferred_zone(records)?,
         })
     }
 }

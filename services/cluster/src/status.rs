@@ -7,3 +7,4 @@ pub(crate) mod monitor;
 pub(crate) mod outage;
 pub(crate) mod overview;
 pub(crate) mod poller;
+pub(crate) mod standbys;

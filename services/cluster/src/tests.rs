@@ -18,6 +18,7 @@ mod network;
 mod node;
 mod operators;
 mod peer_service;
+mod sites;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -122,10 +123,20 @@ impl TestCluster {
     }
 
     async fn admit_as(&mut self, name: &str, replace: bool) -> NodeId {
+        self.admit_with(name, MemberRole::Voter, |me| me.replace = replace).await
+    }
+
+    async fn admit_with(
+        &mut self,
+        name: &str,
+        role: MemberRole,
+        with: impl FnOnce(&mut JoiningNode),
+    ) -> NodeId {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (me, slot) = (joining_node(name, &listener), open_slot(self.dir.path(), name));
-        let me = JoiningNode { replace, ..me };
-        let text = self.join_token().await;
+        let slot = open_slot(self.dir.path(), name);
+        let mut me = joining_node(name, &listener);
+        with(&mut me);
+        let text = self.join_token_for(role).await;
         let used_token = text.clone();
         let addresses = self.addresses();
         let (pending_sender, mut pending) = watch::channel(None);
@@ -182,11 +193,15 @@ impl TestCluster {
     }
 
     async fn join_token(&self) -> String {
+        self.join_token_for(MemberRole::Voter).await
+    }
+
+    async fn join_token_for(&self, role: MemberRole) -> String {
         let new = NewJoinToken {
             name: None,
             name_pattern: Some("n*".into()),
             zone: None,
-            role: MemberRole::Voter,
+            role,
             uses: 1,
             ttl: Span::from_hours(1),
         };
@@ -226,7 +241,7 @@ impl TestCluster {
             )
             .await;
         assert_eq!(result.unwrap_err(), Error::TooFewSigners { expected: 1, found: 0 });
-        let signature = self.operator.sign(MEMBER, &bytes);
+        let signature = self.operator.sign(join.statement.signature_domain(), &bytes);
         self.leader()
             .approvals
             .approve(&mut self.request_context(Action::ApproveJoin), node, bytes, &signature)
@@ -404,7 +419,7 @@ impl TestCluster {
 
     async fn stop(self) {
         for node in self.nodes.into_values() {
-            node.stop().await;
+            Box::pin(node.stop()).await;
         }
     }
 }

@@ -219,7 +219,9 @@ impl Subscriber for KeyCache {
         if matches!(
             change,
             Change::Cluster(
-                ClusterChange::PatchServeOn(_) | ClusterChange::PatchProtocolSettings(_)
+                ClusterChange::PatchServeOn(_)
+                    | ClusterChange::PatchProtocolSettings(_)
+                    | ClusterChange::PatchPreferredZone(_)
             )
         ) {
             self.wipe();

@@ -75,7 +75,7 @@ fn cluster(status: wire::ClusterStatus) -> ReportCluster {
     ReportCluster {
         id: status.cluster_id,
         lineage_id: status.lineage_id,
-        hsms: status.nodes.into_iter().map(hsm).collect(),
+        hsms: status.nodes.into_iter().filter(|node| !node.arbiter).map(hsm).collect(),
         kek_epoch: status.kek.epoch,
         kek_made_at: status.kek.made_at,
         lost_hsms: status.exposures.into_iter().map(|it| it.name).collect(),

@@ -23,6 +23,7 @@ pub(crate) async fn rotate_kek(
     let total = status.map_or(0, |response| response.value.kek.total);
     Reply::from_change(changed, |epoch| {
         Reply::json(&wire::Kek {
+            pending: None,
             epoch: epoch.epoch.0,
             state: render::kek_state(epoch.state),
             copies: u32::try_from(epoch.acknowledged.len()).unwrap_or(u32::MAX),

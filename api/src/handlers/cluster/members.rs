@@ -1,8 +1,9 @@
 //! Handlers for cluster membership, join requests and leadership transfer.
 
 use gateway::requests::{
-    ApproveJoin, CordonNode, CreateJoinToken, GrantJoins, ListExposedVersions, ListJoinTokens,
-    ListJoins, RemoveNode, RevokeJoinToken, TransferLeader, UncordonNode,
+    ApproveJoin, CordonNode, CreateJoinToken, DemoteNode, GrantJoins, ListExposedVersions,
+    ListJoinTokens, ListJoins, PromoteNode, RemoveNode, RevokeJoinToken, TransferLeader,
+    UncordonNode,
 };
 use gateway::{Dispatcher, NewJoinToken, Services};
 use model::{Enrolment, Join, JoinStatus, JoinToken, Member, MembershipState};
@@ -22,6 +23,11 @@ pub(crate) const FORCE: Parameter = Parameter {
     name: "force",
     values: &["true", "false"],
     description: "`true` removes the node even if the cluster then cannot tolerate another failure",
+};
+
+pub(crate) const FORCE_ROLE: Parameter = Parameter {
+    description: "`true` changes the role even if that lowers the cluster's fault tolerance",
+    ..FORCE
 };
 
 pub(crate) const HSM_LOST: Parameter = Parameter {
@@ -135,6 +141,20 @@ pub(crate) async fn uncordon(dispatcher: Dispatcher<Services>, call: RestRequest
     member_reply(dispatcher.dispatch(&call.request, &UncordonNode { node }).await?)
 }
 
+pub(crate) async fn promote(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    call.no_body()?;
+    let force = call.parameter(FORCE_ROLE.name) == Some("true");
+    let node = call.node_id()?;
+    member_reply(dispatcher.dispatch(&call.request, &PromoteNode { node, force }).await?)
+}
+
+pub(crate) async fn demote(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    call.no_body()?;
+    let force = call.parameter(FORCE_ROLE.name) == Some("true");
+    let node = call.node_id()?;
+    member_reply(dispatcher.dispatch(&call.request, &DemoteNode { node, force }).await?)
+}
+
 pub(crate) async fn transfer_leader(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
@@ -189,7 +209,9 @@ fn join_response((join, enrolment): (Join, Option<Enrolment>)) -> wire::Join {
         statement: join.statement.to_bytes().into(),
         requested_at: render::time(join.requested_at),
         replaces: enrolment.as_ref().and_then(|known| known.replaces).map(|node| node.0),
-        proved_to: enrolment.map(|known| known.proved_to.0),
+        proved_to: enrolment
+            .filter(|_| !join.statement.is_arbiter())
+            .map(|known| known.proved_to.0),
     }
 }
 
@@ -197,6 +219,9 @@ fn member_reply(changed: ChangeResponse<Member>) -> HandlerResult {
     Reply::from_change(changed, |member| {
         Reply::json(&wire::NodeStatus {
             id: member.node.0,
+            arbiter: member.is_arbiter(),
+            standby: member.is_standby(),
+            behind_seconds: None,
             name: member.name,
             address: member.api_address,
             zone: member.zone,

@@ -9,7 +9,7 @@ use model::{
     SafeguardsPatch, Settings, SettingsPatch,
 };
 use model_types::host::{CERTIFICATE_NAMES_MAX, canonical};
-use model_types::{Namespace, Span};
+use model_types::{Namespace, NodeName, Span};
 use wire::{Bytes64, Extended, Patch, ServeOn};
 
 use crate::parse::request::RestRequest;
@@ -41,6 +41,7 @@ fn to_response(
         minting,
         serve_on,
         protocols,
+        preferred_zone,
     }: &ClusterSettings,
 ) -> HandlerResult {
     let protocols = protocols.unwrap_or_default();
@@ -56,6 +57,7 @@ fn to_response(
         min_rotation_period: Some(wire::Span(keys.min_rotation_period(*development).0)),
         destruction_unused_for: keys.destruction_unused_for.map(|span| wire::Span(span.0)),
         draft_algorithms: keys.draft_algorithms,
+        preferred_zone: preferred_zone.clone(),
         minting: *minting,
         serve_on: Some(serve_on.unwrap_or(ServeOn::Leader)),
         plaintext_export: Some(protocols.plaintext_export),
@@ -82,9 +84,16 @@ fn to_response(
 }
 
 fn settings_patch(
-    Extended { base, extension: kmip }: &wire::AllSettingsPatch<wire::SettingsPatch>,
+    Extended { base, extension: zone }: &wire::SettingsRequest<wire::SettingsPatch>,
 ) -> Result<ClusterSettingsPatch, ApiError> {
+    let Extended { base, extension: kmip } = base;
     let Extended { base: Extended { base: body, extension: serve_on }, extension: export } = base;
+    if let Patch::Set(zone) = &zone.0
+        && !zone.is_empty()
+    {
+        NodeName::new(zone)
+            .map_err(|error| ApiError::invalid(format!("`preferred_zone` {error}")))?;
+    }
     let protocols = ProtocolSettings::default();
     let (default, kek) = (Settings::default(), KekPolicy::default());
     Ok(ClusterSettingsPatch {
@@ -113,6 +122,7 @@ fn settings_patch(
         .filter(|patch| *patch != KeySettingsPatch::default()),
         minting: patched(&body.minting, model_types::Minting::Within),
         consent: consent(body.statement.clone(), body.signatures.clone())?,
+        preferred_zone: patched(&zone.0, String::new()),
         serve_on: patched(&serve_on.0, ServeOn::Leader),
         protocols: Some(ProtocolSettingsPatch {
             plaintext_export: patched(&export.0, protocols.plaintext_export),

@@ -60,7 +60,14 @@ pub(crate) fn to_response(status: ClusterStatus) -> wire::ClusterStatus {
             let missing: Vec<_> = audit.missing.get(&view.node)?.iter().map(Into::into).collect();
             Some(wire::NodeAudit { complete: missing.is_empty(), from: audit.minimum, missing })
         });
-        wire::NodeStatus { leaving, warnings, audit, ..node(view, format_max, recovery) }
+        let behind_seconds = status.behind.get(&view.node).map(|span| span.0.div_ceil(1000));
+        wire::NodeStatus {
+            behind_seconds,
+            leaving,
+            warnings,
+            audit,
+            ..node(view, format_max, recovery)
+        }
     });
     wire::ClusterStatus {
         cluster_id: status.cluster.to_string(),
@@ -74,6 +81,8 @@ pub(crate) fn to_response(status: ClusterStatus) -> wire::ClusterStatus {
         kek: kek(status.kek),
         nodes: nodes.collect(),
         survives: wire::Survives { nodes: status.survives.nodes, zones: status.survives.zones },
+        critical_zones: status.critical_zones.into_iter().collect(),
+        preferred_zone: status.preferred_zone,
         audit_copies: status
             .audit
             .map(|audit| audit.missing.values().map(|gaps| u32::from(gaps.is_empty())).sum()),
@@ -191,6 +200,12 @@ fn kek(status: KekStatus) -> wire::Kek {
         rotates_at: (period.0 > 0).then(|| render::time(status.made_at.plus(period))),
         absent: status.absent.into_iter().map(|node| node.0).collect(),
         outgoing: status.outgoing.into_iter().map(outgoing).collect(),
+        pending: status.pending.map(|pending| wire::PendingEpoch {
+            epoch: pending.epoch.0,
+            holders: pending.holders as u64,
+            needed: pending.needed as u64,
+            waits_for: pending.waits_for.into_iter().map(|node| node.0).collect(),
+        }),
         epoch: status.epoch.0,
         state: render::kek_state(status.state),
         copies: status.copies,
@@ -201,15 +216,17 @@ fn kek(status: KekStatus) -> wire::Kek {
 }
 
 fn node(view: NodeView, format_max: Option<u16>, report: Option<NodeRecovery>) -> wire::NodeStatus {
+    let arbiter = view.role == wire::MemberRole::Arbiter;
+    let standby = view.role == wire::MemberRole::Learner;
     // An unreachable node reports no Raft role. If the membership lists it as a learner, show that
     // role anyway, so that clients do not mistake it for a failed voter.
-    let mut role = (view.role == model_types::MemberRole::Learner).then_some(wire::Role::Learner);
+    let mut role = standby.then_some(wire::Role::Learner);
     let (mut phase, mut hsm, mut applied_index, mut digest) = (None, None, None, None);
     if let Some(status) = view.status {
         let NodeStatus { hsm_kind, hsm_healthy, hsm_reason, hsm_profile, .. } = status;
         role = Some(sys::role(status.role));
         phase = Some(sys::phase(status.phase));
-        hsm = Some(NodeHsm {
+        hsm = (!arbiter).then(|| NodeHsm {
             kind: sys::hsm_kind(&hsm_kind),
             state: sys::hsm_state(hsm_healthy),
             reason: hsm_reason,
@@ -220,6 +237,9 @@ fn node(view: NodeView, format_max: Option<u16>, report: Option<NodeRecovery>) -
     }
     wire::NodeStatus {
         id: view.node.0,
+        arbiter,
+        standby,
+        behind_seconds: None,
         name: view.name,
         address: view.api_address,
         zone: view.zone,

@@ -18,7 +18,8 @@ pub struct CreateJoinToken {
     /// The only zone that may use the token. Defaults to any zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// The Raft role of nodes that join with the token. Defaults to `voter`.
+    /// The Raft role of nodes that join with the token. Defaults to `voter`. A standby has the
+    /// role `learner`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<MemberRole>,
     /// How many nodes may join with the token. Defaults to one.

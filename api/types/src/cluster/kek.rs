@@ -33,6 +33,23 @@ pub struct Kek {
     /// Earlier KEK epochs that are still needed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outgoing: Vec<OutgoingEpoch>,
+    /// Present while a rotation waits for enough voters to hold the new KEK.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending: Option<PendingEpoch>,
+}
+
+/// A new KEK epoch, which becomes active once a majority of all voters holds it. An arbiter counts
+/// as a voter, but never as a holder.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct PendingEpoch {
+    pub epoch: u32,
+    /// The number of voters that hold the new KEK.
+    pub holders: u64,
+    /// The number of voters that must hold it.
+    pub needed: u64,
+    /// The voters with an HSM that do not hold it yet.
+    pub waits_for: Vec<NodeId>,
 }
 
 /// An earlier KEK epoch that no longer wraps new keys, but is still needed.

@@ -11,7 +11,7 @@ use crate::{HsmKind, HsmState, NodeId, Phase, Role, Storage, Time};
 pub struct NodeStatus {
     pub id: NodeId,
     pub name: String,
-    /// The address of the node's API.
+    /// The address of the node's API. Empty for an arbiter.
     pub address: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
@@ -24,6 +24,16 @@ pub struct NodeStatus {
     /// leader.
     #[serde(default)]
     pub cordoned: bool,
+    /// Whether the node is an arbiter: it votes, but has no HSM, holds no KEK and serves no clients.
+    #[serde(default)]
+    pub arbiter: bool,
+    /// Whether the node is a standby: it holds the KEK and the log, but does not vote.
+    #[serde(default)]
+    pub standby: bool,
+    /// For a standby, the age of the oldest acknowledged change that it may lack, rounded up. A
+    /// recovery from this standby would lose at most the changes of that many seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub behind_seconds: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hsm: Option<NodeHsm>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -53,6 +53,9 @@ pub struct Settings {
     pub kmip: Option<KmipSettings>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub aws: Option<AwsSettings>,
+    /// The zone to which the leadership returns when a voter there is healthy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preferred_zone: Option<String>,
 }
 
 /// What AWS clients see in ARNs. It cannot be changed.
@@ -108,6 +111,7 @@ impl Default for Settings {
             plaintext_export: None,
             kmip: None,
             aws: None,
+            preferred_zone: None,
         }
     }
 }
@@ -210,7 +214,21 @@ impl Extension for KmipSettingsPatch {
     const FIELD: &'static str = "kmip";
 }
 
+/// The zone to which the leadership returns when a voter there is healthy. `null` or an empty name
+/// removes the preference.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(transparent)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(value_type = Option<String>))]
+pub struct PreferredZonePatch(pub Patch<String>);
+
+impl Extension for PreferredZonePatch {
+    const FIELD: &'static str = "preferred_zone";
+}
+
 /// The whole body of a request that changes settings. `T` is a [`SettingsPatch`].
+pub type SettingsRequest<T> = Extended<AllSettingsPatch<T>, PreferredZonePatch>;
+
+/// The part of a [`SettingsRequest`] with the settings of release 0.3.
 pub type AllSettingsPatch<T> =
     Extended<Extended<Extended<T, ServeOnPatch>, PlaintextExportPatch>, KmipSettingsPatch>;
 
@@ -222,10 +240,17 @@ pub struct MoreSettings {
     pub serve_on: Patch<ServeOn>,
     pub plaintext_export: Patch<PlaintextExport>,
     pub kmip: KmipSettingsPatch,
+    pub preferred_zone: Patch<String>,
 }
 
 impl MoreSettings {
     /// Combines these settings with the released ones into one request body.
+    pub fn into_request<T>(self, base: T) -> SettingsRequest<T> {
+        let extension = PreferredZonePatch(self.preferred_zone.clone());
+        Extended { base: self.extend(base), extension }
+    }
+
+    /// Like [`Self::into_request`], but without `preferred_zone`.
     pub fn extend<T>(self, base: T) -> AllSettingsPatch<T> {
         let base = Extended { base, extension: ServeOnPatch(self.serve_on) };
         let base = Extended { base, extension: PlaintextExportPatch(self.plaintext_export) };

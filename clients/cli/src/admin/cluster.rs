@@ -7,6 +7,7 @@ use crate::admin::enrolment::{self, Approve, JoinToken};
 use crate::admin::node::NodeArgument;
 use crate::admin::overview::describe;
 use crate::admin::removal::{Evict, Remove};
+use crate::admin::roles::{ChangeRole, NewRole};
 use crate::admin::settings::SetSettings;
 use crate::admin::snapshot;
 use crate::display::output::{facts, notice};
@@ -46,6 +47,10 @@ pub enum Command {
         #[arg(long, value_name = "NODE")]
         to: Option<NodeArgument>,
     },
+    /// Make a standby a voter
+    Promote(ChangeRole),
+    /// Make a voter a standby, which holds the KEK and the log but does not vote
+    Demote(ChangeRole),
     /// Prevent a node from becoming leader
     Cordon {
         /// The name or the id of the node
@@ -140,6 +145,8 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
             client.transfer_leader(to).await?;
             report_success("transferred the leadership")
         }
+        Command::Promote(change) => change.run(&client()?, NewRole::Voter).await,
+        Command::Demote(change) => change.run(&client()?, NewRole::Standby).await,
         Command::Cordon { node } => {
             let client = client()?;
             client.cordon(node.id(&client).await?).await?;

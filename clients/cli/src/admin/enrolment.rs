@@ -7,9 +7,10 @@
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueHint};
 use client::Client;
-use crypto::sign::{GRANT, MEMBER, OperatorKey};
+use crypto::sign::{GRANT, OperatorKey};
 use model_types::{Lineage, TokenId};
 use trust::{GrantStatement, MemberStatement};
 use wire::{
@@ -18,7 +19,6 @@ use wire::{
 };
 use zeroize::Zeroizing;
 
-use crate::choice::one_of;
 use crate::consent::ReasonOption;
 use crate::display::output::{confirm_by, facts, notice, or_dash, rows};
 use crate::display::page::{Page, Table};
@@ -36,8 +36,8 @@ pub struct JoinToken {
     /// Allow only nodes in this zone to join; default: any zone
     #[arg(long)]
     zone: Option<String>,
-    /// The role of nodes that join with the token; default: voter
-    #[arg(long, value_parser = one_of!(MemberRole))]
+    /// The role of nodes that join with the token; default: voter. `learner` is the same as `standby`
+    #[arg(long, value_parser = role_parser())]
     role: Option<MemberRole>,
     /// How many nodes may join with the token; default: 1
     #[arg(long, value_name = "NUMBER")]
@@ -92,6 +92,11 @@ pub struct Approve {
     yes: bool,
     #[command(flatten)]
     reason: ReasonOption,
+}
+
+fn role_parser() -> impl TypedValueParser<Value = MemberRole> {
+    PossibleValuesParser::new(["voter", "standby", "arbiter", "learner"])
+        .try_map(|word| if word == "standby" { Ok(MemberRole::Learner) } else { word.parse() })
 }
 
 impl JoinToken {
@@ -187,6 +192,12 @@ impl Approve {
                 join.name, join.fingerprint, statement.name,
             )));
         }
+        if statement.is_arbiter() != (join.role == MemberRole::Arbiter) {
+            return Err(CliError::local(format_args!(
+                "the server shows the role {}, which does not fit the statement to be signed: do not trust that server",
+                join.role
+            )));
+        }
         let mut fields = vec![
             ("join", join.id.clone()),
             ("node", format!("{} {}", statement.node, statement.name)),
@@ -217,7 +228,7 @@ impl Approve {
             None if self.yes => {}
             None => confirm_fingerprint(&fingerprint)?,
         }
-        let mut signatures = signatures(&keys, MEMBER, &join.statement.0);
+        let mut signatures = signatures(&keys, statement.signature_domain(), &join.statement.0);
         for file in &self.signatures {
             signatures.extend(read_signature(file)?);
         }

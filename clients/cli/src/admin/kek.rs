@@ -31,17 +31,21 @@ pub(crate) async fn wait(client: &Client, epoch: u32, limit: Duration) -> Result
                     bar.finish_and_clear();
                     return end.map_err(CliError::local);
                 }
-                None
+                cluster.describe_pending_kek()
             }
             // Keep polling after connection, protocol and 5xx errors, because they occur briefly
             // during a leader change.
-            Err(error @ (Error::Unreachable { .. } | Error::Protocol { .. })) => Some(error),
-            Err(Error::Problem(problem)) if problem.status >= 500 => Some(Error::Problem(problem)),
+            Err(error @ (Error::Unreachable { .. } | Error::Protocol { .. })) => {
+                Some(error.to_string())
+            }
+            Err(Error::Problem(problem)) if problem.status >= 500 => {
+                Some(Error::Problem(problem).to_string())
+            }
             Err(error) => return Err(error.into()),
         };
         if Instant::now() >= deadline {
             bar.finish_and_clear();
-            let reason = failure.map_or_else(String::new, |error| format!(": {error}"));
+            let reason = failure.map_or_else(String::new, |reason| format!(": {reason}"));
             return Err(CliError::local(format_args!(
                 "epoch {epoch} has not replaced the earlier epochs after {limit:?}{reason}; the rotation \
                  continues, see `cluster status`"
@@ -63,7 +67,7 @@ fn epochs_before(cluster: &ClusterStatus, epoch: u32) -> impl Iterator<Item = &O
 
 fn phase(cluster: &ClusterStatus, epoch: u32) -> String {
     if cluster.kek.epoch < epoch {
-        "distributing the epoch".to_owned()
+        cluster.describe_pending_kek().unwrap_or_else(|| "distributing the epoch".to_owned())
     } else if epochs_before(cluster, epoch).any(|entry| entry.versions > entry.damaged) {
         "re-wrapping".to_owned()
     } else {

@@ -77,6 +77,7 @@ impl NodeArgument {
 pub(crate) fn describe_node(node: &NodeStatus) -> String {
     let NodeStatus { id, name, address, zone, .. } = node;
     let zone = zone.as_ref().map(|zone| format!(", zone {zone}")).unwrap_or_default();
+    let address = if node.arbiter { "arbiter" } else { address };
     format!("{name} (id {id}, {address}{zone})")
 }
 

@@ -1,6 +1,7 @@
 //! The status of the cluster as text, for `status` and `cluster status`.
 
 pub(crate) mod attention;
+mod sites;
 
 use wire::{
     BackupStatus, ClusterStatus, FormatWait, FormatWaitReason, Installation, InstallationGrant,
@@ -11,10 +12,11 @@ use crate::display::output::{count, facts, or_dash, rows};
 use crate::display::page::{Page, Table};
 use crate::{admin::kek, admin::node, display::remains};
 
-/// Renders the cluster status: a summary, a table of nodes, and any problems that need attention.
+/// Renders the cluster status: a summary, a table of nodes, the sites, and any problems.
 pub(crate) fn describe(cluster: &ClusterStatus) -> Page {
     summary(cluster)
         .and(nodes(&cluster.nodes))
+        .and(sites::describe(cluster))
         .and(attention::lines(cluster).join("\n"))
         .and(
             attention::without_zone(&cluster.nodes)
@@ -54,6 +56,9 @@ fn summary(cluster: &ClusterStatus) -> Page {
             .audit_copies
             .map(|copies| ("audit log", format!("complete on {}", count(copies, "node")))),
     );
+    all.extend(
+        cluster.describe_pending_kek().map(|reason| ("kek rotation", format!("waits: {reason}"))),
+    );
     all.extend(cluster.age.map(|age| ("last heard from a leader", format!("{age} ago"))));
     all.extend(cluster.succession.as_ref().map(|before| ("succession", succession(before))));
     let backups = cluster.backups.as_ref().map(|known| backups(known, cluster));
@@ -89,11 +94,11 @@ fn nodes(nodes: &[NodeStatus]) -> Table {
                 Some(reason) => format!("{} {} ({reason})", hsm.kind, hsm.state),
                 None => format!("{} {} {}", hsm.kind, hsm.state, hsm.profile),
             });
-            let role = or_dash(node.role);
+            let role = or_dash(node.role_name());
             [
                 node.id.to_string(),
                 node.name.clone(),
-                node.address.clone(),
+                or_dash(Some(&node.address).filter(|_| !node.arbiter)),
                 or_dash(node.zone.clone()),
                 if node.cordoned { format!("{role} (cordoned)") } else { role },
                 or_dash(node.phase),

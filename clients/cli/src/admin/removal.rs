@@ -64,10 +64,13 @@ impl Evict {
 
 impl Remove {
     pub(crate) async fn run(self, client: &Client) -> Result<(), CliError> {
-        let RemovalTarget { id, name, auto_approves } = find(client, &self.node).await?;
+        let RemovalTarget { id, name, auto_approves, is_arbiter } =
+            find(client, &self.node).await?;
         confirm(&format!("Remove {name} permanently?"), self.yes)?;
         client.remove_node(id, self.force).await?;
-        warn_about_seen_tokens(client, id).await;
+        if !is_arbiter {
+            warn_about_seen_tokens(client, id).await;
+        }
         if auto_approves {
             notice(
                 "every new member now needs an approval, so that the removed node cannot return by \
@@ -86,6 +89,7 @@ struct RemovalTarget {
     /// Whether the nodes listed in the `[bootstrap]` configuration can currently join the cluster
     /// without an operator's approval.
     auto_approves: bool,
+    is_arbiter: bool,
 }
 
 async fn find(client: &Client, node: &NodeArgument) -> Result<RemovalTarget, CliError> {
@@ -95,7 +99,12 @@ async fn find(client: &Client, node: &NodeArgument) -> Result<RemovalTarget, Cli
     let name = known.map_or_else(|| format!("node {id}"), describe_node);
     let auto_approves =
         status.installation.is_some_and(|installation| installation.grant.is_some());
-    Ok(RemovalTarget { id, name, auto_approves })
+    Ok(RemovalTarget {
+        id,
+        name,
+        auto_approves,
+        is_arbiter: known.is_some_and(|node| node.arbiter),
+    })
 }
 
 /// Lists the tokens that the removed node may have seen. Errors are ignored, because the removal

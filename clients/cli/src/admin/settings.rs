@@ -74,6 +74,9 @@ pub struct SetSettings {
     /// receives a request (`any`)
     #[arg(long, value_parser = one_of!(ServeOn))]
     serve_on: Option<ServeOn>,
+    /// The zone to which the leadership returns when a voter there is healthy; or `none`
+    #[arg(long, value_name = "ZONE")]
+    preferred_zone: Option<String>,
     /// Whether new keys may be exportable in plaintext, as KMIP objects are by default
     #[arg(long, value_parser = one_of!(PlaintextExport))]
     plaintext_export: Option<PlaintextExport>,
@@ -132,6 +135,10 @@ impl SetSettings {
         let mut more = MoreSettings::default();
         (more.serve_on, more.plaintext_export) =
             (self.serve_on.into(), self.plaintext_export.into());
+        more.preferred_zone = match self.preferred_zone.as_deref() {
+            Some("none") => Patch::Clear,
+            zone => zone.map(str::to_owned).into(),
+        };
         more.kmip.ecb = self.kmip_ecb.into();
         more.kmip.process_compromised = self.kmip_process_compromised.into();
         more
@@ -220,6 +227,7 @@ fn table(settings: &Settings) -> Page {
             ("draft_algorithms", settings.draft_algorithms.to_string()),
             ("minting", or_dash(settings.minting)),
             ("serve_on", or_dash(settings.serve_on)),
+            ("preferred_zone", or_dash(settings.preferred_zone.as_ref())),
             ("plaintext_export", or_dash(settings.plaintext_export)),
             ("kmip.ecb", or_dash(settings.kmip.map(|it| it.ecb))),
             ("kmip.process_compromised", or_dash(settings.kmip.map(|it| it.process_compromised))),

@@ -3,11 +3,13 @@
 //! On a terminal, tables are fitted to its width. Otherwise a script may be reading, so no column
 //! is dropped and nothing is wrapped.
 
+mod boxes;
 mod layout;
 mod table;
 
 use std::fmt;
 
+pub(crate) use self::boxes::TextBox;
 pub(crate) use self::layout::OutputLayout;
 pub(crate) use self::table::{Table, rows};
 use crate::display::printable;
@@ -28,12 +30,18 @@ enum Content {
     Text(String),
     Facts(Vec<(String, String)>),
     Table(Table),
+    Boxes(Vec<TextBox>),
 }
 
 /// Creates a page of name-value pairs, one per line.
 pub fn facts<'a>(facts: impl IntoIterator<Item = (&'a str, String)>) -> Page {
     let facts = facts.into_iter().map(|(name, value)| (name.to_owned(), value));
     Page::from_content(Content::Facts(facts.collect()))
+}
+
+/// Creates a page of boxes, which are drawn side by side.
+pub(crate) fn boxes(boxes: Vec<TextBox>) -> Page {
+    Page::from_content(Content::Boxes(boxes))
 }
 
 /// The fields that identify an object, for `-o name`.
@@ -73,14 +81,14 @@ impl Page {
                 let named = secret.or_else(|| facts.iter().find(|(name, _)| is_named(name)));
                 named.map(|(_, value)| printable::line(value).into_owned())
             }
-            Content::Text(_) => None,
+            Content::Text(_) | Content::Boxes(_) => None,
         })
     }
 
     /// The values of all facts and table cells.
     pub(crate) fn cells(&mut self) -> impl Iterator<Item = &mut String> {
         self.0.iter_mut().flat_map(|part| match &mut part.content {
-            Content::Text(_) => Vec::new(),
+            Content::Text(_) | Content::Boxes(_) => Vec::new(),
             Content::Facts(facts) => facts.iter_mut().map(|(_, value)| value).collect(),
             Content::Table(table) => table.rows.iter_mut().flatten().collect(),
         })
@@ -92,6 +100,7 @@ impl Page {
             Content::Text(text) => printable::lines(text).into_owned(),
             Content::Facts(facts) => table::facts(facts, layout),
             Content::Table(table) => table.render(layout),
+            Content::Boxes(all) => boxes::render(all, layout),
         };
         let texts: Vec<String> = visible.map(text).filter(|text| !text.is_empty()).collect();
         texts.join("\n\n")

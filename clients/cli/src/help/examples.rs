@@ -267,6 +267,8 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
     ("cluster exposed", &["strongroom cluster exposed kms-4"]),
     ("cluster cordon", &["strongroom cluster cordon kms-4"]),
     ("cluster uncordon", &["strongroom cluster uncordon kms-4"]),
+    ("cluster promote", &["strongroom cluster promote kms-4"]),
+    ("cluster demote", &["strongroom cluster demote kms-4"]),
     (
         "cluster transfer-leader",
         &["strongroom cluster transfer-leader", "strongroom cluster transfer-leader --to kms-2"],

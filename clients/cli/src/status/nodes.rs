@@ -53,7 +53,7 @@ pub(super) async fn query_others(
     let addresses: Vec<String> = cluster
         .nodes
         .iter()
-        .filter(|node| !ids.contains(&node.id))
+        .filter(|node| !ids.contains(&node.id) && !node.arbiter)
         .map(|node| format!("https://{}", node.address.trim_start_matches("https://")))
         .filter(|address| queried.iter().all(|node| node.address != *address))
         .collect();

@@ -74,6 +74,33 @@ impl Client {
         self.change_without_result::<()>(&format!("/v1/cluster/nodes/{node}/uncordon"), None).await
     }
 
+    /// Makes a standby a voter. Without `force`, this fails if it would lower the fault tolerance.
+    pub async fn promote_node(&self, node: NodeId, force: bool) -> Result<(), Error> {
+        let path = format!("/v1/cluster/nodes/{node}/promote?force={force}");
+        self.change_without_result::<()>(&path, None).await
+    }
+
+    /// Makes a voter a standby. Without `force`, this fails if it would lower the fault tolerance.
+    pub async fn demote_node(&self, node: NodeId, force: bool) -> Result<(), Error> {
+        let path = format!("/v1/cluster/nodes/{node}/demote?force={force}");
+        self.change_without_result::<()>(&path, None).await
+    }
+
+    /// Checks, without changing anything, whether [`Self::promote_node`] would succeed with `force`.
+    pub async fn check_promotion(&self, node: NodeId) -> Result<(), Error> {
+        self.check_forced(format!("/v1/cluster/nodes/{node}/promote")).await
+    }
+
+    /// Checks, without changing anything, whether [`Self::demote_node`] would succeed with `force`.
+    pub async fn check_demotion(&self, node: NodeId) -> Result<(), Error> {
+        self.check_forced(format!("/v1/cluster/nodes/{node}/demote")).await
+    }
+
+    async fn check_forced(&self, path: String) -> Result<(), Error> {
+        let request = Request::new(Method::POST, path, Repeat::Freely);
+        self.call::<IgnoredAny>(request.query("force", true).query("dry_run", true)).await.map(drop)
+    }
+
     /// Starts a rotation of the key-encryption key.
     pub async fn rotate_kek(&self) -> Result<Kek, Error> {
         self.change::<(), _>("/v1/cluster/rotate-kek", None).await
@@ -101,7 +128,7 @@ impl Client {
         patch: &SettingsPatch,
         more: wire::MoreSettings,
     ) -> Result<Settings, Error> {
-        let body = more.extend(patch);
+        let body = more.into_request(patch);
         let request = self.change_request(Method::PATCH, "/v1/cluster/settings")?.json(&body)?;
         Ok(self.call(request).await?.value)
     }

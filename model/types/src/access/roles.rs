@@ -87,8 +87,10 @@ words! {
 words! {
     /// How a member takes part in consensus.
     MemberRole {
-        /// Replicates the Raft log but does not vote.
+        /// A standby: it holds the KEK and the Raft log, but does not vote.
         Learner = "learner",
         Voter = "voter",
+        /// Votes and keeps the Raft log, but has no HSM, holds no KEK and serves no clients.
+        Arbiter = "arbiter",
     }
 }

@@ -257,4 +257,6 @@ actions! {
     DeleteTransitKey = "delete_transit_key", since 6, Change, needs [ScheduleKeyDestruction], as [ScheduleKeyDestruction], also [], secret false;
     CreateSessionAccessKey = "create_session_access_key", since 6, Change, needs [], as [CreateAccessKey], also [], secret true;
     ShowDigest = "show_digest", since 6, CryptoOperation, needs [ExportKey], as [], also [], secret true;
+    PromoteNode = "promote_node", since 6, Change, needs [ApproveJoin], as [], also [], secret false;
+    DemoteNode = "demote_node", since 6, Change, needs [RemoveNode], as [], also [], secret false;
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use cli::kit::NewKit;
 use client::Client;
-use model_types::Minting;
+use model_types::{MemberRole, Minting};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
@@ -43,6 +43,12 @@ pub(super) struct DevOptions {
     /// The nodes' zones, such as a,a,b,b,c
     #[arg(long, value_delimiter = ',')]
     zones: Vec<String>,
+    /// Make this node, such as n5, an arbiter: it votes, but holds no keys and serves no clients
+    #[arg(long, value_name = "NODE")]
+    arbiter: Option<String>,
+    /// Make these nodes of a new cluster standbys: they hold the keys, but do not vote
+    #[arg(long, value_name = "NODE", value_delimiter = ',')]
+    standby: Vec<String>,
     /// Advertise other peer ports, to route traffic between nodes through a proxy: PORT + 1 for n1,
     /// PORT + 11 for n2, and so on
     #[arg(long, value_name = "PORT")]
@@ -67,6 +73,8 @@ pub(super) async fn run(cluster: DevOptions) -> Result<(), String> {
         base_port,
         hsm,
         zones,
+        arbiter,
+        standby,
         peer_advertise_base_port,
         audit_segment_leaves,
         minting,
@@ -85,7 +93,8 @@ pub(super) async fn run(cluster: DevOptions) -> Result<(), String> {
         }
     };
     tokio::pin!(shutdown);
-    let plan = ClusterPlan::new(nodes, &data_dir, ports, hsm, zones)?;
+    let mut plan = ClusterPlan::new(nodes, &data_dir, ports, hsm, zones)?;
+    plan.assign_roles(arbiter.as_deref(), &standby)?;
     let resumed = prepare(&plan, &audit_segment_leaves)?;
     let _running = members::ClusterLock::acquire(&plan.dir)?;
 
@@ -153,9 +162,13 @@ pub(super) async fn run(cluster: DevOptions) -> Result<(), String> {
     Ok(())
 }
 
-/// Initialises the first node, and lets the others join one after another.
+/// Initialises the first voter, and lets the others join one after another.
 async fn bootstrap(plan: &ClusterPlan, minting: Minting, recovery_kit: bool) -> Result<(), String> {
-    let (first, others) = plan.nodes.split_first().expect("there is at least one node");
+    let first = plan
+        .nodes
+        .iter()
+        .find(|node| node.role == MemberRole::Voter)
+        .expect("the plan has a voter");
     wait(first, WaitCondition::Responding).await?;
     print_step("initialising");
     let operators = cli::kit::operator_keys(&[plan.operator_key()]).map_err(|it| it.to_string())?;
@@ -169,19 +182,19 @@ async fn bootstrap(plan: &ClusterPlan, minting: Minting, recovery_kit: bool) -> 
         .token(bootstrapped.token.clone())
         .build()
         .map_err(|error| error.to_string())?;
-    for node in others {
+    for node in plan.nodes.iter().filter(|node| node.name != first.name) {
         wait(node, WaitCondition::Responding).await?;
         print_step(&format!("{} joins", node.name));
-        let token = membership::join_token(&client, &node.name).await?;
+        let token = membership::join_token(&client, &node.name, node.role).await?;
         let admin = node.admin();
         let addresses = vec![first.peer_address()];
         admin.join(&admin::Join { token, addresses, replace: false }).await?;
         membership::approve(&client, &node.name, &plan.operator_key(), START_TIMEOUT).await?;
     }
     wait_all(plan, WaitCondition::Member).await?;
-    print_step("waiting until every node votes and holds the key encryption key");
+    print_step("waiting until the nodes have caught up and hold the key encryption key");
     membership::wait_for_voters(&client, plan.nodes.len(), START_TIMEOUT).await?;
-    wait_for_api(others, &bootstrapped.ca).await?;
+    wait_for_api(&plan.nodes, &bootstrapped.ca).await?;
     if recovery_kit {
         print_step("making a recovery kit");
         let out = plan.dir.join("recovery-kit");
@@ -195,7 +208,7 @@ async fn bootstrap(plan: &ClusterPlan, minting: Minting, recovery_kit: bool) -> 
 /// shortly after it starts serving.
 async fn wait_for_api(nodes: &[PlannedNode], ca: &str) -> Result<(), String> {
     let deadline = Instant::now() + START_TIMEOUT;
-    for node in nodes {
+    for node in nodes.iter().filter(|node| !node.is_arbiter()) {
         let client = Client::builder([node.address()]).ca_pem(ca).build();
         let client = client.map_err(|error| error.to_string())?.pinned(0);
         while let Err(error) = client.health().await {
@@ -292,8 +305,13 @@ fn print_instructions(
     let mut page = format!(
         "{bold}A cluster of {count} {state}.{plain} Ctrl-C stops it; the same command resumes it.\n"
     );
-    for PlannedNode { name, base, .. } in &plan.nodes {
-        let _ = writeln!(page, "  {name}  https://127.0.0.1:{base}");
+    for node in &plan.nodes {
+        let address = if node.is_arbiter() {
+            format!("arbiter: http://{}/v1/sys/health", node.admin_address())
+        } else {
+            node.address()
+        };
+        let _ = writeln!(page, "  {}  {address}", node.name);
     }
     if plan.hsm == SlotKind::Embedded {
         page += "The slots are embedded tokens: files, not HSMs. Do not keep real keys here.\n";

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::listeners::Addresses;
-use super::plan::{ClusterPlan, PlannedNode, SlotKind};
+use super::plan::{ClusterPlan, SlotKind};
 use super::softhsm;
 use crate::admin::BootstrapResponse;
 use crate::secret_file;
@@ -26,10 +26,10 @@ pub(super) fn write_credentials(
 ) -> io::Result<()> {
     fs::write(plan.ca(), &bootstrapped.ca)?;
     secret_file::write(&plan.token(), bootstrapped.token.as_bytes())?;
-    let addresses: Vec<String> = plan.nodes.iter().map(PlannedNode::address).collect();
+
     let env = format!(
         "export STRONGROOM_ADDR={}\nexport STRONGROOM_TOKEN={}\nexport STRONGROOM_CACERT={:?}\n",
-        addresses.join(","),
+        plan.addresses().join(","),
         bootstrapped.token,
         plan.ca().display().to_string(),
     );
@@ -115,7 +115,9 @@ pub(super) fn write_cluster(
         if let Some(address) = &addresses.kmip[number] {
             entry["kmip_address"] = json!(address);
         }
-        if let Some(module) = &module {
+        if node.is_arbiter() {
+            entry["arbiter"] = json!(true);
+        } else if let Some(module) = &module {
             entry["hsm"] = json!({
                 "module": module,
                 "token_label": node.name,

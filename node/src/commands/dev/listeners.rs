@@ -33,6 +33,9 @@ pub(super) fn configure(plan: &ClusterPlan) -> io::Result<Addresses> {
 }
 
 fn configure_node(node: &PlannedNode) -> io::Result<[Option<String>; 4]> {
+    if node.is_arbiter() {
+        return Ok(Default::default());
+    }
     let text = fs::read_to_string(node.config())?;
     let config: String =
         text.lines().filter(|line| !line.ends_with(MARK)).flat_map(|line| [line, "\n"]).collect();

@@ -7,7 +7,7 @@ use client::Client;
 use model::SAFEGUARDS_FORMAT;
 use wire::{Patch, SettingsPatch};
 
-use super::plan::{ClusterPlan, PlannedNode};
+use super::plan::ClusterPlan;
 
 /// Turns on the cluster's `development` setting, which lets settings be changed without operator
 /// signatures, except for `minting` (whether admins may grant themselves roles). Does nothing if
@@ -15,8 +15,9 @@ use super::plan::{ClusterPlan, PlannedNode};
 pub(super) async fn mark_as_development(plan: &ClusterPlan) -> Result<(), Box<dyn Error>> {
     let (ca, token) =
         (files::read_text(&plan.dir.join("ca.pem"))?, files::read_text(&plan.dir.join("token"))?);
-    let addresses = plan.nodes.iter().map(PlannedNode::address);
-    let client = Client::builder(addresses).ca_pem(ca.as_str()).token(token.trim()).build()?;
+
+    let client =
+        Client::builder(plan.addresses()).ca_pem(ca.as_str()).token(token.trim()).build()?;
     if client.settings().await?.development
         || client.cluster().await?.format < SAFEGUARDS_FORMAT.into()
     {

@@ -3,7 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use wire::MemberRole;
+
 use crate::admin::AdminClient;
+use crate::config::Config;
 
 #[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
 pub(crate) enum SlotKind {
@@ -28,12 +31,17 @@ pub(super) struct Ports {
 pub(super) struct PlannedNode {
     pub(super) name: String,
     pub(super) zone: Option<String>,
+    pub(super) role: MemberRole,
     pub(super) base: u16,
     peers_advertised: u16,
     pub(super) dir: PathBuf,
 }
 
 impl PlannedNode {
+    pub(super) fn is_arbiter(&self) -> bool {
+        self.role == MemberRole::Arbiter
+    }
+
     pub(super) fn config(&self) -> PathBuf {
         self.dir.join("config.toml")
     }
@@ -71,7 +79,7 @@ impl ClusterPlan {
     /// A client with the cluster's first token.
     pub(super) fn client(&self) -> Result<client::Client, String> {
         let read = |path| fs::read_to_string(path).map_err(|error| error.to_string());
-        let builder = client::Client::builder(self.nodes.iter().map(PlannedNode::address));
+        let builder = client::Client::builder(self.addresses());
         builder
             .ca_pem(read(self.ca())?)
             .token(read(self.token())?)
@@ -103,12 +111,56 @@ impl ClusterPlan {
             .map(|i| PlannedNode {
                 name: format!("n{}", i + 1),
                 zone: zones.next(),
+                role: MemberRole::Voter,
                 base: base + 10 * i,
                 peers_advertised: peers_advertised.unwrap_or(base) + 10 * i + 1,
                 dir: dir.join(format!("n{}", i + 1)),
             })
             .collect();
         Ok(Self { dir, hsm, nodes })
+    }
+
+    /// Gives the named nodes their roles. A node of an existing cluster stays an arbiter, or not one.
+    pub(super) fn assign_roles(
+        &mut self,
+        arbiter: Option<&str>,
+        standbys: &[String],
+    ) -> Result<(), String> {
+        let count = self.nodes.len();
+        let standbys = standbys.iter().map(|name| (name.as_str(), MemberRole::Learner));
+        for (name, role) in standbys.chain(arbiter.map(|name| (name, MemberRole::Arbiter))) {
+            let node = self.nodes.iter_mut().find(|node| node.name == name);
+            let node = node.ok_or_else(|| {
+                format!("there is no node {name:?}: the nodes are n1 to n{count}; see --nodes")
+            })?;
+            if std::mem::replace(&mut node.role, role) != MemberRole::Voter {
+                return Err(format!("--arbiter and --standby must name {name} only once"));
+            }
+        }
+        let voters = self.nodes.iter().filter(|node| node.role == MemberRole::Voter).count();
+        if voters <= usize::from(arbiter.is_some()) {
+            return Err(
+                "a cluster must have a voter with an HSM, and two if it has an arbiter".into()
+            );
+        }
+        for node in &mut self.nodes {
+            match Config::read(&node.config()) {
+                Ok(config) if config.is_arbiter() => node.role = MemberRole::Arbiter,
+                Ok(_) if node.is_arbiter() => {
+                    return Err(format!(
+                        "{} exists and is not an arbiter: use another --data-dir",
+                        node.name
+                    ));
+                }
+                Ok(_) | Err(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// The API addresses of the nodes that serve clients.
+    pub(super) fn addresses(&self) -> Vec<String> {
+        self.nodes.iter().filter(|node| !node.is_arbiter()).map(PlannedNode::address).collect()
     }
 
     pub(super) fn operator_key(&self) -> PathBuf {

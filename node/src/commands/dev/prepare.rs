@@ -59,6 +59,10 @@ fn create_files(plan: &ClusterPlan, segment_leaves: &str) -> Result<(), String> 
     secret_file::write(&plan.operator_key(), operator.to_pem().as_bytes()).map_err(io)?;
     for node in &plan.nodes {
         fs::create_dir_all(&node.dir).map_err(io)?;
+        if node.is_arbiter() {
+            fs::write(node.config(), config(node, "", segment_leaves)).map_err(io)?;
+            continue;
+        }
         let pin = crypto::SecretBytes::random(12).map_err(|error| error.to_string())?;
         let pin = pin.expose(|bytes| hex::encode(bytes));
         secret_file::write(&node.pin_file(), pin.as_bytes()).map_err(io)?;
@@ -83,13 +87,19 @@ fn config(node: &PlannedNode, token: &str, segment_leaves: &str) -> String {
     let (peers, admin) = (base + 1, base + 2);
     // In the `[hsm]` section, write `pin_file` before the HSM settings in `token`. Those may start
     // another TOML table, and `pin_file` would then end up in it.
+    let (api, hsm) = if node.is_arbiter() {
+        ("arbiter = true\n".to_owned(), String::new())
+    } else {
+        (
+            format!("\n[api]\nlisten = \"127.0.0.1:{base}\"\n"),
+            format!("[hsm]\npin_file = {pin_file}\n{token}\n"),
+        )
+    };
     format!(
-        "[node]\nname = \"{name}\"\n{zone}data_dir = {data_dir}\n\n\
-         [api]\nlisten = \"127.0.0.1:{base}\"\n\n\
+        "[node]\nname = \"{name}\"\n{zone}data_dir = {data_dir}\n{api}\n\
          [peers]\nlisten = \"127.0.0.1:{peers}\"\nadvertise = \"{advertised}\"\n\n\
          [admin]\nlisten = \"127.0.0.1:{admin}\"\n\n\
          [audit]\nsize_max = \"2GiB\"\nfiles = \"/\"\nsegment_leaves = {segment_leaves}\n\n\
-         [hsm]\npin_file = {pin_file}\n{token}\n\
-         [log]\nformat = \"json\"\nlevel = \"info\"\n"
+         {hsm}[log]\nformat = \"json\"\nlevel = \"info\"\n"
     )
 }

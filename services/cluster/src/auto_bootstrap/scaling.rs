@@ -98,7 +98,14 @@ impl ScaleDown {
     async fn removable(&self) -> Result<Vec<(Absence, Member)>, Error> {
         let Some(expected) = self.auto_admission.expected_names() else { return Ok(Vec::new()) };
         let members = self.handles.local.read(|view| view::present_members(view))?;
-        let (total, token) = (members.len(), self.auto_admission.token());
+        let token = self.auto_admission.token();
+        // Members that joined with another token, such as those of other sites, have no list of
+        // expected members, so they cannot be part of the majority that agrees on it.
+        let is_listed = |member: &&Member| {
+            expected.contains(&member.name) || was_admitted_by(token, &member.signatures)
+        };
+        let listed: Vec<NodeId> =
+            members.iter().filter(is_listed).map(|member| member.node).collect();
         let unexpected = members.into_iter().filter(|member| {
             member.node != self.handles.local.node_id()
                 && !expected.contains(&member.name)
@@ -117,7 +124,8 @@ impl ScaleDown {
         // Ignore the configuration of departing members: Kubernetes does not update the files of a
         // terminating pod.
         configurations.retain(|(node, _)| leaving.iter().all(|(_, member)| member.node != *node));
-        let remaining = total - leaving.len();
+        configurations.retain(|(node, _)| listed.contains(node));
+        let remaining = listed.len() - leaving.len();
         leaving.retain(|(_, member)| {
             configurations.iter().filter(|(_, names)| !names.contains(&member.name)).count()
                 > remaining / 2

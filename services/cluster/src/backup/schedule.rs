@@ -28,7 +28,9 @@ use super::folder::{BackupFolder, ChecksumWriter};
 use super::stream::{BackupService, SNAPSHOT_TIMEOUT, export_error};
 use crate::handles::Handles;
 use crate::lock::lock;
-use crate::metrics::{BACKUP_FAILURES, BACKUP_INTERVAL, BACKUP_LAST_VERIFIED, BACKUP_SECONDS};
+use crate::metrics::{
+    BACKUP_FAILURES, BACKUP_INTERVAL, BACKUP_LAST_VERIFIED, BACKUP_NEWEST, BACKUP_SECONDS,
+};
 use crate::peer::client::PeerClient;
 use crate::protocol::{BackupStatus, MemberRequest, MemberResponse, VerifiedBackup};
 use crate::status::condition::{NodeCondition, WarningKind};
@@ -128,6 +130,18 @@ impl ScheduledBackups {
                 listing.map(drop).map_err(|error| format!("{}: {error}", folder.display()));
             self.0.condition.warnings().report(WarningKind::BackupFolder, result);
             tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Publishes the time of the cluster's newest backup, because a site's monitoring may not see the
+    /// node that makes the backups.
+    pub(crate) async fn publish_newest(self) {
+        let mut newest = Time(0);
+        while self.0.schedule.get().is_some() {
+            let last = view(&self.statuses().await).last;
+            newest = last.map_or(newest, |(_, last)| newest.max(last.at));
+            BACKUP_NEWEST.set(newest.0 / 1000);
+            tokio::time::sleep(Duration::from_mins(1)).await;
         }
     }
 

@@ -10,6 +10,7 @@ use model::{
 use model_types::{Epoch, KekId, KitId, NodeId, Span, Time};
 use trust::{KitStatement, MemberStatement};
 
+use super::pending::PendingEpoch;
 use crate::status::lag::is_caught_up;
 
 /// A point-in-time view of the replicated state, this node's HSM slot and Raft.
@@ -88,6 +89,7 @@ impl ObservedState {
     pub(crate) fn recipients(&self) -> Vec<(NodeId, Vec<u8>)> {
         self.verified_members()
             .filter_map(|member| self.statements.get(&member.node))
+            .filter(|statement| !statement.is_arbiter())
             .map(|statement| (statement.node, statement.enrolment.clone()))
             .collect()
     }
@@ -106,8 +108,9 @@ impl ObservedState {
         // After a restore or recovery, replace any KEK that the previous cluster's HSMs also held.
         let succession = self.succession.as_ref();
         let is_inherited = succession.is_some_and(|before| latest.epoch <= before.latest_epoch);
-        let has_new_member =
-            self.verified_members().any(|member| !latest.shares.contains_key(&member.node));
+        let has_new_member = self
+            .verified_members()
+            .any(|member| !member.is_arbiter() && !latest.shares.contains_key(&member.node));
         let has_removed_member = self.members.iter().any(|member| {
             member.standing == MembershipState::Removed && latest.shares.contains_key(&member.node)
         });
@@ -160,13 +163,23 @@ impl ObservedState {
     }
 
     /// Returns whether a learner can be promoted: it has caught up and has imported every KEK that
-    /// a leader needs.
-    pub(crate) fn may_vote(&self, node: NodeId) -> bool {
-        let matched = self.raft.matched.get(&node);
+    /// a leader needs. An arbiter needs none.
+    pub(crate) fn may_vote(&self, member: &Member) -> bool {
+        let node = member.node;
+        // A learner that has never responded would look caught up with a short log.
+        let matched = self.raft.matched.get(&node).filter(|matched| **matched > 0);
         self.raft.learners.contains(&node)
             && !self.raft.voters.contains(&node)
             && matched.is_some_and(|matched| is_caught_up(*matched, self.raft.committed))
-            && self.required_epochs().all(|epoch| epoch.acknowledged.contains(&node))
+            && (member.is_arbiter()
+                || self.required_epochs().all(|epoch| epoch.acknowledged.contains(&node)))
+    }
+
+    /// Whether a KEK is still being distributed although a majority of the voters holds it. That
+    /// happens when the voters change after the last acknowledgement.
+    pub(crate) fn is_activation_due(&self, epoch: &KekEpoch) -> bool {
+        PendingEpoch::new(epoch, &self.members)
+            .is_some_and(|pending| pending.holders >= pending.needed)
     }
 
     /// Returns the KEK epochs that a leader must hold: the active one, and older ones that still

@@ -101,7 +101,8 @@ impl StateObserver {
         };
         let observed = ObservedState {
             me: handles.local.node_id(),
-            is_leader: handles.local.is_leader(),
+            // A leading arbiter leaves all work to its successor.
+            is_leader: handles.local.is_leader() && !handles.local.node().is_arbiter(),
             slot_healthy,
             cluster: stored.cluster,
             epochs: stored.epochs,

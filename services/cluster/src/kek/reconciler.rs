@@ -181,6 +181,10 @@ impl Reconciler {
                 tracing::info!(node = node.0, "promoting a learner to voter");
                 map_membership_result(promoted)
             }
+            ReconcileStep::Demote(node) => {
+                tracing::info!(node = node.0, "demoting a voter to standby");
+                map_membership_result(replica.demote(node, deadline).await)
+            }
             ReconcileStep::Rewrap(number) => {
                 self.rewrapper.run_time_slice(epoch(number)?, deadline).await
             }

@@ -8,7 +8,7 @@
 mod tests;
 
 use model::{EpochState, MembershipState};
-use model_types::{Epoch, MemberRole, NodeId};
+use model_types::{Epoch, NodeId};
 
 use super::observed_state::ObservedState;
 
@@ -28,6 +28,7 @@ pub(crate) enum ReconcileStep {
     AddLearner(NodeId),
     MakeEpoch,
     Promote(NodeId),
+    Demote(NodeId),
     Rewrap(Epoch),
     Retire(Epoch),
     /// Rotate the keys inherited from the previous cluster after a restore or recovery.
@@ -60,7 +61,9 @@ fn own_steps(observed: &ObservedState) -> Vec<ReconcileStep> {
                     && observed.statements.contains_key(&epoch.made_by);
                 if offered && !is_present {
                     steps.push(ReconcileStep::Accept(epoch.epoch));
-                } else if offered && !acknowledged {
+                } else if offered
+                    && (!acknowledged || (observed.is_leader && observed.is_activation_due(epoch)))
+                {
                     steps.push(ReconcileStep::Acknowledge(epoch.epoch));
                 }
             }
@@ -97,12 +100,16 @@ fn leader_steps(observed: &ObservedState) -> Vec<ReconcileStep> {
         steps.push(ReconcileStep::MakeEpoch);
     }
     if !observed.raft.joint {
-        steps.extend(
-            observed
-                .verified_members()
-                .filter(|member| member.role == MemberRole::Voter && observed.may_vote(member.node))
-                .map(|member| ReconcileStep::Promote(member.node)),
-        );
+        for member in observed.verified_members() {
+            let node = member.node;
+            if member.has_vote() && observed.may_vote(member) {
+                steps.push(ReconcileStep::Promote(node));
+            }
+            // A demoted leader is unfit, so it hands over and leaves this step to its successor.
+            if member.is_standby() && observed.raft.voters.contains(&node) && node != observed.me {
+                steps.push(ReconcileStep::Demote(node));
+            }
+        }
     }
     for epoch in observed.epochs.iter().filter(|epoch| epoch.state == EpochState::Draining) {
         let counts = observed.version_counts(epoch.epoch);

@@ -10,8 +10,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{AcknowledgeEpoch, MembershipState, Reject, Tick, view};
-use model_types::{KeyId, MemberRole, NodeId, Time, Version};
+use model::{AcknowledgeEpoch, Reject, Tick, view};
+use model_types::{KeyId, NodeId, Time, Version};
 use pipeline::{ClockUpdate, Error};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -124,9 +124,7 @@ impl LogClock {
         let members = self.handles.local.read(|view| view::members(view))?;
         let mut requests = JoinSet::new();
         for member in members {
-            let votes =
-                member.role == MemberRole::Voter && member.standing != MembershipState::Removed;
-            if votes && member.node != self.handles.local.node_id() {
+            if member.has_vote() && member.node != self.handles.local.node_id() {
                 let peer_client = self.peer_client.clone();
                 requests.spawn(async move {
                     (

@@ -1,13 +1,15 @@
-//! Operator actions on members: remove, cordon and uncordon.
+//! Operator actions on members: remove, cordon, uncordon, promote and demote.
 
 mod fault_tolerance;
+mod roles;
 
 pub(crate) use fault_tolerance::{RemovalRisk, is_needed_for_quorum, removal_risk};
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::{Change, EvictLost, Member, MembershipState, SetStanding, TypedChange, Voter, view};
-use model_types::NodeId;
+use model_types::{MemberRole, NodeId};
 use pipeline::{
     AuthorizationContext, ChangeCluster, ChangeResponse, Error, Permits, RequestContext,
 };
@@ -23,13 +25,15 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How many keys are read at a time when counting all keys in the cluster.
 const COUNT_PAGE_SIZE: usize = 1_000;
 
-/// Removes, cordons and uncordons members.
+/// Removes and cordons members, and changes their roles.
 #[derive(Clone, Debug)]
 pub struct MemberService {
     pub(crate) handles: Handles,
     pub(crate) status_poller: StatusPoller,
     pub(crate) leadership: Leadership,
     pub(crate) auto_admission: AutoAdmission,
+    /// Serializes role changes, so that each is checked against the result of the previous one.
+    pub(crate) role_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// Why a node is being removed. `force` allows the removal even if the cluster could then tolerate
@@ -106,6 +110,13 @@ impl MemberService {
         let (permit, member) =
             self.handles.requests.decide::<ChangeCluster, _>(context, find).await?;
         let lost = matches!(kind, RemovalKind::Lost { .. });
+        if lost && member.value.is_arbiter() {
+            let message = format!(
+                "{} is an arbiter and never held a KEK: remove it without reporting a lost HSM",
+                member.value.name
+            );
+            return Err(Error::WrongState(message.into()));
+        }
         if member.value.standing == MembershipState::Removed {
             // The node is already removed, but propose the change anyway. If this is a retry of the
             // request that removed it, the state machine returns the original result.
@@ -116,7 +127,11 @@ impl MemberService {
             return done.map_err(|_| not_found());
         }
         let survey = self.status_poller.survey().await?;
-        if let Some(risk) = removal_risk(&survey.voter_sets, node)
+        // An arbiter cannot serve, so a voter with an HSM must remain.
+        let serving =
+            survey.nodes.iter().filter(|view| view.votes && view.role != MemberRole::Arbiter);
+        let last_voter = serving.map(|view| view.node).eq([node]).then_some(RemovalRisk::LastVoter);
+        if let Some(risk) = last_voter.or_else(|| removal_risk(&survey.voter_sets, node))
             && (risk == RemovalRisk::LastVoter
                 || !(force || lost && risk == RemovalRisk::FaultTolerance))
         {

@@ -102,7 +102,7 @@ impl Roster {
     /// Returns a member's address. A discovered address takes precedence, then a configured
     /// override, then the replicated state.
     fn address(&self, peer: &Peer) -> String {
-        let Peer { statement, peer_address: stored } = peer;
+        let Peer { statement, peer_address: stored, .. } = peer;
         let discovered = self.locations.address(statement.node, stored);
         discovered.unwrap_or_else(|| {
             self.address_overrides.get(&*statement.name).unwrap_or(stored).clone()
@@ -168,6 +168,13 @@ impl Roster {
     pub fn peer(&self, node: NodeId) -> Option<Peer> {
         let peer = self.snapshot(|snapshot| snapshot.peers.get(&node).cloned())?;
         Some(Peer { peer_address: self.address(&peer), ..peer })
+    }
+
+    /// Whether the operators admitted this member as an arbiter, which must not be sent any secret.
+    pub fn is_arbiter(&self, node: NodeId) -> bool {
+        self.snapshot(|snapshot| {
+            snapshot.peers.get(&node).is_some_and(|peer| peer.statement.is_arbiter())
+        })
     }
 
     /// Returns the trusted members in the local state, to be saved as the initial peers for the
@@ -260,6 +267,10 @@ impl transport::Roster for Roster {
 impl raft_store::AddressBook for Roster {
     fn peer_address(&self, node: NodeId) -> Option<String> {
         self.snapshot(|snapshot| snapshot.peers.get(&node).map(|peer| self.address(peer)))
+    }
+
+    fn is_standby(&self, node: NodeId) -> bool {
+        self.snapshot(|snapshot| snapshot.peers.get(&node).is_some_and(|peer| peer.is_standby))
     }
 
     fn members(&self) -> Vec<NodeId> {

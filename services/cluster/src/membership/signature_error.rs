@@ -15,6 +15,7 @@ pub(crate) fn signature_error(error: &StatementError) -> Error {
         | StatementError::ForeignLineage { .. }
         | StatementError::NameMismatch { .. }
         | StatementError::NotGranted(_)
+        | StatementError::RoleMismatch(_)
         | StatementError::BadGrantSignature
         | StatementError::BrokenChain
         | StatementError::MissingNewOperator => Error::Cryptographic,

@@ -40,9 +40,10 @@ impl PeerClient {
         Self { handles, peers, roster }
     }
 
-    /// Locates the leader, so that the caller can either act locally or send an RPC.
+    /// Locates the leader, so that the caller can either act locally or send an RPC. A leading
+    /// arbiter counts as no leader, because a request may contain a credential.
     pub(crate) fn leader(&self) -> Result<LeaderLocation, Error> {
-        match self.handles.local.leader() {
+        match self.handles.local.leader().filter(|leader| !self.roster.is_arbiter(*leader)) {
             None => Err(Error::NotLeader { leader: None }),
             Some(leader) if leader == self.handles.local.node_id() => Ok(LeaderLocation::Local),
             Some(leader) => Ok(LeaderLocation::Remote(leader)),
@@ -111,8 +112,18 @@ impl PeerClient {
         message: fn() -> MemberRequest,
         limit: Duration,
     ) -> Vec<(NodeId, Result<MemberResponse, CallError>)> {
+        self.call_each(self.others().collect(), message, limit).await
+    }
+
+    /// Sends a request to these members concurrently, each with the timeout `limit`.
+    pub(crate) async fn call_each(
+        &self,
+        nodes: Vec<NodeId>,
+        message: fn() -> MemberRequest,
+        limit: Duration,
+    ) -> Vec<(NodeId, Result<MemberResponse, CallError>)> {
         let mut requests = JoinSet::new();
-        for node in self.others() {
+        for node in nodes {
             let peer_client = self.clone();
             requests.spawn(async move { (node, peer_client.call(node, &message(), limit).await) });
         }

@@ -8,6 +8,7 @@ use crate::auto_bootstrap::{AutoAdmission, OperatorTakeover};
 use crate::backup::ScheduledBackups;
 use crate::ca::CertificateManager;
 use crate::handles::Handles;
+use crate::leadership::PreferredZone;
 use crate::membership::drain::DrainCoordinator;
 use crate::membership::joining::{AdmissionHandler, JoinHandler};
 use crate::peer::discovery::AddressDiscovery;
@@ -32,9 +33,16 @@ pub struct PeerHandler {
     pub(crate) takeover: OperatorTakeover,
     pub(crate) auto_admission: AutoAdmission,
     pub(crate) discovery: AddressDiscovery,
+    pub(crate) preferred_zone: PreferredZone,
 }
 
 impl PeerHandler {
+    /// Whether this node or its peer is an arbiter. Such a pair exchanges no client requests,
+    /// credentials or certificates.
+    pub fn involves_arbiter(&self, peer: NodeId) -> bool {
+        self.handles.local.node().is_arbiter() || self.join_handler.roster.is_arbiter(peer)
+    }
+
     /// Handles a request, other than a Raft message, from an authenticated cluster member. The
     /// first byte selects the message type.
     pub async fn handle_member(
@@ -63,6 +71,13 @@ impl PeerHandler {
     async fn reply(&self, from: NodeId, message: MemberRequest) -> Result<MemberResponse, Error> {
         let done = |()| MemberResponse::Done;
         match message {
+            MemberRequest::Certify { .. }
+            | MemberRequest::JoinRelay { .. }
+            | MemberRequest::MakeBackup
+                if self.involves_arbiter(from) =>
+            {
+                Err(Error::Forbidden)
+            }
             MemberRequest::Status => Ok(MemberResponse::Status(Box::new(self.condition.status()))),
             MemberRequest::Clock => Ok(MemberResponse::Clock(self.handles.local.now())),
             MemberRequest::Format => {
@@ -115,8 +130,14 @@ impl PeerHandler {
             PeerRpc::Condition(ConditionRpc::Settled) => {
                 encode_response(Ok(self.condition.is_settled()))
             }
+            PeerRpc::Condition(ConditionRpc::CanLead) => {
+                encode_response(Ok(self.preferred_zone.can_lead()))
+            }
             PeerRpc::Locate(announcement) => {
                 encode_response(self.discovery.handle_announcement(from, announcement).await)
+            }
+            PeerRpc::TakeOver(_) if self.involves_arbiter(from) => {
+                encode_response::<()>(Err(Error::Forbidden))
             }
             PeerRpc::TakeOver(rpc) => encode_response(self.takeover.handle(rpc).await),
         })

@@ -48,13 +48,14 @@ impl RoundTripMonitor {
         let minimum = members.iter().filter_map(|member| {
             let measured = self.measured.get(&member.node)?;
             // Warn only with a full set of samples, since the first few may include connection
-            // setup.
-            Some((&member.name, *measured.iter().min()?, measured.len() == SAMPLE_COUNT))
+            // setup. A standby takes no part in elections, so it may be far away.
+            let may_warn = measured.len() == SAMPLE_COUNT && member.votes;
+            Some((&member.name, *measured.iter().min()?, may_warn))
         });
         let mut slowest = None;
-        for (name, minimum, has_all_samples) in minimum {
+        for (name, minimum, may_warn) in minimum {
             MEMBER_ROUND_TRIP.of(&[name]).set(minimum.as_secs_f64());
-            if has_all_samples && minimum > self.max_round_trip {
+            if may_warn && minimum > self.max_round_trip {
                 slowest = slowest.max(Some((minimum, name)));
             }
         }

@@ -48,6 +48,9 @@ pub(crate) enum ConditionRpc {
     /// Asks whether the receiver is a ready voter with its TLS certificate installed. Version 0.2.0
     /// rejects this request.
     Settled,
+    /// Asks whether the receiver is fit to lead and in contact with a quorum. Used from state
+    /// format 6 on.
+    CanLead,
 }
 
 /// The response to an RPC. `T` is the success type of that RPC.

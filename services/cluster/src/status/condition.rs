@@ -269,7 +269,7 @@ impl NodeCondition {
             && is_caught_up(status.applied_index, status.commit_index)
     }
 
-    /// Whether this node was admitted as a learner, and so is not waiting to become a voter.
+    /// Whether this node is a standby, and so is not waiting to become a voter.
     fn is_permanent_learner(&self) -> bool {
         let handles = &self.0.handles;
         let member =
@@ -289,6 +289,7 @@ impl NodeCondition {
         let Inner { handles, unwrapper, .. } = &*self.0;
         // A node that is about to stop must not be chosen for a leadership transfer.
         let healthy = unwrapper.is_healthy()
+            && !handles.local.node().is_arbiter()
             && handles.local.knows_recent_operations()
             && self.fence_reason().is_none()
             && !self.is_draining()
@@ -305,8 +306,9 @@ impl NodeCondition {
             // The cluster is not initialized yet, so there is no KEK to check for.
             Ok((false, _)) => healthy,
             Ok((true, member)) => {
-                let admitted =
-                    member.is_none_or(|member| member.standing == MembershipState::Admitted);
+                let admitted = member.is_none_or(|member| {
+                    member.standing == MembershipState::Admitted && member.has_vote()
+                });
                 healthy && admitted && unwrapper.holds_all()
             }
             Err(_) => false,

@@ -5,17 +5,20 @@
 //! values.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use model::ToleratedFailures;
 
-use model_types::LongWait;
+use model_types::{LongWait, NodeId, Span};
 
 use crate::handles::Handles;
 use crate::metrics::{
-    MEMBER_LAG, MEMBER_ROUND_TRIP, MEMBER_UP, SURVIVES_NODES, SURVIVES_ZONES, VOTERS,
+    MEMBER_LAG, MEMBER_ROUND_TRIP, MEMBER_UP, STANDBY_BEHIND, SURVIVES_NODES, SURVIVES_ZONES,
+    VOTERS,
 };
 use crate::peer::round_trips::RoundTripMonitor;
 use crate::status::poller::{MemberSurvey, NodeView, StatusPoller};
+use crate::status::standbys::StandbyMonitor;
 
 /// How often the leader polls every member. Each poll costs an RPC per member, but an operator
 /// watching the log for a new member should not wait long.
@@ -29,6 +32,7 @@ pub(crate) struct MemberMonitor {
     pub(crate) handles: Handles,
     pub(crate) status_poller: StatusPoller,
     pub(crate) round_trips: RoundTripMonitor,
+    pub(crate) standbys: StandbyMonitor,
 }
 
 impl MemberMonitor {
@@ -40,7 +44,8 @@ impl MemberMonitor {
             let leads = leader.borrow_and_update().is_some_and(|(_, leader)| leader == me);
             let survey = if leads { self.status_poller.survey().await.ok() } else { None };
             log_changes(survey.as_ref(), &published);
-            published = publish_metrics(survey.as_ref(), &published);
+            let behind = self.standbys.behind().unwrap_or_default();
+            published = publish_metrics(survey.as_ref(), &behind, &published);
             match &survey {
                 Some(survey) => self.round_trips.measure(&survey.nodes).await,
                 None => self.round_trips.reset(),
@@ -71,6 +76,7 @@ fn log_changes(survey: Option<&MemberSurvey>, before: &MemberReachability) {
 /// Updates the per-member metrics, and removes those of members that have left.
 fn publish_metrics(
     survey: Option<&MemberSurvey>,
+    behind: &BTreeMap<NodeId, Span>,
     before: &MemberReachability,
 ) -> MemberReachability {
     let nodes = survey.map_or(&[][..], |survey| &survey.nodes);
@@ -79,10 +85,17 @@ fn publish_metrics(
     for gone in before.keys().filter(|name| !now.contains_key(*name)) {
         MEMBER_UP.remove(&[gone]);
         MEMBER_LAG.remove(&[gone]);
+        STANDBY_BEHIND.remove(&[gone]);
         MEMBER_ROUND_TRIP.remove(&[gone]);
     }
     for node in nodes {
         MEMBER_UP.of(&[&node.name]).set(node.status.is_some());
+        match behind.get(&node.node) {
+            Some(span) => {
+                STANDBY_BEHIND.of(&[&node.name]).set(Duration::from_millis(span.0).as_secs_f64());
+            }
+            None => STANDBY_BEHIND.remove(&[&node.name]),
+        }
         match node.lag {
             Some(lag) => MEMBER_LAG.of(&[&node.name]).set(lag),
             None => MEMBER_LAG.remove(&[&node.name]),

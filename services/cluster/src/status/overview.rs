@@ -19,13 +19,15 @@ use crate::exposures::ExposureView;
 use crate::formats::{FormatPoller, FormatSwitch, pending_switch};
 use crate::handles::Handles;
 use crate::kek::{
-    DamagedVersions, KitSummary, OldEpoch, OutgoingEpoch, kit_summaries, old_epochs, outgoing,
+    DamagedVersions, KitSummary, OldEpoch, OutgoingEpoch, PendingEpoch, kit_summaries, old_epochs,
+    outgoing,
 };
 use crate::membership::drain::DrainCoordinator;
 use crate::membership::roster::Roster;
 use crate::protocol::{DrainBlockers, NodeRecovery};
 use crate::status::follow_ups::FollowUps;
 use crate::status::poller::{BROADCAST_TIMEOUT, NodeView, StatusPoller};
+use crate::status::standbys::StandbyMonitor;
 
 /// Serves the cluster status.
 #[derive(Clone, Debug)]
@@ -39,6 +41,7 @@ pub struct StatusService {
     pub(crate) drain: DrainCoordinator,
     pub(crate) backups: ScheduledBackups,
     pub(crate) auto_admission: AutoAdmission,
+    pub(crate) standbys: StandbyMonitor,
 }
 
 /// The data behind `GET /v1/cluster`.
@@ -94,6 +97,14 @@ pub struct ClusterStatus {
     /// Set while the responding node builds a snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_progress: Option<raft_store::SnapshotProgress>,
+    /// How far each standby is behind.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub behind: BTreeMap<NodeId, Span>,
+    /// The zones whose loss would stop the cluster.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub critical_zones: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preferred_zone: Option<String>,
 }
 
 /// The status of the active KEK and of any rotation in progress.
@@ -117,6 +128,9 @@ pub struct KekStatus {
     pub absent: Vec<NodeId>,
     /// Older KEK epochs that are being retired, and what still depends on them.
     pub outgoing: Vec<OutgoingEpoch>,
+    /// A newer KEK that too few voters hold yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending: Option<PendingEpoch>,
 }
 
 /// The parts of the cluster status that come from the replicated state.
@@ -136,6 +150,8 @@ struct StoredStatus {
     now: Time,
     policy: KekPolicy,
     deletion: Option<Deletion>,
+    pending: Option<PendingEpoch>,
+    preferred_zone: Option<String>,
 }
 
 impl StatusService {
@@ -177,6 +193,9 @@ impl StatusService {
             leaving,
             warnings,
             survives: model::tolerated_failures(&survey.voter_sets),
+            critical_zones: model::critical_zones(&survey.voter_sets),
+            behind: self.standbys.behind()?,
+            preferred_zone: stored.preferred_zone.clone(),
             nodes: survey.nodes,
             kits,
             backups,
@@ -233,6 +252,8 @@ fn read_state(
         total += view::count_under_epoch(view, epoch.epoch)?;
     }
     let departing = old_epochs(view, &epochs, damaged)?;
+    let members = view::members(view)?;
+    let pending = epochs.iter().find_map(|epoch| PendingEpoch::new(epoch, &members));
     let active = epochs.into_iter().find(|epoch| epoch.epoch == cluster.active_epoch);
     let active = active.ok_or_else(|| Error::Internal("the active epoch is missing".into()))?;
     let mut exposures = Vec::new();
@@ -241,7 +262,9 @@ fn read_state(
         exposures.push(ExposureView { exposure, versions });
     }
     Ok(StoredStatus {
-        members: view::members(view)?,
+        members,
+        pending,
+        preferred_zone: view::preferred_zone(view)?,
         kits: view::kits(view)?,
         escrow: view::escrow(view, cluster.active_epoch)?,
         succession: view::successions(view)?.pop(),
@@ -263,7 +286,7 @@ impl StoredStatus {
         let Self { active, members, .. } = self;
         let (holders, absent): (Vec<&Member>, Vec<&Member>) = members
             .iter()
-            .filter(|member| member.standing != MembershipState::Removed)
+            .filter(|member| member.standing != MembershipState::Removed && !member.is_arbiter())
             .partition(|member| active.acknowledged.contains(&member.node));
         let sites: BTreeSet<String> = holders.iter().map(|member| zone_key(member)).collect();
         KekStatus {
@@ -277,6 +300,7 @@ impl StoredStatus {
             made_at: active.made_at,
             age: Span(self.now.0.saturating_sub(active.made_at.0)),
             policy: self.policy,
+            pending: self.pending,
             absent: absent.iter().map(|member| member.node).collect(),
             outgoing: outgoing(self.old_epochs, &members, log_starts, last_backup),
         }

@@ -143,12 +143,17 @@ impl StatusPoller {
     pub(crate) async fn statuses(&self) -> BTreeMap<NodeId, Result<NodeStatus, PollError>> {
         let own = (self.handles.local.node_id(), Ok(self.condition.status()));
         let others = self.peer_client.broadcast(|| MemberRequest::Status, BROADCAST_TIMEOUT).await;
-        let others = others.into_iter().map(|(node, reply)| match reply {
-            Ok(MemberResponse::Status(status)) => (node, Ok(*status)),
-            Ok(other) => (node, Err(unexpected_response(&other).into())),
-            Err(error) => (node, Err(error.into())),
-        });
-        others.chain([own]).collect()
+        others.into_iter().map(|(node, reply)| (node, to_status(reply))).chain([own]).collect()
+    }
+
+    /// Returns the status of each of these other members that responds.
+    pub(crate) async fn statuses_of(&self, nodes: Vec<NodeId>) -> BTreeMap<NodeId, NodeStatus> {
+        let replies =
+            self.peer_client.call_each(nodes, || MemberRequest::Status, BROADCAST_TIMEOUT).await;
+        replies
+            .into_iter()
+            .filter_map(|(node, reply)| Some((node, to_status(reply).ok()?)))
+            .collect()
     }
 
     /// Returns each member's active warnings. Members on older releases are omitted.
@@ -192,14 +197,24 @@ impl StatusPoller {
     }
 }
 
+fn to_status(reply: Result<MemberResponse, CallError>) -> Result<NodeStatus, PollError> {
+    match reply {
+        Ok(MemberResponse::Status(status)) => Ok(*status),
+        Ok(other) => Err(unexpected_response(&other).into()),
+        Err(error) => Err(error.into()),
+    }
+}
+
 impl NodeView {
     /// Returns whether the member counts towards fault tolerance: it is caught up, and its HSM is
-    /// healthy and holds the active KEK.
+    /// healthy and holds the active KEK. An arbiter needs no KEK.
     pub(crate) fn is_dependable(&self) -> bool {
         let healthy = self
             .status
             .as_ref()
             .is_some_and(|status| status.hsm_healthy && status.phase != Phase::Recovering);
-        healthy && self.acknowledged && self.lag.is_some_and(|lag| lag <= MAX_LAG_ENTRIES)
+        healthy
+            && (self.acknowledged || self.role == MemberRole::Arbiter)
+            && self.lag.is_some_and(|lag| lag <= MAX_LAG_ENTRIES)
     }
 }

@@ -293,6 +293,14 @@ class AsyncApi(AsyncRoutes):
         """Prevent a node from becoming leader."""
         return await self._change("POST", f"/v1/cluster/nodes/{int(id_)}/cordon", None, options)
 
+    async def demote_node(self, id_: int, **options: Option) -> Any:
+        """Make a voter a standby."""
+        return await self._change("POST", f"/v1/cluster/nodes/{int(id_)}/demote", None, options)
+
+    async def promote_node(self, id_: int, **options: Option) -> Any:
+        """Make a standby a voter."""
+        return await self._change("POST", f"/v1/cluster/nodes/{int(id_)}/promote", None, options)
+
     async def list_seen_tokens(self, id_: int, **options: Option) -> Any:
         """List the tokens that were used since a node joined."""
         return await self._read(f"/v1/cluster/nodes/{int(id_)}/tokens", options)

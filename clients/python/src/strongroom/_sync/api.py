@@ -294,6 +294,14 @@ class Api(Routes):
         """Prevent a node from becoming leader."""
         return self._change("POST", f"/v1/cluster/nodes/{int(id_)}/cordon", None, options)
 
+    def demote_node(self, id_: int, **options: Option) -> Any:
+        """Make a voter a standby."""
+        return self._change("POST", f"/v1/cluster/nodes/{int(id_)}/demote", None, options)
+
+    def promote_node(self, id_: int, **options: Option) -> Any:
+        """Make a standby a voter."""
+        return self._change("POST", f"/v1/cluster/nodes/{int(id_)}/promote", None, options)
+
     def list_seen_tokens(self, id_: int, **options: Option) -> Any:
         """List the tokens that were used since a node joined."""
         return self._read(f"/v1/cluster/nodes/{int(id_)}/tokens", options)

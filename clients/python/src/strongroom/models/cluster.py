@@ -110,6 +110,22 @@ class Node:
     recovery: NodeRecovery | None = None
     leaving: NodeLeaving | None = None
     audit: NodeAudit | None = None
+    arbiter: bool = False
+    """It votes, but holds no keys and serves no clients. Its `address` is empty."""
+    standby: bool = False
+    """It holds the keys and the log, but does not vote."""
+    behind_seconds: int | None = None
+    """For a standby, how many seconds of changes a recovery from it could lose."""
+
+
+@dataclass(frozen=True, slots=True)
+class PendingEpoch:
+    """A new key-encryption key that becomes active once `needed` voters hold it."""
+
+    epoch: int
+    holders: int
+    needed: int
+    waits_for: list[int]
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,6 +168,7 @@ class Kek:
     absent: list[int] = field(default_factory=list)
     """Nodes whose slots do not hold it yet."""
     outgoing: list[OutgoingEpoch] = field(default_factory=list)
+    pending: PendingEpoch | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -317,6 +334,9 @@ class Cluster:
     """The last Raft log index in the leader's newest snapshot."""
     snapshot_progress: SnapshotProgress | None = None
     """Set while the leader builds a snapshot."""
+    critical_zones: list[str] = field(default_factory=list)
+    """The zones whose loss would leave the cluster without a quorum."""
+    preferred_zone: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{Cluster, Exposure, KekEpoch, KekPolicy, Succession, WrapCounts};
-use model_types::{ClusterId, KekId, Revision, Span, Time};
+use model_types::{ClusterId, KekId, MemberRole, Revision, Span, Time};
 use trust::Operators;
 
 use super::super::observed_state::{RaftProgress, VersionCounts};

@@ -76,7 +76,7 @@ impl VoterStatuses {
             voter_sets.map(|half| half.iter().map(|voter| voter_status(voter.node)).collect());
         let voter_sets = voter_sets.collect();
         let responding = || survey.nodes.iter().filter(|view| view.status.is_some());
-        let pending_voters = |view: &&NodeView| view.role == MemberRole::Voter && !view.votes;
+        let pending_voters = |view: &&NodeView| view.role != MemberRole::Learner && !view.votes;
         let is_legacy = |view: &&NodeView| !reported.contains_key(&view.node);
         Self {
             voter_sets,

@@ -11,7 +11,7 @@ use model::{
     AdmitGranted, ApplyToJoin, ENROLMENT_FORMAT, Join, JoinApplication, JoinStatus, KekEpoch,
     Member, MembershipState, Reject, RequestJoin, view,
 };
-use model_types::{NodeId, NodeName};
+use model_types::{MemberRole, NodeId, NodeName};
 use pipeline::{Error, SystemChange};
 use tokio::time::Instant;
 use trust::{AdmissionGrant, MemberStatement, Signature, Voucher};
@@ -23,8 +23,8 @@ use crate::auto_bootstrap::AutoAdmission;
 use crate::handles::Handles;
 use crate::membership::roster::Roster;
 use crate::protocol::{
-    Admission, ApplyRequest, ChallengeResponse, GrantSignature, JoinDetails, JoinRequest,
-    JoinResponse,
+    Admission, ApplyRequest, Challenge, ChallengeResponse, GrantSignature, JoinDetails,
+    JoinRequest, JoinResponse,
 };
 
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -77,6 +77,7 @@ struct AdmissionState {
     /// Whether the join token is authentic, unexpired, not used up, and valid for this name and
     /// zone.
     is_token_usable: bool,
+    is_token_for_arbiters: bool,
     /// The existing member with the same name as the joining node.
     same_name_member: Option<Member>,
     grant: Option<AdmissionGrant>,
@@ -155,6 +156,15 @@ impl AdmissionHandler {
         if let Some(zone) = &details.zone {
             check_name("zone", zone)?;
         }
+        let is_arbiter = details.enrolment.is_empty();
+        if is_arbiter != state.is_token_for_arbiters {
+            let reason = if is_arbiter {
+                "an arbiter must have a join token that was created with `--role arbiter`"
+            } else {
+                "this join token admits only arbiters, which have `arbiter = true` in [node]"
+            };
+            return Err(Error::Invalid(reason.into()));
+        }
         if state.format < ENROLMENT_FORMAT {
             return self.handle_legacy(&parsed_token, digest, details, lost, deadline).await;
         }
@@ -165,25 +175,8 @@ impl AdmissionHandler {
         if let Some(replaced) = replaces {
             self.replacements.check_replaceable(replaced).await?;
         }
-        let joiner = JoinerIdentity {
-            lineage: self.handles.local.lineage(),
-            name: &details.name,
-            enrolment: &details.enrolment,
-            identity: &details.identity,
-        };
-        let AdmissionRequest::Proved(ChallengeResponse { challenge, sealed, .. }) = attempt else {
-            if matches!(attempt, AdmissionRequest::Legacy(_)) {
-                let reason =
-                    "the node must answer the HSM challenge that format 3 requires: upgrade it";
-                return Err(Error::Invalid(reason.into()));
-            }
-            return Ok(JoinResponse::Challenge(Box::new(self.challenges.issue(&joiner).await?)));
-        };
-        if !self.challenges.verify(*challenge, &joiner, sealed.clone()).await? {
-            tracing::warn!(name = %details.name, "a joiner's slot did not answer the challenge");
-            let reason = "its slot does not unwrap what is wrapped to its enrolment key: the challenge \
-                       was not answered";
-            return Err(Error::Invalid(reason.into()));
+        if !is_arbiter && let Some(challenge) = self.check_hsm(attempt).await? {
+            return Ok(JoinResponse::Challenge(Box::new(challenge)));
         }
         let change = ApplyToJoin(JoinApplication {
             token: parsed_token.id,
@@ -198,6 +191,33 @@ impl AdmissionHandler {
             proved_to: self.handles.local.node_id(),
         });
         self.record_request(change, state.grant, deadline).await
+    }
+
+    /// Verifies the joining node's response to a challenge, or returns a new challenge if the request
+    /// has no response yet.
+    async fn check_hsm(&self, attempt: &AdmissionRequest) -> Result<Option<Challenge>, Error> {
+        let details = attempt.details();
+        let joiner = JoinerIdentity {
+            lineage: self.handles.local.lineage(),
+            name: &details.name,
+            enrolment: &details.enrolment,
+            identity: &details.identity,
+        };
+        let AdmissionRequest::Proved(ChallengeResponse { challenge, sealed, .. }) = attempt else {
+            if matches!(attempt, AdmissionRequest::Legacy(_)) {
+                let reason =
+                    "the node must answer the HSM challenge that format 3 requires: upgrade it";
+                return Err(Error::Invalid(reason.into()));
+            }
+            return Ok(Some(self.challenges.issue(&joiner).await?));
+        };
+        if !self.challenges.verify(*challenge, &joiner, sealed.clone()).await? {
+            tracing::warn!(name = %details.name, "a joiner's slot did not answer the challenge");
+            let reason = "its slot does not unwrap what is wrapped to its enrolment key: the challenge \
+                       was not answered";
+            return Err(Error::Invalid(reason.into()));
+        }
+        Ok(None)
     }
 
     fn load_state(
@@ -232,6 +252,9 @@ impl AdmissionHandler {
                 is_token_usable: token.as_ref().is_some_and(|token| {
                     token.allows_request(&details.name, details.zone.as_deref(), now)
                 }),
+                is_token_for_arbiters: token
+                    .as_ref()
+                    .is_some_and(|token| token.role == MemberRole::Arbiter),
                 is_token_authentic: token.is_some(),
                 same_name_member: members.into_iter().find(|member| member.name == details.name),
                 grant: view::grant(view, parsed_token.id)?,

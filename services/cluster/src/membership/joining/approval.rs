@@ -5,7 +5,6 @@ use std::sync::Arc;
 use model::{ApproveJoin, Enrolment, Join, Member, view};
 use model_types::NodeId;
 use pipeline::{ChangeCluster, ChangeResponse, Error, ReadCluster, ReadResponse, RequestContext};
-use trust::signature::MEMBER;
 
 use super::replacement::ReplacementChecker;
 use crate::handles::Handles;
@@ -58,7 +57,7 @@ impl JoinApprovals {
         statement: Vec<u8>,
         signatures: &[u8],
     ) -> Result<ChangeResponse<Member>, Error> {
-        let (permit, _) = self
+        let (permit, join) = self
             .handles
             .requests
             .decide::<ChangeCluster, _>(context, |view| {
@@ -68,7 +67,7 @@ impl JoinApprovals {
             .await?;
         let signatures = trust::identify_signers(
             &self.roster.pinned().operators.keys,
-            MEMBER,
+            join.value.statement.signature_domain(),
             &statement,
             signatures,
         );

@@ -32,6 +32,7 @@ const RPC_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug)]
 pub struct JoiningNode {
     pub name: String,
+    /// Empty for an arbiter.
     pub api_address: String,
     pub peer_address: String,
     pub zone: Option<String>,
@@ -89,7 +90,11 @@ pub async fn join(
     mut progress: impl FnMut(JoinProgress),
 ) -> Result<AdmittedNode, JoinError> {
     let parsed_token = ParsedJoinToken::parse(token).ok_or(JoinError::Token)?;
-    let keys = slot.node_keys(&me.name).await?;
+    let mut keys = slot.node_keys(&me.name).await?;
+    if me.api_address.is_empty() {
+        // An arbiter offers no key to which a KEK could be wrapped.
+        keys.enrolment_spki.clear();
+    }
     let peers = non_member_transport(slot, &keys, transport::Options::default())?;
     let client = JoinClient { slot, parsed_token, token, keys, me };
     let mut last_reported = None;

@@ -25,6 +25,8 @@ pub(crate) enum UntrustedServer {
     Foreign(&'static str),
     #[error("it lacks valid operator signatures: {0}")]
     Unsigned(#[from] StatementError),
+    #[error("it is an arbiter, which must not see join tokens: use the address of another member")]
+    Arbiter,
 }
 
 impl ParsedJoinToken {
@@ -105,6 +107,9 @@ impl ParsedJoinToken {
             return Err(UntrustedServer::Foreign(
                 "its key is not the one that the operators signed",
             ));
+        }
+        if statement.is_arbiter() {
+            return Err(UntrustedServer::Arbiter);
         }
         Ok(())
     }

@@ -27,9 +27,8 @@ pub(crate) fn removal_risk(voter_sets: &[Vec<Voter>], node: NodeId) -> Option<Re
     if without.iter().any(Vec::is_empty) {
         return Some(RemovalRisk::LastVoter);
     }
-    let serves =
-        |half: &Vec<Voter>| half.iter().filter(|voter| voter.is_healthy).count() > half.len() / 2;
-    if voter_sets.iter().all(serves) && !without.iter().all(serves) {
+    let serves = |sets: &[Vec<Voter>]| sets.iter().all(|half| model::has_quorum(half));
+    if serves(voter_sets) && !serves(&without) {
         return Some(RemovalRisk::Quorum);
     }
     let (ToleratedFailures { nodes: before, .. }, ToleratedFailures { nodes: after, .. }) =

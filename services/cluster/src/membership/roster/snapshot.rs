@@ -13,6 +13,7 @@ use trust::{MemberStatement, OperatorsLink, TrustRoot};
 pub struct Peer {
     pub statement: MemberStatement,
     pub peer_address: String,
+    pub is_standby: bool,
 }
 
 /// The membership records from one read of the replicated state.
@@ -122,7 +123,7 @@ pub(super) fn trusted_peers(
         .filter_map(|member| match member.verified(pinned) {
             Ok(statement) => {
                 let peer_address = member.peer_address.clone();
-                Some((member.node, Peer { statement, peer_address }))
+                Some((member.node, Peer { statement, peer_address, is_standby: member.is_standby() }))
             }
             Err(refused) => {
                 tracing::error!(node = member.node.0, %refused, "ignoring a member that lacks valid operator signatures");

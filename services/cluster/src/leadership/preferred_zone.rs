@@ -1,0 +1,177 @@
+//! Returns the leadership to the preferred zone once a voter there has been healthy for a while.
+//!
+//! The wait doubles with each recent loss of the leadership, so an unstable zone does not make it
+//! flap. Every node counts the losses, because any of them may be the next leader.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use model::view;
+use model_types::{NodeId, Span};
+use pipeline::Error;
+use tokio::time::Instant;
+
+use super::Leadership;
+use crate::peer::client::PeerClient;
+use crate::protocol::{ConditionRpc, PeerRpc};
+use crate::status::condition::NodeCondition;
+use crate::status::poller::BROADCAST_TIMEOUT;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const WAIT_MIN: Duration = Duration::from_secs(10);
+const WAIT_MAX: Duration = Duration::from_mins(10);
+/// The losses are forgotten after this long without another one.
+const LOSS_MEMORY: Duration = Duration::from_mins(30);
+/// Members ping each other every two seconds, so a longer silence means a broken link.
+const SILENCE_MAX: Span = Span(3_000);
+
+#[derive(Clone, Debug)]
+pub(crate) struct PreferredZone {
+    pub(crate) leadership: Leadership,
+    pub(crate) condition: NodeCondition,
+    pub(crate) peer_client: PeerClient,
+}
+
+impl PreferredZone {
+    pub(crate) async fn run(self) {
+        let mut leader = self.leadership.watch();
+        let mut history = ZoneHistory::default();
+        loop {
+            if let Err(error) = self.check(&mut history).await {
+                tracing::debug!(%error, "cannot check the preferred zone");
+            }
+            tokio::select! {
+                Ok(()) = leader.changed() => {}
+                () = pipeline::next_poll(POLL_INTERVAL) => {}
+            }
+        }
+    }
+
+    /// Whether a transfer to this node would succeed. Without a link to a quorum it would lose the
+    /// election, and the cluster would have no leader meanwhile.
+    pub(crate) fn can_lead(&self) -> bool {
+        let handles = &self.leadership.handles;
+        let now = handles.local.now();
+        let is_in_contact = |node: &&NodeId| {
+            **node == handles.local.node_id()
+                || self.peer_client.last_heard(**node).is_some_and(|at| at.plus(SILENCE_MAX) > now)
+        };
+        let voters = handles.replica.status().voters;
+        self.condition.is_fit_to_lead()
+            && self.condition.is_settled()
+            && voters.iter().all(|half| half.iter().filter(is_in_contact).count() > half.len() / 2)
+    }
+
+    async fn check(&self, history: &mut ZoneHistory) -> Result<(), Error> {
+        let local = &self.leadership.handles.local;
+        let zone = local.read(|view| view::preferred_zone(view))?;
+        if history.zone != zone {
+            *history = ZoneHistory { zone, ..ZoneHistory::default() };
+        }
+        if history.zone.is_none() {
+            return Ok(());
+        }
+        if let Some(leader) = local.leader() {
+            let member = local.read(|view| view::member(view, leader))?;
+            let is_in_zone = member.is_some_and(|member| member.zone == history.zone);
+            history.record_leader(is_in_zone, Instant::now());
+        }
+        let should_return = local.is_leader() && !history.has_leader;
+        let healthy = if should_return { self.healthy_voters().await } else { Vec::new() };
+        if let Some(node) = history.next_leader(&healthy, Instant::now()) {
+            tracing::info!(zone = history.zone, "the leadership returns to the preferred zone");
+            // If the transfer fails, the next check counts that as a loss.
+            history.record_leader(true, Instant::now());
+            self.leadership.hand_over_to(node).await;
+        }
+        Ok(())
+    }
+
+    async fn healthy_voters(&self) -> Vec<NodeId> {
+        let mut candidates = self.leadership.candidates();
+        // A leader with a skewed clock would hand over again at once.
+        candidates
+            .retain(|voter| voter.is_preferred && !self.leadership.clocks.is_skewed(voter.node));
+        let polls = candidates.into_iter().map(|voter| async move {
+            let rpc = PeerRpc::Condition(ConditionRpc::CanLead);
+            let can_lead =
+                self.peer_client.rpc_with_timeout(voter.node, &rpc, BROADCAST_TIMEOUT).await;
+            can_lead.unwrap_or(false).then_some(voter.node)
+        });
+        join_all(polls).await.into_iter().flatten().collect()
+    }
+}
+
+/// What this node has seen of the preferred zone since the setting last changed.
+#[derive(Default)]
+struct ZoneHistory {
+    zone: Option<String>,
+    /// Whether the last known leader is in the zone.
+    has_leader: bool,
+    /// When the zone last lost the leadership, and the wait that this loss imposed.
+    last_loss: Option<(Instant, Duration)>,
+    healthy_since: BTreeMap<NodeId, Instant>,
+}
+
+impl ZoneHistory {
+    fn record_leader(&mut self, is_in_zone: bool, now: Instant) {
+        if self.has_leader && !is_in_zone {
+            let recent = self.last_loss.filter(|(at, _)| now - *at < LOSS_MEMORY);
+            self.last_loss =
+                Some((now, recent.map_or(WAIT_MIN, |(_, wait)| WAIT_MAX.min(wait * 2))));
+            self.healthy_since.clear();
+        }
+        self.has_leader = is_in_zone;
+    }
+
+    /// Records which voters of the zone are healthy, and returns one that has been for long enough.
+    fn next_leader(&mut self, healthy: &[NodeId], now: Instant) -> Option<NodeId> {
+        let since = |node: &NodeId| (*node, self.healthy_since.get(node).copied().unwrap_or(now));
+        self.healthy_since = healthy.iter().map(since).collect();
+        let wait = self.last_loss.map_or(WAIT_MIN, |(_, wait)| wait);
+        self.healthy_since.iter().find(|(_, since)| now - **since >= wait).map(|(node, _)| *node)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Simulates a zone with one voter, and returns the seconds at which the leadership returns.
+    fn returns(seconds: u64, is_healthy: impl Fn(u64) -> bool) -> Vec<u64> {
+        let start = Instant::now();
+        let mut history = ZoneHistory::default();
+        let mut returns = Vec::new();
+        for second in 0..seconds {
+            let now = start + Duration::from_secs(second);
+            history.record_leader(history.has_leader && is_healthy(second), now);
+            let healthy = (is_healthy(second) && !history.has_leader).then_some(NodeId(1));
+            if history.next_leader(healthy.as_slice(), now).is_some() {
+                history.record_leader(true, now);
+                returns.push(second);
+            }
+        }
+        returns
+    }
+
+    #[test]
+    fn leadership_returns_only_after_uninterrupted_health() {
+        assert_eq!(returns(100, |_| true), [10]);
+        assert_eq!(returns(100, |second| second != 9), [20]);
+        assert_eq!(returns(3_600, |second| second % 10 != 0), [0; 0]);
+    }
+
+    #[test]
+    fn zone_that_fails_every_minute_stops_getting_the_leadership() {
+        assert_eq!(returns(7_200, |second| second % 60 != 59), [10, 70, 140, 220]);
+    }
+
+    #[test]
+    fn old_losses_are_forgotten() {
+        assert_eq!(
+            returns(4_000, |second| ![99, 199, 2_999].contains(&second)),
+            [10, 110, 220, 3_010]
+        );
+    }
+}
