@@ -12,6 +12,7 @@ pub mod linearizability;
 pub mod planned;
 pub mod revocation;
 pub mod secrecy;
+pub mod standby;
 
 use serde::{Deserialize, Serialize};
 
@@ -38,6 +39,7 @@ pub enum Check {
     Kmip,
     Digests,
     Recovery,
+    Standby,
     Expectations,
     Coverage,
 }
@@ -65,6 +67,7 @@ impl Check {
             Self::Kmip => ("kmip", "No acknowledged KMIP object is lost or changed"),
             Self::Digests => ("digests", "All replicas hold the same state"),
             Self::Recovery => ("recovery", "Every node serves again after the faults"),
+            Self::Standby => ("standby", "A standby loses no more than its reported lag"),
             Self::Expectations => ("expectations", "Nodes react to faults as the scenario expects"),
             Self::Coverage => ("coverage", "The run had enough load and faults"),
         }

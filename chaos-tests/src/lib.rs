@@ -12,6 +12,7 @@ pub mod bad_disk;
 pub mod checks;
 pub mod containers;
 pub mod dev_cluster;
+mod embedded_token;
 pub mod ext4;
 pub mod history;
 pub mod hosts;

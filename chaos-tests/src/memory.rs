@@ -29,6 +29,9 @@ struct Mapping {
     start: u64,
     end: u64,
     readable: bool,
+    /// Whether the mapping is a read-only file, such as the program's code.
+    is_constant: bool,
+    page_bytes: usize,
     guarded: bool,
     name: String,
 }
@@ -68,6 +71,34 @@ pub fn search(process_id: u32, patterns: &[Vec<u8>]) -> io::Result<Vec<Hit>> {
     Ok(hits)
 }
 
+/// Passes a running process's memory to `visit` in chunks. It omits read-only files, and the pages
+/// that the process never used, of which the allocator reserves a gigabyte.
+pub(crate) fn read_chunks(process_id: u32, mut visit: impl FnMut(&[u8])) -> io::Result<()> {
+    const CHUNK_PAGES: usize = 64;
+    /// The bits of a `pagemap` entry that say that the page is in RAM or in swap.
+    const IN_USE: u64 = 0b11 << 62;
+    let memory = File::open(format!("/proc/{process_id}/mem"))?;
+    let pagemap = File::open(format!("/proc/{process_id}/pagemap"))?;
+    for Mapping { start, end, readable, is_constant, page_bytes, .. } in mappings(process_id)? {
+        if !readable || is_constant {
+            continue;
+        }
+        let mut buffer = vec![0; CHUNK_PAGES * page_bytes];
+        for address in (start..end).step_by(buffer.len()) {
+            let mut pages = [[0; 8]; CHUNK_PAGES];
+            let offset = address / page_bytes as u64 * 8;
+            let is_unused = pagemap.read_exact_at(pages.as_flattened_mut(), offset).is_ok()
+                && pages.iter().all(|entry| u64::from_ne_bytes(*entry) & IN_USE == 0);
+            let len = usize::try_from(end - address).unwrap_or(usize::MAX).min(buffer.len());
+            // Skip unreadable ranges: device memory, or memory unmapped during the scan.
+            if !is_unused && let Ok(len) = memory.read_at(&mut buffer[..len], address) {
+                buffer[..len].chunks(4 * page_bytes).for_each(&mut visit);
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Parses `/proc/PID/smaps`, where each mapping has a header line followed by attribute lines, the
 /// last being `VmFlags`.
 fn mappings(process_id: u32) -> io::Result<Vec<Mapping>> {
@@ -79,6 +110,11 @@ fn mappings(process_id: u32) -> io::Result<Vec<Mapping>> {
             if let Some(mapping) = mappings.last_mut() {
                 mapping.guarded = has("lo") && has("dd");
             }
+        } else if let Some(size) = line.strip_prefix("KernelPageSize:")
+            && let Ok(kib) = size.trim_end_matches("kB").trim().parse::<usize>()
+            && let Some(mapping) = mappings.last_mut()
+        {
+            mapping.page_bytes = kib << 10;
         } else if let Some(mapping) = mapping(line) {
             mappings.push(mapping);
         }
@@ -91,9 +127,11 @@ fn mapping(line: &str) -> Option<Mapping> {
     let (start, end) = args.next()?.split_once('-')?;
     let number = |text| u64::from_str_radix(text, 16).ok();
     let (start, end) = (number(start)?, number(end)?);
-    let readable = args.next()?.starts_with('r');
+    let permissions = args.next()?;
+    let readable = permissions.starts_with('r');
     let name = args.nth(3).unwrap_or_default().to_owned();
-    Some(Mapping { start, end, readable, guarded: false, name })
+    let is_constant = name.starts_with('/') && !permissions.contains('w');
+    Some(Mapping { start, end, readable, is_constant, page_bytes: 4096, guarded: false, name })
 }
 
 /// Suspends a process as it exits, after all its code has run but while its memory can still be

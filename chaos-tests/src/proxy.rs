@@ -10,11 +10,13 @@
 //! Bytes are delayed but never dropped from a live stream: real TCP would retransmit them, and a
 //! gap would break TLS.
 
+mod decryption;
+
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -24,6 +26,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until};
 
+pub(crate) use self::decryption::PlaintextObserver;
 use crate::program::ProgramError;
 use crate::random::Random;
 use crate::sync::lock;
@@ -33,6 +36,7 @@ use crate::tools;
 const SOURCE_ADDRESS_BASE: Ipv4Addr = Ipv4Addr::new(127, 128, 0, 0);
 /// Linux waits at least this long before it retransmits a lost TCP segment.
 const RETRANSMISSION_TIMEOUT: Duration = Duration::from_millis(200);
+const CHUNK_BYTES: usize = 64 << 10;
 const RETRANSMISSIONS_MAX: u32 = 4;
 /// How often the proxy checks whether a stopped node listens again.
 const NODE_POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -109,6 +113,26 @@ pub struct Route {
 /// The faulty links, keyed by the node that connects and the node that it connects to.
 pub type Links = HashMap<(usize, usize), Link>;
 
+/// Applies `link` to the connections that `targets` open to `others`. On connections that `others`
+/// open, requests and responses travel the opposite way, so their faults are swapped.
+pub fn links_between(targets: &[usize], others: &[usize], link: Link) -> Links {
+    let swapped = Link { requests: link.responses, responses: link.requests, ..link };
+    let pairs = targets.iter().flat_map(|target| others.iter().map(|other| (*target, *other)));
+    pairs
+        .flat_map(|(target, other)| [((target, other), link), ((other, target), swapped)])
+        .collect()
+}
+
+/// Merges overlapping faults.
+pub(crate) fn combine<'a>(faults: impl Iterator<Item = &'a Links>) -> Links {
+    let mut combined = Links::new();
+    for (pair, link) in faults.flatten() {
+        let entry = combined.entry(*pair).or_default();
+        *entry = entry.combine(*link);
+    }
+    combined
+}
+
 /// A fault-injecting TCP proxy between the nodes. Its methods identify a node by its index in the
 /// list of routes given at start. Dropping it closes all connections.
 #[derive(Debug)]
@@ -127,6 +151,7 @@ struct Shared {
     /// The node that uses each source address.
     sources: Mutex<HashMap<IpAddr, usize>>,
     has_identified_source: AtomicBool,
+    plaintext_observer: OnceLock<Arc<dyn PlaintextObserver>>,
     new_observer: Box<dyn Fn() -> StreamObserver + Send + Sync>,
 }
 
@@ -169,6 +194,7 @@ impl PeerProxy {
         let (links, watching) = watch::channel(Links::new());
         let shared = Arc::new(Shared {
             sources: Mutex::default(),
+            plaintext_observer: OnceLock::new(),
             has_identified_source: AtomicBool::new(false),
             new_observer: Box::new(new_observer),
         });
@@ -179,6 +205,11 @@ impl PeerProxy {
             listeners.push(tokio::spawn(task).abort_handle());
         }
         Ok(Self { links, shared, listeners, nodes: routes.len(), recordings: None })
+    }
+
+    /// Decrypts all later connections, and closes those from unidentified sources.
+    pub(crate) fn decrypt_for(&self, observer: Arc<dyn PlaintextObserver>) {
+        self.shared.plaintext_observer.get_or_init(|| observer);
     }
 
     /// Registers a node's process id, so that its connections can be identified. Call it again
@@ -329,12 +360,8 @@ async fn connect(
         // Disable Nagle's algorithm, so that the proxy adds no unintended delay.
         let _ = stream.set_nodelay(true);
     }
-    let (caller_reads, caller_writes) = caller.split();
-    let (callee_reads, callee_writes) = callee.split();
-    let requests = pump(caller_reads, callee_writes, link.clone(), |link| link.requests);
-    let responses = pump(callee_reads, caller_writes, link.clone(), |link| link.responses);
     tokio::select! {
-        ((), ()) = async { tokio::join!(requests, responses) } => return Ok(()),
+        () = forward(&mut caller, &mut callee, link.clone()) => return Ok(()),
         () = link.until(|link| link.cut) => {}
     }
     for stream in [caller, callee] {
@@ -342,6 +369,33 @@ async fn connect(
         let _ = stream.set_zero_linger();
     }
     Ok(())
+}
+
+async fn forward(caller: &mut TcpStream, callee: &mut TcpStream, link: LinkWatcher) {
+    let Some(observer) = link.shared.plaintext_observer.get() else {
+        return pump_both_ways(caller, callee, &link).await;
+    };
+    let Some(from) = link.source() else { return };
+    // The faults apply before decryption, so that they also affect the caller's handshake.
+    let (near, far) = tokio::io::duplex(CHUNK_BYTES);
+    let relay = async {
+        // An error ends the connection, which both nodes notice.
+        let _ = decryption::relay(far, callee, [from, link.to], observer).await;
+        let _ = callee.shutdown().await;
+    };
+    tokio::join!(pump_both_ways(caller, near, &link), Box::pin(relay));
+}
+
+async fn pump_both_ways(
+    caller: &mut TcpStream,
+    callee: impl AsyncRead + AsyncWrite,
+    link: &LinkWatcher,
+) {
+    let (caller_reads, caller_writes) = caller.split();
+    let (callee_reads, callee_writes) = tokio::io::split(callee);
+    let requests = pump(caller_reads, callee_writes, link.clone(), |link| link.requests);
+    let responses = pump(callee_reads, caller_writes, link.clone(), |link| link.responses);
+    tokio::join!(requests, responses);
 }
 
 /// Copies one direction of a proxied connection. Delayed bytes are queued, so that added latency
@@ -357,7 +411,7 @@ async fn pump(
     let mut random = Random::new(link.address.port().into());
     let reading = link.clone();
     let read = async move {
-        let mut buffer = vec![0; 64 * 1024];
+        let mut buffer = vec![0; CHUNK_BYTES];
         while let Ok(len @ 1..) = from.read(&mut buffer).await {
             observe(&buffer[..len]);
             let delay = delivery(reading.current()).delay(&mut random);

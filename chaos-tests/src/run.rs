@@ -13,6 +13,7 @@ mod node;
 pub(crate) mod poller;
 pub(crate) mod process;
 mod recovery;
+mod region_loss;
 mod state;
 
 use std::collections::BTreeSet;
@@ -28,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use self::claims::Claims;
-use self::cluster::Cluster;
+pub use self::cluster::Cluster;
 pub use self::error::RunError;
 use self::state::{Observations, RunState};
 use crate::checks::secrecy::Canaries;
@@ -65,9 +66,9 @@ pub struct RunOptions {
 pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report, RunError> {
     let RunOptions { scenario, seed, out, .. } = options;
     let version = program::run(Command::new(&options.binary).arg("--version"))?.trim().to_owned();
-    eprintln!("Starting {} of {version}", units::count_of(scenario.cluster.nodes, "node"));
+    eprintln!("Starting {} of {version}", units::count_of(scenario.cluster.members(), "node"));
     let canaries = Canaries::generate();
-    let cluster = Cluster::start(options, canaries.clone()).await?;
+    let cluster = Cluster::start(options, Some(canaries.clone())).await?;
     canaries.import(&cluster.client).await.map_err(|error| RunError::Start(error.to_string()))?;
 
     let unsupported: BTreeSet<_> = (scenario.faults().iter())
@@ -81,8 +82,6 @@ pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report
     let started_at = wire::Time::now();
     let kmip_load = cluster.start_kmip_load(*seed)?;
     let mut load = Load::mixed(&cluster, &scenario.workload, *seed);
-    let mut zones = scenario.cluster.zones.clone();
-    zones.extend(cluster.nodes[zones.len()..].iter().map(|node| node.name.clone()));
     let run = Arc::new(RunState {
         binary: options.binary.clone(),
         recorder: Arc::clone(&load.recorder),
@@ -94,7 +93,6 @@ pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report
         probes: TaskTracker::new(),
         observations: Mutex::default(),
         cluster,
-        zones,
         canaries,
         stop,
     });
@@ -124,10 +122,14 @@ pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report
     checks.extend([recovery, kmip]);
     checks
         .extend(check_stored_data(&run, &history, &observations, scenario.cluster.serve_on).await);
+    if let Some(loss) = scenario.region_loss {
+        checks.push(region_loss::check(&run, loss, *seed).await);
+    }
     checks.sort_by_key(|result| result.id);
     run.progress.finish_and_clear();
 
-    let (nodes, zones) = (scenario.cluster.nodes, scenario.cluster.zones.clone());
+    let nodes = scenario.cluster.members();
+    let zones = scenario.cluster.member_zones().cloned().collect();
     Ok(Report {
         verdict: Verdict::overall(&checks),
         scenario: options.name.clone(),
@@ -190,7 +192,7 @@ fn check_records(
         checks::durability::check(history),
         checks::revocation::check(history),
         checks::planned::check(history, &seen.planned_changes),
-        seen.digests.check(scenario.cluster.nodes),
+        seen.digests.check(scenario.cluster.members()),
         expectations,
         coverage,
     ];
@@ -215,6 +217,7 @@ async fn check_stored_data(
     let legacy_terms = seen.legacy_terms.clone();
     let audit = checks::audit::check(&client, history, serve_on, legacy_terms, show_progress).await;
     run.print("searching the nodes' files for plaintext keys");
+    run.cluster.finish_arbiter_search();
     let mut paths = vec![run.cluster.folder.path()];
     paths.extend(run.cluster.nodes.iter().map(|node| &*node.log));
     [audit, run.canaries.check(&client, &paths).await]

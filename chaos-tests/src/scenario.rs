@@ -3,6 +3,7 @@
 pub mod builtin;
 pub mod fault;
 pub mod schedule;
+mod shape;
 pub mod target;
 mod time_range;
 
@@ -15,9 +16,11 @@ use thiserror::Error;
 use wire::{Code, Span};
 
 use self::fault::{Fault, FaultKind};
+pub use self::shape::{ClusterShape, ZoneLink};
 use self::target::Target;
 pub use self::time_range::TimeRange;
 use crate::dev_cluster::Hsm;
+use crate::report::FaultCategory;
 use crate::workload::WorkloadOptions;
 
 /// The whole history is kept in memory for the checks, so a run cannot be endless.
@@ -39,31 +42,15 @@ pub struct Scenario {
     pub nemeses: Vec<Nemesis>,
     #[serde(default)]
     pub expect: RequiredCoverage,
+    pub region_loss: Option<RegionLoss>,
 }
 
-/// The cluster that a scenario starts.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct ClusterShape {
-    pub nodes: usize,
-    /// The zone of each node. If empty, each node is a zone of its own.
-    pub zones: Vec<String>,
-    pub hsm: Hsm,
-    pub serve_on: wire::ServeOn,
-}
-
-impl Default for ClusterShape {
-    fn default() -> Self {
-        Self { nodes: 3, zones: Vec::new(), hsm: Hsm::Embedded, serve_on: wire::ServeOn::Leader }
-    }
-}
-
-impl ClusterShape {
-    /// Whether a quorum remains after the loss of any one zone.
-    pub fn survives_zone_loss(&self) -> bool {
-        let size = |zone| self.zones.iter().filter(|other| *other == zone).count();
-        2 * self.zones.iter().map(size).max().unwrap_or(1) < self.nodes
-    }
+/// The last stage of a run, which destroys every voter and recovers from the first standby.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RegionLoss {
+    /// For how long the standby receives nothing before the voters are destroyed.
+    pub lag: TimeRange,
 }
 
 /// A list of faults that run one after another. The faults of different nemeses overlap.
@@ -112,6 +99,10 @@ pub enum ScenarioError {
     OutOfRange { field: &'static str, value: u64, range: RangeInclusive<u64> },
     #[error("cluster.zones must name a zone for each of the {nodes} nodes, but has {zones}")]
     ZoneCount { nodes: usize, zones: usize },
+    #[error("the zone {0:?} must be in cluster.zones, cluster.standbys or cluster.arbiter")]
+    UnknownZone(String),
+    #[error("{0}")]
+    Cluster(&'static str),
     #[error("the fault `{kind}` {rule}")]
     Fault { kind: &'static str, rule: &'static str },
     #[error("the fault `{kind}` targets n{}, but the cluster has {nodes} nodes", .index + 1)]
@@ -179,9 +170,8 @@ impl Scenario {
     }
 
     fn validate(&self) -> Result<(), ScenarioError> {
-        let ClusterShape { nodes, ref zones, .. } = self.cluster;
         let WorkloadOptions { clients, rate, keys, write_percent, .. } = self.workload;
-        check_range("cluster.nodes", nodes as u64, 1..=9)?;
+        self.cluster.validate()?;
         check_range("workload.clients", clients.into(), 1..=256)?;
         check_range("workload.rate", rate.into(), 1..=1_000_000)?;
         check_range("workload.keys", keys as u64, 1..=10_000)?;
@@ -189,8 +179,10 @@ impl Scenario {
         if let Some(duration) = self.duration() {
             check_range("duration in seconds", duration.as_secs(), 1..=MINUTES_MAX * 60)?;
         }
-        if !zones.is_empty() && zones.len() != nodes {
-            return Err(ScenarioError::ZoneCount { nodes, zones: zones.len() });
+        if self.region_loss.is_some() && self.cluster.standbys.is_empty() {
+            return Err(ScenarioError::Cluster(
+                "cluster.standbys must be set to use [region_loss]",
+            ));
         }
         if self.nemeses.iter().any(|nemesis| nemesis.faults.is_empty())
             || self.nemeses.is_empty() && self.duration.is_none()
@@ -204,11 +196,18 @@ impl Scenario {
         if let FaultKind::PacketLoss { percent } = fault.kind {
             check_range("percent", percent.into(), 1..=90)?;
         }
-        let (kind, expect, nodes) = (fault.kind.name(), &fault.expect, self.cluster.nodes);
-        if let Target::Node(index) = fault.target
-            && index >= nodes
-        {
-            return Err(ScenarioError::UnknownNode { kind, index, nodes });
+        let kind = fault.kind.name();
+        let expect = &fault.expect;
+        let nodes = self.cluster.members();
+        for target in fault.peers.iter().chain([&fault.target]) {
+            if let Target::Node(index) = *target
+                && index >= nodes
+            {
+                return Err(ScenarioError::UnknownNode { kind, index, nodes });
+            }
+            if let Target::NamedZone(zone) = target {
+                self.cluster.check_zone(zone)?;
+            }
         }
         if let Some(code) = &expect.create_fails_with
             && !Code::ALL.iter().any(|known| known.as_str() == code)
@@ -225,6 +224,12 @@ impl Scenario {
             "needs hsm = \"softhsm\" in [cluster]"
         } else if fault.kind.destroys_data() && !fault.target.is_single_node() {
             "must target a single node, because it destroys that node's data"
+        } else if fault.peers.is_some() && fault.kind.category() != FaultCategory::Network {
+            "must not set `peers`, which applies only to network faults"
+        } else if expect.arbiter_leads && self.cluster.arbiter.is_none() {
+            "needs cluster.arbiter to use `expect.arbiter_leads`"
+        } else if expect.leader_returns && self.cluster.preferred_zone.is_none() {
+            "needs cluster.preferred_zone to use `expect.leader_returns`"
         } else if fault.during.iter().any(|nested| nested.alone) {
             "must not set `alone` on the faults in `during`"
         } else if expect.latency.is_some() && !expect.sends_requests() {
@@ -272,6 +277,17 @@ mod tests {
             ("cluster.nodes = 10".into(), "cluster.nodes must be from 1 to 9, but is 10"),
             ("cluster.zones = ['a']".into(), "each of the 3 nodes"),
             ("workload.rate = 0".into(), "workload.rate must be from 1"),
+            ("cluster.arbiter = 'c'".into(), "each of the 3 nodes"),
+            ("cluster = { nodes = 9, standbys = ['b'] }".into(), "from 1 to 9, but is 10"),
+            ("cluster.preferred_zone = 'a'".into(), "one of cluster.zones"),
+            ("cluster.links = [{ between = ['a', 'b'], round_trip = '1s' }]".into(), "zone \"a\""),
+            ("cluster.links = [{ between = [], round_trip = '1s' }]".into(), "two zones"),
+            ("cluster = { nodes = 1, zones = ['a'], arbiter = 'c', hsm = 'softhsm' }".into(), "P5"),
+            ("region_loss.lag = '1s'".into(), "cluster.standbys must be set"),
+            (fault("kind = 'resets', peers = 'zone:x'"), "zone \"x\""),
+            (fault("kind = 'kill', peers = 'n1'"), "only to network faults"),
+            (fault("kind = 'kill', expect.arbiter_leads = true"), "needs cluster.arbiter"),
+            (fault("kind = 'kill', expect.leader_returns = true"), "needs cluster.preferred"),
             (fault("kind = 'explode'"), "expected one of `kill`"),
             (fault("kind = 'pause', percent = 3"), "unknown field `percent`"),
             (fault("kind = 'pause', duration = '3s..1s'"), "shorter one first"),

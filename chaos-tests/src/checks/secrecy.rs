@@ -3,6 +3,7 @@
 //! The check gives the cluster secrets that it knows (canaries), and then searches for them. As a
 //! positive control, it must find the canary key's description, which is stored unencrypted.
 
+pub(crate) mod arbiter;
 mod requests;
 pub mod scanner;
 
@@ -22,6 +23,7 @@ use crate::units::count;
 const KEY_NAME: &str = "chaos-canary";
 /// The name under which a scanner reports the positive control.
 const CONTROL: &str = "control";
+const PLAINTEXT: &str = "A client's plaintext";
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// Known secrets, and the results of searching for them. Clones share the results.
@@ -41,6 +43,7 @@ struct Evidence {
     files: usize,
     traffic_bytes: usize,
     is_control_on_disk: bool,
+    has_arbiter: bool,
     /// The first reason why the search was incomplete.
     gap: Option<String>,
 }
@@ -154,7 +157,7 @@ impl Canaries {
     fn secrets(&self) -> Vec<(String, Vec<u8>)> {
         let mut secrets = vec![
             ("An imported key's material".into(), self.material.to_vec()),
-            ("A client's plaintext".into(), self.plaintext.to_vec()),
+            (PLAINTEXT.into(), self.plaintext.to_vec()),
         ];
         secrets.extend(self.data_key.get().map(|key| ("A data key".into(), key.clone())));
         secrets
@@ -183,9 +186,14 @@ impl Evidence {
             }
             Some(reason) => reason,
             None => format!(
-                "searched {} files, a backup and {} KiB of traffic",
+                "searched {} files, a backup and {} KiB of traffic{}",
                 count(self.files),
-                count(self.traffic_bytes.div_ceil(1024))
+                count(self.traffic_bytes.div_ceil(1024)),
+                if self.has_arbiter {
+                    "; also the arbiter's memory and decrypted connections"
+                } else {
+                    ""
+                }
             ),
         };
         CheckResult::new(

@@ -1,33 +1,39 @@
 //! The cluster under test. Unlike the test harness's `DevCluster`, it can be shared by concurrent
 //! faults, and returns errors instead of panicking when nodes misbehave.
 
+mod arbiter_search;
+mod sites;
+
 use std::ffi::OsString;
 use std::path::Path;
 use std::process::Stdio;
+use std::sync::Arc;
 use std::time::Duration;
 
 use client::Client;
 use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::task::block_in_place;
+use tokio::time::timeout;
 use wire::{Health, HsmState, Phase, Role, StorageState};
 
 use super::dev::{self, ClusterDescription, START_TIMEOUT};
-use super::node::ManagedNode;
+use super::node::{ManagedNode, adjust_config};
 use super::poller::Poller;
 use super::{RunError, RunOptions, lock, process};
 use crate::aws::AwsCaller;
 use crate::bad_disk::BadDisk;
 use crate::checks::secrecy::Canaries;
-use crate::dev_cluster::{Hsm, Ports};
+use crate::checks::secrecy::arbiter::ArbiterSearch;
+use crate::dev_cluster::{Hsm, Ports, Signal};
 use crate::ext4::Ext4;
 use crate::kmip::Identity;
 use crate::program::succeeded;
-use crate::proxy::PeerProxy;
+use crate::proxy::{PeerProxy, StreamObserver};
 use crate::scenario::ClusterShape;
 use crate::scenario::fault::FaultKind;
-use crate::tools;
 use crate::workload::{KmipLoad, WorkloadTarget};
+use crate::{metrics, tools};
 
 const HEALTH_TIMEOUT: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -36,24 +42,26 @@ const DISK_MIB: u64 = 8 << 10;
 
 /// Running nodes that talk to each other through a proxy. Dropping it kills them and deletes their
 /// data.
-pub(super) struct Cluster {
+pub struct Cluster {
+    pub shape: ClusterShape,
     pub(super) nodes: Vec<ManagedNode>,
-    pub(super) proxy: PeerProxy,
-    /// An admin client that fails over between all nodes.
-    pub(super) client: Client,
+    proxy: PeerProxy,
+    /// An admin client that fails over between all nodes but the arbiter.
+    pub client: Client,
     pub(super) folder: TempDir,
-    description: ClusterDescription,
+    pub(super) description: ClusterDescription,
     preload: OsString,
+    arbiter_search: Option<Arc<ArbiterSearch>>,
     /// Why the nodes have no file systems of their own, if the scenario needs them.
     loop_device_error: Option<String>,
     runs_previous_release: bool,
-    survives_zone_loss: bool,
     _ports: Ports,
 }
 
 impl Cluster {
     /// Creates the cluster with `strongroom dev`, and restarts its nodes with fault injection.
-    pub(super) async fn start(options: &RunOptions, canaries: Canaries) -> Result<Self, RunError> {
+    /// The traffic between the nodes is searched for `canaries`, which a benchmark omits.
+    pub async fn start(options: &RunOptions, canaries: Option<Canaries>) -> Result<Self, RunError> {
         let (folder, ports) = (TempDir::with_prefix("strongroom-chaos-")?, Ports::reserve());
         let libraries = [
             PeerProxy::build_library(folder.path())?,
@@ -62,10 +70,15 @@ impl Cluster {
         ];
         let preload = std::env::join_paths(libraries).map_err(std::io::Error::other)?;
         let (shape, faults) = (&options.scenario.cluster, options.scenario.faults());
-        let routes = ports.proxy_routes(shape.nodes);
-        let proxy =
-            PeerProxy::start_observing(&routes, move || Box::new(canaries.stream_scanner()));
-        let proxy = proxy.await?;
+        let observed = canaries.clone();
+        let new_observer = move || -> StreamObserver {
+            match &observed {
+                Some(canaries) => Box::new(canaries.stream_scanner()),
+                None => Box::new(|_| {}),
+            }
+        };
+        let routes = ports.proxy_routes(shape.members());
+        let proxy = PeerProxy::start_observing(&routes, new_observer).await?;
 
         let upgrades = faults.iter().any(|fault| matches!(fault.kind, FaultKind::Upgrade {}));
         let previous = options.previous_binary.as_ref().filter(|_| upgrades);
@@ -73,15 +86,22 @@ impl Cluster {
         let description = bootstrap(binary, shape, &ports, folder.path()).await?;
         let mut nodes = Vec::new();
         for node in &description.nodes {
+            adjust_config(&node.config)?;
             nodes.push(ManagedNode::new(node.clone(), binary, &options.out)?);
+        }
+        if let Some(zone) = &shape.arbiter {
+            let arbiter =
+                sites::configure_arbiter(nodes.len(), zone, routes[nodes.len()], folder.path())?;
+            nodes.push(ManagedNode::new(arbiter, binary, &options.out)?);
         }
         let needs_loop_devices = faults.iter().any(|fault| fault.kind.needs_loop_device());
         let mounted = if needs_loop_devices { mount_file_systems(&mut nodes) } else { Ok(()) };
-        let cluster = Self {
+        let mut cluster = Self {
+            arbiter_search: None,
             client: new_client(&description, REQUEST_TIMEOUT)?,
             loop_device_error: mounted.err().map(|error| error.to_string()),
             runs_previous_release: previous.is_some(),
-            survives_zone_loss: !shape.zones.is_empty() && shape.survives_zone_loss(),
+            shape: shape.clone(),
             _ports: ports,
             nodes,
             proxy,
@@ -89,7 +109,11 @@ impl Cluster {
             description,
             preload,
         };
-        (0..shape.nodes).try_for_each(|node| cluster.start_node(node))?;
+        if let Some(canaries) = canaries {
+            cluster.start_arbiter_search(canaries)?;
+        }
+        (0..shape.members()).try_for_each(|node| cluster.start_node(node))?;
+        cluster.arrange_sites().await?;
         cluster.await_healthy(START_TIMEOUT).await?;
         Ok(cluster)
     }
@@ -131,21 +155,47 @@ impl Cluster {
     }
 
     /// Starts the node unless it is running.
-    pub(super) fn start_node(&self, node: usize) -> Result<(), RunError> {
+    pub fn start_node(&self, node: usize) -> Result<(), RunError> {
         if !self.nodes[node].is_running() {
             self.proxy.set_process(node, self.nodes[node].spawn(&self.preload)?);
         }
         Ok(())
     }
 
+    /// Kills the nodes at the same moment, and waits until they have exited.
+    pub async fn kill(&self, nodes: &[usize]) -> Result<(), RunError> {
+        for node in nodes {
+            self.nodes[*node].signal(Signal::KILL);
+        }
+        for node in nodes {
+            self.nodes[*node].stop(Signal::KILL).await?;
+        }
+        Ok(())
+    }
+
+    /// The administrator's token, and the file with the cluster's CA certificate.
+    pub fn credentials(&self) -> (&str, &Path) {
+        (&self.description.token, &self.description.ca)
+    }
+
+    /// The host and port of the node's API.
+    pub fn address(&self, node: usize) -> &str {
+        &self.nodes[node].address
+    }
+
     pub(super) async fn health(&self, node: usize) -> Option<Health> {
+        if self.shape.arbiter_index() == Some(node) {
+            let health = metrics::health(&self.nodes[node].admin_address);
+            return timeout(HEALTH_TIMEOUT, health).await.ok()?;
+        }
         self.client.pinned(node).with_deadline(HEALTH_TIMEOUT).health().await.ok()
     }
 
     /// Waits until the node serves requests or has exited.
     pub(super) async fn await_serving(&self, node: usize, limit: Duration) -> Result<(), RunError> {
         let poller = Poller::new(limit);
-        while let Some(problem) = health_problem(self.health(node).await.as_ref())
+        while let Some(problem) =
+            health_problem(self.health(node).await.as_ref(), &self.shape, node)
             && self.nodes[node].is_running()
         {
             poller.retry(format!("{} {problem}", self.nodes[node].name)).await?;
@@ -153,8 +203,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until every node is a voter that serves requests and could become leader.
-    pub(super) async fn await_healthy(&self, limit: Duration) -> Result<(), RunError> {
+    /// Waits until every node serves in its role, and the cluster has its full fault tolerance.
+    pub async fn await_healthy(&self, limit: Duration) -> Result<(), RunError> {
         let poller = Poller::new(limit);
         while let Some(problem) = self.first_problem().await {
             poller.retry(problem).await?;
@@ -167,7 +217,9 @@ impl Cluster {
             if !node.is_running() {
                 return Some(format!("{} has exited: {}", node.name, node.last_log_line()));
             }
-            if let Some(problem) = health_problem(self.health(index).await.as_ref()) {
+            if let Some(problem) =
+                health_problem(self.health(index).await.as_ref(), &self.shape, index)
+            {
                 return Some(format!("{} {problem}", node.name));
             }
         }
@@ -175,15 +227,19 @@ impl Cluster {
             Ok(status) => status,
             Err(error) => return Some(format!("the cluster status is unavailable: {error}")),
         };
-        let (count, tolerated) = (self.nodes.len(), status.survives.nodes as usize);
+        let (count, tolerated) = (self.shape.voters(), status.survives.nodes as usize);
         if tolerated < (count - 1) / 2 {
             return Some(format!("the {count} nodes tolerate only {tolerated} failures"));
         }
-        if self.survives_zone_loss && status.survives.zones == 0 {
+        if !self.shape.zones.is_empty()
+            && self.shape.survives_zone_loss()
+            && status.survives.zones == 0
+        {
             return Some("the cluster does not tolerate the loss of a zone".into());
         }
         let copies = status.kek.copies as usize;
-        (copies < count).then(|| format!("only {copies} of {count} nodes have the KEK"))
+        let holders = self.shape.kek_holders();
+        (copies < holders).then(|| format!("only {copies} of {holders} nodes have the KEK"))
     }
 
     /// Runs a `strongroom` command of the node's own release, as an operator with an admin token.
@@ -192,7 +248,7 @@ impl Cluster {
         node: usize,
         arguments: &[&str],
     ) -> Result<String, RunError> {
-        let addresses: Vec<_> = self.nodes.iter().map(|node| &*node.address).collect();
+        let addresses: Vec<_> = self.description.nodes.iter().map(|node| &*node.address).collect();
         let mut command = Command::new(&*lock(&self.nodes[node].binary));
         // The user's own variables may point to a real cluster.
         command.args(arguments).env_clear().env("STRONGROOM_ADDR", addresses.join(","));
@@ -202,6 +258,12 @@ impl Cluster {
         command.env("STRONGROOM_OPERATOR_KEY", &self.description.operator_key);
         let output = command.stdin(Stdio::null()).kill_on_drop(true).output().await;
         Ok(succeeded(&format!("strongroom {}", arguments[0]), output)?)
+    }
+}
+
+impl std::fmt::Debug for Cluster {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Cluster").field("shape", &self.shape).finish_non_exhaustive()
     }
 }
 
@@ -232,15 +294,21 @@ fn new_client(cluster: &ClusterDescription, attempt: Duration) -> Result<Client,
 }
 
 /// Says why a node with this health report is not fully in service.
-fn health_problem(health: Option<&Health>) -> Option<String> {
+fn health_problem(health: Option<&Health>, shape: &ClusterShape, node: usize) -> Option<String> {
+    let is_standby = shape.standby_indexes().contains(&node);
+    let is_arbiter = shape.arbiter_index() == Some(node);
     let Some(health) = health else { return Some("does not respond".into()) };
     Some(if health.phase != Phase::Serving {
         format!("is in the phase {}", health.phase)
     } else if health.leader.is_none() {
         "knows no leader".into()
-    } else if !matches!(health.role, Some(Role::Leader | Role::Follower)) {
+    } else if is_standby && health.role != Some(Role::Learner) {
+        "is not a standby".into()
+    } else if is_arbiter && health.role != Some(Role::Follower) {
+        "is an arbiter, but not a follower".into()
+    } else if !is_standby && !matches!(health.role, Some(Role::Leader | Role::Follower)) {
         "is neither leader nor follower".into()
-    } else if health.hsm.state != HsmState::Healthy {
+    } else if !is_arbiter && health.hsm.state != HsmState::Healthy {
         "has an unhealthy HSM".into()
     } else if health.storage != Some(StorageState::Ok) {
         "is low on disk space".into()
@@ -259,10 +327,11 @@ async fn bootstrap(
     let has_softhsm = Command::new("softhsm2-util").arg("--version").output().await.is_ok();
     let hsm = if has_softhsm { shape.hsm } else { Hsm::Embedded };
     let data = folder.join("data");
-    let mut command = dev::command(binary, &data, shape.nodes, ports.base, hsm);
+    let mut command = dev::command(binary, &data, shape.kek_holders(), ports.base, hsm);
     command.args(["--peer-advertise-base-port", &ports.proxy_base().to_string()]);
     if !shape.zones.is_empty() {
-        command.arg(format!("--zones={}", shape.zones.join(",")));
+        let zones = [&shape.zones[..], &shape.standbys].concat();
+        command.arg(format!("--zones={}", zones.join(",")));
     }
     let log = folder.join("dev.log");
     let mut child = process::spawn(&mut command, &log)?;

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep_until};
 
 use self::expectations::Prober;
 use super::RunError;
-use super::nemesis::run_fault;
+use super::nemesis::{FaultNodes, OuterFaults, run_fault};
 use super::node::ManagedNode;
 use super::state::RunState;
 use crate::bad_disk::DiskFault;
@@ -36,6 +36,8 @@ pub(super) struct Injection<'a> {
     run: &'a RunState,
     scheduled: &'a ScheduledFault,
     targets: &'a [usize],
+    peers: &'a [usize],
+    outer: &'a OuterFaults,
     /// The targets of this fault and of the faults in which it is nested.
     affected: Vec<usize>,
     record: &'a mut FaultRecord,
@@ -47,18 +49,24 @@ impl<'a> Injection<'a> {
     pub(super) async fn new(
         run: &'a RunState,
         scheduled: &'a ScheduledFault,
-        targets: &'a [usize],
-        outer_targets: &[usize],
+        FaultNodes { targets, peers }: &'a FaultNodes,
+        outer: &'a OuterFaults,
         record: &'a mut FaultRecord,
     ) -> Result<Self, RunError> {
         let prober = Prober::prepare(run, scheduled).await?;
-        let (affected, random) = ([targets, outer_targets].concat(), Random::new(scheduled.seed));
-        Ok(Self { run, scheduled, targets, affected, record, random, prober })
+        let affected = [&targets[..], &outer.targets].concat();
+        let random = Random::new(scheduled.seed);
+        if scheduled.fault.peers.is_some() {
+            let names: Vec<_> = peers.iter().map(|peer| &*run.cluster.nodes[*peer].name).collect();
+            record.description = format!("{} towards {}", record.description, names.join(", "));
+        }
+        Ok(Self { run, scheduled, targets, peers, outer, affected, record, random, prober })
     }
 
     pub(super) async fn run(mut self) -> Result<(), RunError> {
         let log_offsets: Vec<_> = self.nodes().map(ManagedNode::log_len).collect();
         let peer_counters = self.read_peer_counters().await;
+        let arbiter_terms = self.read_arbiter_terms().await;
         self.record.nodes = self.targets.to_vec();
         let leader = self.run.leader().filter(|it| self.targets.contains(it));
         self.record.hit_leader = leader.is_some();
@@ -72,7 +80,9 @@ impl<'a> Injection<'a> {
         self.run.print(&format!("{}{role}", self.title()));
         self.inject().await?;
         self.expect_peer_counters_above(&peer_counters).await?;
-        self.expect_log(&log_offsets)
+        self.expect_log(&log_offsets)?;
+        self.expect_leader_to_return().await?;
+        self.require_arbiter_terms_above(arbiter_terms).await
     }
 
     async fn inject(&mut self) -> Result<(), RunError> {
@@ -118,10 +128,15 @@ impl<'a> Injection<'a> {
     async fn hold(&mut self) {
         let end = Instant::now() + self.scheduled.duration;
         self.check_expectations().await;
+        let mut outer = self.outer.clone();
+        match self.scheduled.fault.peers {
+            Some(_) => outer.has_link_fault = true,
+            None => outer.targets.extend(self.targets),
+        }
         for fault in &self.scheduled.fault.during {
             let (duration, seed) = (fault.duration.pick(&mut self.random), self.random.next_u64());
             let nested = ScheduledFault { fault: fault.clone(), duration, seed, ..*self.scheduled };
-            if let Err(error) = run_fault(self.run, &nested, &self.affected).await {
+            if let Err(error) = run_fault(self.run, &nested, &outer).await {
                 self.run.stop_early(format!("{}: {error}", fault.kind.description()));
             }
         }
@@ -157,6 +172,9 @@ impl<'a> Injection<'a> {
     /// another fault may be the cause. The recovery check decides once all faults have ended.
     async fn start_targets(&mut self) -> Result<(), RunError> {
         self.targets.iter().try_for_each(|node| self.run.cluster.start_node(*node))?;
+        if self.outer.has_link_fault {
+            return Ok(());
+        }
         for node in self.targets {
             if let Err(error) = self.run.cluster.await_serving(*node, RESTART_TIMEOUT).await {
                 self.observe(error.to_string());

@@ -7,6 +7,7 @@ use tokio::task::block_in_place;
 use tokio::time::{sleep, timeout};
 
 use super::RunError;
+use super::cluster::Cluster;
 use super::poller::Poller;
 use super::state::RunState;
 use crate::dev_cluster::Signal;
@@ -52,28 +53,32 @@ impl RunState {
         loop {
             self.cluster.start_node(node)?;
             sleep(RETRY_DELAY).await;
-            match timeout(CHANGE_TIMEOUT, self.join_once(node, flags)).await {
+            match timeout(CHANGE_TIMEOUT, self.cluster.join(node, flags)).await {
                 Ok(Ok(())) => return self.cluster.await_serving(node, CHANGE_TIMEOUT).await,
                 Ok(Err(error)) => poller.retry(error).await?,
                 Err(_) => poller.retry("`strongroom join` does not finish").await?,
             }
         }
     }
+}
 
-    async fn join_once(&self, node: usize, flags: &[&str]) -> Result<(), RunError> {
-        let cluster = &self.cluster;
-        let name = &cluster.nodes[node].name;
+impl Cluster {
+    /// Makes one attempt to join a running node to the cluster.
+    pub(super) async fn join(&self, node: usize, flags: &[&str]) -> Result<(), RunError> {
+        let name = &self.nodes[node].name;
         // The token must outlive a clock jump.
-        let create =
-            ["cluster", "join-token", "--auto-approve", "--ttl=12h", "-ojson", "--name", name];
-        let created: serde_json::Value =
-            serde_json::from_str(&cluster.run_cli(node, &create).await?)
-                .map_err(std::io::Error::from)?;
+        let mut create =
+            vec!["cluster", "join-token", "--auto-approve", "--ttl=12h", "-ojson", "--name", name];
+        if self.shape.arbiter_index() == Some(node) {
+            create.push("--role=arbiter");
+        }
+        let created: serde_json::Value = serde_json::from_str(&self.run_cli(node, &create).await?)
+            .map_err(std::io::Error::from)?;
         let mut join = vec!["join", "--token", created["token"].as_str().unwrap_or_default()];
-        for peer in cluster.nodes.iter().filter(|peer| peer.name != *name) {
+        for peer in self.nodes[..self.shape.nodes].iter().filter(|peer| peer.name != *name) {
             join.extend(["--peer", &peer.peer_address]);
         }
         join.extend(flags);
-        cluster.run_cli(node, &join).await.map(drop)
+        self.run_cli(node, &join).await.map(drop)
     }
 }

@@ -26,9 +26,16 @@ pub(super) fn start(run: &Arc<RunState>, serve_on: ServeOn) -> JoinSet<()> {
     }
     let reports = Arc::new(Mutex::new(vec![None; run.cluster.nodes.len()]));
     for node in 0..run.cluster.nodes.len() {
-        tasks.spawn(track_leader(Arc::clone(run), node, Arc::clone(&reports)));
+        if !run.cluster.shape.standby_indexes().contains(&node) {
+            tasks.spawn(track_leader(Arc::clone(run), node, Arc::clone(&reports)));
+        }
         tasks.spawn(track_legacy_terms(Arc::clone(run), node));
         tasks.spawn(supervise(Arc::clone(run), node));
+    }
+    if run.cluster.shape.arbiter.is_some() {
+        for node in 0..run.cluster.shape.kek_holders() {
+            tasks.spawn(send_canaries(Arc::clone(run), node));
+        }
     }
     tasks.spawn(sample_cluster(Arc::clone(run)));
     tasks.spawn(show_progress(Arc::clone(run)));
@@ -49,7 +56,7 @@ async fn track_leader(run: Arc<RunState>, node: usize, reports: Arc<Mutex<Vec<Op
         {
             let mut reports = lock(&reports);
             reports[node] = health;
-            let leader = agreed_leader(&reports);
+            let leader = agreed_leader(&reports, run.cluster.shape.voters());
             if leader != run.leader() {
                 let change = LeaderChange { at: run.recorder.now(), node: leader };
                 run.observations().leaders.push(change);
@@ -76,16 +83,16 @@ async fn track_legacy_terms(run: Arc<RunState>, index: usize) {
     }
 }
 
-/// Returns the node that at least half of the nodes follow. A node's own claim is not enough,
+/// Returns the node that at least half of the voters follow. A node's own claim is not enough,
 /// because a partitioned leader does not know that it was replaced.
-fn agreed_leader(reports: &[Option<Health>]) -> Option<usize> {
+fn agreed_leader(reports: &[Option<Health>], voters: usize) -> Option<usize> {
     reports.iter().position(|report| {
         let Some(Health { role: Some(Role::Leader | Role::Caretaker), node_id, .. }) = report
         else {
             return false;
         };
         let followers = reports.iter().flatten().filter(|other| other.leader == *node_id);
-        2 * followers.count() >= reports.len()
+        2 * followers.count() >= voters
     })
 }
 
@@ -118,6 +125,15 @@ async fn sample_cluster(run: Arc<RunState>) {
         }
         run.canaries.exercise(&run.cluster.client).await;
         sleep(2 * SECOND).await;
+    }
+}
+
+/// Sends known secrets to a node so often that it has some to forward whenever the arbiter leads.
+async fn send_canaries(run: Arc<RunState>, node: usize) {
+    let client = run.cluster.client.pinned(node).with_deadline(SECOND);
+    loop {
+        run.canaries.exercise(&client).await;
+        sleep(SECOND / 2).await;
     }
 }
 

@@ -16,11 +16,29 @@ use crate::checks::planned::PlannedChange;
 use crate::report::{FaultCategory, FaultRecord};
 use crate::scenario::fault::FaultKind;
 use crate::scenario::schedule::ScheduledFault;
+use crate::scenario::target::Target;
 
 /// How long a fault waits for a leader, and for other faults to release its targets.
 const START_TIMEOUT: Duration = Duration::from_mins(3);
 /// The time for clients to finish the retries that earlier faults caused.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
+
+/// What the faults in which a fault is nested have done to the cluster.
+#[derive(Clone, Default)]
+pub(super) struct OuterFaults {
+    /// The nodes that a nested fault neither targets nor sends requests to.
+    pub(super) targets: Vec<usize>,
+    /// Whether a fault with `peers` is active. It takes no node out of the cluster, but may keep a
+    /// restarted node from reaching the leader.
+    pub(super) has_link_fault: bool,
+}
+
+/// The nodes that were chosen for one fault.
+pub(super) struct FaultNodes {
+    pub(super) targets: Vec<usize>,
+    /// The nodes at the other end of the links that a network fault affects.
+    pub(super) peers: Vec<usize>,
+}
 
 /// Runs `faults` in order. With `is_only`, no other nemesis is running.
 pub(super) async fn run(run: Arc<RunState>, faults: Vec<ScheduledFault>, is_only: bool) {
@@ -31,12 +49,14 @@ pub(super) async fn run(run: Arc<RunState>, faults: Vec<ScheduledFault>, is_only
         if run.stop.run_until_cancelled(sleep_until(due)).await.is_none() {
             return;
         }
+        // The next fault may erase what the previous one left in memory.
+        run.cluster.search_arbiter_memory();
         let result = if is_only || scheduled.fault.alone {
             let _alone = run.active_faults.write().await;
             run_alone(&run, &scheduled).await
         } else {
             let _shared = run.active_faults.read().await;
-            run_fault(&run, &scheduled, &[]).await.map(drop)
+            run_fault(&run, &scheduled, &OuterFaults::default()).await.map(drop)
         };
         if let Err(error) = result {
             run.stop_early(format!("{}: {error}", scheduled.fault.kind.description()));
@@ -54,12 +74,12 @@ async fn run_alone(run: &RunState, scheduled: &ScheduledFault) -> Result<(), Run
     // Only a cluster of three or more nodes keeps its quorum while one node is stopped.
     let is_planned = is_simple
         && (matches!(kind, FaultKind::TransferLeader {})
-            || stops_nodes && run.cluster.nodes.len() >= 3);
+            || stops_nodes && run.cluster.shape.voters() >= 3);
     let follows_fault = run.observations().faults.last().is_some_and(|it| it.kind != kind.name());
     if is_planned && follows_fault {
         sleep(SETTLE_TIME).await;
     }
-    let record = run_fault(run, scheduled, &[]).await?;
+    let record = run_fault(run, scheduled, &OuterFaults::default()).await?;
     if is_planned && record.not_run.is_none() {
         let stopped_node = record.nodes.first().copied().filter(|_| stops_nodes);
         let change = PlannedChange { during: record.started..record.ended, stopped_node };
@@ -70,12 +90,12 @@ async fn run_alone(run: &RunState, scheduled: &ScheduledFault) -> Result<(), Run
     Ok(())
 }
 
-/// Runs one fault and records it. A fault that is nested in others gets their targets as
-/// `outer_targets`. The future is boxed because nesting makes this function recursive.
+/// Runs one fault and records it. The future is boxed because nesting makes this function
+/// recursive.
 pub(super) fn run_fault<'a>(
     run: &'a RunState,
     scheduled: &'a ScheduledFault,
-    outer_targets: &'a [usize],
+    outer: &'a OuterFaults,
 ) -> Pin<Box<dyn Future<Output = Result<FaultRecord, RunError>> + Send + 'a>> {
     Box::pin(async move {
         let (kind, now) = (scheduled.fault.kind, run.recorder.now());
@@ -93,8 +113,8 @@ pub(super) fn run_fault<'a>(
         };
         let mut result = async {
             run.cluster.check_supported(kind)?;
-            let (nodes, _claim) = claim_targets(run, scheduled, outer_targets).await?;
-            Injection::new(run, scheduled, &nodes, outer_targets, &mut record).await?.run().await
+            let (nodes, _claim) = claim_targets(run, scheduled, &outer.targets).await?;
+            Injection::new(run, scheduled, &nodes, outer, &mut record).await?.run().await
         }
         .await;
         if let Err(RunError::Unsupported(reason)) = result {
@@ -110,23 +130,36 @@ async fn claim_targets<'a>(
     run: &'a RunState,
     scheduled: &ScheduledFault,
     outer_targets: &[usize],
-) -> Result<(Vec<usize>, Claim<'a>), RunError> {
+) -> Result<(FaultNodes, Claim<'a>), RunError> {
     let (fault, poller) = (&scheduled.fault, Poller::new(START_TIMEOUT));
     // A nested fault skips the queue, because the faults in the queue may be waiting for the
     // resources of its outer fault.
     let queues =
         outer_targets.is_empty() && resources(fault.kind, &[0]).contains(&Resource::Process(0));
     let _turn = if queues { Some(run.claim_queue.lock().await) } else { None };
+    let shape = &run.cluster.shape;
+    let peers = fault.peers.as_ref().unwrap_or(&Target::All);
+    let needs_leader = fault.target.depends_on_leader() || peers.depends_on_leader();
     loop {
-        // Choose the targets again on each attempt, because the leader may have changed.
-        let leader = run.leader().filter(|leader| !outer_targets.contains(leader));
-        if let Some(leader) = leader.or((!fault.target.depends_on_leader()).then_some(0)) {
-            let nodes = fault.target.resolve(leader, &run.zones, outer_targets, scheduled.seed);
-            if nodes.is_empty() {
+        // Choose the targets again on each attempt, because the leader may have changed. An arbiter
+        // that leads is about to hand over.
+        let leader =
+            run.leader().filter(|leader| *leader < shape.nodes && !outer_targets.contains(leader));
+        if let Some(leader) = leader.or((!needs_leader).then_some(0)) {
+            let targets = fault.target.resolve(leader, shape, outer_targets, scheduled.seed);
+            let excluded = if fault.peers.is_some() { &targets[..] } else { &[] };
+            let peers = peers.resolve(leader, shape, excluded, scheduled.seed);
+            if targets.is_empty() {
                 return Err(RunError::Unsupported("no node matches its target".into()));
             }
-            if let Some(claim) = run.claims.try_claim(resources(fault.kind, &nodes)) {
-                return Ok((nodes, claim));
+            if peers.is_empty() {
+                return Err(RunError::Unsupported("no other node matches its peers".into()));
+            }
+            if fault.kind.needs_ordinary_voter() && targets[0] >= shape.nodes {
+                return Err(RunError::Unsupported("cannot target a standby or an arbiter".into()));
+            }
+            if let Some(claim) = run.claims.try_claim(resources(fault.kind, &targets)) {
+                return Ok((FaultNodes { targets, peers }, claim));
             }
         }
         if run.stop.is_cancelled() {

@@ -36,21 +36,20 @@ pub(super) struct ManagedNode {
     pub(super) file_system: Option<Ext4>,
     /// The binary that the next start uses.
     pub(super) binary: Mutex<PathBuf>,
-    admin_address: String,
+    pub(super) admin_address: String,
     clock_file: PathBuf,
     pub(super) log: PathBuf,
     process: NodeProcess,
 }
 
 impl ManagedNode {
-    /// Takes over a stopped node that `strongroom dev` has created. The node logs to `log_folder`.
+    /// Takes over a stopped node, which has a `server.log`. The node logs to `log_folder`.
     pub(super) fn new(node: NodeDescription, binary: &Path, log_folder: &Path) -> io::Result<Self> {
         let folder = node.config.parent().expect("a configuration file has a folder");
         let (clock_file, log) =
             (folder.join("clock-offset"), log_folder.join(format!("{}.log", node.name)));
         fs::write(&clock_file, 0_i32.to_ne_bytes())?;
         fs::copy(folder.join("server.log"), &log)?;
-        adjust_config(&node.config)?;
         Ok(Self {
             hsm_faults: node.hsm.is_some().then(|| Quirks::install(&node.config)),
             disk_faults: BadDisk::new(folder)?,
@@ -75,6 +74,8 @@ impl ManagedNode {
         command.arg("server").arg("--config").arg(&self.config);
         command.env("LD_PRELOAD", preload).env("CLOCK_OFFSET_FILE", &self.clock_file);
         command.envs([self.disk_faults.variable()]);
+        // A debug build then lets P5 read its memory without root.
+        command.env("CHAOS_DUMPABLE", "1");
         // Ctrl-C must not reach the nodes, because the tool still checks an interrupted run.
         if io::stdin().is_terminal() {
             command.process_group(0);
@@ -85,6 +86,10 @@ impl ManagedNode {
     /// Whether the process exists, even if it is paused.
     pub(super) fn is_running(&self) -> bool {
         self.process.is_running()
+    }
+
+    pub(super) fn process_id(&self) -> Option<u32> {
+        self.process.id()
     }
 
     pub(super) fn signal(&self, kind: Signal) {
@@ -137,7 +142,7 @@ impl Drop for ManagedNode {
 
 /// Turns off two limits of `strongroom dev`. The workload sends revoked tokens, which would trigger
 /// login throttling, and the audit check needs a log that was never pruned.
-fn adjust_config(path: &Path) -> io::Result<()> {
+pub(super) fn adjust_config(path: &Path) -> io::Result<()> {
     let text = fs::read_to_string(path)?;
     let lines: Vec<_> = text.lines().filter(|line| !line.starts_with("size_max")).collect();
     fs::write(path, lines.join("\n") + "\n\n[access]\nfailures_max = 0\n")

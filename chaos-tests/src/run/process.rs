@@ -52,6 +52,12 @@ impl NodeProcess {
         }
     }
 
+    /// Returns the process id, if the process is a child of this one and has not exited.
+    pub(super) fn id(&self) -> Option<u32> {
+        let State::Child(child) = &mut *lock(&self.0) else { return None };
+        is_running(child).then(|| child.id())
+    }
+
     /// Returns the exit code, if the process is a child of this one and has exited.
     pub(crate) fn exit_code(&self) -> Option<i32> {
         let State::Child(child) = &mut *lock(&self.0) else { return None };

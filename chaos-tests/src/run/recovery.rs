@@ -27,7 +27,8 @@ pub(super) async fn check(run: &RunState, caller: &Caller) -> CheckResult {
 async fn await_recovery(run: &RunState, caller: &Caller) -> Result<(), RunError> {
     run.cluster.await_healthy(RECOVERY_TIMEOUT).await?;
     let poller = Poller::new(RECOVERY_TIMEOUT);
-    for (index, node) in run.cluster.nodes.iter().enumerate() {
+    for (index, node) in run.cluster.nodes.iter().enumerate().take(run.cluster.shape.kek_holders())
+    {
         while let outcome @ (Outcome::Refused(_) | Outcome::Unknown) =
             caller.create(index, &format!("probe-{}", run.recorder.now())).await
         {

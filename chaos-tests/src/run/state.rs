@@ -25,8 +25,6 @@ pub(super) struct RunState {
     pub(super) cluster: Cluster,
     /// The binary under test. Before an upgrade, the nodes run another one.
     pub(super) binary: PathBuf,
-    /// The zone of each node.
-    pub(super) zones: Vec<String>,
     pub(super) recorder: Arc<Recorder>,
     pub(super) canaries: Canaries,
     pub(super) progress: ProgressBar,

@@ -14,6 +14,8 @@ use crate::report::FaultCategory;
 pub struct Fault {
     #[serde(default)]
     pub target: Target,
+    /// Limits a network fault to the links between the targets and these nodes.
+    pub peers: Option<Target>,
     #[serde(default)]
     pub duration: TimeRange,
     /// Whether the other nemeses pause for this fault.
@@ -31,7 +33,7 @@ pub struct Fault {
 /// serde's error for a misspelled field lists only the options of the fault's kind. This adds the
 /// fields that all faults have.
 fn deserialize_kind<'de, D: Deserializer<'de>>(deserializer: D) -> Result<FaultKind, D::Error> {
-    const COMMON: &str = "`target`, `duration`, `alone`, `during` or `expect`";
+    const COMMON: &str = "`target`, `peers`, `duration`, `alone`, `during` or `expect`";
     FaultKind::deserialize(deserializer).map_err(|error| {
         let message = error.to_string();
         if !message.starts_with("unknown field") {
@@ -160,6 +162,7 @@ pub enum Damage {
 /// How the cluster must react to one fault. The fault lasts until the reactions have been seen.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent key of a scenario file")]
 pub struct Expectations {
     /// Whether the targets must exit by themselves, or must not.
     pub exits: Option<bool>,
@@ -167,6 +170,10 @@ pub struct Expectations {
     pub detected: bool,
     /// Whether a node other than the targets must become leader.
     pub new_leader: bool,
+    /// Whether the fault counts only if it makes the arbiter lead.
+    pub arbiter_leads: bool,
+    /// Whether the leadership must return to the preferred zone after the fault is healed.
+    pub leader_returns: bool,
     /// The error code with which creating a key must fail.
     pub create_fails_with: Option<String>,
     /// Requests that must succeed through every node that the fault does not affect.
@@ -263,6 +270,11 @@ impl FaultKind {
             self,
             Self::Corruption { .. } | Self::DiskLoss {} | Self::HsmLoss {} | Self::RemoveNode {}
         )
+    }
+
+    /// Whether the fault may make its target the leader, or join it again as a voter.
+    pub fn needs_ordinary_voter(self) -> bool {
+        self.destroys_data() || matches!(self, Self::TransferLeader {})
     }
 
     /// The size of the smallest cluster in which the fault makes sense.

@@ -73,7 +73,7 @@ mod tests {
             let scenario = Scenario::load(name).unwrap();
             for seed in 0..20 {
                 for (nemesis, faults) in scenario.nemeses.iter().zip(schedule(&scenario, seed)) {
-                    let key = |fault: &Fault| format!("{:?}", (fault.kind, fault.target));
+                    let key = |fault: &Fault| format!("{:?}", (fault.kind, &fault.target));
                     let listed: BTreeSet<_> = nemesis.faults.iter().map(key).collect();
                     let scheduled = faults.iter().map(|it| key(&it.fault)).collect();
                     assert_eq!(listed, scheduled, "{name}, seed {seed}");

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use memchr::memmem::Finder;
 
 /// Finds named secrets in a buffer or in one stream.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Scanner {
     secrets: Vec<(String, Vec<Finder<'static>>)>,
     longest_pattern: usize,

@@ -63,7 +63,7 @@ impl Injection<'_> {
         }
         self.start_targets().await?;
         // Only the leader answers from its own data, so clients see undetected damage only then.
-        let promotion = run.make_leader(index).await;
+        let promotion = run.cluster.make_leader(index).await;
         sleep(LEADER_TIME).await;
 
         let log = node.log_since(offset)?;

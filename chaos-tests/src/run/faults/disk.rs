@@ -69,7 +69,8 @@ impl Injection<'_> {
             while !node.disk_faults.was_hit() {
                 poller.retry(format!("{} made no call that fails", node.name)).await?;
                 if !files.folders().contains(&"log")
-                    && self.run.try_make_leader(*index).await.is_ok()
+                    && *index < self.run.cluster.shape.nodes
+                    && self.run.cluster.try_make_leader(*index).await.is_ok()
                 {
                     let client = self.run.cluster.client.pinned(*index);
                     // A scenario that expects no particular reaction may overlap other faults,

@@ -7,15 +7,21 @@ use tokio::time::{Instant, sleep};
 use wire::Code;
 
 use super::Injection;
+use crate::checks::planned::PlannedChange;
 use crate::history::{Action, Outcome};
 use crate::run::RunError;
 use crate::run::poller::Poller;
 use crate::run::state::RunState;
 use crate::scenario::fault::Probe;
 use crate::scenario::schedule::ScheduledFault;
+use crate::units;
 use crate::workload::{Caller, Value};
 
 const REACTION_TIMEOUT: Duration = Duration::from_secs(20);
+/// The leader waits longer after each loss of the preferred zone.
+const RETURN_TIMEOUT: Duration = Duration::from_mins(3);
+/// The end of that wait, which contains the transfer but no retries that the fault caused.
+const TRANSFER_NANOS: u64 = 1_500_000_000;
 /// The client number of probes in the history, above those of the workload.
 const PROBE_CLIENT: u32 = 5000;
 /// When a disabled key is tried, in milliseconds after the acknowledgement.
@@ -43,7 +49,8 @@ impl Prober {
         let latency_max = expect.latency.map_or(Duration::MAX, |it| Duration::from_millis(it.0));
         let poller = Poller::new(REACTION_TIMEOUT);
         loop {
-            let (node, key) = (run.leader().unwrap_or(0), new_key_name(run));
+            let leader = run.leader().filter(|leader| *leader < run.cluster.shape.nodes);
+            let (node, key) = (leader.unwrap_or(0), new_key_name(run));
             let created = caller.create(node, &key).await;
             if let (_, Some(value)) = caller.encrypt(node, &key, 64).await {
                 return Ok(Some(Self { caller: Arc::new(caller), value, latency_max }));
@@ -102,7 +109,7 @@ impl Prober {
     async fn use_disabled_key(&self, run: &RunState) {
         for delay in REVOCATION_DELAYS_MS {
             sleep(Duration::from_millis(delay)).await;
-            for node in 0..run.cluster.nodes.len() {
+            for node in 0..run.cluster.shape.kek_holders() {
                 let (caller, value) = (Arc::clone(&self.caller), self.value.clone());
                 run.probes.spawn(async move {
                     let describe = caller.act(node, &value.key, Action::Describe);
@@ -132,8 +139,8 @@ impl Injection<'_> {
             self.expect_eventually("no other node became leader", limit, has_moved).await;
         }
         let Some(prober) = &self.prober else { return };
-        let mut nodes: Vec<_> = (0..run.cluster.nodes.len()).collect();
-        if self.affected.len() < nodes.len() {
+        let mut nodes: Vec<_> = (0..run.cluster.shape.kek_holders()).collect();
+        if nodes.iter().any(|node| !self.affected.contains(node)) {
             nodes.retain(|node| !self.affected.contains(node));
         }
         if let Some(code) = &expect.create_fails_with {
@@ -206,6 +213,56 @@ impl Injection<'_> {
             self.record_expectation(
                 is_unchanged.then(|| format!("{name} did not increase on any other node")),
             );
+        }
+        Ok(())
+    }
+
+    pub(super) async fn read_arbiter_terms(&self) -> Option<u64> {
+        if !self.scheduled.fault.expect.arbiter_leads {
+            return None;
+        }
+        self.run.cluster.arbiter_terms().await
+    }
+
+    /// If the arbiter did not lead, the cluster did nothing wrong, but the fault missed its purpose.
+    pub(super) async fn require_arbiter_terms_above(
+        &mut self,
+        before: Option<u64>,
+    ) -> Result<(), RunError> {
+        if !self.scheduled.fault.expect.arbiter_leads {
+            return Ok(());
+        }
+        if before.is_none() || self.read_arbiter_terms().await <= before {
+            return Err(RunError::Unsupported(
+                "the arbiter did not report a term as leader".into(),
+            ));
+        }
+        self.observe("the arbiter led".into());
+        Ok(())
+    }
+
+    /// Waits until the preferred zone leads again. P7 checks the transfer if the fault runs alone.
+    pub(super) async fn expect_leader_to_return(&mut self) -> Result<(), RunError> {
+        if !self.scheduled.fault.expect.leader_returns {
+            return Ok(());
+        }
+        let run = self.run;
+        let shape = &run.cluster.shape;
+        let has_returned = || {
+            run.leader().and_then(|leader| shape.zones.get(leader)) == shape.preferred_zone.as_ref()
+        };
+        run.cluster.await_healthy(RETURN_TIMEOUT).await?;
+        if has_returned() {
+            return Err(RunError::Unsupported("the preferred zone led when it was healed".into()));
+        }
+        let healthy_at = run.recorder.now();
+        self.expect_eventually("the leadership did not return", RETURN_TIMEOUT, has_returned).await;
+        let returned_at = run.recorder.now();
+        let waited = units::duration(Duration::from_nanos(returned_at - healthy_at));
+        self.observe(format!("waited {waited} for the preferred zone to lead"));
+        if self.scheduled.fault.alone {
+            let during = healthy_at.max(returned_at.saturating_sub(TRANSFER_NANOS))..returned_at;
+            run.observations().planned_changes.push(PlannedChange { during, stopped_node: None });
         }
         Ok(())
     }

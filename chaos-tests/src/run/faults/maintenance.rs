@@ -7,8 +7,8 @@ use wire::Code;
 
 use super::Injection;
 use crate::dev_cluster::Signal;
+use crate::run::cluster::Cluster;
 use crate::run::poller::Poller;
-use crate::run::state::RunState;
 use crate::run::{RunError, lock};
 use crate::workload::WorkloadTarget;
 
@@ -51,7 +51,7 @@ impl Injection<'_> {
                 poller.retry(error).await?;
             }
         } else {
-            self.run.make_leader(self.targets[0]).await?;
+            self.run.cluster.make_leader(self.targets[0]).await?;
             self.record.hit_leader = true;
         }
         self.hold().await;
@@ -95,11 +95,12 @@ impl Injection<'_> {
     }
 }
 
-impl RunState {
-    pub(super) async fn make_leader(&self, node: usize) -> Result<(), RunError> {
+impl Cluster {
+    /// Transfers the leadership to the node, unless it leads already or exits.
+    pub async fn make_leader(&self, node: usize) -> Result<(), RunError> {
         let poller = Poller::new(ACTION_TIMEOUT);
         while let Err(error) = self.try_make_leader(node).await
-            && self.cluster.nodes[node].is_running()
+            && self.nodes[node].is_running()
         {
             poller.retry(error).await?;
         }
@@ -107,10 +108,10 @@ impl RunState {
     }
 
     pub(super) async fn try_make_leader(&self, node: usize) -> Result<(), client::Error> {
-        let health = self.cluster.client.pinned(node).health().await?;
-        if health.leader == health.node_id {
+        let health = self.client.pinned(node).health().await?;
+        if health.leader.is_some() && health.leader == health.node_id {
             return Ok(());
         }
-        self.cluster.client.transfer_leader(health.node_id).await
+        self.client.transfer_leader(health.node_id).await
     }
 }

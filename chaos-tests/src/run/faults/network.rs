@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::Injection;
-use crate::proxy::{Delivery, Link, Links};
+use crate::proxy::{Delivery, Link, Links, combine, links_between};
 use crate::random::Random;
 use crate::run::state::RunState;
 use crate::run::{RunError, lock};
@@ -17,8 +17,7 @@ const RESET_INTERVAL_MS: std::ops::Range<u64> = 50..400;
 
 impl Injection<'_> {
     pub(super) async fn partition(&mut self, shape: PartitionShape) -> Result<(), RunError> {
-        let count = self.run.cluster.nodes.len();
-        let links = partition_links(shape, self.targets, count, &mut self.random);
+        let links = partition_links(shape, self.targets, self.peers, &mut self.random);
         if links.is_empty() {
             return Err(RunError::Unsupported("no node is left on the other side".into()));
         }
@@ -49,10 +48,9 @@ impl Injection<'_> {
         }
     }
 
-    /// Applies `link` to every connection from or to a target.
+    /// Applies `link` to every connection between a target and its peers.
     pub(super) fn target_links(&self, link: Link) -> Links {
-        let all: Vec<_> = (0..self.run.cluster.nodes.len()).collect();
-        links_between(self.targets, &all, link)
+        links_between(self.targets, self.peers, link)
     }
 }
 
@@ -66,7 +64,7 @@ impl<'a> NetworkFault<'a> {
     pub(super) fn start(run: &'a RunState, id: u64, links: Links) -> Self {
         let mut faults = lock(&run.network_faults);
         faults.insert(id, links);
-        run.cluster.proxy.replace(combine(faults.values()));
+        run.cluster.set_network_faults(&combine(faults.values()));
         Self { run, id }
     }
 }
@@ -75,26 +73,17 @@ impl Drop for NetworkFault<'_> {
     fn drop(&mut self) {
         let mut faults = lock(&self.run.network_faults);
         faults.remove(&self.id);
-        self.run.cluster.proxy.replace(combine(faults.values()));
+        self.run.cluster.set_network_faults(&combine(faults.values()));
     }
-}
-
-fn combine<'a>(faults: impl Iterator<Item = &'a Links>) -> Links {
-    let mut combined = Links::new();
-    for (pair, link) in faults.flatten() {
-        let entry = combined.entry(*pair).or_default();
-        *entry = entry.combine(*link);
-    }
-    combined
 }
 
 fn partition_links(
     shape: PartitionShape,
     targets: &[usize],
-    count: usize,
+    peers: &[usize],
     random: &mut Random,
 ) -> Links {
-    let mut others: Vec<_> = (0..count).filter(|node| !targets.contains(node)).collect();
+    let mut others: Vec<_> = peers.iter().copied().filter(|node| !targets.contains(node)).collect();
     if shape == PartitionShape::Bridge {
         random.shuffle(&mut others);
         others.pop();
@@ -107,16 +96,6 @@ fn partition_links(
         PartitionShape::Outbound => Link { requests: Delivery::Hold, ..Link::default() },
     };
     links_between(targets, &others, link)
-}
-
-/// Applies `link` to the connections that `targets` open to `others`. On connections that `others`
-/// open, requests and responses travel the opposite way, so their faults are swapped.
-fn links_between(targets: &[usize], others: &[usize], link: Link) -> Links {
-    let swapped = Link { requests: link.responses, responses: link.requests, ..link };
-    let pairs = targets.iter().flat_map(|target| others.iter().map(|other| (*target, *other)));
-    pairs
-        .flat_map(|(target, other)| [((target, other), link), ((other, target), swapped)])
-        .collect()
 }
 
 #[cfg(test)]
@@ -136,7 +115,7 @@ mod tests {
 
     #[test]
     fn partitions_block_the_documented_directions_and_add_up() {
-        let links = |shape| partition_links(shape, &[0], 3, &mut Random::new(1));
+        let links = |shape| partition_links(shape, &[0], &[0, 1, 2], &mut Random::new(1));
         let (inbound, outbound) = (links(PartitionShape::Inbound), links(PartitionShape::Outbound));
         assert_eq!(blocked(&inbound), [(1, 0), (2, 0)]);
         assert_eq!(blocked(&outbound), [(0, 1), (0, 2)]);

@@ -30,11 +30,7 @@ impl Injection<'_> {
 
     /// Kills all targets at the same moment, and waits until they have exited.
     pub(super) async fn kill_targets(&self) -> Result<(), RunError> {
-        self.nodes().for_each(|node| node.signal(Signal::KILL));
-        for node in self.nodes() {
-            node.stop(Signal::KILL).await?;
-        }
-        Ok(())
+        self.run.cluster.kill(self.targets).await
     }
 
     /// Starts a node, and kills it shortly after it has logged `message`.

@@ -34,6 +34,7 @@ macro_rules! scenarios {
 
 // `command_line.rs` runs the scenario `paused-leader`.
 scenarios!(
+    arbiter_leads,
     crash_loop,
     distant_nodes,
     failing_disk,
@@ -62,10 +63,14 @@ mod long {
         log_corruption,
         membership,
         mixed_versions,
+        preferred_zone,
         quick,
+        region_loss,
         revocation,
         rolling_restart,
         rolling_upgrade,
+        site_links,
+        site_loss,
         snapshot_catch_up
     );
 
