@@ -81,6 +81,16 @@ fn large_node_reports_its_figures() {
     assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_large-node")), &figures);
 }
 
+#[test]
+fn sites_measures_every_layout() {
+    let figures = [
+        "one site and a stopped standby, 1 caller: relative to one site",
+        "two sites and an arbiter, one site lost, steady 200/s: median ms",
+        "leader's site silent while the other site lags: s until encryption resumes",
+    ];
+    assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_sites")), &figures);
+}
+
 fn assert_reports(measurement: &mut Command, figures: &[&str]) {
     let output = measurement.output().expect("startup succeeds");
     let text = String::from_utf8_lossy(&output.stdout);
