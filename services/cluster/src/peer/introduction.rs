@@ -8,7 +8,7 @@
 //! its identity key's signature over that key.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use model::{Member, MembershipState, view};
@@ -21,6 +21,7 @@ use trust::MemberStatement;
 use wrapping::{Unwrapper, hsm_error};
 
 use crate::handles::Handles;
+use crate::lock::lock;
 use crate::membership::roster::{Peer, Roster};
 use crate::peer::delegates::DELEGATION_TTL;
 use crate::peer::discovery::AddressDiscovery;
@@ -42,6 +43,8 @@ pub(crate) struct Introducer {
     roster: Arc<Roster>,
     unwrapper: Unwrapper,
     discovery: AddressDiscovery,
+    /// The peers that have been sent this node's fallback key during the current HSM outage.
+    informed: Mutex<BTreeSet<NodeId>>,
 }
 
 impl Introducer {
@@ -52,7 +55,7 @@ impl Introducer {
         unwrapper: Unwrapper,
         discovery: AddressDiscovery,
     ) -> Self {
-        Self { handles, peers, roster, unwrapper, discovery }
+        Self { handles, peers, roster, unwrapper, discovery, informed: Mutex::default() }
     }
 
     pub(crate) async fn run(self) {
@@ -63,6 +66,9 @@ impl Introducer {
         let (mut tasks, mut in_flight) = (JoinSet::new(), BTreeSet::new());
         loop {
             let is_healthy = introducer.unwrapper.is_healthy();
+            if is_healthy {
+                lock(&introducer.informed).clear();
+            }
             if is_healthy && signed_at.is_none_or(|at| at.elapsed() >= DELEGATION_RENEWAL_INTERVAL)
             {
                 match introducer.renew_delegation().await {
@@ -131,8 +137,14 @@ impl Introducer {
         // A follower that has a leader need not prove its membership to peers that reject it. They
         // will learn of it from the Raft log.
         let follows = self.handles.local.leader().is_some() && !self.handles.local.is_leader();
-        let result = if has_unknown_key || is_rejected && !self.unwrapper.is_healthy() {
-            self.exchange_delegates(&peer.peer_address).await
+        // Each channel has its own connection, so a peer that answered over an old connection may
+        // still reject a new one for Raft.
+        let needs_fallback_key = !self.unwrapper.is_healthy()
+            && (is_rejected || (announcement.is_ok() && !lock(&self.informed).contains(&node)));
+        let result = if has_unknown_key || needs_fallback_key {
+            self.exchange_delegates(&peer.peer_address)
+                .await
+                .map(|()| lock(&self.informed).extend([node]))
         } else if !follows && (is_rejected || mistaken) {
             self.introduce(node, &peer.statement.identity, &peer.peer_address).await
         } else {

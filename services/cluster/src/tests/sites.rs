@@ -124,7 +124,9 @@ async fn arbiter_updates_a_lagging_voter_and_hands_over_despite_its_failed_hsm()
             cluster.nodes.values().all(|node| node.roster.delegates().signed().is_some())
         })
         .await;
-    // Connect before the HSM fails, as the nodes' periodic pings would.
+    // Only the connections for these RPCs are open when the HSM fails, not those for Raft.
+    cluster.nodes[&3].peers.disconnect(survivor.0);
+    cluster.nodes[&survivor.0].peers.disconnect(3);
     for (from, to) in [(N3, survivor), (survivor, N3)] {
         cluster.nodes[&from.0]
             .peer_client()
