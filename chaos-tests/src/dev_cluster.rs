@@ -102,6 +102,7 @@ impl DevCluster {
             assert_eq!(options.zones.len(), options.nodes, "a zone for each node");
             command.args(["--zones", &options.zones.join(",")]);
         }
+        command.args(options.arbiter.iter().flat_map(|name| ["--arbiter", name]));
         let dev = spawn(&mut command, &folder.path().join("dev.log"));
         let mut cluster = Self {
             ca: PathBuf::new(),
@@ -117,7 +118,9 @@ impl DevCluster {
         cluster.read_description(&data.join("cluster.json")).await;
         for node in 0..cluster.nodes.len() {
             cluster.nodes[node].environment.clone_from(&environment);
-            cluster.await_serving(node).await;
+            if options.arbiter != Some(&cluster.nodes[node].name) {
+                cluster.await_serving(node).await;
+            }
         }
         cluster
     }

@@ -10,6 +10,8 @@ pub struct ClusterOptions {
     pub hsm: Hsm,
     /// The availability zone of each node, or empty for no zones.
     pub zones: &'static [&'static str],
+    /// The name of the node that is the arbiter.
+    pub arbiter: Option<&'static str>,
     /// Whether traffic between nodes goes through the fault-injecting proxy.
     pub network: PeerNetwork,
     /// The number of audit records (Merkle tree leaves) in each segment file of the audit log.
@@ -58,6 +60,7 @@ impl Default for ClusterOptions {
             nodes: 3,
             hsm: Hsm::from_environment(),
             zones: &[],
+            arbiter: None,
             network: PeerNetwork::Direct,
             segment_leaves: 1 << 16,
             minting: Minting::Open,

@@ -10,5 +10,6 @@ pub(crate) mod recovery_kit;
 pub(crate) mod released;
 pub(crate) mod replace;
 pub(crate) mod restore;
+mod sites;
 pub(crate) mod transfer;
 pub(crate) mod upgrade;

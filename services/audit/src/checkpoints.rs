@@ -104,7 +104,10 @@ impl AuditService {
     /// bytes.
     pub(crate) async fn cosign(&self, index: u64) -> Result<AuditPeerResponse, Error> {
         self.local.wait_applied(index, commit_deadline()).await?;
-        self.unwrapper.check()?;
+        // Signing needs no KEK, which an arbiter does not have.
+        if !self.unwrapper.is_healthy() {
+            return Err(Error::HsmUnavailable);
+        }
         let (_, text) = proposed_checkpoint(&self.log()?.0)?;
         self.unwrapper
             .slot()

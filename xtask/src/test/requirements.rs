@@ -90,7 +90,11 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
     },
     Requirement {
         tier: Tier::Full,
-        tests: &["e2e::faults::scenarios::long::", "no_decrypt_misses_its_deadline"],
+        tests: &[
+            "e2e::faults::scenarios::long::",
+            "no_decrypt_misses_its_deadline",
+            "sites_measures",
+        ],
         provide: |_| Ok(Vec::new()),
     },
     Requirement {
@@ -266,6 +270,7 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
             "e2e::audit::sinks::a_sink_gets_leaves_that_its_node_dropped",
             "e2e::audit::witnesses::a_witness_and_a_sink_resume",
             "e2e::faults::command_line::check_rejects_a_denied_decryption",
+            "e2e::faults::scenarios::arbiter_leads",
             "e2e::faults::scenarios::crash_loop",
             "e2e::faults::scenarios::distant_nodes",
             "e2e::faults::scenarios::failing_disk",
@@ -282,6 +287,7 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
             "e2e::operations::join::nodes_join_under_load",
             "e2e::operations::released::a_stopped_cluster",
             "e2e::operations::restore::side_effects::audit_archives_older",
+            "e2e::operations::sites::",
             "e2e::security::compromised_member::",
             "e2e::security::memory::keys_are_erased",
             "e2e::security::unauthenticated_clients::idle_connections",
