@@ -1,11 +1,12 @@
 //! Admits joining nodes, by operator signatures or by an admission grant that operators signed in
 //! advance.
 
-use model_types::{NodeId, TokenId};
+use model_types::{MemberRole, NodeId, TokenId};
 use trust::{AdmissionGrant, GrantStatement, MemberStatement, Signature, decode};
 
 use super::change::{CreateJoinToken, JoinChange};
 use super::record_keys as at;
+use super::request::check_no_arbiter;
 use super::state::{Enrolment, Join, JoinStatus, JoinToken};
 use crate::machine::records::read;
 use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
@@ -73,6 +74,9 @@ impl ApplyContext<'_> {
             && self.member(replaced)?.standing != MembershipState::Removed
         {
             self.set_standing(replaced, MembershipState::Removed)?;
+        }
+        if join.role == MemberRole::Arbiter {
+            check_no_arbiter(&crate::view::present_members(&self.draft)?)?;
         }
         join.status = JoinStatus::Approved;
         self.draft.put(record, &join);

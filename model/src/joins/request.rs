@@ -97,7 +97,13 @@ impl ApplyContext<'_> {
         // A new join request replaces a pending one with the same node name or public keys. This
         // lets a node start over, for example if it lost its HSM while waiting for approval.
         for join in pending {
-            if join.statement.name == request.name || request.has_a_key_of(&join.statement) {
+            let shares_a_key = if join.role == MemberRole::Arbiter {
+                // All arbiters have the same, empty enrolment key.
+                join.statement.identity == request.identity
+            } else {
+                request.has_a_key_of(&join.statement)
+            };
+            if join.statement.name == request.name || shares_a_key {
                 self.draft.remove(at::join_request(join.node));
                 self.draft.remove(at::enrolment(join.node));
             }
@@ -187,16 +193,12 @@ impl JoinApplication {
         if !self.enrolment.is_empty() || !self.api_address.is_empty() {
             return Err(Reject::JoinRefused);
         }
-        // Several arbiters could form a quorum in which no node holds the KEK.
-        match members.iter().find(|member| member.is_arbiter()) {
-            Some(arbiter) if self.replaces != Some(arbiter.node) => Err(Reject::WrongState(
-                format!("a cluster must have at most one arbiter: remove {} first", arbiter.name),
-            )),
-            None if self.replaces.is_some() => {
-                Err(Reject::WrongState("an arbiter can only replace another arbiter".into()))
-            }
-            Some(_) | None => Ok(()),
+        let (replaced, others): (Vec<_>, Vec<_>) =
+            members.iter().cloned().partition(|member| Some(member.node) == self.replaces);
+        if !replaced.iter().all(Member::is_arbiter) {
+            return Err(Reject::WrongState("an arbiter can only replace another arbiter".into()));
         }
+        check_no_arbiter(&others)
     }
 
     /// Whether `join` is an earlier request from the same node with the same join token.
@@ -213,6 +215,14 @@ impl JoinApplication {
     fn shares_a_key(&self, member: &Member) -> bool {
         decode(&member.statement).is_ok_and(|other| self.has_a_key_of(&other))
     }
+}
+
+/// Several arbiters could form a quorum in which no node holds the KEK.
+pub(super) fn check_no_arbiter(members: &[Member]) -> Result<(), Reject> {
+    let Some(Member { name, .. }) = members.iter().find(|member| member.is_arbiter()) else {
+        return Ok(());
+    };
+    Err(Reject::WrongState(format!("a cluster must have at most one arbiter: remove {name} first")))
 }
 
 fn duplicate_keys_error() -> ApplyError {

@@ -86,6 +86,18 @@ fn arbiter_token_admits_one_arbiter_and_nothing_else() {
 }
 
 #[test]
+fn only_one_of_two_waiting_arbiters_can_be_approved() {
+    let replica = &mut history().0;
+    replica.expect_ok(SetStanding { node: ARBITER, standing: MembershipState::Removed });
+    replica.expect_ok(apply_as_arbiter(5, None));
+    replica.expect_ok(apply_as_arbiter(6, None));
+    let approval =
+        |number| approve(&MemberStatement { enrolment: Vec::new(), ..statement(number) });
+    replica.expect_ok(approval(5));
+    assert_rejected(replica, approval(6), "at most one arbiter");
+}
+
+#[test]
 fn arbiter_keeps_its_role_and_is_never_the_last_voter() {
     let replica = &mut history().0;
     assert_rejected(replica, SetRole { node: ARBITER, role: MemberRole::Voter }, "arbiter");
