@@ -34,8 +34,8 @@ pub(crate) fn socket(data_dir: &Path) -> PathBuf {
 }
 
 /// Reads a join token from a file, which may hold the whole output of `cluster join-token`.
-pub(crate) fn read_join_token(file: &Path) -> Result<Zeroizing<String>, String> {
-    let text = files::read_text(file).map_err(|error| error.to_string())?;
+pub(crate) fn read_join_token(file: &Path) -> Result<Zeroizing<String>, files::FileReadError> {
+    let text = files::read_text(file)?;
     let mut words =
         text.split(|letter: char| letter.is_whitespace() || letter == '"' || letter == ',');
     Ok(Zeroizing::new(words.find(|word| word.starts_with("sj.")).unwrap_or(&text).to_owned()))

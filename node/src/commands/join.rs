@@ -66,7 +66,7 @@ impl JoinTokenOptions {
             }
             Self { .. } => PathBuf::from("/dev/stdin"),
         };
-        Ok(admin::read_join_token(&file)?)
+        Ok(admin::read_join_token(&file).map_err(text)?)
     }
 }
 
@@ -84,12 +84,17 @@ async fn request_join(join: Join) -> Result<(), CommandError> {
     }
     if let (false, Some(id)) = (replace, node.node_id) {
         cli::print(&id.to_string()).map_err(text)?;
-        print_stderr(format_args!("{} is a member already, as node {id}", node.name));
+        print_stderr(format_args!(
+            "{} is a member already, as node {id}. To join another or a recovered cluster, stop it and \
+             empty its data directory first",
+            node.name
+        ));
         return Ok(());
     }
     if node.unattended && !replace {
         print_stderr(format_args!(
-            "{} joins by itself: its configuration has [bootstrap] or [join]",
+            "{} joins by itself: its configuration has [bootstrap] or [join], so the given peers and \
+             token are not used",
             node.name
         ));
         return Ok(report_progress(&admin, true).await?);

@@ -34,6 +34,7 @@ impl ClusterStatus {
         };
         let nodes = any(self.survives.nodes, "node");
         let mut sentences = vec![match (self.survives.nodes, self.survives.zones) {
+            _ if self.leader.is_none() => "The cluster has no leader.".to_owned(),
             (0, _) => "The cluster would not survive the loss of a node.".to_owned(),
             (_, 0) => format!("The cluster survives the loss of {nodes}, but not of every zone."),
             (_, zones) => {
@@ -43,6 +44,13 @@ impl ClusterStatus {
         if self.leader.is_some() && !self.critical_zones.is_empty() {
             sentences
                 .push(format!("It stops if zone {} is lost.", self.critical_zones.join(" or ")));
+        }
+        let may_lead_there =
+            |node: &NodeStatus| node.zone == self.preferred_zone && !node.arbiter && !node.standby;
+        if let Some(zone) = &self.preferred_zone
+            && !self.nodes.iter().any(may_lead_there)
+        {
+            sentences.push(format!("The preferred zone {zone} has no voter that can lead."));
         }
         let standbys = self.nodes.iter().filter(|node| node.standby);
         sentences.extend(standbys.map(|standby| self.describe_standby(standby)));

@@ -99,6 +99,11 @@ fn role_parser() -> impl TypedValueParser<Value = MemberRole> {
         .try_map(|word| if word == "standby" { Ok(MemberRole::Learner) } else { word.parse() })
 }
 
+/// The API calls a standby `learner`.
+fn role_name(role: &wire::Word<MemberRole>) -> String {
+    if *role == MemberRole::Learner { "standby".to_owned() } else { role.to_string() }
+}
+
 impl JoinToken {
     pub(crate) async fn run(self, client: &Client) -> Result<wire::JoinToken, CliError> {
         let signers = self.auto_approve.then(|| operator_keys(&self.operator_keys)).transpose()?;
@@ -167,7 +172,7 @@ pub(crate) fn tokens_table(tokens: &[JoinTokenStatus]) -> Table {
                 token.id.clone(),
                 or_dash(token.name.clone().or_else(|| token.name_pattern.clone())),
                 or_dash(token.zone.clone()),
-                token.role.to_string(),
+                role_name(&token.role),
                 token.uses_left.to_string(),
                 token.expires_at.to_string(),
                 if token.auto_approve { "by itself" } else { "with operators" }.to_owned(),
@@ -202,7 +207,7 @@ impl Approve {
             ("join", join.id.clone()),
             ("node", format!("{} {}", statement.node, statement.name)),
             ("zone", or_dash(join.zone.as_deref().map(printable::line))),
-            ("role", join.role.to_string()),
+            ("role", role_name(&join.role)),
             ("lineage", statement.lineage.to_string()),
             ("requested", join.requested_at.to_string()),
             (
@@ -284,7 +289,7 @@ pub(crate) fn joins_table(joins: &[Join]) -> Table {
                 join.id.clone(),
                 join.name.clone(),
                 or_dash(join.zone.clone()),
-                join.role.to_string(),
+                role_name(&join.role),
                 or_dash(join.replaces),
                 join.requested_at.to_string(),
                 join.fingerprint.clone(),

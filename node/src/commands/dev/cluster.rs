@@ -308,6 +308,8 @@ fn print_instructions(
     for node in &plan.nodes {
         let address = if node.is_arbiter() {
             format!("arbiter: http://{}/v1/sys/health", node.admin_address())
+        } else if node.role == MemberRole::Learner && !resumed {
+            format!("{} (standby)", node.address())
         } else {
             node.address()
         };
