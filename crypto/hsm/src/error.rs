@@ -9,18 +9,23 @@ use crate::metrics::Outcome;
 /// Why an HSM slot cannot be opened.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
-    #[error("the PKCS#11 module {} cannot be loaded: {reason}", path.display())]
+    #[error("the PKCS#11 module {} cannot be loaded: {reason}. `hsm.module` must be the full path of \
+         the vendor's library (.so) for this processor, and `ldd` must find its dependencies", path.display())]
     MissingLibrary { path: PathBuf, reason: String },
-    #[error("{} is not a PKCS#11 module: it has no {symbol}", path.display())]
+    #[error("{} is not a PKCS#11 module: it has no {symbol}. Set `hsm.module` to the vendor's PKCS#11 library", path.display())]
     NotAModule { path: PathBuf, symbol: &'static str },
-    #[error("no token is labelled {label:?}; the module shows {}", list(known))]
-    NoSuchToken { label: String, known: Vec<String> },
-    #[error("{count} tokens are labelled {label:?}: configure the serial number as well")]
-    Ambiguous { label: String, count: usize },
+    #[error("the PKCS#11 module does not start ({reason}). {advice}")]
+    ModuleFailed { reason: String, advice: String },
+    #[error("no token is labelled {label:?}{}; the module shows {}. {advice}",
+        with_serial(serial.as_deref()), list(known))]
+    NoSuchToken { label: String, serial: Option<String>, known: Vec<String>, advice: String },
+    #[error("{} tokens are labelled {label:?}: set `hsm.serial` to one of {}",
+        serials.len(), serials.join(", "))]
+    Ambiguous { label: String, serials: Vec<String> },
     #[error(
         "the PIN is wrong; it was tried once and is not tried again, to avoid locking the token. \
-         Put the correct PIN in the PIN file or, if the token's PIN has since been changed to \
-         this one, run `strongroom hsm retry-pin`"
+         Put the correct PIN (the user's, not the security officer's) in the PIN file or, if the \
+         token's PIN has since been changed to this one, run `strongroom hsm retry-pin`"
     )]
     WrongPin,
     #[error(
@@ -63,6 +68,7 @@ impl OpenError {
             }
             Self::MissingLibrary { .. }
             | Self::NotAModule { .. }
+            | Self::ModuleFailed { .. }
             | Self::NoSuchToken { .. }
             | Self::Ambiguous { .. }
             | Self::PinHistoryFile { .. }
@@ -121,6 +127,10 @@ impl HsmError {
             Self::Closed => Outcome::Closed,
         }
     }
+}
+
+fn with_serial(serial: Option<&str>) -> String {
+    serial.map(|serial| format!(" with the serial number {serial:?}")).unwrap_or_default()
 }
 
 fn list(labels: &[String]) -> String {

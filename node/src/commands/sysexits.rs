@@ -115,6 +115,7 @@ impl ExitKind {
             | OpenError::PinFile { .. }
             | OpenError::Refused(_) => Self::Configuration,
             OpenError::MissingLibrary { .. }
+            | OpenError::ModuleFailed { .. }
             | OpenError::NoSuchToken { .. }
             | OpenError::PinHistoryFile { .. }
             | OpenError::Unusable { .. } => Self::Transient,

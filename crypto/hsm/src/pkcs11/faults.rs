@@ -3,11 +3,12 @@
 
 use cryptoki::error::{Error, RvError};
 
+use super::messages::describe;
 use crate::error::{HsmError, OpenError};
 use crate::fault::Fault;
 
 /// The vendor-specific error code `CKR_FIPS_TOKEN_NOT_PRESENT` of nShield HSMs.
-const NO_CARD: RvError = RvError::VendorDefined(0x8000_00e0);
+pub(super) const NO_CARD: RvError = RvError::VendorDefined(0x8000_00e0);
 
 /// Classifies an error by the recovery that may help. Ambiguous codes count as device failures. For
 /// decryption errors, where the ciphertext may be at fault, use [`classify_decrypt_error`].
@@ -109,16 +110,6 @@ pub(super) fn is_attribute_error(error: &Error) -> bool {
 #[expect(clippy::needless_pass_by_value, reason = "reads well in map_err")]
 pub(super) fn unusable(error: Error) -> OpenError {
     OpenError::Unusable { reason: describe(&error) }
-}
-
-fn describe(error: &Error) -> String {
-    if matches!(error, Error::Pkcs11(NO_CARD, _)) {
-        "it requires an operator's card for each new key, as nShield does in a strict FIPS \
-         world: leave a card in its reader and restart"
-            .to_owned()
-    } else {
-        error.to_string()
-    }
 }
 
 /// Returns whether the error means that the token is absent or the module is not initialized.

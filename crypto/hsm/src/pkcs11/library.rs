@@ -14,7 +14,7 @@ use cryptoki::context::{CInitializeArgs, CInitializeFlags, Pkcs11};
 use cryptoki::error::{Error, RvError};
 
 use super::call_lock::{CallGuard, CallLock};
-use super::faults::unusable;
+use super::messages::describe;
 use crate::error::OpenError;
 use crate::fault::Fault;
 use crate::lock::lock;
@@ -59,6 +59,8 @@ impl Library {
             let context = Pkcs11::new(&path).map_err(|error| {
                 if let Error::MissingSymbol(symbol) = error {
                     OpenError::NotAModule { path: path.clone(), symbol }
+                } else if let Error::LibraryLoading(cause) = error {
+                    missing(cause.to_string())
                 } else {
                     missing(error.to_string())
                 }
@@ -69,7 +71,12 @@ impl Library {
         };
         let mut users = lock(&library.users);
         if *users == 0 {
-            library.initialize().map_err(unusable)?;
+            library.initialize().map_err(|error| OpenError::ModuleFailed {
+                reason: describe(&error),
+                advice: "Check that the server's user can read the module's own configuration, \
+                         that [hsm.environment] has its variables, and that the vendor's service runs"
+                    .into(),
+            })?;
         }
         *users += 1;
         drop(users);
@@ -171,7 +178,7 @@ impl Library {
         tracing::warn!(attempt = backoff.failures, "initializing the PKCS#11 module again");
         self.finalize();
         self.generation.fetch_add(1, Ordering::AcqRel);
-        self.initialize().map_err(|error| Fault::Device(error.to_string()))
+        self.initialize().map_err(|error| Fault::Device(describe(&error)))
     }
 
     /// Resets the reinitialization backoff after a successful call.

@@ -10,6 +10,7 @@ use secrecy::SecretString;
 
 use super::faults::{classify, unusable};
 use super::library::Library;
+use super::messages::code_name;
 use crate::config::RejectedPinPolicy;
 use crate::error::{HsmError, OpenError};
 use crate::fault::Fault;
@@ -77,10 +78,23 @@ impl Login {
                 known.push(format!("{:?} (serial {})", token.label(), token.serial_number()));
             }
         }
+        let label = self.label.clone();
         match matches.len() {
             1 => Ok(matches.remove(0)),
-            0 => Err(OpenError::NoSuchToken { label: self.label.clone(), known }),
-            count => Err(OpenError::Ambiguous { label: self.label.clone(), count }),
+            0 => {
+                let advice = if known.is_empty() {
+                    "Initialize a token with the vendor's tools, and check that the server's user \
+                     can reach the device"
+                } else {
+                    "Check `hsm.token_label` and `hsm.serial`"
+                };
+                let serial = self.serial.clone();
+                Err(OpenError::NoSuchToken { label, serial, known, advice: advice.into() })
+            }
+            _ => {
+                let serials = matches.iter().map(|(_, token)| token.serial_number().to_owned());
+                Err(OpenError::Ambiguous { label, serials: serials.collect() })
+            }
         }
     }
 
@@ -249,7 +263,7 @@ fn log_in(session: &Raw, pin: Option<&SecretString>) -> Result<(), OpenError> {
             | RvError::FunctionCanceled
             | RvError::FunctionRejected),
             _,
-        )) => Err(OpenError::PinRefused(code.to_string())),
+        )) => Err(OpenError::PinRefused(code_name(code))),
         Err(other) => Err(unusable(other)),
     }
 }

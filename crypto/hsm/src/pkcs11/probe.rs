@@ -15,7 +15,8 @@ use super::templates::kek;
 use super::templates::node_key::NodeKeyRole;
 use super::templates::object::ObjectLifetime;
 use super::token::Pkcs11Token;
-use super::{cipher, node_keys};
+use super::{cipher, node_keys, softhsm};
+use crate::contract::Hsm;
 use crate::error::HsmError;
 use crate::fault::Fault;
 use crate::probe::report::Finding;
@@ -32,6 +33,13 @@ pub(crate) fn probe(token: &Pkcs11Token, node: &str, workers: usize) -> Vec<Find
         Err(fault) => {
             findings.push(Finding::bad("keys of the node", fault.into_error().to_string()));
         }
+    }
+    // The other checks create only session objects, which a read-only token directory allows.
+    let info = token.info();
+    if info.model.contains("SoftHSM")
+        && let Some(problem) = softhsm::write_problem(&info.serial)
+    {
+        findings.push(Finding::bad("storage", problem));
     }
     findings.extend(describe(&token.shared().profile()));
     findings.push(count_sessions(token, workers));

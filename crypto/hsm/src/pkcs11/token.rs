@@ -10,6 +10,7 @@ use super::library::Library;
 use super::login::Login;
 use super::session::TokenSession;
 use super::shared::SharedTokenState;
+use super::softhsm;
 use crate::config::Pkcs11Config;
 use crate::contract::{Hsm, RecoveryStep, Session};
 use crate::error::OpenError;
@@ -37,7 +38,9 @@ impl Pkcs11Token {
             accept,
         } = config;
         let pins = PinProvider::new(pin, pin_history_dir, rejected_pin_policy)?;
-        let login = Login::new(Library::acquire(&module)?, token_label, serial, pins);
+        let explain = |error| softhsm::explain(&module, error);
+        let library = Library::acquire(&module).map_err(explain)?;
+        let login = Login::new(library, token_label, serial, pins);
         let result = (|| {
             let _call = login.library().call();
             let (_, info) = login.find()?;
@@ -50,7 +53,7 @@ impl Pkcs11Token {
             }
             Err(error) => {
                 login.close();
-                Err(error)
+                Err(explain(error))
             }
         }
     }

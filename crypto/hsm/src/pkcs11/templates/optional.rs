@@ -12,6 +12,7 @@ use cryptoki::object::{Attribute, AttributeType};
 use crate::error::HsmError;
 use crate::fault::Fault;
 use crate::pkcs11::faults::{classify, is_attribute_error};
+use crate::pkcs11::messages::describe;
 
 /// `CKA_UNWRAP_TEMPLATE`, for which `cryptoki` has no constant.
 pub(crate) const UNWRAP_TEMPLATE: AttributeType = AttributeType::VendorDefined(0x4000_0212);
@@ -95,8 +96,10 @@ fn is_optional(attribute: &Attribute, kind: AttributeType) -> bool {
 impl fmt::Display for TemplateRejected {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.needed {
-            Some(kind) => write!(f, "it refuses {kind}, which is needed ({})", self.error),
-            None => self.error.fmt(f),
+            Some(kind) => {
+                write!(f, "it refuses {kind}, which is needed ({})", describe(&self.error))
+            }
+            None => f.write_str(&describe(&self.error)),
         }
     }
 }
