@@ -17,6 +17,7 @@ doc=$usr/share/doc/strongroom
 install -D --strip "$binary" "$usr/bin/strongroom"
 install -D -m 644 -t "$usr/lib/systemd/system" packaging/systemd/*
 install -D -m 644 -t "$usr/share/strongroom/kubernetes" packaging/kubernetes/*
+install -D -m 644 -t "$usr/share/strongroom/monitoring" helm/strongroom/alerts.yaml helm/dashboard.json
 install -D -m 644 -t "$doc" README.md CHANGELOG.md
 cp -R docs "$doc"
 install -m 644 LICENSE "$doc/copyright"
