@@ -30,6 +30,7 @@ use crate::parse::headers::{self, ChangeHeaders};
 use crate::parse::request::{self, Pairs, RestRequest};
 use crate::parse::unique_header::unique_header;
 use crate::problem::{ApiError, Problem};
+use crate::response::node_names::{COMPUTED_BY_NAME, NODE_NAME, NodeNameHeaders};
 use crate::response::reply::{Reply, StreamedReply};
 use crate::routes::route::Route;
 
@@ -90,11 +91,12 @@ pub(crate) struct RestFrontend<N> {
     gateway: Gateway<N>,
     /// Serves stored requests. These routes have no such router themselves, so they cannot recurse.
     routes: Option<axum::Router>,
+    node_names: NodeNameHeaders,
 }
 
 impl<N: Node> RestFrontend<N> {
     pub(crate) fn new(gateway: Gateway<N>) -> Self {
-        Self { gateway, routes: None }
+        Self { gateway, routes: None, node_names: NodeNameHeaders::default() }
     }
 
     pub(crate) fn with_routes(self, routes: axum::Router) -> Self {
@@ -127,7 +129,15 @@ impl<N: Node> RestFrontend<N> {
     }
 
     fn render(&self, reply: Reply, ids: &RequestIds) -> Response {
-        reply.into_response(id_header(ids), self.gateway.dispatcher().node_id())
+        self.with_node_name(
+            reply.into_response(id_header(ids), self.gateway.dispatcher().node_id()),
+        )
+    }
+
+    fn with_node_name(&self, mut response: Response) -> Response {
+        let dispatcher = self.gateway.dispatcher();
+        self.node_names.insert(&mut response, NODE_NAME, dispatcher.node_id(), dispatcher);
+        response
     }
 }
 
@@ -150,7 +160,16 @@ where
             self.run(&metered.route, handler, request, &ids).await;
         let result = result.and_then(|reply| conditions?.apply(reply));
         let reply = result.unwrap_or_else(|error| error.reply(ids.request_id()));
-        metered.finish(self.render(reply, &ids), &ids, receipt, started_at)
+        let mut response = self.render(reply, &ids);
+        if let Some(node) = receipt.computed_by {
+            self.node_names.insert(
+                &mut response,
+                COMPUTED_BY_NAME,
+                node,
+                self.gateway.dispatcher(),
+            );
+        }
+        metered.finish(response, &ids, receipt, started_at)
     }
 
     /// Serves a route with a streamed response. Such requests are never forwarded between nodes.
@@ -164,9 +183,9 @@ where
         let CompletedRequest { result, receipt } =
             self.run(&metered.route, handler, request, &ids).await;
         let response = match result {
-            Ok(streamed) => {
-                streamed.into_response(id_header(&ids), self.gateway.dispatcher().node_id())
-            }
+            Ok(streamed) => self.with_node_name(
+                streamed.into_response(id_header(&ids), self.gateway.dispatcher().node_id()),
+            ),
             Err(error) => self.render(error.reply(ids.request_id()), &ids),
         };
         metered.finish(response, &ids, receipt, started_at)
@@ -236,7 +255,13 @@ where
         let credential = unique_header(&parts.headers, &AUTHORIZATION)
             .and_then(|header| headers::credential(header, &client.certificates))
             .map_err(|error| error.classify(AuditTarget::default));
-        let incoming = IncomingRequest { action: route.action, ids, client: &client, credential };
+        let incoming = IncomingRequest {
+            protocol: gateway::Protocol::Rest,
+            action: route.action,
+            ids,
+            client: &client,
+            credential,
+        };
         let parts = &mut parts;
         let handle = |screened| async move {
             let result = match self.parse(route, screened, parts, body).await {

@@ -2,5 +2,6 @@
 
 pub(crate) mod json;
 pub(crate) mod jwk;
+pub(crate) mod node_names;
 pub(crate) mod render;
 pub(crate) mod reply;

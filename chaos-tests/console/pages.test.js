@@ -79,6 +79,13 @@ test("the overview puts urgent things first, and counts requests", async (t) => 
   const items = await page.locator(".attention li").allInnerTexts();
   assert.match(items[0], /urgent\s+1 key marked as compromised/);
   assert.ok(items.some((it) => it.includes("1 client certificate in default will expire")), items.join());
+  // Each finding of `doctor` appears once, with its fix.
+  const { findings } = await api("GET /v1/cluster/findings");
+  assert.ok(findings.some((finding) => finding.id === "no_recovery_kit"));
+  for (const { message, fix } of findings) {
+    const shown = items.filter((item) => item.includes(message.split(". ")[0]));
+    assert.deepEqual(shown.map((item) => item.includes(fix)), [true], message);
+  }
   assert.ok(await page.locator('[aria-label="Operations per minute"] rect').count());
   assert.ok(await page.locator('[aria-label="Denials per minute"] rect').count());
   // A new problem appears without a reload.

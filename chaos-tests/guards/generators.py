@@ -216,6 +216,7 @@ NATIVE = {
     **{f"test_policy{at}": [("plain", {"last": 1})] for at in ["", "_at_cluster"]},
     "revoke_principal": [("plain", lambda w, _: {"principal": f"token:{w.banned_id}", "not_before": in_days(0)})],
     "refuse_credential": [("plain", {"sha256": "0" * 64, "until": in_days(1)})],
+    "resume_credentials": [("plain", {"all": True}), ("plain", lambda w, _: {"namespace": w.name})],
     "explain": [("plain", {"action": "list_keys"})],
     "who_can": [("plain", {"action": "list_keys"})],
     "show_principal_names": [("plain", {"principals": []})],
@@ -240,7 +241,7 @@ UNAVAILABLE_NATIVE = """
     delete_issuer drop_former_ca drop_recovery_kit grant_joins make_backup make_report make_snapshot name_operators
     pin_recovery_kit prune_audit put_approval_rule put_issuer refresh_issuer reject remove_node revoke_join_token
     rotate_ca rotate_kek rotate_operators show_activity tag_text transfer_leader uncordon_node update_audit_sink
-    update_audit_witnesses update_settings promote_node demote_node
+    update_audit_witnesses update_settings promote_node demote_node record_drill
 """.split()
 NATIVE |= AGAINST_APPROVALS | dict.fromkeys(UNAVAILABLE_NATIVE, ANY)
 

@@ -141,7 +141,8 @@ class Walk(World):
             "encrypt", {"{name}": "absent", "plaintext": generators.DATA}
         )
         # A revocation without a ban would reject the token too, because it was issued earlier.
-        if not spare.is_denied or (operation == "revoke_principal" and reply.ok):
+        # This cluster has nothing to resume, but a restored one would.
+        if not spare.is_denied or (operation in ["revoke_principal", "resume_credentials"] and reply.ok):
             effects |= {"widens", "widens cluster"}
         if effects:
             self.replace_bystanders()

@@ -78,6 +78,11 @@ impl AwsCaller {
         Some(Self { client: client.pinned(0), host, credentials: Credentials::beside(ca)? })
     }
 
+    /// Returns a caller that adds this header to its requests, without signing it.
+    pub fn with_header(self, name: &str, value: &str) -> Option<Self> {
+        Some(Self { client: self.client.with_header(name, value).ok()?, ..self })
+    }
+
     pub async fn send(&self, operation: &str, body: &Value) -> Result<Response, client::Error> {
         let body = body.to_string();
         let headers = self.credentials.headers(&self.host, operation, body.as_bytes());

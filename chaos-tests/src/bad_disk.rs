@@ -24,7 +24,7 @@ pub enum DiskFault {
     /// Only `fdatasync` fails. In the sled database this hits the syncs that Strongroom adds but
     /// not sled's own, which use other system calls.
     FdatasyncFails,
-    /// Every sync call takes 50 ms longer.
+    /// Every sync call takes 50 ms longer, or as long as the process's `BAD_DISK_SLOW_MS` says.
     #[serde(skip)]
     SyncIsSlow,
     /// Writes and truncations fail with ENOSPC.
@@ -53,7 +53,7 @@ impl DiskFault {
 
 /// Controls disk faults for one process. No fault is active initially.
 #[derive(Debug)]
-pub(crate) struct BadDisk {
+pub struct BadDisk {
     control: PathBuf,
 }
 
@@ -62,24 +62,24 @@ const PATTERN_OFFSET: u64 = 64;
 
 impl BadDisk {
     /// Compiles the library that a process must preload.
-    pub(crate) fn build_library(folder: &Path) -> Result<PathBuf, ProgramError> {
+    pub fn build_library(folder: &Path) -> Result<PathBuf, ProgramError> {
         tools::build(include_str!("tools/bad_disk.c"), "bad_disk.so", folder)
     }
 
     /// Creates the control file in `folder`.
-    pub(crate) fn new(folder: &Path) -> io::Result<Self> {
+    pub fn new(folder: &Path) -> io::Result<Self> {
         let control = folder.join("disk-fault");
         File::create(&control)?.set_len(CONTROL_BYTES)?;
         Ok(Self { control })
     }
 
     /// The environment variable that tells the preloaded library where the control file is.
-    pub(crate) fn variable(&self) -> (&str, &Path) {
+    pub fn variable(&self) -> (&str, &Path) {
         ("BAD_DISK", &self.control)
     }
 
     /// Starts injecting `fault` in these subdirectories of the replica directory.
-    pub(crate) fn fail(&self, fault: DiskFault, folders: &[&str]) -> io::Result<()> {
+    pub fn fail(&self, fault: DiskFault, folders: &[&str]) -> io::Result<()> {
         fs::write(self.hits_file(), "")?;
         let files = if fault == DiskFault::DirectorySyncFails { "" } else { "/*" };
         // The target process starts injecting a fault as soon as its name appears in the control
@@ -88,12 +88,12 @@ impl BadDisk {
         self.write(0, fault.as_str())
     }
 
-    pub(crate) fn heal(&self) -> io::Result<()> {
+    pub fn heal(&self) -> io::Result<()> {
         self.write(0, "")
     }
 
     /// Whether the latest fault has affected a file operation.
-    pub(crate) fn was_hit(&self) -> bool {
+    pub fn was_hit(&self) -> bool {
         fs::metadata(self.hits_file()).is_ok_and(|file| file.len() > 0)
     }
 

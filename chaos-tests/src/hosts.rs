@@ -103,6 +103,11 @@ impl Hosts {
         self.path().join(name).join("root")
     }
 
+    /// Returns the working directory of the operator's workstation.
+    pub fn workstation(&self) -> PathBuf {
+        self.path().join("desk")
+    }
+
     fn path(&self) -> &Path {
         self.folder.as_ref().expect("set until drop").path()
     }
@@ -124,7 +129,7 @@ impl Hosts {
         let mut command = tokio::process::Command::new("nsenter");
         command.arg(self.machine.network_option()).args(["--", "unshare", "--mount"]);
         command.args(["bash", "-euo", "pipefail", "-c", &script]).env("PATH", path);
-        command.current_dir(self.path().join("desk")).stdin(Stdio::null()).kill_on_drop(true);
+        command.current_dir(self.workstation()).stdin(Stdio::null()).kill_on_drop(true);
         command.output().await.expect("there is a shell")
     }
 }

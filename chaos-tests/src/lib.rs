@@ -10,6 +10,7 @@
 pub mod aws;
 pub mod bad_disk;
 pub mod checks;
+pub mod collector;
 pub mod containers;
 pub mod dev_cluster;
 mod embedded_token;
@@ -35,7 +36,7 @@ pub mod scenario;
 pub mod surface;
 mod sync;
 pub mod terminal;
-mod tools;
+pub mod tools;
 pub mod tours;
 pub mod units;
 pub mod workload;

@@ -7,7 +7,7 @@ use crate::program::{ProgramError, run};
 
 /// Compiles C `source` to the file `name` in `folder`, and returns its path. A name that ends in
 /// `.so` gives a shared library.
-pub(crate) fn build(source: &str, name: &str, folder: &Path) -> Result<PathBuf, ProgramError> {
+pub fn build(source: &str, name: &str, folder: &Path) -> Result<PathBuf, ProgramError> {
     let (file, built) = (folder.join(format!("{name}.c")), folder.join(name));
     std::fs::write(&file, source).map_err(ProgramError::io(name))?;
     let mut compile = Command::new("cc");

@@ -19,7 +19,7 @@ OPERATOR_ACTIONS = {
     *("create_join_token", "revoke_join_token", "grant_joins", "approve_join", "admit_granted", "remove_node"),
     *("cordon_node", "uncordon_node", "transfer_leader", "rotate_kek", "rotate_ca", "drop_former_ca"),
     *("rotate_operators", "name_operators", "make_snapshot", "update_settings", "recover_access", "succeeded"),
-    *("pin_recovery_kit", "drop_recovery_kit", "prune_audit", "update_audit_witnesses"),
+    *("pin_recovery_kit", "drop_recovery_kit", "prune_audit", "update_audit_witnesses", "record_drill"),
     *("create_audit_sink", "update_audit_sink", "delete_audit_sink", "promote_node", "demote_node"),
 }
 

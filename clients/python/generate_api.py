@@ -34,6 +34,8 @@ STREAMED = {"make_backup", "make_report", "tail_audit"}
 """These responses have no size limit."""
 NOT_REPEATED = {"execute_approval", "login", "make_snapshot", "transfer_leader"}
 """The cluster would do these twice, or reject the second attempt."""
+SEVERAL_LISTS = {"list_access_tombstones"}
+"""A page of these has more than one list, so the method returns the whole page."""
 IN_A_NAMESPACE = "/namespaces/{ns}/"
 """Where a route also exists without this prefix, the client adds the prefix by itself."""
 
@@ -59,7 +61,7 @@ def method(verb: str, path: str, operation: dict[str, Any], schemas: dict[str, A
     if name in STREAMED:
         prefix, result = "", "AsyncIterator[bytes]"
         call = f"self._stream({path}, {'body or {}' if request else 'None'}, options)"
-    elif "page_token" in parameters:
+    elif "page_token" in parameters and name not in SEVERAL_LISTS:
         page = schemas[content["application/json"]["schema"]["$ref"].rpartition("/")[2]]
         (plural,) = [key for key in page["required"] if page["properties"][key].get("type") == "array"]
         prefix, result, call = "", "AsyncIterator[Any]", f'self._list({path}, "{plural}", options)'

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use model_types::{Action, OperationId};
 use pipeline::{Error, RemoteOutcome, RequestProgress};
+use telemetry::stages;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -24,6 +25,8 @@ use crate::erased::TypedRequest;
 use crate::error::{BodyError, GatewayError};
 use crate::listener::{ClientInfo, KnownCallers};
 use crate::metadata::{Credential, RequestMetadata, Routing};
+use crate::metrics::Protocol;
+use crate::monitor::{MonitoredRequest, timed};
 use crate::node::{Node, Record};
 use crate::requests::Authenticate;
 
@@ -45,6 +48,7 @@ pub struct Gateway<N> {
 /// What a protocol knows about a request before it reads the body.
 #[derive(Debug)]
 pub struct IncomingRequest<'a, E> {
+    pub protocol: Protocol,
     pub action: Action,
     pub ids: &'a RequestIds,
     pub client: &'a ClientInfo,
@@ -112,7 +116,7 @@ where
     /// Before the handler, this sets the deadline, requires a credential, throttles addresses that
     /// guess credentials, and checks that the cluster's storage format supports the action.
     /// Afterwards it authenticates and audits a request that the handler found invalid, and counts
-    /// failed logins. A panic fails only this request.
+    /// failed logins. A panic fails only this request. The request is timed even if it is cancelled.
     pub async fn serve<T, E, F>(
         &self,
         incoming: IncomingRequest<'_, E>,
@@ -122,8 +126,15 @@ where
         E: From<GatewayError>,
         F: Future<Output = Result<T, RequestError<E>>>,
     {
-        let (source, receipt) = (incoming.client.source, Arc::default());
-        let mut result = catch_panic(pin!(self.run(incoming, &receipt, handler))).await;
+        let IncomingRequest { protocol, action, ids, client, .. } = incoming;
+        let source = client.source;
+        let receipt = Arc::default();
+        let mut monitored =
+            MonitoredRequest::begin(self.dispatcher.node(), protocol, action, ids, client);
+        let mut result = {
+            let run = pin!(self.run(incoming, &receipt, handler));
+            catch_panic(pin!(timed(&mut monitored.timeline, run))).await
+        };
         if result.as_ref().is_err_and(RequestError::is_failed_login)
             && let Err(throttled) = self.dispatcher.count_failed_login(source)
         {
@@ -135,6 +146,10 @@ where
         } else {
             receipt.get()
         };
+        monitored.complete(
+            result.as_ref().map_or_else(RequestError::code, |_| Some("ok")),
+            receipt.leaf,
+        );
         CompletedRequest { result: result.map_err(RequestError::into_inner), receipt }
     }
 
@@ -147,9 +162,9 @@ where
     where
         F: Future<Output = Result<T, RequestError<E>>>,
     {
-        let IncomingRequest { action, ids, client, credential } = incoming;
+        let IncomingRequest { action, ids, client, credential, .. } = incoming;
         let deadline = Instant::now() + self.dispatcher.options.request_timeout;
-        let request = RequestMetadata {
+        let mut request = RequestMetadata {
             source: client.source,
             is_forwarded: client.is_forwarded,
             ..RequestMetadata::new(
@@ -159,6 +174,7 @@ where
                 deadline,
             )
         };
+        request.hints.trace_id = stages::with_current(|timeline| timeline.trace_id).flatten();
         self.screen(action, &request, client.is_throttled).await?;
 
         let screened = ScreenedRequest {

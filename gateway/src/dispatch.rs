@@ -24,6 +24,7 @@ use futures_util::future::BoxFuture;
 use model_types::{Action, NodeId, RequestKind};
 use opaque_arc::OpaqueArc;
 use pipeline::{Error, RemoteOutcome, RequestContext, RequestProgress};
+use telemetry::stages::{self, Stage};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -123,6 +124,11 @@ impl<N: Node> Dispatcher<N> {
         &self.node
     }
 
+    /// Returns how pages and messages refer to a node.
+    pub fn node_label(&self, id: NodeId) -> model_types::NodeLabel {
+        model_types::NodeLabel { id, name: self.node.node_name(id) }
+    }
+
     /// The id of the local node.
     pub fn node_id(&self) -> NodeId {
         self.node.id()
@@ -178,6 +184,9 @@ impl<N: Node> Dispatcher<N> {
             let started_at = Instant::now();
             let result = self.route(request, &mut context, body).await;
             self.count(body.kind(), result.as_ref().err(), started_at);
+            if let Err(error) = &result {
+                stages::with_current(|timeline| timeline.error = Some(error.code()));
+            }
             request.set_receipt(context.progress.leaf);
             request.set_computed_by(context.progress.computed_by);
             result
@@ -300,6 +309,11 @@ impl<N: Node> Dispatcher<N> {
         let mut watch = self.node.watch_leader();
         let mut retry = LeaderRetry::new(body.kind(), request.dry_run, self.options.leader_wait);
         let mut target = leader(&mut watch);
+        // A starting node may take long to find the leader and catch up, so send the client to another
+        // node. A starting leader keeps the request, because other nodes would only forward it back.
+        if target != Some(local_id) && self.node.is_starting() {
+            return Err(NO_LEADER.into());
+        }
         let is_operation = body.kind() == RequestKind::CryptoOperation && !request.dry_run;
         // Only the leader uses the secrets of access keys.
         let mut may_compute =
@@ -369,6 +383,7 @@ impl<N: Node> Dispatcher<N> {
                 RetryStep::Try(node) => Some(node),
                 RetryStep::Fail(error) => return Err(error.into()),
                 RetryStep::Wait(wait) => {
+                    let _stage = stages::enter(Stage::LeaderWait);
                     let started_at = Instant::now();
                     // Wake as soon as the leader changes. A closed channel means that the node is
                     // shutting down.
@@ -396,6 +411,8 @@ impl<N: Node> Dispatcher<N> {
         body: &dyn DynRequest<N>,
         watch: &watch::Receiver<Option<(u64, NodeId)>>,
     ) -> AttemptOutcome {
+        let stage = stages::enter(Stage::Forward);
+        stages::with_current(|timeline| timeline.forwarded_to = Some(to.0));
         let kind = body.kind();
         let attempt = pin!(timeout_at(request.deadline, self.attempt(to, request, context, body)));
         let outcome = match unless_leader_changes(attempt, watch, to, kind).await {
@@ -411,6 +428,10 @@ impl<N: Node> Dispatcher<N> {
             AttemptOutcome::Retry(AttemptError::Unknown) => Attempt::Unknown,
         };
         FORWARDED[attempt].inc();
+        // The time spent on a leader that has failed is part of the failover.
+        if attempt != Attempt::Answered && watch.borrow().is_none_or(|(_, leader)| leader != to) {
+            stage.finish_as(Stage::LeaderWait);
+        }
         outcome
     }
 

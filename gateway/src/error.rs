@@ -39,6 +39,32 @@ pub enum BodyError {
     TimedOut,
 }
 
+impl GatewayError {
+    /// Names the error in logs and spans. Unlike a message, this cannot contain the caller's data.
+    pub(crate) fn code(&self) -> &'static str {
+        match self {
+            Self::Service(error) => service_error_code(error),
+            Self::Redirect { .. } => "redirect",
+            Self::UnsupportedByLeader => "unsupported_by_leader",
+            Self::TooManyFailures => "rate_limited",
+            Self::LegacyResponse(LegacyResponse { is_rejection: true, .. }) => "failed",
+            Self::LegacyResponse(_) => "ok",
+            Self::MissingCredential => "unauthenticated",
+            Self::Body(_) => "body_not_received",
+        }
+    }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the audit log has names for the others")]
+pub(crate) fn service_error_code(error: &Error) -> &'static str {
+    match error {
+        Error::Unauthenticated => "unauthenticated",
+        Error::NotLeader { .. } => "no_leader",
+        Error::OutcomeUnknown => "outcome_unknown",
+        _ => error.reason().unwrap_or("unavailable"),
+    }
+}
+
 impl From<Error> for GatewayError {
     fn from(error: Error) -> Self {
         Self::Service(error)

@@ -1,6 +1,6 @@
 //! HTTP/1.1 and HTTP/2 on top of the TLS listener, for any protocol that provides an axum router.
 //!
-//! Each request reaches the router with a [`ClientInfo`](crate::listener::ClientInfo) extension.
+//! Each request reaches the router with a [`ClientInfo`] extension.
 
 mod forwarded_for;
 mod guarded_body;
@@ -35,10 +35,11 @@ use self::guarded_body::GuardedBody;
 use self::lingering_close::LingeringClose;
 pub use self::request_body::HttpBody;
 use crate::listener::{
-    ClientStream, CloseReason, Connection, LAST_REQUEST_GRACE, Overload, RejectedRequest,
-    RequestOutcome, RequestSlot, ServeOptions, StreamProtocol,
+    ClientInfo, ClientStream, CloseReason, Connection, LAST_REQUEST_GRACE, Overload,
+    RejectedRequest, RequestOutcome, RequestSlot, ServeOptions, StreamProtocol,
 };
 use crate::metadata::Credential;
+use crate::monitor::TraceParent;
 
 const ALPN_HTTP2: &[u8] = b"h2";
 const ALPN_HTTP1: &[u8] = b"http/1.1";
@@ -179,7 +180,8 @@ impl HttpServer {
                 return Either::Left(ready(Ok(response)));
             }
         };
-        head.extensions.insert(slot.client().clone());
+        let trace_parent = TraceParent::from_headers(&head.headers);
+        head.extensions.insert(ClientInfo { trace_parent, ..slot.client().clone() });
         let (body, unread) = unread_body::track(body, &head.headers);
         let pending = self.router.clone().call(Request::from_parts(head, body));
         let connection = Arc::clone(connection);

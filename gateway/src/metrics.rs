@@ -1,5 +1,6 @@
 //! Metrics for the requests that a node receives.
 
+use telemetry::stages::Stage;
 use telemetry::{Counter, Histogram, Label, StaticVec, buckets};
 
 telemetry::label! {
@@ -60,6 +61,11 @@ telemetry::metrics! {
     REQUESTS: StaticVec<(Protocol, RequestResult), Counter> = "strongroom_requests_total";
     /// The time from the start of a request to its result, by protocol.
     REQUEST_SECONDS: StaticVec<Protocol, Histogram> = "strongroom_request_seconds" in buckets::REQUESTS;
+    /// The time that requests to this node spent in each stage, here or on the leader. A request
+    /// counts only for the stages that it entered.
+    STAGE_SECONDS: StaticVec<Stage, Histogram> = "strongroom_request_stage_seconds" in buckets::REQUESTS;
+    /// Requests to this node that took longer than `log.slow_request`, by their slowest stage.
+    SLOW_REQUESTS: StaticVec<Stage, Counter> = "strongroom_slow_requests_total";
     /// Attempts of this follower to compute an operation while `serve_on` is `any`, by how they
     /// ended: `served`, `forwarded` to the leader, or `unknown` if the leader's response was lost.
     FOLLOWER_OPERATIONS: StaticVec<FollowerOutcome, Counter> = "strongroom_follower_operations_total";

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::erased::{DecodedRequest, EncodedRequest, ErasedRequest, ErasedResponse};
+use crate::monitor::RequestMonitor;
 use crate::requests::execute::ServiceRequest;
 
 /// How the audit log treats requests with this action.
@@ -76,6 +77,19 @@ pub trait Node: Clone + Send + Sync + 'static {
 
     /// The address at which `node` serves the public API.
     fn api_address(&self, node: NodeId) -> Option<String>;
+
+    /// Where this node reports the timings of its requests.
+    fn monitor(&self) -> &RequestMonitor;
+
+    /// The name of a joining, current or removed node.
+    fn node_name(&self, _node: NodeId) -> Option<String> {
+        None
+    }
+
+    /// Whether this node has not yet caught up with a leader since its process started.
+    fn is_starting(&self) -> bool {
+        false
+    }
 
     /// The injected clock and RNG, from which request and operation ids are generated.
     fn environment(&self) -> &Environment;

@@ -13,10 +13,12 @@ use pipeline::{
     AuditRecorder, CallerRequests, Credential, Environment, Error, FollowerRecords, LocalState,
     Pipeline, RemoteVerdict, RequestContext,
 };
+use telemetry::stages::{self, Stage};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::erased::{DecodedRequest, EncodedRequest, ErasedRequest, ErasedResponse};
+use crate::monitor::RequestMonitor;
 use crate::node::{Node, Record, ResponseFuture};
 use crate::requests::{execute, registry};
 
@@ -31,6 +33,7 @@ pub struct Services {
     pub(crate) approvals: approval_service::ApprovalService,
     pub(crate) cluster: OpaqueArc<ClusterServices>,
     pub(crate) audit: AuditService,
+    monitor: OpaqueArc<RequestMonitor>,
 }
 
 impl Services {
@@ -55,14 +58,24 @@ impl Services {
             ),
             cluster: OpaqueArc::new(cluster),
             audit,
+            monitor: OpaqueArc::new(RequestMonitor::default()),
         }
+    }
+
+    /// Logs slow requests and exports traces through `monitor`.
+    #[must_use]
+    pub fn with_monitor(self, monitor: RequestMonitor) -> Self {
+        Self { monitor: OpaqueArc::new(monitor), ..self }
     }
 
     /// If the caller's JWT has an unknown signing key, fetches the issuer's keys. Returns whether
     /// there are new ones.
     pub(crate) async fn refresh_issuer_keys(&self, context: &mut RequestContext) -> bool {
         match context.progress.take_issuer_to_refresh() {
-            Some(issuer) => self.access.refresh_for_unknown_key(&issuer).await,
+            Some(issuer) => {
+                let _stage = stages::enter(Stage::Authorization);
+                self.access.refresh_for_unknown_key(&issuer).await
+            }
             None => false,
         }
     }
@@ -79,6 +92,23 @@ impl Node for Services {
 
     fn api_address(&self, node: NodeId) -> Option<String> {
         self.local.api_address(node)
+    }
+
+    fn monitor(&self) -> &RequestMonitor {
+        &self.monitor
+    }
+
+    fn node_name(&self, node: NodeId) -> Option<String> {
+        // A joining node is not in its own copy of the state yet.
+        if node == self.id() {
+            Some(self.local.node().name.clone())
+        } else {
+            self.local.node_label(node).name
+        }
+    }
+
+    fn is_starting(&self) -> bool {
+        self.local.is_starting()
     }
 
     fn environment(&self) -> &Environment {

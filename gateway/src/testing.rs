@@ -23,6 +23,7 @@ use crate::erased::{
 use crate::forwarding::audit_records::serve_audit_records;
 use crate::forwarding::envelope::serve_forwarded;
 use crate::forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
+use crate::monitor::RequestMonitor;
 use crate::node::{CatchUp, Node, Record, ResponseFuture};
 use crate::requests::execute::ServiceRequest;
 use crate::requests::sealing::{BatchResults, OperationResult};
@@ -67,6 +68,8 @@ pub struct MockCluster {
     /// The nodes that have not replicated [`TOKEN`] yet.
     lagging: Mutex<BTreeSet<NodeId>>,
     barriers: AtomicUsize,
+    /// Shared by all nodes. A test can set it before the first request.
+    pub(crate) monitor: OnceLock<RequestMonitor>,
     audit_log: Mutex<Option<Vec<(NodeId, Action)>>>,
     unauthenticated: Mutex<Vec<Option<IpAddr>>>,
     serves_on_any: AtomicBool,
@@ -107,6 +110,7 @@ impl MockCluster {
             leader_contact_age: Mutex::new(Some(Duration::ZERO)),
             lagging: Mutex::default(),
             barriers: AtomicUsize::new(0),
+            monitor: OnceLock::new(),
             audit_log: Mutex::default(),
             unauthenticated: Mutex::default(),
             serves_on_any: AtomicBool::new(false),
@@ -244,6 +248,10 @@ impl Node for MockNode {
 
     fn api_address(&self, node: NodeId) -> Option<String> {
         Some(format!("node-{node}:8443"))
+    }
+
+    fn monitor(&self) -> &RequestMonitor {
+        self.cluster.monitor.get_or_init(RequestMonitor::default)
     }
 
     fn environment(&self) -> &Environment {

@@ -6,6 +6,7 @@ mod legacy;
 mod retries;
 pub(crate) mod rng;
 mod screening;
+mod traces;
 
 use std::sync::Arc;
 use std::time::Duration;

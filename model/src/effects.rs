@@ -43,6 +43,7 @@ impl Change {
             | Self::Approval(_)
             | Self::Sink(_)
             | Self::Witness(_)
+            | Self::Backup(_)
             | Self::Audit(_)
             | Self::Use(_)
             | Self::Cluster(_)

@@ -13,6 +13,8 @@ mod hsm;
 mod init;
 mod join;
 mod key_counts;
+mod kit_drill;
+mod kits;
 mod log_level;
 mod membership;
 mod recover;
@@ -23,6 +25,7 @@ mod shared;
 mod status;
 mod succession;
 mod sysexits;
+mod tombstones;
 
 use std::process::ExitCode;
 
@@ -93,13 +96,15 @@ impl Command {
             Self::LogLevel(log_level) => block_on(log_level::run(log_level)),
             Self::EndDoubt(end_doubt) => block_on(end_doubt::run(end_doubt)),
             Self::Hsm(hsm) => hsm::run(&hsm, &global),
-            Self::Cluster(cli::Command::Backup(backup))
-                if matches!(backup.command, Some(cli::backup::Command::Verify(_))) =>
-            {
-                backup::verify(*backup, &global)
-            }
+            Self::Cluster(cli::Command::Backup(backup)) => match backup.command {
+                Some(cli::backup::Command::Verify(options)) => backup::verify(&options, &global),
+                Some(cli::backup::Command::Drill(options)) => {
+                    block_on(drill::run(options, &global))
+                }
+                _ => block_on(cli::run(cli::Command::Backup(backup), global)),
+            },
             Self::Cluster(cli::Command::RecoveryKit(command)) if command.drills_a_backup() => {
-                drill::run(*command, &global)
+                kit_drill::run(*command, &global)
             }
             Self::Cluster(cli::Command::Status(cli::Status {
                 check,

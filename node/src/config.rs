@@ -1,7 +1,7 @@
 //! Parses the node's TOML configuration file.
 //!
 //! All errors are reported together, with line numbers. There are deliberately no environment
-//! overrides, so the file alone determines how a node runs.
+//! overrides. Only OpenTelemetry's standard variables fill in what `[traces]` leaves out.
 
 mod access_control;
 mod arbiter;
@@ -18,6 +18,7 @@ mod outbound_proxy;
 mod protocols;
 mod proxies;
 mod reader;
+mod traces;
 mod values;
 
 use std::collections::BTreeMap;
@@ -105,6 +106,7 @@ pub(crate) struct Config {
     pub(crate) bootstrap: Option<BootstrapConfig>,
     pub(crate) join: Option<JoinConfig>,
     pub(crate) log: LogConfig,
+    pub(crate) traces: traces::TracesConfig,
 }
 
 /// Configured durations above this are probably typos, and cause a warning.
@@ -342,6 +344,7 @@ impl Config {
         let proxy = outbound_proxy::read(&mut reader, &mut root);
         let access =
             access_control::read(&mut reader, &mut root, proxy.clone(), aws_region.flatten());
+        let traces = traces::read(&mut reader, &mut root, proxy.clone());
         let audit = audit_log::read(&mut reader, &mut root, proxy);
         let backup = root.has("backup").then(|| backup::read(&mut reader, &mut root));
         let advertise = peers.as_ref().map(|peers| &*peers.advertise);
@@ -397,6 +400,7 @@ impl Config {
                 },
                 join,
                 log,
+                traces,
             })
         };
         Ok(build().expect("every missing value was reported as an error"))

@@ -71,6 +71,10 @@ impl DataDir {
         }
     }
 
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
     pub(crate) fn replica(&self, local: &LocalMembership) -> PathBuf {
         self.path.join(&local.replica)
     }

@@ -31,6 +31,7 @@ fn all() -> impl Iterator<Item = &'static dyn AnyMetric> {
         pipeline::METRICS,
         gateway::METRICS,
         audit_service::METRICS,
+        outbound::METRICS,
         hsm::METRICS,
         raft_store::METRICS,
     ];

@@ -162,7 +162,7 @@ async fn serve_as_member(
         StopReason::Requested | StopReason::Replaced | StopReason::RemovedPermanently(_) => {}
         StopReason::Removed => {
             node.dir.leave(&local)?;
-            info!(node = %local.node, "this node was removed: its data was moved aside, and it will join again");
+            info!(node = %local.node, name = local.name, "this node was removed: its data was moved aside, and it will join again");
         }
         StopReason::BootstrapAbandoned => {
             node.dir.discard_bootstrap()?;

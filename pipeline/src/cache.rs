@@ -3,11 +3,11 @@
 
 mod generational;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use model::{
-    Account, Issuer, IssuerBody, Key, Principal, Records, RoleHolder, StateReadError, TokenDetails,
-    view,
+    Account, CredentialId, Issuer, IssuerBody, Key, Principal, Records, RoleHolder, StateReadError,
+    TokenDetails, view,
 };
 use model_types::{Name, Revision, Scope, TokenId};
 use policy::{KeyPolicy, Policy, Rules, VerdictCache};
@@ -18,7 +18,7 @@ use crate::cache::generational::BoundedCache;
 #[derive(Debug)]
 pub(crate) struct AuthorizationCache {
     /// Caches each token's attributes and its form as a Cedar principal. Both are immutable, so
-    /// entries never become stale.
+    /// entries never become stale. Suspended tokens are not cached.
     pub(crate) tokens: BoundedCache<TokenId, (Arc<TokenDetails>, Arc<policy::Caller>)>,
     /// Verified credentials, keyed by the digest of the JWT or certificate chain.
     pub(crate) credentials: BoundedCache<[u8; 32], Arc<VerifiedCredential>>,
@@ -26,6 +26,9 @@ pub(crate) struct AuthorizationCache {
     bound_roles: BoundedCache<Principal, (Revision, Arc<DirectRoles>)>,
     issuers: BoundedCache<Name, (Revision, Arc<IssuerBody>)>,
     rules: BoundedCache<Scope, Arc<Rules>>,
+    /// Whether any credential was suspended at the first check. A running cluster never suspends
+    /// one, so most clusters need no further lookups.
+    had_suspensions: OnceLock<bool>,
 }
 
 impl Default for AuthorizationCache {
@@ -37,11 +40,26 @@ impl Default for AuthorizationCache {
             bound_roles: BoundedCache::new(50_000),
             issuers: BoundedCache::new(128),
             rules: BoundedCache::new(4_096),
+            had_suspensions: OnceLock::new(),
         }
     }
 }
 
 impl AuthorizationCache {
+    /// Whether a restore has suspended a credential. The credential must exist in `records`, which
+    /// shows that this node has received the restored state.
+    pub(crate) fn is_suspended(
+        &self,
+        records: &dyn Records,
+        id: &CredentialId,
+    ) -> Result<bool, StateReadError> {
+        if self.had_suspensions.get().is_none() {
+            let first = view::suspended_credentials(records, None, 1)?;
+            self.had_suspensions.get_or_init(|| !first.is_empty());
+        }
+        Ok(self.had_suspensions.get() != Some(&false) && view::is_suspended(records, id)?)
+    }
+
     pub(crate) fn bound_roles(
         &self,
         records: &dyn Records,

@@ -74,6 +74,6 @@ pub use request::precondition::Precondition;
 pub use request::progress::RequestProgress;
 pub use request::{
     ChangeResponse, IdempotencyKey, Page, ProtocolHints, ReadResponse, RequestAttributes,
-    RequestContext, RequestOrigin, RequestTarget,
+    RequestContext, RequestOrigin, RequestTarget, id_to_hex,
 };
 pub use retry::{ConflictRetry, RulesLease};

@@ -152,6 +152,12 @@ pub struct ProtocolHints {
     pub is_permission_check: bool,
     /// The action of the AWS operation that the caller sent.
     pub aws_action: Option<AwsAction>,
+    /// The id of the trace that the request belongs to, for its audit record.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trace_id: Option<[u8; 16]>,
+    /// The span that forwards the request, if the receiving node has sampled it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub parent_span_id: Option<u64>,
 }
 
 impl RequestContext {
@@ -226,6 +232,9 @@ impl RequestContext {
         details.extend(self.progress.approval.audit_details.iter().cloned());
         details.extend_from_slice(&self.progress.audit_details);
         details.extend(self.origin.reason.iter().map(|it| ("reason".into(), it.clone())));
+        if let Some(id) = &self.origin.hints.trace_id {
+            details.push(("trace_id".into(), id_to_hex(id)));
+        }
         let Self {
             action, attempt, origin: RequestOrigin { gateway_node: edge, source, .. }, ..
         } = *self;
@@ -243,6 +252,13 @@ impl RequestContext {
             fingerprint: salted_fingerprint(lineage, fingerprint),
         })
     }
+}
+
+/// Writes a request id or trace id, in a fraction of the instructions that `hex::encode` takes.
+pub fn id_to_hex(id: &[u8; 16]) -> String {
+    let digit = |nibble: u8| nibble + if nibble < 10 { b'0' } else { b'a' - 10 };
+    let digits = id.map(|byte| [digit(byte >> 4), digit(byte & 0xf)]);
+    str::from_utf8(digits.as_flattened()).expect("the digits are ASCII").to_owned()
 }
 
 /// Salts a request's hash (`fingerprint`) with `lineage`, an id that the cluster keeps across
@@ -298,6 +314,14 @@ pub struct Page {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn ids_are_written_in_lowercase_hexadecimal() {
+        for byte in 0..=u8::MAX {
+            let id = u128::from(byte).to_be_bytes();
+            assert_eq!(id_to_hex(&id), hex::encode(id));
+        }
+    }
 
     #[test]
     fn the_fingerprint_matches_the_stored_format() {

@@ -103,6 +103,16 @@ impl SnapshotExport {
         self.file.bytes
     }
 
+    /// Returns the digest of the snapshot's records, as in [`BackupSummary::digest`].
+    pub fn digest(&self) -> String {
+        self.file.contents.totals().digest.to_hex()
+    }
+
+    /// Opens the snapshot's records for reading in place.
+    pub fn records(&self) -> io::Result<BackupRecords> {
+        Layer::snapshot(self.source.file(), self.file.clone()).map(BackupRecords)
+    }
+
     /// Copies the whole snapshot and verifies it on the way. After an error `target` holds no valid
     /// backup; do not publish it.
     pub fn copy_to(self, target: &mut impl Write) -> io::Result<BackupSummary> {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model_types::{ClusterId, Lineage, NodeId};
+use model_types::{ClusterId, Lineage, NodeId, NodeLabel};
 use wal::{Files, RealFiles};
 
 use crate::disk_budget::{DiskSpace, FreeSpace};
@@ -111,5 +111,16 @@ pub trait AddressBook: Send + Sync + 'static {
     /// election timeouts allow for a voter.
     fn is_standby(&self, _node: NodeId) -> bool {
         false
+    }
+
+    /// Returns how messages refer to a member.
+    fn label(&self, id: NodeId) -> NodeLabel {
+        NodeLabel { id, name: None }
+    }
+}
+
+impl std::fmt::Debug for dyn AddressBook {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("AddressBook").finish_non_exhaustive()
     }
 }

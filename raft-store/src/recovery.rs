@@ -133,6 +133,7 @@ pub(crate) fn log_options(config: &Config) -> wal::Options {
             WAL_SYNCS.inc();
             WAL_SYNC_SECONDS.record(took);
         },
+        on_busy: telemetry::stages::set_disk_busy,
         ..wal::Options::new(identity)
     }
 }

@@ -169,11 +169,13 @@ impl Replica {
     /// truncated entries) and reached the first commit index that a leader sent. Once true, it
     /// stays true.
     pub fn is_recovered(&self) -> bool {
-        self.0.handler.readiness.is_reached(LogProgress {
-            applied: self.0.store.meta().index(),
-            last: self.0.log.state().last.map_or(0, |(index, _)| index),
-            is_leader: self.0.raft.metrics().borrow_watched().state.is_leader(),
-        })
+        let readiness = &self.0.handler.readiness;
+        readiness.was_reached()
+            || readiness.is_reached(LogProgress {
+                applied: self.0.store.meta().index(),
+                last: self.0.log.state().last.map_or(0, |(index, _)| index),
+                is_leader: self.0.raft.metrics().borrow_watched().state.is_leader(),
+            })
     }
 
     /// Returns how many committed log entries this follower has not applied, as of the last message

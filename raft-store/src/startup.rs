@@ -28,6 +28,7 @@ use crate::error::OpenError;
 use crate::fatal::FatalSignal;
 use crate::fencing::durable_state::DurableState;
 use crate::fencing::fence::FenceState;
+use crate::fencing::invalid_messages::InvalidMessageMonitor;
 use crate::fencing::promises::PromiseTracker;
 use crate::fencing::resync::ResyncTask;
 use crate::metrics::RECOVERY_PATH;
@@ -286,7 +287,7 @@ impl RecoveredReplica {
         let budget = DiskBudget::new(&config.dir, Arc::clone(&config.space), config.reserve_bytes);
         let budget = budget.map(|budget| budget.with_audit_disk(config.audit_disk.clone()));
         let durable = DurableState::new(opened.log.clone(), Arc::clone(&opened.store));
-        let invalid_messages = Arc::default();
+        let invalid_messages = Arc::new(InvalidMessageMonitor::new(Arc::clone(&client.addresses)));
         let handler = RaftHandler {
             uploads: Arc::default(),
             budget: Arc::new(budget.map_err(OpenError::io(&config.dir))?),
@@ -297,6 +298,7 @@ impl RecoveredReplica {
                 &config,
                 durable,
                 Arc::clone(&invalid_messages),
+                Arc::clone(&client.addresses),
             )?),
             invalid_messages,
             successor: Arc::default(),

@@ -11,6 +11,7 @@ use crate::shell::{Failure, Outcome, cargo, is_root, on_path, program, read, roo
 const CARGO_DENY_VERSION: &str = "0.19.0";
 const CARGO_NEXTEST_VERSION: &str = "0.9.132";
 const COSIGN_VERSION: &str = "3";
+const JAEGER_VERSION: &str = "1.75.0";
 const OPENTOFU_VERSION: &str = "1.11";
 const VAULT_VERSION: &str = "1.21";
 /// Must match the version in `xtask/kryoptic/Cargo.toml`.
@@ -238,6 +239,30 @@ pub(crate) fn node_modules(name: &str, scripts: &str) -> Outcome<PathBuf> {
 /// Returns the path of etcd, which a benchmark uses as its baseline.
 pub(crate) fn etcd() -> Outcome<PathBuf> {
     unpacked("etcd-server", "etcd")
+}
+
+/// Returns the path of Jaeger. The first call builds it with Go, which takes some minutes, because
+/// the version in conda-forge is too old to accept OTLP.
+pub(crate) fn jaeger() -> Outcome<PathBuf> {
+    const PACKAGE: &str = "github.com/jaegertracing/jaeger/cmd/all-in-one";
+    let home = cache()?.join("tools").join(format!("jaeger-{JAEGER_VERSION}"));
+    let jaeger = home.join("jaeger");
+    if jaeger.is_file() {
+        return Ok(jaeger);
+    }
+    if !on_path("go") {
+        return Err(Failure("Jaeger needs Go 1.25 or later on the path".into()));
+    }
+    println!("Building Jaeger {JAEGER_VERSION} into {}", home.display());
+    fs::create_dir_all(&home)?;
+    fs::write(home.join("go.mod"), "module jaeger\n")?;
+    let go = |arguments: &[&str]| {
+        let variables = [("GOTOOLCHAIN", "local"), ("CGO_ENABLED", "0")];
+        run(program("go", arguments).current_dir(&home).envs(variables))
+    };
+    go(&["get", "-tool", &format!("{PACKAGE}@v{JAEGER_VERSION}")])?;
+    go(&["build", "-gcflags=all=-N -l -dwarf=false", "-o", "jaeger", PACKAGE])?;
+    Ok(jaeger)
 }
 
 /// Returns the path of the `vault` program.

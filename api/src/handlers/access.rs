@@ -10,4 +10,5 @@ pub(crate) mod issuers;
 pub(crate) mod machines;
 pub(crate) mod namespaces;
 pub(crate) mod policies;
+pub(crate) mod restored;
 pub(crate) mod tokens;

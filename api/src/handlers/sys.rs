@@ -45,9 +45,11 @@ fn unavailable_unless(is_available: bool, reply: Reply) -> Reply {
 pub fn health_response(health: NodeHealth) -> wire::Health {
     wire::Health {
         node_id: Some(health.node_id.0),
+        name: Some(health.name),
         phase: phase(health.phase),
         role: Some(role(health.role)),
         leader: health.leader.map(|leader| leader.0),
+        leader_name: health.leader_name,
         hsm: HsmSlot { kind: hsm_kind(health.hsm_kind), state: hsm_state(health.hsm_healthy) },
         storage: Some(storage_state(health.storage.state)),
         version: health.version,

@@ -21,6 +21,8 @@ fn for_access_field(schema: &str, field: &str) -> Option<Value> {
         ("Login" | "CheckCredential", "jwt") => {
             json!("eyJhbGciOiJFZERTQSJ9.eyJzdWIiOiJhbm4ifQ.c2lnbmF0dXJl")
         }
+        ("ResumeCredentials", "namespace") => json!("default"),
+        ("SuspendedCredential", "id") => json!("token:9f86d081884c7d659a2feaa0c55ad015"),
         ("CreateGrant" | "Grant", "operations") => json!(["decrypt"]),
         ("PutAlias" | "Alias" | "Grant", "key") => json!("payments"),
         ("Session", "token") => json!("sr.9f86d081884c7d659a2feaa0c55ad015.c2VjcmV0"),
@@ -117,6 +119,8 @@ fn for_other_field(schema: &str, field: &str) -> Option<Value> {
         | ("Agree", "public_key")
         | ("PlaintextOrSealed", "plaintext")
         | ("Random", "random") => json!("aGVsbG8="),
+        ("DrillResult", "state_digest") => json!("2c26b46b68ffc68f".repeat(4)),
+        ("Finding", "id") => json!("no_recovery_kit"),
         ("TransferLeader", "to") => json!(2),
         ("Key" | "CreateKey", "name") | (_, "key" | "to_key") => json!("payments"),
         ("Token" | "CreateToken", "name") => json!("billing-service"),

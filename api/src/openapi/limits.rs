@@ -6,13 +6,13 @@
 use model::KekPolicy;
 use model_types::limits::{
     AAD_MAX, ALIAS_NAME_MAX, ATTRIBUTE_NAME_MAX, ATTRIBUTES_BYTES_MAX, ATTRIBUTES_MAX,
-    BACKUP_RECIPIENTS_MAX, CONTEXT_MAX, DERIVED_BITS_MAX, DESCRIPTION_MAX, GRANT_NAME_MAX,
-    GRANT_PAIRS_MAX, GROUPS_MAX, ISSUER_KEYS_MAX, JOIN_TOKEN_USES_MAX, JWT_MAX, KEY_MATERIAL_MAX,
-    KEY_TAGS_MAX, LABEL_MAX, LABELS_MAX, MIGRATED_VERSIONS_MAX, NAMESPACE_POLICIES_MAX,
-    OPERATOR_REASON_MAX, PAGE_SIZE_MAX, PLAINTEXT_MAX, POLICY_DESCRIPTION_MAX, POLICY_TEXT_MAX,
-    RANDOM_MAX, REASON_MAX, ROTATE_BYTES_MIN, ROTATED_FILES_MAX, SINK_TEXT_MAX, SOURCES_MAX,
-    SUBJECT_MAX, SUBJECT_NAME_MAX, TAG_NAME_MAX, TAG_VALUE_MAX, TESTED_CALLS_MAX, TOKEN_NAME_MAX,
-    WITNESSES_MAX,
+    BACKUP_FILE_NAME_MAX, BACKUP_RECIPIENTS_MAX, CONTEXT_MAX, DERIVED_BITS_MAX, DESCRIPTION_MAX,
+    DRILL_FAILURE_MAX, GRANT_NAME_MAX, GRANT_PAIRS_MAX, GROUPS_MAX, ISSUER_KEYS_MAX,
+    JOIN_TOKEN_USES_MAX, JWT_MAX, KEY_MATERIAL_MAX, KEY_TAGS_MAX, LABEL_MAX, LABELS_MAX,
+    MIGRATED_VERSIONS_MAX, NAMESPACE_POLICIES_MAX, OPERATOR_REASON_MAX, PAGE_SIZE_MAX,
+    PLAINTEXT_MAX, POLICY_DESCRIPTION_MAX, POLICY_TEXT_MAX, RANDOM_MAX, REASON_MAX,
+    ROTATE_BYTES_MIN, ROTATED_FILES_MAX, SINK_TEXT_MAX, SOURCES_MAX, SUBJECT_MAX, SUBJECT_NAME_MAX,
+    TAG_NAME_MAX, TAG_VALUE_MAX, TESTED_CALLS_MAX, TOKEN_NAME_MAX, WITNESSES_MAX,
 };
 use model_types::{Algorithm, KeyName, Name, NodeName, Right, RightGroup, Scheme, host};
 use serde::Serialize;
@@ -55,6 +55,7 @@ pub(super) fn for_schema(name: &str) -> Option<Value> {
         "CreateAccessKey" => one_of("roles", "principal"),
         "ActivityQuery" => one_of("principals", "node"),
         "Attribute" => one_of("value", "binary"),
+        "ResumeCredentials" => json!({"minProperties": 1, "maxProperties": 1}),
         "Wrap" => one_of("key_material", "key"),
         "CertificateRequest" => one_of("self_signed", "pem"),
         // This is the schema of a node id. An earlier release published it under the name `u64`,
@@ -94,7 +95,9 @@ pub(super) fn for_field(schema: &str, field: &str) -> Option<Value> {
         ("CompromiseRequest" | "AcceptExposure", "reason") => line(1, REASON_MAX),
         ("MigrateKey", "versions") => json!({"minItems": 1, "maxItems": MIGRATED_VERSIONS_MAX}),
         ("MigrateKey", "algorithm") => only(Algorithm::ALL, |it| it.is_in_vault()),
-        ("Import", "import_id") => json!({"pattern": ID}),
+        ("Import", "import_id") | ("DrillResult", "lineage_id" | "cluster_id" | "kit") => {
+            json!({"pattern": ID})
+        }
         // Key versions start at 1, except in `AuditKey` and `CallContext`, where 0 is allowed.
         (_, "version" | "first_version" | "decrypt_from" | "protect_from")
             if !matches!(schema, "AuditKey" | "CallContext") =>
@@ -148,6 +151,8 @@ pub(super) fn for_field(schema: &str, field: &str) -> Option<Value> {
         ("CreateJoinToken", "name" | "zone") => node_name(),
         ("CreateJoinToken", "uses") => json!({"minimum": 1, "maximum": JOIN_TOKEN_USES_MAX}),
         ("CreateJoinToken", "auto_approve") => json!({"not": {"const": true}}),
+        ("DrillResult", "state_digest") => json!({"pattern": LONG_ID}),
+        ("DrillResult", "failure") => line(1, DRILL_FAILURE_MAX),
         ("MakeBackup", "recipients") => json!({"minItems": 1, "maxItems": BACKUP_RECIPIENTS_MAX}),
         (
             "Encrypt" | "Decrypt" | "Reencrypt" | "DataKeyRequest" | "RawEncrypt" | "RawDecrypt",
@@ -184,7 +189,8 @@ fn for_access_field(schema: &str, field: &str) -> Option<Value> {
     Some(match (schema, field) {
         ("CreateMachine" | "CreateNamespace", "name")
         | ("Login", "issuer" | "machine")
-        | ("DraftPolicy", "id") => json!({"pattern": Name::PATTERN}),
+        | ("DraftPolicy", "id")
+        | ("ResumeCredentials", "namespace") => json!({"pattern": Name::PATTERN}),
         ("Login", "jwt" | "secret") => json!({"minLength": 1, "maxLength": JWT_MAX}),
         (
             "CreateToken" | "CreateMachine" | "CreateMachineSecret" | "GrantConstraints",
@@ -198,6 +204,10 @@ fn for_access_field(schema: &str, field: &str) -> Option<Value> {
             "principal",
         )
         | ("CreateGrant", "grantee" | "retiring") => principal("user|service", Name::PATTERN),
+        ("ResumeCredentials", "ids") => list(
+            model_types::limits::RESUMED_IDS_MAX,
+            json!({"pattern": "^(token|secret|certificate|grant|issuer):"}),
+        ),
         ("CreateGrant", "name") => line(1, GRANT_NAME_MAX),
         ("GrantConstraints", "aad_pairs_equal" | "aad_pairs_include") => {
             json!({"maxProperties": GRANT_PAIRS_MAX})
@@ -280,6 +290,7 @@ pub(super) fn for_parameter(path: &str, name: &str) -> Value {
             json!({"pattern": format!("^[a-zA-Z0-9/_-]{{1,{ALIAS_NAME_MAX}}}$"), "not": {"pattern": "^aws/"}})
         }
         "grantee" | "retiring" => principal("user|service", Name::PATTERN),
+        "file" => line(1, BACKUP_FILE_NAME_MAX),
         "reason" => json!({"pattern": LINE, "maxLength": OPERATOR_REASON_MAX}),
         "ns" | "policy" | "rule" | "issuer" | "machine" => json!({"pattern": Name::PATTERN}),
         "namespace" if path.ends_with("/inventory") => json!({"pattern": Name::PATTERN}),

@@ -22,7 +22,7 @@ const CONTRACT: &str = "
     POST /v1/cluster/nodes/{id}/uncordon  POST /v1/cluster/rotate-kek
     GET /v1/cluster/recovery-kits  POST /v1/cluster/recovery-kits
     DELETE /v1/cluster/recovery-kits/{id}
-    POST /v1/cluster/backup  GET /v1/cluster/tombstones
+    POST /v1/cluster/backup  GET /v1/cluster/tombstones  POST /v1/cluster/drills  GET /v1/cluster/findings
     POST /v1/cluster/snapshot  GET /v1/cluster/settings  PATCH /v1/cluster/settings
     GET /v1/audit  GET /v1/audit/entries  GET /v1/audit/entries/{leaf}
     GET /v1/audit/entries/{leaf}/proof  GET /v1/audit/tail  GET /v1/audit/checkpoint
@@ -57,6 +57,7 @@ const CONTRACT: &str = "
     POST /v1/keys/restore  GET /v1/backup-recipient
     POST /v1/auth/login  POST /v1/auth/logout  GET /v1/auth/self  GET /v1/auth/issuers
     POST /v1/tokens/{id}/renew  POST /v1/principals/revoke  POST /v1/credentials/refuse
+    GET /v1/credentials/suspended  POST /v1/credentials/resume  GET /v1/cluster/tombstones/access
     PUT /v1/issuers/{issuer}  GET /v1/issuers/{issuer}  DELETE /v1/issuers/{issuer}
     GET /v1/issuers  POST /v1/issuers/{issuer}/refresh  POST /v1/issuers/{issuer}/check
     POST /v1/machines  GET /v1/machines  GET /v1/machines/{machine}  DELETE /v1/machines/{machine}
@@ -69,7 +70,7 @@ const CONTRACT: &str = "
     DELETE /v1/cluster/policies/{policy}  GET /v1/cluster/policies  POST /v1/cluster/policies/test
     PUT /v1/keys/{name}/policies/{policy}  GET /v1/keys/{name}/policies/{policy}
     DELETE /v1/keys/{name}/policies/{policy}  GET /v1/keys/{name}/policies
-    POST /v1/explain  POST /v1/who-can  GET /v1/permissions  POST /v1/principals/names
+    POST /v1/explain  POST /v1/who-can  GET /v1/permissions  POST /v1/principals/names  GET /v1/cluster/node-names
     GET /v1/inventory  GET /v1/cluster/statistics  POST /v1/audit/activity  POST /v1/auth/links
     GET /v1/approval-rules  PUT /v1/approval-rules/{rule}  GET /v1/approval-rules/{rule}
     DELETE /v1/approval-rules/{rule}  GET /v1/cluster/approval-rules  PUT /v1/cluster/approval-rules/{rule}

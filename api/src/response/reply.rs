@@ -51,6 +51,9 @@ pub(crate) enum HeaderHint {
     Credential,
 }
 
+/// Enough for the headers of a usual response, so that their map does not have to grow.
+const USUAL_HEADERS: usize = 12;
+
 /// A buffered response, with the values that become its HTTP headers.
 #[derive(Clone, Debug)]
 pub(crate) struct Reply {
@@ -138,6 +141,7 @@ impl Reply {
         let mut response = Response::new(Body::from(self.body));
         *response.status_mut() = self.status;
         let headers = response.headers_mut();
+        headers.reserve(USUAL_HEADERS);
         headers.insert(REQUEST_ID, request_id);
         headers.insert(NODE, HeaderValue::from(node.0));
         // Forbid caching by default: responses may contain plaintexts, and access can be revoked at

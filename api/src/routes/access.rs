@@ -5,7 +5,7 @@ use model_types::Action;
 
 use crate::handlers::access::{
     access_keys, approvals, auth, bindings, client_certificates, grants, issuers, machines,
-    namespaces, policies, tokens,
+    namespaces, policies, restored, tokens,
 };
 use crate::parse::pagination;
 use crate::routes::route::{Parameter, delete, get, patch, post, put};
@@ -43,6 +43,13 @@ pub(super) fn access_routes(table: RouteTable<Services>) -> RouteTable<Services>
             .takes::<wire::RevokePrincipal>(), auth::revoke_principal)
         .on(post("/v1/credentials/refuse", Action::RefuseCredential, "Revoke one JWT or certificate")
             .takes::<wire::RefuseCredential>(), auth::refuse_credential)
+        // Routes for credentials after a restore.
+        .on(get("/v1/credentials/suspended", Action::ListSuspendedCredentials, "List the credentials that a restore has suspended")
+            .query(PAGE).returns::<wire::SuspendedCredentials>(), restored::list)
+        .on(post("/v1/credentials/resume", Action::ResumeCredentials, "Make suspended credentials work again")
+            .takes::<wire::ResumeCredentials>().returns::<wire::ResumedCredentials>(), restored::resume)
+        .on(get("/v1/cluster/tombstones/access", Action::ListAccessTombstones, "List the revocations of access that a restore must repeat")
+            .query(PAGE).returns::<wire::AccessTombstones>(), restored::tombstones)
         // Routes that manage the trusted issuers of JWTs and client certificates.
         .on(put("/v1/issuers/{issuer}", Action::PutIssuer, "Trust an issuer of JWTs or of client certificates")
             .takes::<wire::Extended<wire::PutIssuer, wire::IssuerOptions>>().returns::<wire::Issuer>(), issuers::put)

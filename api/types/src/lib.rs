@@ -37,7 +37,9 @@ pub use audit::log::*;
 pub use audit::report::{ReportFiles, ReportLine};
 pub use audit::sink::*;
 pub use audit::witness::*;
-pub use cluster::backup::{BackupStatus, MakeBackup, Tombstone, TombstoneState, Tombstones};
+pub use cluster::backup::{
+    BackupStatus, MakeBackup, Tombstone, TombstoneList, TombstoneState, Tombstones,
+};
 pub use cluster::bootstrap::{Installation, InstallationGrant};
 pub use cluster::ca::{ClusterCa, RotateCa};
 pub use cluster::exposure::{ExposedVersion, ExposedVersions, Exposure};
@@ -48,7 +50,7 @@ pub use cluster::join_token::{
 };
 pub use cluster::kek::{Kek, KekState, OutgoingEpoch, PendingEpoch};
 pub use cluster::node::{
-    NodeHsm, NodeLeaving, NodeRecovery, NodeStatus, RecoveryPath, StateDigest,
+    NamedNode, NodeHsm, NodeLeaving, NodeNames, NodeRecovery, NodeStatus, RecoveryPath, StateDigest,
 };
 pub use cluster::operators::{ClusterOperators, NameOperators, RotateOperators};
 pub use cluster::recovery_kit::{
@@ -103,19 +105,22 @@ pub use values::audit::*;
 pub use values::report::{ReportPeriod, ReportProgress};
 pub use values::{
     AccessRecord, ActionCount, Activity, ActivityQuery, ApprovalRule, Approvers, AuditAnchor,
-    AuditEntry, AuditKey, Bytes64, Exemption, JSON_LINES, KeyRisk, LoginMethod, MinuteStatistics,
-    NamespaceState, NotBase64, Patch, PutApprovalRule, SecretBase64, SecretText, SinkKind, Span,
-    SpanError, Statistics, SyslogFraming, Time, TimeError, TokenKind, TokenParent, VaultText, Word,
+    AuditEntry, AuditKey, Bytes64, Drill, DrillResult, Exemption, Finding, Findings, JSON_LINES,
+    KeyRisk, LoginMethod, MinuteStatistics, NamespaceState, NotBase64, Patch, PutApprovalRule,
+    SecretBase64, SecretText, Severity, SinkKind, Span, SpanError, Statistics, SyslogFraming, Time,
+    TimeError, TokenKind, TokenParent, VaultText, Word,
 };
 
 /// Names of the headers that the API reads and writes, in lower case as HTTP/2 requires.
 pub mod header {
     pub const AUDIT: &str = "x-strongroom-audit";
     pub const COMPUTED_BY: &str = "x-strongroom-computed-by";
+    pub const COMPUTED_BY_NAME: &str = "x-strongroom-computed-by-name";
     pub const INDEX: &str = "x-strongroom-index";
     pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
     pub const IDEMPOTENT_REPLAYED: &str = "idempotent-replayed";
     pub const NODE: &str = "x-strongroom-node";
+    pub const NODE_NAME: &str = "x-strongroom-node-name";
     pub const NO_FORWARD: &str = "x-strongroom-no-forward";
     pub const REQUEST_ID: &str = "x-request-id";
 }

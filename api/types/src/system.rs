@@ -33,6 +33,9 @@ pub struct Health {
     /// The node's id, or `null` until the node belongs to a cluster.
     #[cfg_attr(feature = "openapi", schema(required = true))]
     pub node_id: Option<NodeId>,
+    /// The node's name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     pub phase: Phase,
     /// The node's Raft role, or `null` until the node belongs to a cluster.
     #[cfg_attr(feature = "openapi", schema(required = true))]
@@ -40,6 +43,9 @@ pub struct Health {
     /// The leader, as far as this node knows.
     #[cfg_attr(feature = "openapi", schema(required = true))]
     pub leader: Option<NodeId>,
+    /// The leader's name, if this node knows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leader_name: Option<String>,
     pub hsm: HsmSlot,
     /// Whether the node's disk has space for writes. Absent until the node belongs to a cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]

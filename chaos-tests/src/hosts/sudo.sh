@@ -1,5 +1,5 @@
-# `sudo -u USER COMMAND`, by root.
-[ "$1" = -u ]
+# `sudo [-u USER] COMMAND`, by root.
+[ "$1" = -u ] || exec "$@"
 user=$2
 shift 2
 exec setpriv --reuid="$user" --regid="$user" --init-groups -- "$@"

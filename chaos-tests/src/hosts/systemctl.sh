@@ -1,13 +1,20 @@
-# Starts and stops the service of a unit: its user, its folder, its command. Limits are this machine's.
+# Starts and stops the service of a unit: its user, its writable folders, its command. Limits are this machine's.
 set -euo pipefail
+shopt -s nullglob
 name=${*: -1}
 unit=/etc/systemd/system/$name.service
-value() { sed -n "s/^$1=//p" "$unit"; }
+value() { sed -n "s/^$1=//p" "$unit" "$unit".d/*.conf; }
 case "$1" in
 enable | start)
     user=$(value User)
     install -d -o "$user" -g "$user" -m "$(value StateDirectoryMode)" "/var/lib/$(value StateDirectory)"
     read -ra command <<<"$(value ExecStart)"
+    # ProtectSystem=strict, for /var. The mounts are private to this login.
+    mount --bind -o ro /var /var
+    for path in /var/log "/var/lib/$(value StateDirectory)" $(value ReadWritePaths); do
+        mount --bind "$path" "$path"
+        mount -o remount,bind,rw "$path"
+    done
     cd /
     setsid setpriv --reuid="$user" --regid="$user" --init-groups --inh-caps=-all --bounding-set=-all \
         --no-new-privs -- "${command[@]}" </dev/null >>"/var/log/$name" 2>&1 &

@@ -68,7 +68,10 @@ static int hit_file(int file) {
 /* 0 to go on, -1 to fail with errno set. */
 static int sync_fault(int file) {
     if (told("eio-sync") && hit_file(file)) return errno = EIO, -1;
-    if (told("slow-sync") && hit_file(file)) usleep(SLOW_SYNC_US);
+    if (told("slow-sync") && hit_file(file)) {
+        const char *delay_ms = getenv("BAD_DISK_SLOW_MS");
+        usleep(delay_ms ? 1000 * atoi(delay_ms) : SLOW_SYNC_US);
+    }
     return 0;
 }
 

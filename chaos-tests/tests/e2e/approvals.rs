@@ -44,7 +44,7 @@ impl Team {
     }
 }
 
-fn signed_token(cluster: &DevCluster, options: &str) -> TestCaller {
+pub(crate) fn signed_token(cluster: &DevCluster, options: &str) -> TestCaller {
     let (config, key) = (cluster.nodes[0].config.display(), cluster.operator_key.display());
     let printed = run_cli(
         cluster,
@@ -57,7 +57,7 @@ fn signed_token(cluster: &DevCluster, options: &str) -> TestCaller {
 /// The `approval` of a response that must be `approval_required`.
 #[track_caller]
 #[expect(clippy::needless_pass_by_value, reason = "callers pass a temporary")]
-fn held(response: TestResponse) -> Value {
+pub(crate) fn held(response: TestResponse) -> Value {
     response.assert_code("approval_required").body["approval"].clone()
 }
 
@@ -71,7 +71,7 @@ pub(crate) async fn approve(approver: &TestCaller, pending: &Value) -> TestRespo
         .await
 }
 
-async fn execute(requester: &TestCaller, pending: &Value) -> TestResponse {
+pub(crate) async fn execute(requester: &TestCaller, pending: &Value) -> TestResponse {
     requester.call(&format!("POST {}/execute", path(pending))).await
 }
 

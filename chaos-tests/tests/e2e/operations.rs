@@ -2,8 +2,11 @@
 
 pub(crate) mod backup;
 pub(crate) mod bootstrap;
+mod doctor;
 pub(crate) mod drain;
+mod drill;
 pub(crate) mod join;
+mod node_names;
 pub(crate) mod operators;
 pub(crate) mod quorum_loss;
 pub(crate) mod recovery_kit;
@@ -11,5 +14,8 @@ pub(crate) mod released;
 pub(crate) mod replace;
 pub(crate) mod restore;
 mod sites;
+mod slow_requests;
+mod starting;
+mod suspended;
 pub(crate) mod transfer;
 pub(crate) mod upgrade;

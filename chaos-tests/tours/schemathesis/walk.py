@@ -329,8 +329,12 @@ def cluster(walk: Walk) -> None:
     walk.ask("list_join_tokens")
     walk.ask("revoke_join_token", id=token["id"])
     walk.ask("list_joins")
-    walk.ask("show_cluster")
+    status = walk.ask("show_cluster")
+    drill = {"index": 1, "state_digest": "0" * 64, "keys": 1, "versions": 1, "failed_versions": 0}
+    walk.ask("record_drill", drill | {name: status[name] for name in ("lineage_id", "cluster_id")})
+    walk.ask("show_cluster_findings")
     walk.ask("show_statistics")
+    walk.ask("list_node_names")
     walk.ask("list_inventory")
     walk.ask("create_sign_in_link")
     walk.ask("show_operators")
@@ -339,6 +343,9 @@ def cluster(walk: Walk) -> None:
     for kit in walk.ask("list_recovery_kits")["recovery_kits"]:
         walk.ask("drop_recovery_kit", id=kit["id"])
     walk.ask("list_tombstones")
+    walk.ask("list_access_tombstones")
+    walk.ask("list_suspended_credentials")
+    walk.ask("resume_credentials", {"all": True})
     walk.ask("make_snapshot")
     walk.ask("rotate_kek")
     walk.ask("transfer_leader")

@@ -16,4 +16,5 @@ pub(crate) mod namespace_scan;
 pub(crate) mod policy;
 pub(crate) mod revocation;
 pub(crate) mod session;
+pub(crate) mod suspended;
 pub(crate) mod token;

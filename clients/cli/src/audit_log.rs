@@ -27,6 +27,7 @@ use self::batch::describe_keys;
 use self::failover::read_from_any_node;
 pub(crate) use self::header::hashes;
 pub(crate) use self::verify::cosigners;
+use crate::admin::node::NodeDirectory;
 use crate::display::output::{facts, notice, or_dash, rows, write};
 use crate::display::page::Page;
 use crate::{CliError, GlobalOptions, display::printable, display::tip, input::values};
@@ -112,9 +113,13 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
     let client = || global.client();
     match command {
         Command::Status { check } => {
-            let log = client()?.audit().await?;
-            global.show(&log, status)?;
-            if check { check_status(&log) } else { Ok(()) }
+            let client = client()?;
+            let log = client.audit().await?;
+            let incomplete: Vec<_> =
+                log.nodes.iter().filter(|node| !node.complete).map(|node| node.id).collect();
+            let names = NodeDirectory::for_nodes(&client, &incomplete).await;
+            global.show(&log, |log| status(log, &names))?;
+            if check { check_status(&log, &names) } else { Ok(()) }
         }
         Command::Tail { after_leaf } => tail(&client()?, after_leaf).await,
         Command::Activity(options) => options.run(&client()?, global).await,
@@ -144,11 +149,7 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
                 read_from_any_node(&client()?, async |node| node.audit_proof(leaf).await).await?;
             write(printable::lines(&proof).as_bytes())
         }
-        Command::Show { leaf, proof: false } => {
-            let result =
-                read_from_any_node(&client()?, async |node| node.audit_entry(leaf).await).await?;
-            global.show_with_names(&client()?, &result, entry).await
-        }
+        Command::Show { leaf, proof: false } => show_entry(&client()?, leaf, global).await,
         Command::Tag { text } => {
             global.show(&client()?.audit_tags(text).await?, |it| it.tags.join("\n"))
         }
@@ -167,6 +168,14 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
         Command::Sinks(command) => command.run(&client()?, global).await,
         Command::Witnesses(command) => command.run(&client()?, global).await,
     }
+}
+
+async fn show_entry(client: &Client, leaf: u64, global: &GlobalOptions) -> Result<(), CliError> {
+    let record = read_from_any_node(client, async |node| node.audit_entry(leaf).await).await?;
+    let in_details = record.details.keys().filter_map(|name| record.node_in_detail(name));
+    let nodes: Vec<_> = in_details.chain([record.edge]).filter(|id| *id != 0).collect();
+    let names = NodeDirectory::for_nodes(client, &nodes).await;
+    global.show_with_names(client, &record, |record| entry(record, &names)).await
 }
 
 impl Search {
@@ -282,11 +291,11 @@ async fn tail(client: &Client, after: Option<u64>) -> Result<(), CliError> {
     }
 }
 
-fn check_status(log: &AuditStatus) -> Result<(), CliError> {
+fn check_status(log: &AuditStatus, names: &NodeDirectory) -> Result<(), CliError> {
     let mut problems =
         Vec::from_iter((log.state != "ok").then(|| format!("the audit log is {}", log.state)));
     let nodes = log.nodes.iter().filter(|it| !it.complete);
-    problems.extend(nodes.map(|it| format!("node {} is down or lacks records", it.id)));
+    problems.extend(nodes.map(|node| format!("{} is down or lacks records", names.label(node.id))));
     let sinks = log.sinks.iter().filter(|it| it.failure.is_some());
     problems.extend(sinks.map(|it| format!("the sink {} is failing", it.id)));
     let witnesses = log.witnesses.iter().filter(|it| it.failure.is_some());
@@ -294,11 +303,11 @@ fn check_status(log: &AuditStatus) -> Result<(), CliError> {
     if problems.is_empty() { Ok(()) } else { Err(CliError::Rejected(problems.join("; "))) }
 }
 
-fn status(log: &AuditStatus) -> Page {
+fn status(log: &AuditStatus, names: &NodeDirectory) -> Page {
     let lacking = log.nodes.iter().filter(|node| !node.complete).map(|node| {
         match node.missing.iter().map(|hole| hole.to.saturating_sub(hole.from)).sum() {
-            0_u64 => format!("\nnode {} does not answer", node.id),
-            leaves => format!("\nnode {} lacks {leaves} leaves", node.id),
+            0_u64 => format!("\n{} does not answer", names.label(node.id)),
+            leaves => format!("\n{} lacks {leaves} leaves", names.label(node.id)),
         }
     });
     let failing = |failure: &Option<String>| {
@@ -336,7 +345,7 @@ fn status(log: &AuditStatus) -> Page {
     facts(own.into_iter().chain(sinks).chain(witnesses))
 }
 
-fn entry(it: &AuditEntry) -> Page {
+fn entry(it: &AuditEntry, names: &NodeDirectory) -> Page {
     let all = [
         ("leaf", it.leaf.to_string()),
         ("at", it.at.to_string()),
@@ -346,13 +355,20 @@ fn entry(it: &AuditEntry) -> Page {
         ("keys", describe_keys(&it.keys)),
         ("aad", it.aad.clone().unwrap_or_default()),
         ("source", it.source.clone()),
+        (
+            "received by",
+            if it.edge == 0 { String::new() } else { names.label(it.edge).to_string() },
+        ),
         ("request id", it.request_id.clone()),
         ("operation", it.operation.clone()),
         (
             "details",
             it.details
                 .iter()
-                .map(|(name, value)| format!("{name}: {value}"))
+                .map(|(name, value)| match it.node_in_detail(name) {
+                    Some(node) => format!("{name}: {}", names.label(node)),
+                    None => format!("{name}: {value}"),
+                })
                 .collect::<Vec<_>>()
                 .join("\n"),
         ),
@@ -383,7 +399,9 @@ mod tests {
             "sinks": [{"id": "siem", "position": 8, "lag": 1, "missed": 0, "failure": null}],
             "witnesses": [{"name": "w", "url": "u", "vkey": "v", "size": 9, "failure": null}],
         });
-        let check = |status| check_status(&serde_json::from_value(status).unwrap());
+        let check = |status| {
+            check_status(&serde_json::from_value(status).unwrap(), &NodeDirectory::default())
+        };
         check(healthy.clone()).unwrap();
         for (field, value) in [
             ("/state", json!("degraded")),

@@ -1,8 +1,8 @@
 //! The `backup` commands: download an encrypted backup, generate backup keys, and export the list
 //! of revoked keys that a restore must not revive.
 //!
-//! A node creates and encrypts the backup; this crate cannot decrypt it. `backup verify` needs the
-//! storage layer, so the `node` crate implements it.
+//! A node creates and encrypts the backup; this crate cannot decrypt it. `backup verify` and
+//! `backup drill` need the storage layer, so the `node` crate implements them.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -35,6 +35,12 @@ pub struct Backup {
 pub enum Command {
     /// Check a backup on this machine, without a cluster, and show its content
     Verify(Verify),
+    /// Rehearse a restore on this machine with a recovery kit, and unwrap every key version
+    ///
+    /// The drill restores the backup into a temporary node, which it then removes. It needs no
+    /// cluster, configuration or operator key. Every key passes through this machine's memory.
+    /// Exits with 0 if the drill passes, 2 if it fails, and 1 if a file cannot be used.
+    Drill(Drill),
     /// Create a key pair for backups, and print the public key
     Keygen {
         /// The file for the private key; it must not exist
@@ -55,9 +61,23 @@ pub struct Verify {
     /// A file with the private key that opens the backup
     #[arg(long, short, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub identity: PathBuf,
-    /// An existing directory for a temporary file as large as the backup
+    /// An existing directory for temporary files: the size of the backup, and twice that for a drill
     #[arg(long, value_name = "DIRECTORY", value_hint = ValueHint::DirPath)]
     pub scratch: Option<PathBuf>,
+}
+
+/// The arguments of `backup drill`.
+#[derive(Args, Debug)]
+pub struct Drill {
+    #[command(flatten)]
+    pub backup: Verify,
+    /// The files with the secret shares of a recovery kit, as many as the kit requires; repeatable
+    #[arg(long = "share", alias = "kit-share", value_name = "FILE", num_args = 1.., required = true,
+        value_hint = ValueHint::FilePath)]
+    pub shares: Vec<PathBuf>,
+    /// Record the result, passed or failed, in the live cluster's audit log
+    #[arg(long)]
+    pub record: bool,
 }
 
 #[derive(Args, Debug)]
@@ -97,7 +117,7 @@ pub(crate) async fn run(backup: Backup, global: &GlobalOptions) -> Result<(), Cl
         None => take(backup.take, global).await,
         Some(Command::Keygen { out }) => keygen(&out),
         Some(Command::Tombstones(tombstones)) => sign_tombstones(tombstones, global).await,
-        Some(Command::Verify(_)) => {
+        Some(Command::Verify(_) | Command::Drill(_)) => {
             Err(CliError::local("this program cannot open a backup: use `strongroom`"))
         }
     }
@@ -112,10 +132,14 @@ async fn take(options: CreateOptions, global: &GlobalOptions) -> Result<(), CliE
     let client = global.client()?;
     let spinner = ProgressBar::new_spinner().with_message("the node is writing a snapshot");
     spinner.enable_steady_tick(Duration::from_millis(200));
-    let download = client.backup(&MakeBackup { recipients }).await;
+    let request = MakeBackup { recipients };
+    let download = match options.out.file_name().filter(|name| *name != STDIO_PATH) {
+        Some(name) => client.backup_named(&request, &name.to_string_lossy()).await,
+        None => client.backup(&request).await,
+    };
     spinner.finish_and_clear();
     let mut download = download?;
-    let (node, index) = (download.head().node.clone(), download.head().index);
+    let (node, index) = (crate::admin::node::responder(download.head()), download.head().index);
     let bar = progress(download.length().unwrap_or(0));
     let runtime = Handle::current();
     transfer(target, bar, move |target, bar| {
@@ -126,8 +150,8 @@ async fn take(options: CreateOptions, global: &GlobalOptions) -> Result<(), CliE
         Ok(())
     })
     .await?;
-    let (node, index) = (node.unwrap_or_default(), index.unwrap_or_default());
-    notice(format!("node {node} made a backup of everything up to index {index}"));
+    let index = index.unwrap_or_default();
+    notice(format!("{node} made a backup of everything up to index {index}"));
     Ok(())
 }
 
@@ -170,13 +194,32 @@ fn keygen(out: &Path) -> Result<(), CliError> {
     crate::display::output::print(&identities.recipients()[0].to_string())
 }
 
+async fn fetch_tombstones(client: &client::Client) -> Result<wire::TombstoneList, CliError> {
+    // The keys come first, so that the whole list is complete up to their log index.
+    let keys = client.tombstones().await?;
+    let access = match client.access_tombstones().await {
+        Ok(access) => Some(access),
+        Err(error)
+            if matches!(error.code(), Some(wire::Code::NotFound | wire::Code::WrongState)) =>
+        {
+            notice(
+                "the list covers only keys: revoked credentials are added once the cluster has state format 6",
+            );
+            None
+        }
+        Err(error) => return Err(error.into()),
+    };
+    Ok(wire::TombstoneList { keys, access })
+}
+
 async fn sign_tombstones(tombstones: Tombstones, global: &GlobalOptions) -> Result<(), CliError> {
     let Tombstones { operator_keys, out, force } = tombstones;
     let keys = kit::operator_keys(&operator_keys)?;
     let mut target = OutputTarget::open(&out, 0o644, force)?;
     let client = global.client()?;
-    let forbidden = client.tombstones().await?;
-    let statement = serde_json::to_vec(&forbidden).map_err(CliError::local)?;
+    let list = fetch_tombstones(&client).await?;
+    let forbidden = &list.keys;
+    let statement = serde_json::to_vec(&list).map_err(CliError::local)?;
     let mut signed = SignedStatement::new(TOMBSTONES, statement);
     for key in &keys {
         signed.sign(key);
@@ -188,6 +231,9 @@ async fn sign_tombstones(tombstones: Tombstones, global: &GlobalOptions) -> Resu
         forbidden.tombstones.len(),
         forbidden.index
     ));
+    if let Some(access) = &list.access {
+        notice(format!("the list also has the revocations of credentials up to {}", access.at));
+    }
     if forbidden.version.is_none() {
         notice(
             "warning: an older node answered, so the list has compromised keys as merely disabled: write it again after the upgrade",

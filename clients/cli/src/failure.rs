@@ -88,7 +88,7 @@ impl CliError {
             && error.code() == Some(wire::Code::Unauthenticated)
         {
             notice(
-                "tip: set STRONGROOM_TOKEN or --token-file to a token that is neither expired nor revoked, or run `strongroom login`",
+                "tip: set STRONGROOM_TOKEN or --token-file to a token that is not expired, revoked or suspended, or run `strongroom login`",
             );
         }
         if let Self::WithTip { tip, .. } = self {

@@ -147,7 +147,7 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
         }
         Command::List(list) => return list.run(client, global).await,
         Command::Show { name } => {
-            return global.show_with_names(client, &client.key(&name).await?, show::page).await;
+            return show::by_name(global, client, &name).await;
         }
         Command::Versions { name } => return show::versions(global, client.versions(&name).await?),
         Command::Rotate { name, stage: true } => {

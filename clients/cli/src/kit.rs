@@ -277,18 +277,23 @@ async fn pin(
     Ok(client.pin_recovery_kit(&body).await?)
 }
 
-/// Waits until the cluster has encrypted its active KEK to the recovery kit's public key. If the
-/// wait times out, the kit stays registered.
+/// Waits until the recovery kit can open a new backup: the active KEK must be encrypted for the kit,
+/// and every key must be rewrapped under that KEK. If the wait times out, the kit stays registered.
 async fn wait_for_escrow(client: &Client, kit: &RecoveryKit) -> Result<(), CliError> {
     let deadline = Instant::now() + ESCROW_TIMEOUT;
-    notice("the kit is registered; waiting until the active KEK is encrypted for it");
+    notice("the kit is registered; waiting until it can recover every key");
     loop {
         let status = client.cluster().await?;
-        if status.recovery_kits.iter().any(|listed| listed.id == kit.id && listed.escrowed) {
+        let has_kek =
+            status.recovery_kits.iter().any(|listed| listed.id == kit.id && listed.escrowed);
+        if has_kek && status.kek.outgoing.iter().all(|epoch| epoch.versions == 0) {
+            notice("take a new backup now, because the kit cannot open earlier ones");
             return Ok(());
         }
         if Instant::now() >= deadline {
-            notice("the kit cannot recover the active KEK yet: check `recovery-kit list`");
+            notice(
+                "the kit cannot recover every key yet: take a new backup when `strongroom status` shows that the KEK rotation has finished",
+            );
             return Ok(());
         }
         tokio::time::sleep(POLL_INTERVAL).await;

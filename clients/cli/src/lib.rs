@@ -18,6 +18,7 @@ mod choice;
 pub mod consent;
 mod console;
 mod display;
+mod doctor;
 mod failure;
 mod global;
 mod help;
@@ -57,6 +58,10 @@ pub use status::{LocalNode, Status};
 pub enum Command {
     /// Show the status of each node and of the cluster
     Status(Status),
+    /// Check whether the cluster is fit for production; exits with 1 if a finding is serious
+    ///
+    /// Prints each finding with the command that fixes it. Requires the role `operator` or `auditor`.
+    Doctor,
     /// Create, show, change and destroy keys
     #[command(subcommand)]
     Key(Box<key::Command>),
@@ -150,7 +155,7 @@ pub enum Command {
     /// Revoke all credentials issued to a principal
     #[command(subcommand)]
     Principal(access::revocation::PrincipalCommand),
-    /// Block a single JWT or certificate
+    /// Block a JWT or certificate, or resume credentials after a restore
     #[command(subcommand)]
     Credential(access::revocation::CredentialCommand),
     /// Show whether a call would be permitted, and why
@@ -217,6 +222,7 @@ pub fn run(command: Command, global: GlobalOptions) -> CommandFuture {
     Box::pin(async move {
         let outcome = match command {
             Command::Status(status) => status::run(status, None, &global).await,
+            Command::Doctor => doctor::run(&global).await,
             Command::Key(command) => key::run(*command, &global).await,
             Command::Inventory(options) => options.run(&global).await,
             Command::Console => console::print_link(&global).await,

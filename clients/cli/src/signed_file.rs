@@ -8,7 +8,7 @@ use crypto::sign::{MEMBER, OperatorKey};
 use crypto::signed::{SignedStatement, TOMBSTONES};
 use trust::{MemberStatement, Signature};
 
-use crate::display::output::{confirm, count, facts, notice};
+use crate::display::output::{confirm, count, facts, notice, or_dash};
 use crate::display::page::Page;
 use crate::display::target;
 use crate::{CliError, kit};
@@ -82,7 +82,7 @@ pub fn sign_member(
 }
 
 fn read(file: &Path) -> Result<SignedStatement, CliError> {
-    let text = files::read_text(file).map_err(CliError::unreadable)?;
+    let text = files::read_long_text(file).map_err(CliError::unreadable)?;
     SignedStatement::parse(text.trim()).map_err(|error| CliError::in_file(file, error))
 }
 
@@ -114,12 +114,13 @@ fn describe(signed: &SignedStatement) -> Option<(Page, &'static str)> {
             ))
         }
         (TOMBSTONES, bytes) => {
-            let list: wire::Tombstones = serde_json::from_slice(bytes).ok()?;
+            let wire::TombstoneList { keys: list, access } = serde_json::from_slice(bytes).ok()?;
             let description = facts([
                 ("lineage", list.lineage_id),
                 ("cluster", list.cluster_id),
                 ("complete up to index", list.index.to_string()),
                 ("restricted keys and versions", list.tombstones.len().to_string()),
+                ("revoked credentials up to", or_dash(access.map(|access| access.at))),
             ]);
             Some((description, "Does this list come from your cluster?"))
         }

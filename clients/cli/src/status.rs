@@ -149,6 +149,11 @@ impl StatusOutput {
         let warning = |line: &String| ("warning:", printable::line(line).into_owned());
         let access = self.access_warnings.iter().map(warning);
         let access = if self.access_warnings.is_empty() { Page::default() } else { facts(access) };
-        local.unwrap_or_default().and(nodes::table(&self.nodes)).and(loss).and(cluster).and(access)
+        local
+            .unwrap_or_default()
+            .and(nodes::table(&self.nodes, self.cluster.as_ref()))
+            .and(loss)
+            .and(cluster)
+            .and(access)
     }
 }

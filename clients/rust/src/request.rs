@@ -158,6 +158,8 @@ pub struct Answered<T> {
 pub struct Head {
     /// The id of the responding node, from `X-Strongroom-Node`.
     pub node: Option<String>,
+    /// The name of the responding node, from `X-Strongroom-Node-Name`.
+    pub node_name: Option<String>,
     /// The Raft log index from `X-Strongroom-Index`.
     pub index: Option<u64>,
     /// The index of the request's record in the audit log.
@@ -174,6 +176,7 @@ impl Head {
         let text = |name: &str| Some(headers.get(name)?.to_str().ok()?.to_owned());
         Self {
             node: text(wire::header::NODE),
+            node_name: text(wire::header::NODE_NAME),
             index: text(wire::header::INDEX).and_then(|index| index.parse().ok()),
             leaf: text(wire::header::AUDIT).and_then(|leaf| leaf.parse().ok()),
             etag: text(ETAG.as_str()),

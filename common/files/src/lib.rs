@@ -28,16 +28,20 @@ pub const BYTES_MAX: u64 = 16 << 20;
 
 /// Reads a whole file. For `/dev/stdin`, reads the already open standard input.
 pub fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, FileReadError> {
+    read_up_to(path, BYTES_MAX)
+}
+
+fn read_up_to(path: &Path, max: u64) -> Result<Zeroizing<Vec<u8>>, FileReadError> {
     let read_all = || -> Result<_, FileErrorKind> {
         // Under `sudo -u`, standard input belongs to another user, so reopening it would fail.
         if path == Path::new("/dev/stdin") {
-            return read_limited(io::stdin());
+            return read_limited(io::stdin(), max);
         }
         let file = File::open(path)?;
         if file.metadata()?.is_dir() {
             return Err(FileErrorKind::Directory);
         }
-        read_limited(file)
+        read_limited(file, max)
     };
     read_all().map_err(|cause| cause.with_path(path))
 }
@@ -47,16 +51,17 @@ pub fn read_text(path: &Path) -> Result<Zeroizing<String>, FileReadError> {
     text(read(path)?).map_err(|cause| cause.with_path(path))
 }
 
-fn read_limited(source: impl Read) -> Result<Zeroizing<Vec<u8>>, FileErrorKind> {
+/// Like [`read_text`], for a list that grows with a cluster's state. It may have 256 MiB.
+pub fn read_long_text(path: &Path) -> Result<Zeroizing<String>, FileReadError> {
+    text(read_up_to(path, 16 * BYTES_MAX)?).map_err(|cause| cause.with_path(path))
+}
+
+fn read_limited(source: impl Read, max: u64) -> Result<Zeroizing<Vec<u8>>, FileErrorKind> {
     // Preallocate enough for ordinary files, because reallocation leaves copies of secrets in
     // memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(64 << 10));
-    source.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > BYTES_MAX {
-        Err(FileErrorKind::TooLong { max: BYTES_MAX })
-    } else {
-        Ok(bytes)
-    }
+    source.take(max + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > max { Err(FileErrorKind::TooLong { max }) } else { Ok(bytes) }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Prometheus metrics.
+//! Prometheus metrics, and the time that each request spends in its [`stages`].
 //!
 //! Each crate declares its metrics once, with [`metrics!`] in its `metrics.rs`. A declaration
 //! provides the static, the HELP text and the initial value. Counters are exported from zero,
@@ -14,6 +14,7 @@ mod dynamic_vec;
 mod label;
 mod metric;
 mod series;
+pub mod stages;
 mod static_vec;
 #[cfg(test)]
 mod tests;

@@ -92,6 +92,12 @@ impl Histogram {
     pub fn record(&self, duration: Duration) {
         self.0.record(duration.as_secs_f64());
     }
+
+    /// Like [`Self::record`], for a duration in nanoseconds.
+    #[inline]
+    pub fn record_ns(&self, ns: u64) {
+        self.0.record(ns.into_f64() / 1e9);
+    }
 }
 
 /// Adapts a `prometheus` series to the handle traits of the `metrics` crate.

@@ -29,6 +29,13 @@ impl<L: Labels, S: Series> MetricShape for StaticVec<L, S> {
     }
 }
 
+impl<L, S> StaticVec<L, S> {
+    /// The series in the order of [`Labels::all`].
+    pub fn all_series(&self) -> &[S] {
+        &self.series
+    }
+}
+
 impl<L: Labels, S> Index<L> for StaticVec<L, S> {
     type Output = S;
 

@@ -1,14 +1,13 @@
 //! Decides what needs attention, from the API's responses.
 
 use wire::{
-    AuditStatus, ClientCertificate, ClusterStatus, HsmState, InventoryCounts, NodeStatus, Sink,
-    StorageState, Time,
+    AuditStatus, ClientCertificate, ClusterStatus, Finding, HsmState, InventoryCounts, NodeStatus,
+    Sink, StorageState, Time,
 };
 
 use crate::format::{DAY, count, relative, sentence};
 use crate::url::Url;
 
-const BACKUP_AGE_MAX: u64 = 2 * DAY;
 const CERTIFICATE_WARNING: u64 = 30 * DAY;
 
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -23,11 +22,13 @@ pub(super) struct Item {
     pub(super) problem: String,
     pub(super) advice: String,
     pub(super) link: Option<Url>,
+    /// The shell commands that fix the problem.
+    pub(super) fix: Option<String>,
 }
 
 impl Severity {
     fn item(self, problem: impl Into<String>, advice: &str, link: Option<Url>) -> Item {
-        Item { severity: self, problem: problem.into(), advice: sentence(advice), link }
+        Item { severity: self, problem: problem.into(), advice: sentence(advice), link, fix: None }
     }
 }
 
@@ -81,57 +82,33 @@ pub(super) fn approvals(
     kinds.into_iter().filter(|it| it.0 > 0).map(item).collect()
 }
 
-pub(super) fn cluster(status: &ClusterStatus, now: Time) -> Vec<Item> {
-    let mut items: Vec<_> = status.nodes.iter().flat_map(node).collect();
-    items.extend(pending_kek(status));
-    if status.survives.nodes == 0 {
-        let severity = if status.nodes.len() > 2 { Severity::Urgent } else { Severity::Warning };
-        items.push(severity.item(
-            "The cluster would not survive the loss of a node",
-            "Repair or add nodes",
-            Some(Url::new("/ui/cluster")),
-        ));
-    }
-    if !status.exposed_keys.is_empty() {
-        let advice = "Rotate them and mark the exposed versions as compromised, or run `strongroom key accept-exposure`";
-        items.push(Severity::Urgent.item(
-            "A lost HSM can unwrap keys that are still trusted",
-            advice,
-            Some(Url::new("/ui/keys").query("finding", "exposed")),
-        ));
-    }
-    if !status.keys_to_rotate.is_empty() {
-        items.push(Severity::Warning.item(
+/// Presents a finding of `strongroom doctor`.
+pub(super) fn finding(Finding { id, severity, message, fix }: Finding) -> Item {
+    let severity = match severity {
+        wire::Severity::Serious | wire::Severity::Unknown => Severity::Urgent,
+        wire::Severity::Warning => Severity::Warning,
+    };
+    let link = match id.as_str() {
+        "exposed_keys" => Some(Url::new("/ui/keys").query("finding", "exposed")),
+        "fault_tolerance" | "node_down" | "hsm_unavailable" | "low_disk_space" | "node_warning" => {
+            Some(Url::new("/ui/cluster"))
+        }
+        _ => None,
+    };
+    let (problem, advice) = message.split_once(". ").unwrap_or((&message, ""));
+    Item { fix: Some(fix), ..severity.item(problem, advice, link) }
+}
+
+/// Lists the unfinished rotations, which are not among the findings.
+pub(super) fn rotations(status: &ClusterStatus) -> impl Iterator<Item = Item> {
+    let keys = (!status.keys_to_rotate.is_empty()).then(|| {
+        Severity::Warning.item(
             "Some keys were not rotated after a recovery",
             "`strongroom status` lists them",
             None,
-        ));
-    }
-    let backup = match &status.backups {
-        None => Some((
-            Severity::Warning,
-            "No backups are scheduled".to_owned(),
-            "Add a `[backup]` section to the nodes' configuration",
-        )),
-        Some(backups) => match (&backups.failure, backups.last_verified_at) {
-            (Some(failure), _) => {
-                Some((Severity::Urgent, "The last backup failed".to_owned(), failure.as_str()))
-            }
-            (None, None) => Some((
-                Severity::Warning,
-                "No backup has been made yet".to_owned(),
-                "Make one with `strongroom backup`",
-            )),
-            (None, Some(at)) if now.0.saturating_sub(at.0) > BACKUP_AGE_MAX => Some((
-                Severity::Warning,
-                format!("The last backup was made {}", relative(at, now)),
-                "Check the backup interval and the nodes' logs",
-            )),
-            (None, Some(_)) => None,
-        },
-    };
-    items.extend(backup.map(|(severity, problem, advice)| severity.item(problem, advice, None)));
-    items
+        )
+    });
+    pending_kek(status).into_iter().chain(keys)
 }
 
 pub(super) fn pending_kek(status: &ClusterStatus) -> Option<Item> {
@@ -175,22 +152,25 @@ pub(super) fn node(node: &NodeStatus) -> Vec<Item> {
 }
 
 /// A user may be allowed to see the audit log's status, its sinks, or both.
-pub(super) fn audit(status: Option<&AuditStatus>, sinks: &[Sink]) -> Vec<Item> {
+pub(super) fn sinks(status: Option<&AuditStatus>, sinks: &[Sink]) -> Vec<Item> {
     let mut failures: std::collections::BTreeMap<_, _> =
         sinks.iter().map(|it| (&it.id, &it.failure)).collect();
     failures.extend(status.iter().flat_map(|it| &it.sinks).map(|it| (&it.id, &it.failure)));
-    let sinks = failures.into_iter().filter_map(|(id, failure)| {
+    let items = failures.into_iter().filter_map(|(id, failure)| {
         Some(Severity::Urgent.item(format!("Audit sink {id} is failing"), failure.as_ref()?, None))
     });
-    let log = status.filter(|it| it.state != "ok").map(|it| {
-        let severity = if it.state == "failing" { Severity::Urgent } else { Severity::Warning };
+    items.collect()
+}
+
+pub(super) fn audit_log(status: &AuditStatus) -> Option<Item> {
+    (status.state != "ok").then(|| {
+        let severity = if status.state == "failing" { Severity::Urgent } else { Severity::Warning };
         severity.item(
-            format!("The audit log is {}", it.state),
-            it.reason.as_deref().unwrap_or_default(),
+            format!("The audit log is {}", status.state),
+            status.reason.as_deref().unwrap_or_default(),
             None,
         )
-    });
-    sinks.chain(log).collect()
+    })
 }
 
 pub(super) fn certificates(namespace: &str, all: &[ClientCertificate], now: Time) -> Option<Item> {
@@ -216,45 +196,25 @@ pub(super) fn end_of(certificate: &ClientCertificate) -> Time {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, from_value, json};
+    use serde_json::{from_value, json};
 
     use super::*;
 
     const NOW: Time = Time(1000 * DAY);
 
-    fn problems(backups: &Value, node: &Value) -> Vec<(Severity, String)> {
-        let mut member =
-            json!({"id": 1, "name": "n1", "address": "", "cordoned": false, "phase": "serving"});
-        member.as_object_mut().unwrap().extend(node.as_object().unwrap().clone());
-        let status = json!({
-            "cluster_id": "", "lineage_id": "", "leader": 1, "term": 1, "commit_index": 1, "format": 5,
-            "kek": {"epoch": 1, "state": "active", "copies": 3, "sites": 3, "rewrapped": 0, "total": 0},
-            "nodes": [member], "survives": {"nodes": 1, "zones": 1}, "backups": backups,
-        });
-        cluster(&from_value(status).unwrap(), NOW)
-            .into_iter()
-            .map(|it| (it.severity, it.problem))
-            .collect()
-    }
-
     #[test]
-    fn a_healthy_cluster_needs_nothing_and_each_fault_is_named() {
-        let made = |days: u64| json!({"last_verified_at": Time(NOW.0 - days * DAY)});
-        assert_eq!(problems(&made(1), &json!({})), []);
+    fn a_healthy_node_needs_nothing_and_each_fault_is_named() {
         let hsm = json!({"hsm": {"kind": "pkcs11", "state": "unhealthy", "profile": ""}});
-        for (backups, node, severity, problem) in [
-            (made(9), json!({}), Severity::Warning, "The last backup was made 9 days ago"),
-            (
-                json!({"failure": "disk full"}),
-                json!({}),
-                Severity::Urgent,
-                "The last backup failed",
-            ),
-            (Value::Null, json!({}), Severity::Warning, "No backups are scheduled"),
-            (made(1), json!({"phase": null}), Severity::Urgent, "Node n1 does not respond"),
-            (made(1), hsm, Severity::Urgent, "Node n1 cannot use its HSM"),
+        for (fault, expected) in [
+            (json!({}), None),
+            (json!({"phase": null}), Some((Severity::Urgent, "Node n1 does not respond"))),
+            (hsm, Some((Severity::Urgent, "Node n1 cannot use its HSM"))),
         ] {
-            assert_eq!(problems(&backups, &node), [(severity, problem.to_owned())]);
+            let mut member = json!({"id": 1, "name": "n1", "address": "", "cordoned": false, "phase": "serving"});
+            member.as_object_mut().unwrap().extend(fault.as_object().unwrap().clone());
+            let items = node(&from_value(member).unwrap());
+            let found: Vec<_> = items.iter().map(|item| (item.severity, &*item.problem)).collect();
+            assert_eq!(found, expected.as_slice());
         }
     }
 

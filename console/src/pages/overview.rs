@@ -4,8 +4,8 @@ use futures_util::{StreamExt, TryStreamExt, stream, try_join};
 use maud::{Markup, html};
 use model_types::Right;
 use wire::{
-    AuditStatus, ClientCertificates, ClusterStatus, Inventory, InventoryCounts, MinuteStatistics,
-    Sinks, Statistics,
+    AuditStatus, ClientCertificates, ClusterStatus, Findings, Inventory, InventoryCounts,
+    MinuteStatistics, Sinks, Statistics,
 };
 
 use super::attention::{self, Item, Severity};
@@ -21,28 +21,28 @@ const CERTIFICATE_NAMESPACES_MAX: usize = 32;
 
 pub(crate) async fn show(context: &Context) -> Result<Output> {
     let sees_cluster = context.may_in_cluster(Right::ShowCluster);
-    let (inventory, cluster, statistics, audit, sinks, pending, approved, mut items) = try_join!(
+    let (inventory, cluster, findings, statistics, audit, pending, approved) = try_join!(
         context.get_if::<Inventory>(
             context.may_somewhere(Right::ListKeys),
             Url::new("/v1/inventory").query("page_size", "1")
         ),
         context.get_if::<ClusterStatus>(sees_cluster, Url::new("/v1/cluster")),
+        context.get_if::<Findings>(sees_cluster, Url::new("/v1/cluster/findings")),
         context.get_if::<Statistics>(sees_cluster, Url::new("/v1/cluster/statistics")),
         context
             .get_if::<AuditStatus>(context.may_in_cluster(Right::ReadAudit), Url::new("/v1/audit")),
-        context.get_if::<Sinks>(
-            context.may_in_cluster(Right::ListAuditSinks),
-            Url::new("/v1/audit/sinks")
-        ),
         open_requests(context, "pending"),
         open_requests(context, "approved"),
-        expiring_certificates(context),
     )?;
     let counts = inventory.and_then(|it| it.counts);
-    items.extend(attention::approvals(&pending, &approved, &context.permissions.principal));
+    let mut items = attention::approvals(&pending, &approved, &context.permissions.principal);
     items.extend(counts.iter().flat_map(attention::keys));
-    items.extend(cluster.iter().flat_map(|it| attention::cluster(it, context.now)));
-    items.extend(attention::audit(audit.as_ref(), &sinks.map(|it| it.sinks).unwrap_or_default()));
+    items.extend(cluster.iter().flat_map(attention::rotations));
+    items.extend(audit.as_ref().and_then(attention::audit_log));
+    match findings {
+        Some(all) => items.extend(all.findings.into_iter().map(attention::finding)),
+        None => items.extend(sinks_and_certificates(context, audit.as_ref()).await?),
+    }
     items.sort_by_key(|it| it.severity);
     let content = html! {
         h1 { "Overview" }
@@ -71,6 +71,18 @@ async fn open_requests(context: &Context, state: &str) -> Result<Vec<wire::Appro
         Err(error) if error.code == wire::Code::WrongState => Ok(Vec::new()),
         listed => Ok(listed?.approvals),
     }
+}
+
+/// For a user who may not read the cluster's findings, such as the admin of a namespace.
+async fn sinks_and_certificates(
+    context: &Context,
+    audit: Option<&AuditStatus>,
+) -> Result<Vec<Item>> {
+    let sees_sinks = context.may_in_cluster(Right::ListAuditSinks);
+    let listed = context.get_if::<Sinks>(sees_sinks, Url::new("/v1/audit/sinks")).await?;
+    let mut items = attention::sinks(audit, &listed.map(|listed| listed.sinks).unwrap_or_default());
+    items.extend(expiring_certificates(context).await?);
+    Ok(items)
 }
 
 async fn expiring_certificates(context: &Context) -> Result<Vec<Item>> {
@@ -102,6 +114,7 @@ pub(super) fn attention_list(items: &[Item]) -> Markup {
                             @else { (item.problem) }
                         }
                         " " span.muted { (crate::components::with_code(&item.advice)) }
+                        @if let Some(fix) = &item.fix { code.fix { (fix) } }
                     }
                 }
             }

@@ -5,7 +5,7 @@ use axum::http::Method;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::IntoResponse;
 use maud::{Markup, html};
-use model_types::Right;
+use model_types::{NodeId, Right};
 use wire::{AuditEntry, Code};
 
 use super::audit::scope;
@@ -24,6 +24,7 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
     let title = format!("Audit record {}", entry.leaf);
     let fact = |name: &str, value: Markup| html! { div { dt { (name) } dd { (value) } } };
     let text = |name: &str, value: &str| html! { @if !value.is_empty() { (fact(name, html! { (value) })) } };
+    let node = |id| context.request.console.gateway.dispatcher().node_label(NodeId(id)).to_string();
     let content = html! {
         p.breadcrumb { a href=(Url::new("/ui/audit").query("namespace", scope)) { "Audit log" } }
         h1 { (title) " " (badge(&entry.effective)) }
@@ -45,7 +46,7 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
                 (text("Roles", &entry.roles.join(", ")))
                 (text("Policies", &entry.policies.join(", ")))
                 (text("Source", &entry.source))
-                @if entry.edge != 0 { (text("Received by node", &entry.edge.to_string())) }
+                @if entry.edge != 0 { (text("Received by", &node(entry.edge))) }
                 (fact("Request id", html! { code { (entry.request_id) } }))
                 (fact("Operation id", html! { code { (entry.operation) } }))
                 (text("Tag of the associated data", entry.aad.as_deref().unwrap_or_default()))
@@ -54,7 +55,11 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
         @if !entry.details.is_empty() {
             section.card {
                 h2 { "Details" }
-                dl.facts { @for (name, value) in &entry.details { (text(name, value)) } }
+                dl.facts {
+                    @for (name, value) in &entry.details {
+                        (text(name, &entry.node_in_detail(name).map_or_else(|| value.clone(), node)))
+                    }
+                }
             }
         }
         section.card { h2 { "Proof" } (proof_section(context).await) }

@@ -36,6 +36,18 @@ pub struct AuditTarget {
 }
 
 impl<E> RequestError<E> {
+    /// Names the error in logs and spans, unless only the protocol can read it.
+    pub(super) fn code(&self) -> Option<&'static str> {
+        match self {
+            Self::Gateway(error) => Some(error.code()),
+            Self::Malformed(_) => Some("malformed"),
+            Self::Invalid(..) => Some("invalid_argument"),
+            Self::NotFound(..) => Some("not_found"),
+            Self::Unauthenticated(_) => Some("unauthenticated"),
+            Self::Other(_) => None,
+        }
+    }
+
     pub(super) fn is_failed_login(&self) -> bool {
         matches!(self, Self::Gateway(GatewayError::Service(Error::Unauthenticated)))
     }

@@ -10,7 +10,7 @@ use crate::forwarding::envelope::REQUEST_ID_MAX;
 pub struct RequestIds {
     request_id: String,
     /// A random id by which the state machine detects a retried change and applies it only once.
-    pub(super) operation: OperationId,
+    pub(crate) operation: OperationId,
 }
 
 impl RequestIds {
@@ -22,12 +22,11 @@ impl RequestIds {
         let (ids, _) = random.as_chunks();
         let request_id = match proposed.filter(|id| is_valid(id)) {
             Some(id) => String::from_utf8_lossy(id).into_owned(),
-            None => hex::encode(ids[0]),
+            None => pipeline::id_to_hex(&ids[0]),
         };
         Self { request_id, operation: OperationId(ids[1]) }
     }
 
-    /// The id that appears in the response, the logs and the audit record. It is visible ASCII.
     /// Writes a generated request id as a UUID.
     #[must_use]
     pub fn into_uuid(self) -> Self {
@@ -35,6 +34,7 @@ impl RequestIds {
         Self { request_id: uuid.unwrap_or(self.request_id), ..self }
     }
 
+    /// The id that appears in the response, the logs and the audit record. It is visible ASCII.
     pub fn request_id(&self) -> &str {
         &self.request_id
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use model_types::{Action, AwsAction, Namespace, NodeId, Right};
 use pipeline::{Error, IdempotencyKey, Precondition};
+use telemetry::stages::{self, Stage};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
@@ -87,7 +88,9 @@ impl ScreenedRequest {
         } else {
             metadata.deadline
         };
+        let stage = (bytes > 0).then(|| stages::enter(Stage::Receive));
         let body = timeout_at(deadline, body.read(max_bytes)).await;
+        drop(stage);
         let body = body.unwrap_or(Err(BodyError::TimedOut)).map_err(GatewayError::Body)?;
         if let crate::Credential::Signed(signed) = &metadata.credential
             && signed.body_digest.set(crypto::sha256(&body)).is_err()

@@ -3,6 +3,7 @@
 use model::Reject;
 use model_types::Action;
 use pipeline::Error;
+use telemetry::stages::{self, Stage};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
 
@@ -35,8 +36,10 @@ impl<N: Node> Dispatcher<N> {
         since: Instant,
         deadline: Instant,
     ) -> Result<CatchUpOutcome, GatewayError> {
+        let stage = stages::enter(Stage::LeaderWait);
         let mut last =
             timeout_at(deadline, self.last_catch_up.lock()).await.map_err(|_| NO_LEADER)?;
+        drop(stage);
         if let Some((_, outcome)) = last.filter(|(started_at, _)| *started_at >= since) {
             return Ok(outcome);
         }

@@ -6,7 +6,9 @@ use std::time::Duration;
 use access_service::messages::LoginIssuers;
 use cluster_service::{BackupStream, NodeHealth};
 use model_types::{Action, Lineage, Name, Namespace, NodeId, Span, TokenId};
-use pipeline::{Error, OperatorConsent, RequestAttributes, RequestContext, RequestTarget};
+use pipeline::{
+    Error, OperatorConsent, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
+};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
@@ -15,13 +17,37 @@ use crate::admission::AdmittedRequest;
 use crate::error::GatewayError;
 use crate::metadata::RequestMetadata;
 use crate::node::Node;
+use crate::requests::ShowPrincipalNames;
 use crate::requests::recovery::RecoverAccess;
 use crate::services::Services;
 
 /// The timeout for requests that arrive on the node's admin socket.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 
+const STARTUP_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
 impl Dispatcher<Services> {
+    /// Waits until this node has caught up with a leader for the first time.
+    pub async fn wait_until_started(&self) {
+        while self.node().is_starting() {
+            tokio::time::sleep(STARTUP_POLL_INTERVAL).await;
+        }
+    }
+
+    /// Lists the current and removed members, for any authenticated caller.
+    pub async fn members(
+        &self,
+        request: &AdmittedRequest,
+    ) -> Result<ReadResponse<Vec<model::Member>>, GatewayError> {
+        // The leader authenticates and audits this as a lookup of names, which older leaders know too.
+        let index =
+            self.dispatch(request, &ShowPrincipalNames { principals: Vec::new() }).await?.index;
+        let local = &self.node().local;
+        local.wait_applied(index, request.deadline).await?;
+        let value = local.read(|view| model::view::members(view)).map_err(Error::from)?;
+        Ok(ReadResponse { value, index })
+    }
+
     /// The local node's health, as reported to unauthenticated probes.
     pub fn health(&self) -> NodeHealth {
         self.node().cluster.condition.health()
@@ -109,6 +135,8 @@ impl Dispatcher<Services> {
     /// credentials are lost. Tries to sync with the leader first; if none is reachable, the values
     /// may be stale.
     pub async fn next_recovery(&self) -> Result<access_service::RecoveryParameters, GatewayError> {
+        // Unlike a client, the operator has no other node to fail over to.
+        let _ = tokio::time::timeout(self.options.leader_wait, self.wait_until_started()).await;
         self.catch_up(Instant::now(), Instant::now() + ADMIN_TIMEOUT).await?;
         Ok(self.node().access.next_recovery()?)
     }
@@ -151,11 +179,31 @@ impl Dispatcher<Services> {
         Ok(self.node().audit.reader(context)?)
     }
 
+    /// Checks whether the cluster is fit for production. The leader authorizes and audits this as a
+    /// request for its status, which every release can do.
+    pub async fn findings(
+        &self,
+        request: &AdmittedRequest,
+    ) -> Result<ReadResponse<values::Findings>, GatewayError> {
+        // Unlike the status, findings name credentials, so an isolated node must not serve them.
+        if request.stale && !self.may_serve_stale(Action::ListTokens) {
+            return Err(crate::dispatch::retry::NO_LEADER.into());
+        }
+        let status = self.dispatch(request, &crate::requests::ShowCluster {}).await?;
+        let services = self.node();
+        services.local.wait_applied(status.index, request.deadline).await?;
+        let failing_sinks = services.audit.failing_sinks().await?;
+        let context = &mut request.context(Action::ShowCluster, self.node_id());
+        let value = services.cluster.doctor.findings(context, &status.value, failing_sinks).await?;
+        Ok(ReadResponse { value, index: status.index })
+    }
+
     /// Streams a backup of the local state, after this node has caught up with the leader.
     pub async fn backup(
         &self,
         request: &AdmittedRequest,
         recipients: &[String],
+        file: Option<&str>,
     ) -> Result<BackupStream, GatewayError> {
         request.check_action(Action::MakeBackup)?;
         let mut context = request.context(Action::MakeBackup, self.node_id());
@@ -164,6 +212,6 @@ impl Dispatcher<Services> {
             request.set_receipt(context.progress.leaf);
             recorded?;
         }
-        Ok(self.node().cluster.backups.stream(&context, recipients).await?)
+        Ok(self.node().cluster.backups.stream(&context, recipients, file).await?)
     }
 }

@@ -26,6 +26,8 @@ impl Dispatcher<Services> {
         cluster: ReportCluster,
     ) -> Result<mpsc::Receiver<ReportPart>, GatewayError> {
         request.check_action(Action::RecordReport)?;
+        let last_drill = self.node().cluster.backups.last_drill()?;
+        let cluster = ReportCluster { last_drill, ..cluster };
         let (output, parts) = reader.begin_report(period)?;
         let (dispatcher, request) = (self.clone(), RequestMetadata::clone(request));
         tokio::spawn(async move {

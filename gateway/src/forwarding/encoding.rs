@@ -53,6 +53,10 @@ impl Encoder {
         self.write(&name);
     }
 
+    pub(crate) fn binary(&mut self, bytes: &[u8]) {
+        rmp::encode::write_bin(self.0.get_mut(), bytes).expect(INFALLIBLE);
+    }
+
     /// Writes the header of an array. Its elements must follow.
     pub(crate) fn array(&mut self, length: u32) {
         rmp::encode::write_array_len(self.0.get_mut(), length).expect(INFALLIBLE);

@@ -11,11 +11,13 @@ use bytes::Bytes;
 use model_types::{Action, Namespace, NodeId, OperationId};
 use pipeline::{Error, ErrorDetail, IdempotencyKey, Precondition, ProtocolHints, RequestContext};
 use serde::{Deserialize, Serialize};
+use telemetry::stages::{self, StageTimes};
 use tokio::time::Instant;
 
 use crate::erased::{DynRequest, EncodedRequest, ErasedRequest, ErasedResponse};
 use crate::forwarding::encoding::{DecodeError, Decoder, Encoded, encode, encode_with, expected};
 use crate::metadata::{Credential, RequestMetadata, Routing};
+use crate::monitor::{self, timed};
 use crate::node::Node;
 use crate::services::Services;
 
@@ -104,12 +106,16 @@ fn request_head(
     now: Instant,
 ) -> RequestHead {
     let remaining = remaining(request.deadline, now);
+    let parent_span_id = request.hints.trace_id.and_then(|_| {
+        stages::with_current(|timeline| timeline.interval_span_id(timeline.intervals.len()))?
+    });
+    let hints = ProtocolHints { parent_span_id, ..request.hints };
     RequestHead {
         action,
         credential: request.credential.clone(),
         source: request.source,
         is_forwarded: request.is_forwarded,
-        hints: (request.hints != ProtocolHints::default()).then(|| encode(&request.hints).to_vec()),
+        hints: (hints != ProtocolHints::default()).then(|| encode(&hints).to_vec()),
         id: request.id.clone(),
         operation: request.operation,
         repeats: attempt - 1,
@@ -177,8 +183,13 @@ pub async fn serve_forwarded<N: Node>(node: &N, from: NodeId, payload: Bytes) ->
         return Bytes::from_owner(not_served());
     };
     context.attributes = request.0.attributes();
-    let result = execute_locally(node, &*request.0, &mut context).await;
-    Bytes::from_owner(encode_response(result, context.progress.leaf))
+    let mut timeline = Some(monitor::begin_forwarded(node, &context));
+    let result = timed(&mut timeline, pin!(execute_locally(node, &*request.0, &mut context))).await;
+    let times = timeline.map(|mut timeline| {
+        node.monitor().finish_forwarded(&mut timeline, &context, result.as_ref().err());
+        timeline.times
+    });
+    Bytes::from_owner(encode_response(result, context.progress.leaf, times))
 }
 
 /// Decodes a forwarded request without executing it, for the fuzz target. Panics if the body of a
@@ -198,10 +209,16 @@ pub fn is_valid_forwarded_request(payload: &[u8]) -> bool {
     true
 }
 
-/// Encodes the leader's response to a forwarded request. If any error in it has an [`ErrorDetail`],
-/// the details are appended after the main message, one list entry per error. This is compatible
-/// with release 0.2.0, which ignores trailing data.
-fn encode_response(mut result: Result<ErasedResponse, Error>, leaf: Option<u64>) -> Encoded {
+/// Encodes the leader's response to a forwarded request. If it has errors, a list with the
+/// [`ErrorDetail`] of each follows the main message. The time of each stage comes last, in
+/// microseconds. Earlier releases ignore the trailing data that they do not know.
+fn encode_response(
+    mut result: Result<ErasedResponse, Error>,
+    leaf: Option<u64>,
+    times: Option<StageTimes>,
+) -> Encoded {
+    let times = times
+        .map(|times| times.0.map(|ns| u32::try_from(ns / 1000).unwrap_or(u32::MAX).to_le_bytes()));
     let details = collect_details(&errors(&mut result));
     encode_with(&|encoder| {
         if leaf.is_some() {
@@ -223,8 +240,11 @@ fn encode_response(mut result: Result<ErasedResponse, Error>, leaf: Option<u64>)
         if let Some(leaf) = &leaf {
             encoder.write(leaf);
         }
-        if let Some(details) = &details {
-            encoder.write(details);
+        if !details.is_empty() {
+            encoder.write(&details);
+        }
+        if let Some(times) = &times {
+            encoder.binary(times.as_flattened());
         }
     })
 }
@@ -238,9 +258,8 @@ fn errors(result: &mut Result<ErasedResponse, Error>) -> Vec<&mut Error> {
     }
 }
 
-fn collect_details(errors: &[&mut Error]) -> Option<ErrorDetails> {
-    let details: ErrorDetails = errors.iter().map(|error| error.detail().cloned()).collect();
-    details.iter().any(Option::is_some).then_some(details)
+fn collect_details(errors: &[&mut Error]) -> ErrorDetails {
+    errors.iter().map(|error| error.detail().cloned()).collect()
 }
 
 /// Reads the optional error details appended to the leader's response, and attaches them to
@@ -256,6 +275,16 @@ fn restore_details(errors: Vec<&mut Error>, trailer: &mut Decoder<'_>) {
             error.set_detail(detail);
         }
     }
+}
+
+/// Adds the leader's stages to the current request. A leader of an earlier release sends none.
+fn restore_times(trailer: &mut Decoder<'_>) {
+    let Ok(encoded) = trailer.binary() else { return };
+    let mut times = StageTimes::default();
+    for (ns, micros) in times.0.iter_mut().zip(encoded.as_chunks().0) {
+        *ns = u64::from(u32::from_le_bytes(*micros)) * 1000;
+    }
+    stages::with_current(|timeline| timeline.add_remote(&times));
 }
 
 /// Executes a request on this node, and turns a panic into an internal error. Without a response,
@@ -301,6 +330,7 @@ pub(crate) fn decode_response<N>(
         *leaf = Some(decoder.read()?);
     }
     restore_details(errors(&mut result), &mut decoder);
+    restore_times(&mut decoder);
     Ok(Some(result))
 }
 
@@ -317,7 +347,8 @@ mod tests {
     }
 
     fn details_in(bytes: &[u8]) -> Option<ErrorDetails> {
-        collect_details(&errors(&mut decode(bytes).0))
+        let details = collect_details(&errors(&mut decode(bytes).0));
+        details.iter().any(Option::is_some).then_some(details)
     }
 
     #[test]
@@ -331,9 +362,29 @@ mod tests {
             let bytes = encode(&envelope);
             let (result, leaf) = decode(&bytes);
             assert_eq!(leaf, expected_leaf);
-            assert_eq!(encode_response(result, leaf), bytes);
+            let details = encode(&[None::<ErrorDetail>]);
+            assert_eq!(*encode_response(result, leaf, None), [&bytes[..], &details[..]].concat());
         }
         assert_eq!(not_served(), encode(&ResponseEnvelope::<()>::NotServed));
+    }
+
+    #[test]
+    fn the_leaders_stages_follow_every_kind_of_response() {
+        let times = StageTimes([0, 0, 0, 0, 1000, 2000, 3000, 4000]);
+        let results: [Result<BatchResults, Error>; 4] = [
+            Ok(Vec::new()),
+            Ok(vec![Err(Error::Cryptographic)]),
+            Err(Error::OutcomeUnknown),
+            Err(Error::invalid_field("ttl", "too long")),
+        ];
+        for result in results {
+            let bytes = encode_response(crate::erased::erase_response(result), None, Some(times));
+            let mut timeline = Some(Box::default());
+            let _installed = stages::install(&mut timeline);
+            let _stage = stages::enter(stages::Stage::Forward);
+            drop(decode(&bytes));
+            assert_eq!(stages::with_current(|timeline| timeline.times), Some(times));
+        }
     }
 
     #[test]
@@ -346,7 +397,7 @@ mod tests {
         {
             let envelope =
                 encode(&ResponseEnvelope::Recorded(result.as_ref().map_err(Error::clone), 7));
-            let bytes = encode_response(crate::erased::erase_response(result), Some(7));
+            let bytes = encode_response(crate::erased::erase_response(result), Some(7), None);
             assert!(bytes.starts_with(&envelope));
             assert_eq!(details_in(&bytes), Some(expected));
             assert_eq!(details_in(&envelope), None, "an older node sends no details");

@@ -28,6 +28,8 @@ pub struct ClientInfo {
     /// Whether stricter limits apply to this request, because the caller is not authenticated and
     /// the listener is overloaded.
     pub is_throttled: bool,
+    /// The caller's span, from the `traceparent` header of an HTTP request.
+    pub trace_parent: Option<crate::TraceParent>,
 }
 
 impl ClientInfo {

@@ -1,8 +1,8 @@
-//! Requests that log callers in and out, and revoke principals and credentials.
+//! Requests that log callers in and out, revoke principals and credentials, and resume credentials.
 
-use access_service::{LoginRequest, messages};
+use access_service::{ListPage, LoginRequest, messages};
 use model_types::Action;
-use pipeline::{ChangeResponse, Error, ReadResponse, RequestContext, RequestTarget};
+use pipeline::{ChangeResponse, Error, Page, ReadResponse, RequestContext, RequestTarget};
 use serde::{Deserialize, Serialize};
 use values::LoginMethod;
 
@@ -36,6 +36,18 @@ requests! {
     /// Adds an externally issued credential to the deny list.
     RefuseCredential { asked: messages::RefuseCredential } -> ChangeResponse<()>,
         on RequestTarget::Cluster, services.access.refuse_credential(context, &request.asked);
+
+    /// Lists the credentials that a restore has suspended.
+    ListSuspendedCredentials { page: Page } -> ListPage<messages::SuspendedCredential>,
+        on RequestTarget::Cluster, services.access.list_suspended(context, &request.page);
+
+    /// Makes suspended credentials work again.
+    ResumeCredentials { selection: messages::ResumeCredentials } -> ChangeResponse<u64>,
+        on RequestTarget::Cluster, services.access.resume_credentials(context, &request.selection);
+
+    /// Lists the revocations of access that a restore must repeat.
+    ListAccessTombstones { page: Page } -> ReadResponse<messages::AccessTombstones>,
+        on RequestTarget::Cluster, services.access.access_tombstones(context, &request.page);
 }
 
 /// Exchanges a JWT, machine secret or client certificate for a session token.

@@ -13,6 +13,10 @@ use super::declare::requests;
 requests! {
     |request, services, context|
 
+    /// Records the result of a restore drill.
+    RecordDrill { result: values::DrillResult } -> ChangeResponse<values::Drill>,
+        on RequestTarget::Cluster, services.cluster.backups.record_drill(context, &request.result);
+
     /// Starts a rotation of the key-encryption key (KEK).
     RotateKek {} -> ChangeResponse<KekEpoch>,
         on RequestTarget::Cluster, services.cluster.kek.rotate(context);

@@ -21,6 +21,7 @@ async fn serve_failing(
 ) -> CompletedRequest<(), GatewayError> {
     let gateway = cluster.gateway(1);
     let incoming = IncomingRequest {
+        protocol: crate::Protocol::Rest,
         action: Action::Encrypt,
         ids: &gateway.request_ids(None),
         client: &ClientInfo::default(),
@@ -48,6 +49,7 @@ async fn a_forwarded_request_returns_the_leaders_receipt() {
     cluster.enable_audit();
     let gateway = &cluster.gateway(1);
     let incoming = IncomingRequest::<GatewayError> {
+        protocol: crate::Protocol::Rest,
         action: Action::Encrypt,
         ids: &gateway.request_ids(None),
         client: &ClientInfo::default(),
@@ -101,6 +103,7 @@ async fn admit_newest_action(prepare: impl Fn(&MockCluster)) -> [Result<(), Gate
     prepare(&extended);
     let gateway = direct.gateway(1);
     let incoming = IncomingRequest::<GatewayError> {
+        protocol: crate::Protocol::Rest,
         action: NEWEST,
         ids: &gateway.request_ids(None),
         client: &ClientInfo::default(),

@@ -40,6 +40,7 @@ impl ApplyContext<'_> {
             AccessChange::PutGrant(it) => self.put_grant(it),
             AccessChange::RevokeGrant(it) => self.revoke_grant(it),
             AccessChange::RevokeCertificate(it) => self.revoke_certificate(it),
+            AccessChange::ResumeCredentials(change) => self.resume_credentials(change),
         }
     }
 }

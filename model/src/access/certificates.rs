@@ -27,7 +27,7 @@ impl ApplyContext<'_> {
         match view::client_certificate(&self.draft, &fingerprint)? {
             // A renewal that keeps the key pair replaces the earlier registration.
             Some(old) if (&old.principal, &old.namespace) == (&principal, &namespace) => {
-                self.remove_certificate(&old);
+                self.remove_certificate(&old)?;
             }
             Some(_) => {
                 return Err(
@@ -67,7 +67,7 @@ impl ApplyContext<'_> {
     ) -> Result<Receipt, ApplyError> {
         let certificate = view::client_certificate_by_id(&self.draft, &it.namespace, it.id)?
             .ok_or_else(|| Reject::NotFound(format!("the client certificate {}", it.id)))?;
-        self.remove_certificate(&certificate);
+        self.remove_certificate(&certificate)?;
         Ok(Receipt::Done)
     }
 
@@ -77,17 +77,21 @@ impl ApplyContext<'_> {
     ) -> Result<(), ApplyError> {
         for fingerprint in self.fingerprints_of(principal)? {
             if let Some(certificate) = view::client_certificate(&self.draft, &fingerprint)? {
-                self.remove_certificate(&certificate);
+                self.remove_certificate(&certificate)?;
             }
         }
         Ok(())
     }
 
-    pub(super) fn remove_certificate(&mut self, certificate: &ClientCertificate) {
+    pub(super) fn remove_certificate(
+        &mut self,
+        certificate: &ClientCertificate,
+    ) -> Result<(), ApplyError> {
         for record in index_records(certificate) {
             self.draft.remove(record);
         }
         self.draft.remove(at::client_certificate(&certificate.fingerprint));
+        self.clear_suspension(&super::CredentialId::Certificate(certificate.id))
     }
 
     pub(super) fn fingerprints_of(

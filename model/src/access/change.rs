@@ -9,7 +9,10 @@ use model_types::{
 use serde::{Deserialize, Serialize};
 
 use super::state::{Binding, Machine, Token, TokenDetails};
-use super::{CreateAccessKey, CreateSessionAccessKey, PutGrant, RevokeAccessKey, RevokeGrant};
+use super::{
+    CreateAccessKey, CreateSessionAccessKey, PutGrant, ResumeCredentials, RevokeAccessKey,
+    RevokeGrant,
+};
 use crate::machine::details::{SensitiveFields, field};
 use crate::machine::{Principal, RoleHolder, changes};
 
@@ -53,6 +56,7 @@ changes! {
         RevokeAccessKey -> (), since 5, reserve true, text false, sensitive [];
         PutGrant -> (), since 5, reserve false, text true, sensitive [];
         RevokeGrant -> (), since 5, reserve true, text false, sensitive [];
+        ResumeCredentials -> u64, since 6, reserve false, text false, sensitive [];
     }
 }
 

@@ -45,7 +45,7 @@ impl ApplyContext<'_> {
             tables::TOKEN => drop(self.revoke_token(parse::<Token>(&record, &value)?.id)?),
             tables::ACCESS_KEY => self.end_access_key(&parse(&record, &value)?)?,
             tables::KEY_GRANT => self.remove_grant(&parse(&record, &value)?)?,
-            tables::SECRET => self.remove_secret(&parse(&record, &value)?),
+            tables::SECRET => self.remove_secret(&parse(&record, &value)?)?,
             _ => self.draft.remove(record),
         }
         Ok(())

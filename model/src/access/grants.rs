@@ -9,9 +9,11 @@ use model_types::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::CredentialId;
+use super::suspended::is_suspended;
 use crate::keys::KeyChangeTarget;
 use crate::machine::details::{non_empty_list, text};
-use crate::machine::records::{parse, range, read};
+use crate::machine::records::{range, read};
 use crate::machine::tables::{self, record_key};
 use crate::machine::{
     ApplyContext, ApplyError, Noun, Principal, Receipt, Records, Reject, StateReadError,
@@ -240,6 +242,10 @@ impl ApplyContext<'_> {
         self.load_target_for(&target, Operation::Maintain)?;
         match read::<Grant>(&self.draft, &new.record())? {
             Some(old) if old.has_expired(self.now) => self.remove_grant(&old)?,
+            // Making a suspended grant again replaces it, so that the new one works.
+            Some(old) if is_suspended(&self.draft, &CredentialId::Grant(old.id))? => {
+                self.remove_grant(&old)?;
+            }
             Some(_) => return Ok(Receipt::Done),
             None => {}
         }
@@ -270,6 +276,7 @@ impl ApplyContext<'_> {
 
     pub(super) fn remove_grant(&mut self, grant: &Grant) -> Result<(), ApplyError> {
         self.remove_records_of(grant);
+        self.clear_suspension(&CredentialId::Grant(grant.id))?;
         if grant.includes(GrantOperation::CreateGrant) {
             let (place, party) =
                 ((&grant.namespace, Some(&grant.key)), (GrantParty::Grantor, &grant.grantee));
@@ -292,15 +299,15 @@ impl ApplyContext<'_> {
         grants.iter().filter(|it| it.created_at < until).try_for_each(|it| self.remove_grant(it))
     }
 
-    /// Deletes the grants on one key, or all grants.
+    /// Deletes the grants on one key.
     pub(crate) fn drop_grants(
         &mut self,
-        key: Option<(&Namespace, &KeyName)>,
+        namespace: &Namespace,
+        key: &KeyName,
     ) -> Result<(), ApplyError> {
-        let prefix =
-            key.map_or(vec![tables::KEY_GRANT], |(namespace, name)| prefix(namespace, Some(name)));
-        for (record, value) in self.draft.scan(&prefix, None, usize::MAX)? {
-            self.remove_records_of(&parse(&record, &value)?);
+        for grant in key_grants(&self.draft, (namespace, Some(key)), None, None, usize::MAX)? {
+            self.remove_records_of(&grant);
+            self.clear_suspension(&CredentialId::Grant(grant.id))?;
         }
         Ok(())
     }

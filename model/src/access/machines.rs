@@ -46,7 +46,7 @@ impl ApplyContext<'_> {
             .ok_or_else(|| Reject::not_found(Noun::MACHINE, &it.name))?;
         Reject::check_revision(it.expected, Some(machine.revision))?;
         for secret in view::secrets(&self.draft, machine.id)? {
-            self.remove_secret(&secret);
+            self.remove_secret(&secret)?;
         }
         for session in self.descendant_ids(&Principal::Machine(machine.id))? {
             self.revoke_token(session)?;
@@ -133,7 +133,7 @@ impl ApplyContext<'_> {
             return Err(Reject::not_found(Noun::SECRET, it.id).into());
         }
         if let Some(secret) = &secret {
-            self.remove_secret(secret);
+            self.remove_secret(secret)?;
         }
         for (session, _) in sessions {
             self.revoke_token(session.id)?;
@@ -149,7 +149,7 @@ impl ApplyContext<'_> {
         let secret = secret.filter(|it| it.expires_at > self.now).ok_or(Reject::Revoked)?;
         match secret.uses_left {
             None => {}
-            Some(0 | 1) => self.remove_secret(&secret),
+            Some(0 | 1) => self.remove_secret(&secret)?,
             Some(left) => {
                 let used = MachineSecret { uses_left: Some(left - 1), ..secret };
                 self.draft.put(at::secret(machine, id), &used);
@@ -158,8 +158,9 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    pub(super) fn remove_secret(&mut self, secret: &MachineSecret) {
+    pub(super) fn remove_secret(&mut self, secret: &MachineSecret) -> Result<(), ApplyError> {
         self.draft.remove(at::secret(secret.machine, secret.id));
         self.draft.remove(at::secret_digest(&secret.digest));
+        self.clear_suspension(&super::CredentialId::Secret(secret.id))
     }
 }

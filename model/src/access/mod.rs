@@ -14,8 +14,11 @@ mod issue;
 mod machines;
 mod principals;
 pub(crate) mod record_keys;
+mod restore;
 mod state;
+mod suspended;
 mod tokens;
+mod tombstones;
 pub(crate) mod view;
 
 pub(crate) use access_keys::SECRET_KEY_PREFIX;
@@ -26,3 +29,5 @@ pub use access_keys::{
 pub use change::*;
 pub use grants::{Grant, GrantConstraints, GrantParty, Grantor, PutGrant, RevokeGrant};
 pub use state::*;
+pub use suspended::{CredentialId, ResumeCredentials, SuspendedCredential, count_suspensions};
+pub use tombstones::AccessTombstones;

@@ -147,6 +147,7 @@ impl ApplyContext<'_> {
         self.draft.remove(at::token_digest(&token.digest));
         let Some(details) = view::token_details(&self.draft, token.id)? else { return Ok(()) };
         self.draft.remove(at::token_details(token.id));
+        self.clear_suspension(&super::CredentialId::Token(token.id))?;
         if view::is_renewable(&self.draft, token.id)? {
             self.draft.remove(at::renewable_token(token.id));
         }

@@ -12,6 +12,8 @@ use super::state::{
     AccessState, Account, Binding, BootstrapRecord, ClientCertificate, DeniedCredential,
     GroupObservation, Machine, MachineSecret, Token, TokenDetails,
 };
+pub use super::suspended::{is_suspended, suspended_credentials};
+pub use super::tombstones::access_tombstones;
 use crate::machine::records::{range, read, table};
 use crate::machine::{Principal, Records, RoleHolder, StateReadError, tables};
 

@@ -181,6 +181,7 @@ fn change_details(change: &Change) -> Details {
         Change::Policy(change) => change.details(),
         Change::Issuer(change) => change.details(),
         Change::Approval(change) => change.details(),
+        Change::Backup(change) => change.details(),
         Change::Member(crate::MemberChange::SetRole(it)) => vec![("role", text(it.role))],
         Change::Join(JoinChange::RevokeJoinToken(it)) => vec![("join_token", text(it.id))],
         Change::Join(JoinChange::GrantJoins(it)) => vec![("join_token", text(it.token))],
@@ -345,6 +346,7 @@ fn receipt_details(receipt: &Receipt) -> Details {
         Receipt::JoinToken(token) => vec![("join_token", text(token.id))],
         Receipt::Join(join) => vec![("node", text(join.node))],
         Receipt::Epoch(epoch) => vec![("epoch", text(epoch.epoch))],
+        Receipt::Resumed(count) => vec![("resumed", text(count))],
         Receipt::Member(member) => {
             let standing = match member.standing {
                 MembershipState::Admitted => "admitted",

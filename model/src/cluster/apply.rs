@@ -143,7 +143,7 @@ impl ApplyContext<'_> {
     /// Upgrades the state format. If this build does not support the new format, the replica stops.
     /// It must not merely reject the command, because newer replicas accept it and the states would
     /// diverge.
-    fn switch_format(&mut self, to: u16) -> Result<Receipt, ApplyError> {
+    pub(crate) fn switch_format(&mut self, to: u16) -> Result<Receipt, ApplyError> {
         let mut cluster = self.cluster()?;
         if to < cluster.format {
             let message =

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use model_types::{Effect, Scope};
+use model_types::{Effect, Namespace, Scope};
 
 use crate::{
-    AccessChange, Attribute, CredentialHolder, IssueToken, NamespaceChange, Principal, Records,
-    RoleHolder, StateReadError, view,
+    AccessChange, Attribute, CredentialHolder, CredentialId, IssueToken, NamespaceChange,
+    Principal, Records, ResumeCredentials, RoleHolder, StateReadError, SuspendedCredential, view,
 };
 
 type ScopedEffects = BTreeSet<(Scope, Effect)>;
@@ -26,16 +26,12 @@ pub(super) fn effects(
         AccessChange::CreateAccessKey(key) => new_credential(records, &key.holder.principal())?,
         AccessChange::RegisterCertificate(certificate) => {
             let mut effects = new_credential(records, &certificate.holder.principal())?;
-            // The holder of the certificate can fetch the objects that its principal owns.
             if let CredentialHolder::Existing(principal) = &certificate.holder {
-                let owned = (&certificate.namespace, &Attribute::owner(principal));
-                if !view::keys_with(records, owned, None, 1)?.is_empty() {
-                    let scope = Scope::Namespace(certificate.namespace.clone());
-                    effects.insert((scope, Effect::ReleaseMaterial));
-                }
+                effects.extend(releases_objects(records, &certificate.namespace, principal)?);
             }
             effects
         }
+        AccessChange::ResumeCredentials(change) => resumed(records, change)?,
         AccessChange::RevokePrincipal(revocation) => {
             widens(revocation.may_shorten.then_some(Scope::Cluster))
         }
@@ -99,6 +95,43 @@ fn new_credential(
         );
     }
     Ok(widens(scopes))
+}
+
+/// The holder of a certificate can fetch the objects that its principal owns.
+fn releases_objects(
+    records: &dyn Records,
+    namespace: &Namespace,
+    principal: &Principal,
+) -> Result<Option<(Scope, Effect)>, StateReadError> {
+    let owned = view::keys_with(records, (namespace, &Attribute::owner(principal)), None, 1)?;
+    Ok((!owned.is_empty()).then(|| (Scope::Namespace(namespace.clone()), Effect::ReleaseMaterial)))
+}
+
+/// Resuming a credential has the effects of creating it.
+fn resumed(
+    records: &dyn Records,
+    change: &ResumeCredentials,
+) -> Result<ScopedEffects, StateReadError> {
+    let mut effects = widens([Scope::Cluster]);
+    let mut widened = BTreeSet::new();
+    for SuspendedCredential { id, scope, principal, .. } in change.selected(records)? {
+        let Some((namespace, principal)) = scope.namespace().zip(principal) else { continue };
+        widened.extend(widens([Scope::Namespace(namespace.clone())]));
+        if !matches!(id, CredentialId::Grant(_)) {
+            widened.extend(new_credential(records, &principal)?);
+        }
+        if matches!(id, CredentialId::Certificate(_)) {
+            effects.extend(releases_objects(records, namespace, &principal)?);
+        }
+    }
+    // A stored request for approval lists its scopes, and has no room for thousands. The cluster's
+    // scope covers every namespace that has no rules of its own.
+    for (scope, effect) in widened {
+        if !view::approval_rules(records, &scope)?.is_empty() {
+            effects.insert((scope, effect));
+        }
+    }
+    Ok(effects)
 }
 
 fn widens(scopes: impl IntoIterator<Item = Scope>) -> ScopedEffects {

@@ -7,7 +7,7 @@ use trust::encode;
 use super::change::{IssuerChange, JwksFetchAttempt, NoteKeys, PutIssuer};
 use super::state::{Issuer, IssuerBody, JwksFetchStatus};
 use super::{record_keys as at, view};
-use crate::access::PutOutcome;
+use crate::access::{CredentialId, PutOutcome};
 use crate::machine::{ApplyContext, ApplyError, Noun, Receipt, Records, Reject};
 
 impl ApplyContext<'_> {
@@ -26,10 +26,6 @@ impl ApplyContext<'_> {
         Ok(Receipt::Done)
     }
 
-    pub(crate) fn drop_issuers(&mut self) -> Result<(), ApplyError> {
-        view::issuers(&self.draft)?.iter().try_for_each(|issuer| self.remove_issuer(&issuer.name))
-    }
-
     /// Creates or replaces a trusted credential issuer. Changing its configuration ends its login
     /// sessions, so an identical configuration is a no-op that declarative tools can safely
     /// reapply.
@@ -40,6 +36,8 @@ impl ApplyContext<'_> {
     ) -> Result<Receipt, ApplyError> {
         let PutIssuer { name, config, keys, fetch, expected } = put.clone();
         Reject::check_revision(expected, before.as_ref().map(|it| it.revision))?;
+        // The caller supplies the whole configuration, so it needs no further review.
+        self.clear_suspension(&CredentialId::Issuer(name.clone()))?;
         let is_new = before.is_none();
         if is_new && view::issuers(&self.draft)?.len() >= ISSUERS_MAX {
             return Err(Reject::quota("issuers", ISSUERS_MAX).into());
@@ -112,7 +110,8 @@ impl ApplyContext<'_> {
         Ok(self.revision)
     }
 
-    fn remove_issuer(&mut self, name: &Name) -> Result<(), ApplyError> {
+    pub(crate) fn remove_issuer(&mut self, name: &Name) -> Result<(), ApplyError> {
+        self.clear_suspension(&CredentialId::Issuer(name.clone()))?;
         self.draft.remove(at::issuer(name));
         self.draft.remove(at::fetched(name));
         self.remove_parts(name)

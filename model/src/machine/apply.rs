@@ -178,6 +178,7 @@ impl ApplyContext<'_> {
             Change::Policy(change) => self.change_policies(change),
             Change::Issuer(change) => self.change_issuers(change),
             Change::Approval(change) => self.change_approvals(change),
+            Change::Backup(change) => self.change_backups(change),
         }
     }
 

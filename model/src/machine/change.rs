@@ -143,4 +143,5 @@ nouns! {
     Policy(PolicyChange),
     Issuer(IssuerChange),
     Approval(ApprovalChange),
+    Backup(BackupChange),
 }

@@ -64,6 +64,8 @@ impl StoredResult {
             | Receipt::Machine(_)
             | Receipt::Namespace(_)
             | Receipt::Put(_)
+            | Receipt::Drill(_)
+            | Receipt::Resumed(_)
             | Receipt::Key(_)
             | Receipt::Version { .. }
             | Receipt::Join(_)

@@ -5,6 +5,7 @@ use model_types::{KeyId, Revision, TokenId};
 use serde::{Deserialize, Serialize};
 
 use crate::access::{Binding, Machine, PutOutcome, Token};
+use crate::backups::Drill;
 use crate::cluster::{KekPolicy, Settings};
 use crate::joins::{Join, JoinToken};
 use crate::kek::KekEpoch;
@@ -46,6 +47,9 @@ pub enum Receipt {
     Secret(TokenId),
     Namespace(Box<NamespaceRecord>),
     Put(PutOutcome),
+    Drill(Box<Drill>),
+    /// The number of credentials that were resumed.
+    Resumed(u64),
 }
 
 /// Extracts the typed result of a specific change from a [`Receipt`].
@@ -96,6 +100,8 @@ receipts! {
     Receipt::Secret(id) => TokenId: id,
     Receipt::Namespace(namespace) => NamespaceRecord: *namespace,
     Receipt::Put(put) => PutOutcome: put,
+    Receipt::Drill(drill) => Drill: *drill,
+    Receipt::Resumed(count) => u64: count,
     Receipt::KekPolicy(settings, policy, revision) =>
         (Settings, KekPolicy, Revision): (*settings, *policy, revision),
 }

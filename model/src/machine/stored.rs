@@ -194,4 +194,7 @@ stored! {
     Member::MemberChange::SetRole,
     Member::MemberChange::RecordStandbyProgress,
     Cluster::ClusterChange::PatchPreferredZone,
+    Backup::BackupChange::RecordBackup,
+    Backup::BackupChange::RecordDrill,
+    Access::AccessChange::ResumeCredentials,
 }

@@ -1,5 +1,7 @@
 //! Describes the target of a change for log messages.
 
+use model_types::{NodeId, NodeLabel};
+
 use super::change::Change;
 use crate::access::AccessChange;
 use crate::audit::AuditChange;
@@ -13,7 +15,7 @@ use crate::sinks::SinkChange;
 
 impl Change {
     /// Returns the name or id of the changed entity, or `None` for singletons such as the CA.
-    pub fn subject(&self) -> Option<String> {
+    pub fn subject(&self, label: &dyn Fn(NodeId) -> NodeLabel) -> Option<String> {
         match self {
             Self::Key(change) => Some(key(change)),
             Self::Access(change) => match change {
@@ -49,6 +51,7 @@ impl Change {
                 | AccessChange::ClaimFirstToken(_)
                 | AccessChange::BeginAccess(_)
                 | AccessChange::RefuseCredential(_)
+                | AccessChange::ResumeCredentials(_)
                 | AccessChange::NoteGroups(_) => None,
             },
             Self::Namespace(change) => change.name().map(ToString::to_string),
@@ -59,10 +62,10 @@ impl Change {
             Self::Issuer(change) => Some(change.name().to_string()),
             Self::Member(change) => match change {
                 MemberChange::SetStanding(it) => {
-                    Some(format!("node {}, {:?}", it.node, it.standing))
+                    Some(format!("{}, {:?}", label(it.node), it.standing))
                 }
-                MemberChange::MoveMember(it) => Some(format!("node {}", it.node)),
-                MemberChange::SetRole(it) => Some(format!("node {}, {}", it.node, it.role)),
+                MemberChange::MoveMember(it) => Some(label(it.node).to_string()),
+                MemberChange::SetRole(it) => Some(format!("{}, {}", label(it.node), it.role)),
                 MemberChange::RecordStandbyProgress(_)
                 | MemberChange::RotateOperators(_)
                 | MemberChange::NameOperators(_) => None,
@@ -73,13 +76,13 @@ impl Change {
                 JoinChange::GrantJoins(it) => Some(it.token.to_string()),
                 JoinChange::RequestJoin(it) => Some(it.name.clone()),
                 JoinChange::ApplyToJoin(it) => Some(it.0.name.clone()),
-                JoinChange::ApproveJoin(it) => Some(format!("node {}", it.node)),
-                JoinChange::AdmitGranted(it) => Some(format!("node {}", it.node)),
+                JoinChange::ApproveJoin(it) => Some(label(it.node).to_string()),
+                JoinChange::AdmitGranted(it) => Some(label(it.node).to_string()),
             },
             Self::Kit(KitChange::DropKit(it)) => Some(it.id.to_string()),
             Self::Exposure(change) => match change {
-                ExposureChange::EvictLost(it) => Some(format!("node {}", it.node)),
-                ExposureChange::RotateExposed(it) => Some(format!("node {}", it.node)),
+                ExposureChange::EvictLost(it) => Some(label(it.node).to_string()),
+                ExposureChange::RotateExposed(it) => Some(label(it.node).to_string()),
             },
             Self::Cluster(change) => match change {
                 ClusterChange::PatchSettings(it) => Some(format!("{:?}", it.0)),
@@ -111,6 +114,7 @@ impl Change {
             | Self::Use(_)
             | Self::Sink(SinkChange::MoveSinks(_))
             | Self::Witness(_)
+            | Self::Backup(_)
             | Self::Kek(_)
             | Self::Authority(_)
             | Self::Succession(_) => None,
@@ -127,7 +131,7 @@ fn key(change: &KeyChange) -> String {
 
 #[cfg(test)]
 mod tests {
-    use model_types::{KeyName, Namespace, NodeId, TokenId, Version};
+    use model_types::{KeyName, Namespace, TokenId, Version};
 
     use super::*;
     use crate::{DisableVersion, KeyChangeTarget, MembershipState, RevokeToken, SetStanding};
@@ -142,10 +146,10 @@ mod tests {
             (RevokeToken { id: token }.into(), token.to_string()),
             (
                 SetStanding { node: NodeId(2), standing: MembershipState::Removed }.into(),
-                "node 2, Removed".into(),
+                "kms-3 (id 2), Removed".into(),
             ),
         ] {
-            assert_eq!(change.subject(), Some(subject));
+            assert_eq!(change.subject(&|node| NodeLabel::named(node.0, "kms-3")), Some(subject));
         }
     }
 }

@@ -115,6 +115,10 @@ pub(crate) const POLICY_DOCUMENT: u8 = 105;
 pub(crate) const AUTOMATIC_VERSION: u8 = 106;
 pub(crate) const PREFERRED_ZONE: u8 = 107;
 pub(crate) const STANDBY_PROGRESS: u8 = 108;
+pub(crate) const BACKUP: u8 = 109;
+pub(crate) const NEWEST_BACKUP: u8 = 110;
+pub(crate) const LAST_DRILL: u8 = 111;
+pub(crate) const SUSPENDED_CREDENTIAL: u8 = 112;
 
 /// Builds a storage key from a table number and parts. Variable-length parts must be delimited or
 /// come last.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model_types::{Name, NodeId, Time};
+use model_types::{Name, NodeId, NodeLabel, Time};
 use trust::OperatorsLink;
 
 use super::record_keys as at;
@@ -12,6 +12,14 @@ use crate::machine::{Records, StateReadError, tables};
 
 pub fn member(records: &dyn Records, node: NodeId) -> Result<Option<Member>, StateReadError> {
     read(records, &at::member(node))
+}
+
+/// Returns how messages refer to a joining, current or removed node. A read error only omits the
+/// name, so that it cannot hide the problem that the message reports.
+pub fn node_label(records: &dyn Records, id: NodeId) -> NodeLabel {
+    let joining = || Some(crate::view::join(records, id).ok()??.statement.name);
+    let name = member(records, id).ok().flatten().map(|member| member.name).or_else(joining);
+    NodeLabel { id, name }
 }
 
 pub fn members(records: &dyn Records) -> Result<Vec<Member>, StateReadError> {

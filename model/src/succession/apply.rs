@@ -8,9 +8,7 @@ use model_types::{Epoch, KeyId, NodeId};
 use super::change::SuccessionChange;
 use super::pages::pages;
 use super::record_keys as at;
-use super::state::{
-    CredentialHandling, SUCCESSION_FORMAT, Succession, SuccessionError, SuccessionPlan,
-};
+use super::state::{CredentialHandling, Succession, SuccessionError, SuccessionPlan};
 use crate::access::{self, BootstrapRecord};
 use crate::cluster::{self, Cluster};
 use crate::joins;
@@ -80,6 +78,8 @@ impl ApplyContext<'_> {
         plan: &SuccessionPlan,
     ) -> Result<(), SuccessionError> {
         self.draft.put(crate::at::clock(), &self.now);
+        let format = cluster.format.max(plan.credentials.required_format());
+        self.switch_format(format)?;
         self.replace_members(records, plan)?;
         // The HSMs of the old cluster count as lost, even if its other credentials are kept.
         self.drop_access_keys()?;
@@ -106,7 +106,7 @@ impl ApplyContext<'_> {
         self.draft.put(at::succession(self.revision), &succession);
         let next = Cluster {
             id: plan.cluster,
-            format: cluster.format.max(SUCCESSION_FORMAT),
+            format,
             next_node: NodeId(plan.member.node.0.saturating_add(1)),
             revision: self.revision,
             ..cluster
@@ -152,29 +152,43 @@ impl ApplyContext<'_> {
         records: &dyn Records,
         credentials: &CredentialHandling,
     ) -> Result<(), ApplyError> {
-        let CredentialHandling::Dropped { bootstrap } = credentials else { return Ok(()) };
-        self.drop_credentials()?;
-        let deduplication_tables = [
-            tables::APPLIED_OPERATION,
-            tables::IDEMPOTENCY,
-            tables::EXPIRY,
-            tables::IDEMPOTENCY_COUNT,
-        ];
-        for table in
-            [tables::TOKEN, tables::TOKEN_DIGEST, tables::TOKEN_USE, tables::RENEWABLE_TOKEN]
-                .into_iter()
-                .chain(deduplication_tables)
-                // The backup may be older than the execution of a request. Approval rules stay.
-                .chain([tables::APPROVAL, tables::APPROVAL_PART, tables::CURRENT_APPROVAL])
-        {
-            self.drop_table(records, table)?;
-        }
+        let bootstrap = match credentials {
+            CredentialHandling::Kept => return Ok(()),
+            CredentialHandling::Dropped { bootstrap } => {
+                self.drop_requests(records)?;
+                self.drop_credentials()?;
+                self.drop_table(records, tables::TOKEN_USE)?;
+                bootstrap
+            }
+            CredentialHandling::Suspended { bootstrap, tombstones } => {
+                self.drop_requests(records)?;
+                self.suspend_credentials(tombstones.as_ref())?;
+                bootstrap
+            }
+        };
         self.put_token(bootstrap);
         self.migrate_legacy_token(bootstrap)?;
         self.requeue_expiries(records)?;
         if access::view::bootstrap_record(records)?.is_some() {
             let bootstrap_record = BootstrapRecord { first_token: bootstrap.id, used: false };
             self.draft.put(crate::at::bootstrap_record(), &bootstrap_record);
+        }
+        Ok(())
+    }
+
+    /// Forgets the old cluster's requests, and empties the expiry queue.
+    fn drop_requests(&mut self, records: &dyn Records) -> Result<(), ApplyError> {
+        for table in [
+            tables::APPLIED_OPERATION,
+            tables::IDEMPOTENCY,
+            tables::EXPIRY,
+            tables::IDEMPOTENCY_COUNT,
+            // The backup may be older than the execution of a request. Approval rules stay.
+            tables::APPROVAL,
+            tables::APPROVAL_PART,
+            tables::CURRENT_APPROVAL,
+        ] {
+            self.drop_table(records, table)?;
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use model_types::{ClusterId, Epoch, KeyId, NodeId, Revision, Time, TokenId, Vers
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::access::Token;
+use crate::access::{AccessTombstones, Token};
 use crate::keys::{BulkRotationProgress, Phase};
 use crate::machine::{Reject, StateReadError};
 use crate::members::Member;
@@ -83,6 +83,19 @@ pub enum CredentialHandling {
     Kept,
     /// Drop all tokens and idempotency records, and start with a new bootstrap token.
     Dropped { bootstrap: Box<Token> },
+    /// Like `Dropped`, but keep long-lived credentials, suspended. `tombstones` must not be older
+    /// than the state, because the credentials that it does not know count as revoked.
+    Suspended { bootstrap: Box<Token>, tombstones: Option<AccessTombstones> },
+}
+
+impl CredentialHandling {
+    /// The oldest state format in which the new cluster can begin.
+    pub fn required_format(&self) -> u16 {
+        match self {
+            Self::Kept | Self::Dropped { .. } => SUCCESSION_FORMAT,
+            Self::Suspended { .. } => crate::FORMAT_6,
+        }
+    }
 }
 
 /// The complete list of disabled and destroyed keys at one Raft index of the old cluster. It

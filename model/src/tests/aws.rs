@@ -34,7 +34,7 @@ fn grant_id(number: u8) -> GrantId {
     GrantId([number; 32])
 }
 
-fn put_grant(number: u8, parent: Option<u8>) -> Change {
+pub(super) fn put_grant(number: u8, parent: Option<u8>) -> Change {
     let principal = parent.map_or(caller(), |_| Principal::Machine(JOB));
     let grantor = Grantor { principal, groups: Vec::new(), method: AuthMethod::Token, mfa: false };
     PutGrant(Grant {
@@ -57,7 +57,7 @@ fn put_grant(number: u8, parent: Option<u8>) -> Change {
     .into()
 }
 
-fn revoke_grant(number: u8) -> Change {
+pub(super) fn revoke_grant(number: u8) -> Change {
     RevokeGrant { namespace: Namespace::default(), key: key_name("a"), id: grant_id(number) }.into()
 }
 

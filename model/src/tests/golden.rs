@@ -165,6 +165,9 @@ record_types! {
     100 => crate::Alias,
     102 => (String, String),
     103 => crate::Grant,
+    109 | 110 => crate::BackupRecord,
+    111 => crate::Drill,
+    112 => crate::SuspendedCredential,
 }
 
 fn records(replica: super::replica::Replica) -> Vec<Sample> {
@@ -403,9 +406,21 @@ fn format_6_session_changes_match_golden_files() {
 }
 
 #[test]
+fn suspended_credentials_match_golden_files() {
+    let files = ["commands-suspended.txt", "leaves-suspended.txt", "records-suspended.txt"];
+    compare_audited(super::suspended::history(), files);
+}
+
+#[test]
 fn site_changes_match_golden_files() {
     let files = ["commands-sites.txt", "leaves-sites.txt", "records-sites.txt"];
     compare_audited(super::sites::history(), files);
+}
+
+#[test]
+fn backup_records_match_golden_files() {
+    let files = ["commands-backups.txt", "leaves-backups.txt", "records-backups.txt"];
+    compare_audited(super::backups::history(), files);
 }
 
 #[test]

@@ -50,7 +50,7 @@ fn revoke(key: &str) -> Change {
     RevokeObject { target: target(key), step: LifecycleStep::Deactivate, reason }.into()
 }
 
-fn register(number: u8, fingerprint: u8, holder: CredentialHolder) -> Change {
+pub(super) fn register(number: u8, fingerprint: u8, holder: CredentialHolder) -> Change {
     RegisterCertificate {
         id: token_id(number),
         namespace: Namespace::default(),

@@ -343,6 +343,7 @@ fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
         | Change::Approval(_)
         | Change::Use(_)
         | Change::Sink(_)
+        | Change::Backup(_)
         | Change::Witness(_) => Vec::new(),
         Change::Kit(change) => match change {
             KitChange::PinKit(_) | KitChange::DropKit(_) => Vec::new(),

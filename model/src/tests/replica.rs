@@ -223,7 +223,9 @@ pub(super) fn summarize(outcome: &Result<Receipt, Reject>) -> String {
         Ok(Receipt::Machine(machine)) => format!("machine {}", machine.name),
         Ok(Receipt::Secret(_)) => "secret".into(),
         Ok(Receipt::Namespace(namespace)) => format!("{} {:?}", namespace.name, namespace.state),
+        Ok(Receipt::Drill(_)) => "drill".into(),
         Ok(Receipt::Put(put)) => if put.is_new { "new" } else { "replaced" }.into(),
+        Ok(Receipt::Resumed(count)) => format!("resumed {count}"),
         Ok(Receipt::Done) => "done".into(),
         Err(reject) => reject.to_string(),
     }

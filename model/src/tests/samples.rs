@@ -420,6 +420,8 @@ fn samples_cover_every_change() {
         super::key_names::history().1,
         super::sessions::history().1,
         super::sites::history().1,
+        super::backups::history().1,
+        super::suspended::history().1,
     ];
     for (command, outcome) in commands.iter().flatten().zip(&outcomes) {
         assert!(outcome.is_ok(), "{outcome:?}: {command:?}");

@@ -25,16 +25,11 @@ macro_rules! id16 {
         impl $name {
             /// Reads the 32 hexadecimal digits that `Display` writes.
             pub fn parse(text: &str) -> Option<Self> {
-                let mut bytes = [0; 16];
                 // Check the digits first, because `from_str_radix` would accept a leading `+`.
                 if text.len() != 32 || !text.bytes().all(|digit| digit.is_ascii_hexdigit()) {
                     return None;
                 }
-                for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().chunks(2)) {
-                    let pair = std::str::from_utf8(pair).ok()?;
-                    *byte = u8::from_str_radix(pair, 16).ok()?;
-                }
-                Some(Self(bytes))
+                Some(Self(u128::from_str_radix(text, 16).ok()?.to_be_bytes()))
             }
         }
     };

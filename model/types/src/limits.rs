@@ -65,6 +65,10 @@ pub const JOIN_TOKEN_USES_MAX: u32 = 1_000;
 pub const BACKUP_RECIPIENTS_MAX: usize = 64;
 /// The maximum size of a token's name, in bytes.
 pub const TOKEN_NAME_MAX: usize = 128;
+/// The maximum length in bytes of the file name in a backup's record.
+pub const BACKUP_FILE_NAME_MAX: usize = 255;
+/// The maximum length in bytes of the reason why a restore drill failed.
+pub const DRILL_FAILURE_MAX: usize = 256;
 /// The maximum number of audit sinks.
 pub const SINKS_MAX: usize = 16;
 /// The maximum number of audit log witnesses.
@@ -159,3 +163,6 @@ pub const TAG_NAME_MAX: usize = 128;
 pub const TAG_VALUE_MAX: usize = 256;
 /// The most bytes in a key policy document.
 pub const POLICY_DOCUMENT_MAX: usize = 32_768;
+
+/// The most suspended credentials that one request can name. Its audit record lists them all.
+pub const RESUMED_IDS_MAX: usize = 50;

@@ -11,6 +11,7 @@ mod issuer;
 mod machine;
 mod namespace;
 mod policy;
+mod restore;
 mod token;
 
 pub use auth::*;
@@ -20,4 +21,5 @@ pub use issuer::*;
 pub use machine::*;
 pub use namespace::*;
 pub use policy::*;
+pub use restore::*;
 pub use token::*;

@@ -81,6 +81,11 @@ pub struct AuditAnchor {
 impl AuditEntry {
     pub const UNKNOWN: &str = "unknown";
 
+    /// Returns the node id in the detail `name`, if that detail refers to a node.
+    pub fn node_in_detail(&self, name: &str) -> Option<u64> {
+        self.details.get(name).filter(|_| matches!(name, "node" | "computed_by"))?.parse().ok()
+    }
+
     /// Builds the entry for the audit leaf at `index`. `leaf` must be the decoded form of `bytes`.
     pub fn of(index: u64, bytes: &[u8], leaf: Leaf, is_response_lost: bool) -> Self {
         let (header, rests_on) = (leaf.stamp, read_set(&leaf));

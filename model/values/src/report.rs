@@ -120,6 +120,8 @@ pub struct ReportCluster {
     /// When the newest scheduled backup was written and read back.
     pub last_backup_at: Option<Time>,
     pub backup_failure: Option<String>,
+    /// The last recorded restore drill, also if it is outside the period.
+    pub last_drill: Option<crate::Drill>,
 }
 
 /// The HSM slot of one node. Its properties are `None` if the node did not respond.

@@ -150,8 +150,10 @@ impl AdminClient {
     /// Lets the node vote in Raft again after it was fenced, that is, barred from voting because a
     /// peer reported that it had lost votes or log entries. Returns that peer's id, or `None` if
     /// the node was not fenced.
-    pub(crate) async fn unfence(&self) -> Result<Option<u64>, AdminClientError> {
-        self.call(Method::POST, "/v1/end-doubt", &()).await
+    pub(crate) async fn unfence(&self) -> Result<Option<String>, AdminClientError> {
+        let node: Option<serde_json::Value> = self.call(Method::POST, "/v1/end-doubt", &()).await?;
+        // Servers up to release 0.3 respond with the bare id.
+        Ok(node.map(|node| node.as_str().map_or_else(|| format!("node {node}"), str::to_owned)))
     }
 
     pub(crate) async fn next_recovery(&self) -> Result<NextRecovery, AdminClientError> {

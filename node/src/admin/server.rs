@@ -52,7 +52,7 @@ pub(crate) enum AdminRequest {
     RetryPin(oneshot::Sender<Result<(), AdminError>>),
     /// Lets this node vote again although a peer reports that it has lost Raft votes or log
     /// entries. The reply is that peer's id.
-    Unfence(oneshot::Sender<Result<Option<u64>, AdminError>>),
+    Unfence(oneshot::Sender<Result<Option<String>, AdminError>>),
     NextRecovery(oneshot::Sender<Result<NextRecovery, AdminError>>),
     /// Creates a token with every role, authorized by operator signatures.
     RecoverAccess(SignedRecovery, oneshot::Sender<Result<RecoveredToken, AdminError>>),

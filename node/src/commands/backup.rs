@@ -9,7 +9,7 @@ use std::os::fd::AsFd;
 use std::path::Path;
 use std::process::ExitCode;
 
-use cli::backup::{Backup, Command, Verify};
+use cli::backup::Verify;
 use cli::{CliError, GlobalOptions, facts};
 use crypto::backup::{DecryptingReader, Identities, IdentityError};
 use model::{Cluster, view};
@@ -17,6 +17,8 @@ use raft_store::backup::{BackupRecords, BackupSummary};
 use serde::Serialize;
 
 use super::key_counts::KeyCounts;
+use super::kits::{CoveringKit, covering_kits};
+use crate::logging::print_stderr;
 
 /// A summary of a verified backup's contents.
 #[derive(Serialize)]
@@ -31,13 +33,18 @@ struct BackupReport {
     records: u64,
     bytes: u64,
     state_digest: String,
+    /// The kits that can restore this backup without an HSM of its cluster.
+    recovery_kits: Vec<CoveringKit>,
 }
 
-pub(crate) fn verify(backup: Backup, global: &GlobalOptions) -> ExitCode {
-    let Some(Command::Verify(verify)) = backup.command else {
-        return CliError::local("there is nothing to verify").report();
-    };
-    let printed = verify_backup(&verify).and_then(|verified| {
+pub(crate) fn verify(options: &Verify, global: &GlobalOptions) -> ExitCode {
+    let printed = verify_backup(options).and_then(|verified| {
+        if verified.recovery_kits.is_empty() {
+            print_stderr(
+                "warning: no recovery kit opens this backup, so it is useless without an HSM of its \
+                 cluster. Take a new backup after `strongroom recovery-kit create`",
+            );
+        }
         global.show(&verified, |verified| {
             facts([
                 ("cluster", verified.cluster_id.clone()),
@@ -49,6 +56,7 @@ pub(crate) fn verify(backup: Backup, global: &GlobalOptions) -> ExitCode {
                 ("records", format!("{} ({} bytes)", verified.records, verified.bytes)),
                 ("state digest", verified.state_digest.clone()),
                 ("namespaces with keys", verified.census.keys_by_namespace.len().to_string()),
+                ("recovery kits", describe_kits(&verified.recovery_kits)),
             ])
         })
     });
@@ -58,14 +66,18 @@ pub(crate) fn verify(backup: Backup, global: &GlobalOptions) -> ExitCode {
     }
 }
 
-fn verify_backup(Verify { file, identity, scratch }: &Verify) -> Result<BackupReport, CliError> {
-    let identities = identities(identity).map_err(CliError::local)?;
-    let scratch = scratch_file(&scratch.clone().unwrap_or_else(std::env::temp_dir));
-    let LoadedBackup { records, summary, cluster } = scratch
-        .and_then(|scratch| read_backup(file, &identities, scratch))
-        .map_err(CliError::local)?;
-    let key_counts = KeyCounts::count(&records)
-        .map_err(|error| CliError::local(format_args!("{}: {error}", file.display())))?;
+fn describe_kits(kits: &[CoveringKit]) -> String {
+    let describe =
+        |kit: &CoveringKit| format!("{} ({})", kit.id, kit.name.as_deref().unwrap_or("dropped"));
+    let kits: Vec<_> = kits.iter().map(describe).collect();
+    if kits.is_empty() { "none".into() } else { kits.join(", ") }
+}
+
+fn verify_backup(options: &Verify) -> Result<BackupReport, CliError> {
+    let LoadedBackup { records, summary, cluster } = load(options)?;
+    let to_error =
+        |error: String| CliError::local(format_args!("{}: {error}", options.file.display()));
+    let key_counts = KeyCounts::count(&records).map_err(|error| to_error(error.to_string()))?;
     Ok(BackupReport {
         cluster_id: summary.cluster.to_string(),
         lineage_id: summary.lineage.to_string(),
@@ -76,6 +88,7 @@ fn verify_backup(Verify { file, identity, scratch }: &Verify) -> Result<BackupRe
         records: summary.records,
         bytes: summary.bytes,
         state_digest: summary.digest,
+        recovery_kits: covering_kits(&records).map_err(to_error)?,
     })
 }
 
@@ -84,6 +97,13 @@ pub(crate) struct LoadedBackup {
     pub(crate) records: BackupRecords,
     pub(crate) summary: BackupSummary,
     pub(crate) cluster: Cluster,
+}
+
+/// Reads and verifies the backup that a command's arguments name.
+pub(super) fn load(Verify { file, identity, scratch }: &Verify) -> Result<LoadedBackup, CliError> {
+    let identities = identities(identity).map_err(CliError::local)?;
+    let scratch = scratch_file(&scratch.clone().unwrap_or_else(std::env::temp_dir));
+    scratch.and_then(|scratch| read_backup(file, &identities, scratch)).map_err(CliError::local)
 }
 
 /// Decrypts a backup into the empty file `scratch`, and verifies it. The keys in it stay wrapped.

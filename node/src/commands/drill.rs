@@ -1,76 +1,175 @@
-//! `recovery-kit drill --backup`: checks that a recovery kit can decrypt every KEK needed to
-//! restore a backup.
+//! `backup drill`: rehearses the loss of every node and HSM, on a machine outside the cluster.
 //!
-//! It uses no cluster or HSM and writes nothing. Each KEK is compared with its stored check value
-//! and discarded.
+//! It restores a backup into a temporary node with a recovery kit, and unwraps every key version.
+//! Only `--record` uses the network.
+
+mod temporary_node;
+#[cfg(test)]
+mod tests;
+mod versions;
 
 use std::path::Path;
 use std::process::ExitCode;
 
-use cli::kit::{Command, Drill, combine};
+use cli::backup::Drill;
 use cli::{CliError, GlobalOptions, facts};
 use crypto::kit::KitPrivateKey;
-use model::view;
 use model_types::KitId;
-use rustix::fs::{MemfdFlags, memfd_create};
+use model_types::limits::DRILL_FAILURE_MAX;
 use serde::Serialize;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio_util::sync::CancellationToken;
 
-use super::backup::{LoadedBackup, read_backup};
-use super::shared::text;
-use super::succession::needed_epochs;
+use self::temporary_node::with_restored_node;
+use self::versions::{UnwrapResults, unwrap_all};
+use super::backup::{LoadedBackup, load};
+use super::kits::check_kit;
+use crate::logging::print_stderr;
 
-#[derive(Serialize)]
-struct BackupDrillReport {
-    kit: String,
+#[derive(Default, Serialize)]
+struct DrillReport {
+    passed: bool,
+    failure: Option<String>,
     cluster_id: String,
+    lineage_id: String,
     index: u64,
+    state_digest: String,
+    kit: String,
     epochs: Vec<u32>,
+    #[serde(flatten)]
+    results: UnwrapResults,
 }
 
-pub(crate) fn run(command: Command, global: &GlobalOptions) -> ExitCode {
-    let Command::Drill(Drill { shares, backup: Some(backup), identity: Some(identity) }) = command
-    else {
-        return CliError::local("there is no backup to drill with").report();
+pub(crate) async fn run(options: Drill, global: &GlobalOptions) -> ExitCode {
+    drill(options, global).await.map_or_else(|failure| failure.report(), |()| ExitCode::SUCCESS)
+}
+
+async fn drill(options: Drill, global: &GlobalOptions) -> Result<(), CliError> {
+    // Report mistakes in the arguments before the long work.
+    let client = options.record.then(|| global.client()).transpose()?;
+    let kit = cli::kit::combine(&options.shares)?;
+    print_stderr("[1/4] decrypting and verifying the backup");
+    let backup = tokio::task::block_in_place(|| load(&options.backup))?;
+
+    // No file has had a name so far, so a signal could simply end the process.
+    let stop = catch_signals().map_err(CliError::local)?;
+    let scratch = options.backup.scratch.unwrap_or_else(std::env::temp_dir);
+    let rehearsal = tokio::task::spawn_blocking({
+        let stop = stop.clone();
+        move || rehearse(&backup, &kit, &scratch, &stop)
+    });
+    let report = rehearsal.await.map_err(CliError::local)??;
+    let shown = global.show(&report, |report| facts(report.facts()));
+    if let Some(client) = client {
+        let recorded = stop.run_until_cancelled(client.record_drill(&report.to_record())).await;
+        let recorded = recorded.ok_or_else(|| CliError::local("interrupted while recording"))?;
+        recorded.inspect_err(|_| print_stderr("the drill is over, but recording it failed"))?;
+        print_stderr("recorded the result in the cluster's audit log");
+    }
+    shown?;
+    match report.failure {
+        None => Ok(()),
+        Some(failure) => Err(CliError::Rejected(format!("the drill failed: {failure}"))),
+    }
+}
+
+/// Makes the signals that would end the process cancel a token instead, so that it can clean up.
+fn catch_signals() -> std::io::Result<CancellationToken> {
+    let stop = CancellationToken::new();
+    for kind in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::quit()] {
+        let mut signals = signal(kind)?;
+        let stop = stop.clone();
+        tokio::spawn(async move {
+            signals.recv().await;
+            stop.cancel();
+            print_stderr("stopping and cleaning up");
+        });
+    }
+    // A drill that loses its terminal runs to its end. The handler outlives the stream.
+    drop(signal(SignalKind::hangup())?);
+    Ok(stop)
+}
+
+/// Runs the drill in a new directory inside `scratch`. An error means that it has no result.
+fn rehearse(
+    backup: &LoadedBackup,
+    kit: &KitPrivateKey,
+    scratch: &Path,
+    stop: &CancellationToken,
+) -> Result<DrillReport, CliError> {
+    let summary = &backup.summary;
+    let mut report = DrillReport {
+        cluster_id: summary.cluster.to_string(),
+        lineage_id: summary.lineage.to_string(),
+        index: summary.index,
+        state_digest: summary.digest.clone(),
+        kit: KitId(kit.id()).to_string(),
+        ..DrillReport::default()
     };
-    let drilled = combine(&shares).and_then(|kit| drill_backup(&kit, &backup, &identity));
-    let printed = drilled.and_then(|drilled| {
-        global.show(&drilled, |drilled| {
-            facts([
-                ("kit", drilled.kit.clone()),
-                ("backup", format!("of {} up to {}", drilled.cluster_id, drilled.index)),
-                ("opens", format!("the KEK of each epoch that it needs: {:?}", drilled.epochs)),
-            ])
+    let directory =
+        tempfile::TempDir::with_prefix_in("strongroom-drill-", scratch).map_err(CliError::local)?;
+    print_stderr("[2/4] decrypting the KEKs with the recovery kit");
+    let outcome = check_kit(&backup.records, kit).and_then(|epochs| {
+        report.epochs = epochs;
+        print_stderr(format_args!("[3/4] restoring into {}", directory.path().display()));
+        with_restored_node(directory.path(), backup, kit, stop, |records, slot| {
+            print_stderr("[4/4] unwrapping every key version");
+            unwrap_all(records, slot, summary.lineage, stop)
         })
     });
-    match printed {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => failure.report(),
+    directory.close().map_err(|error| {
+        CliError::local(format_args!("cannot remove the temporary node: {error}"))
+    })?;
+    check_stop(stop).map_err(CliError::local)?;
+    match outcome {
+        Ok(results) => {
+            report.failure = results.failure();
+            report.results = results;
+        }
+        Err(failure) => report.failure = Some(failure),
     }
+    report.passed = report.failure.is_none();
+    Ok(report)
 }
 
-fn drill_backup(
-    kit: &KitPrivateKey,
-    file: &Path,
-    identity: &Path,
-) -> Result<BackupDrillReport, CliError> {
-    let to_error = |error: String| CliError::local(format_args!("{}: {error}", file.display()));
-    // A drill must work on a machine without a writable disk.
-    let scratch = memfd_create("backup", MemfdFlags::CLOEXEC).map_err(CliError::local)?;
-    let LoadedBackup { records, summary, .. } = super::backup::identities(identity)
-        .and_then(|identities| read_backup(file, &identities, scratch.into()))
-        .map_err(CliError::local)?;
-    let id = KitId(kit.id());
-    let mut epochs = Vec::new();
-    for epoch in needed_epochs(&records).map_err(to_error)? {
-        let number = epoch.epoch;
-        let mut escrow = view::escrow(&records, number).map_err(text).map_err(to_error)?;
-        let share = escrow.remove(&id).ok_or_else(|| {
-            to_error(format!("epoch {number} is not wrapped to the kit {id} in it"))
-        })?;
-        kit.check(&share, &epoch.kek.0, &epoch.canary)
-            .map_err(|error| to_error(format!("epoch {number}: {error}")))?;
-        epochs.push(number.0);
+fn check_stop(stop: &CancellationToken) -> Result<(), String> {
+    if stop.is_cancelled() { Err("the drill was interrupted".into()) } else { Ok(()) }
+}
+
+impl DrillReport {
+    fn facts(&self) -> Vec<(&'static str, String)> {
+        let UnwrapResults { keys, versions, internal_versions, failed_versions, failed } =
+            &self.results;
+        let mut facts = vec![
+            ("result", if self.passed { "passed" } else { "FAILED" }.to_owned()),
+            ("backup", format!("of {} up to {}", self.cluster_id, self.index)),
+            ("kit", self.kit.clone()),
+        ];
+        if self.passed || *versions > 0 {
+            facts.extend([
+                ("keys", keys.to_string()),
+                ("key versions", format!("{versions}, including {internal_versions} internal")),
+                ("unwrapped", (versions - failed_versions).to_string()),
+            ]);
+        }
+        facts.extend(failed.iter().map(|version| ("cannot unwrap", version.to_string())));
+        facts
     }
-    let cluster_id = summary.cluster.to_string();
-    Ok(BackupDrillReport { kit: id.to_string(), cluster_id, index: summary.index, epochs })
+
+    fn to_record(&self) -> wire::DrillResult {
+        let shorten = |failure: &str| {
+            failure[..failure.floor_char_boundary(DRILL_FAILURE_MAX)].replace(char::is_control, " ")
+        };
+        wire::DrillResult {
+            lineage_id: self.lineage_id.clone(),
+            cluster_id: self.cluster_id.clone(),
+            index: self.index,
+            state_digest: self.state_digest.clone(),
+            kit: Some(self.kit.clone()),
+            keys: self.results.keys,
+            versions: self.results.versions,
+            failed_versions: self.results.failed_versions,
+            failure: self.failure.as_deref().map(shorten),
+        }
+    }
 }

@@ -17,7 +17,7 @@ pub(crate) async fn run(EndDoubt { config }: EndDoubt) -> ExitCode {
     let ended = async {
         let message = match admin_at(&config)?.unfence().await? {
             Some(node) => format!(
-                "this node votes again; until its next start it ignores reports from node {node} \
+                "this node votes again; until its next start it ignores reports from {node} \
                  that it lost votes or entries"
             ),
             None => "this node is not fenced: nothing was changed".to_owned(),

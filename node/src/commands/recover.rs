@@ -22,8 +22,8 @@ use trust::MemberStatement;
 
 use super::shared::{CONFIG, run_offline, text};
 use super::succession::{
-    Predecessor, Signers, SuccessorOptions, import_keks, needed_epochs, plan_successor,
-    seed_replica,
+    OldCredentials, Predecessor, Signers, StorageOptions, SuccessorOptions, import_keks,
+    needed_epochs, plan_successor, seed_replica,
 };
 use super::sysexits::{CommandError, Sysexits};
 use crate::config::Config;
@@ -67,12 +67,8 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
             "{dir} belongs to no cluster: there is nothing to recover. See `strongroom restore`"
         )
     })?;
-    let (node, cluster, lineage) = (local.node, local.cluster, local.pinned.lineage);
-    let replica = raft_store::Config {
-        format_max: config.format_max,
-        audit_disk: config.audit.dir.clone(),
-        ..raft_store::Config::new(dir.replica(&local), node, cluster, lineage)
-    };
+    let storage = StorageOptions::from_config(&config);
+    let replica = storage.replica_config(&dir, &local);
     let load_survivor = async |slot: &Slot, keys: &NodeKeys| {
         let opened = tokio::task::spawn_blocking(move || SurvivingReplica::open(&replica)).await;
         let survivor = opened.map_err(text)??;
@@ -93,7 +89,7 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
     let options = SuccessorOptions {
         member,
         reason: recover.reason,
-        drop_tokens: recover.drop_tokens,
+        credentials: if recover.drop_tokens { OldCredentials::Drop } else { OldCredentials::Keep },
         tombstones: None,
         audit_from: 0,
     };
@@ -105,13 +101,13 @@ async fn recover_cluster(config: Config, recover: Recover) -> Result<(), Command
             index: survivor.last_index(),
             last_term: survivor.term(),
         };
-        let successor = plan_successor(&config, &predecessor, options, shares)?;
+        let successor = plan_successor(&storage, &predecessor, options, shares)?;
         dir.back_up_node_file(&local).map_err(text)?;
         let report = {
             let (files, all) = survivor.audit().map_err(text)?;
             let mut leaves =
                 files.segments(all).flat_map(|it| files.batches(it).rev().map_while(Result::ok));
-            seed_replica(&dir, &config, successor, &survivor, Some(&mut leaves))?
+            seed_replica(&dir, &storage, successor, &survivor, Some(&mut leaves))?
         };
         survivor.close();
         let saved_path = dir.retire_replica(&local).map_err(text)?;

@@ -11,8 +11,8 @@ use cluster_service::{auto_join_token_id, bootstrap_token, new_cluster_id};
 use crypto::sign::{MEMBER, OperatorPublic};
 use hsm::{NodeKeys, Slot};
 use model::{
-    Cluster, CredentialHandling, EpochState, KekEpoch, Member, MembershipState, Records,
-    SUCCESSION_FORMAT, SuccessionCause, SuccessionPlan, Tombstones, view,
+    AccessTombstones, Cluster, CredentialHandling, EpochState, KekEpoch, Member, MembershipState,
+    Records, SuccessionCause, SuccessionPlan, Tombstones, view,
 };
 use model_types::limits::OPERATOR_REASON_MAX;
 use model_types::{Epoch, MemberRole, Revision, Scope, Time};
@@ -52,10 +52,43 @@ pub(crate) struct Signers {
 pub(crate) struct SuccessorOptions {
     pub(crate) member: Member,
     pub(crate) reason: String,
-    pub(crate) drop_tokens: bool,
+    pub(crate) credentials: OldCredentials,
     pub(crate) tombstones: Option<Tombstones>,
     /// The index of the oldest audit record that is available.
     pub(crate) audit_from: u64,
+}
+
+/// What a restore or recovery does with the old cluster's credentials.
+pub(crate) enum OldCredentials {
+    Keep,
+    Drop,
+    /// Suspend them, except for those that these tombstones revoke.
+    Suspend(Option<AccessTombstones>),
+}
+
+/// The settings of a node that decide how its data is stored.
+pub(crate) struct StorageOptions {
+    pub(crate) format_max: u16,
+    pub(crate) audit_disk: Option<PathBuf>,
+}
+
+impl StorageOptions {
+    pub(crate) fn from_config(config: &Config) -> Self {
+        Self { format_max: config.format_max, audit_disk: config.audit.dir.clone() }
+    }
+
+    pub(crate) fn replica_config(
+        &self,
+        dir: &DataDir,
+        local: &LocalMembership,
+    ) -> raft_store::Config {
+        let path = dir.replica(local);
+        raft_store::Config {
+            format_max: self.format_max,
+            audit_disk: self.audit_disk.clone(),
+            ..raft_store::Config::new(path, local.node, local.cluster, local.pinned.lineage)
+        }
+    }
 }
 
 /// The new cluster that `restore` or `recover` will create, fully planned but not yet written to
@@ -76,6 +109,7 @@ pub(crate) struct PlannedSuccessor {
 #[derive(Serialize)]
 pub(crate) struct SuccessorReport {
     node_id: u64,
+    node_name: String,
     cluster_id: String,
     lineage_id: String,
     from_cluster_id: String,
@@ -83,6 +117,8 @@ pub(crate) struct SuccessorReport {
     state_digest: String,
     #[serde(flatten)]
     census: KeyCounts,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    suspended_credentials: Option<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
     token: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -141,15 +177,26 @@ pub(crate) async fn import_keks(
 
 /// Plans the new cluster that `restore` or `recover` will create, without writing anything.
 pub(crate) fn plan_successor<R: Records>(
-    config: &Config,
+    storage: &StorageOptions,
     predecessor: &Predecessor<'_, R>,
     options: SuccessorOptions,
     shares: BTreeMap<Epoch, Vec<u8>>,
 ) -> Result<PlannedSuccessor, String> {
     let (cluster, pinned) = trust_root(predecessor.records)?;
+    let environment = Environment::system();
+    let (bootstrap, token) = bootstrap_token(&environment).map_err(text)?;
+    let bootstrap = Box::new(bootstrap);
+    let (credentials, token) = match options.credentials {
+        OldCredentials::Keep => (CredentialHandling::Kept, None),
+        OldCredentials::Drop => (CredentialHandling::Dropped { bootstrap }, Some(token)),
+        OldCredentials::Suspend(tombstones) => {
+            (CredentialHandling::Suspended { bootstrap, tombstones }, Some(token))
+        }
+    };
     // Fail early if the new cluster's data format version would exceed this node's `format_max`
     // setting, because the node would then refuse to open the data.
-    let (format, format_max) = (cluster.format.max(SUCCESSION_FORMAT), config.format_max);
+    let format = cluster.format.max(credentials.required_format());
+    let format_max = storage.format_max;
     if format > format_max {
         return Err(format!(
             "the new cluster begins at format {format}, and `format_max` in [node] is {format_max}: raise \
@@ -162,13 +209,6 @@ pub(crate) fn plan_successor<R: Records>(
         audit_details
             .push(("reason".into(), options.reason.chars().take(OPERATOR_REASON_MAX).collect()));
     }
-    let environment = Environment::system();
-    let (credentials, token) = if options.drop_tokens {
-        let (token, text) = bootstrap_token(&environment).map_err(text)?;
-        (CredentialHandling::Dropped { bootstrap: Box::new(token) }, Some(text))
-    } else {
-        (CredentialHandling::Kept, None)
-    };
     // If the new cluster keeps the old one's credentials, also keep the join token used by the
     // nodes listed in `[bootstrap]`, so that they can rejoin automatically.
     let kept_join_token = matches!(credentials, CredentialHandling::Kept)
@@ -216,13 +256,7 @@ impl Signers {
         records: &impl Records,
     ) -> Result<Member, String> {
         let (cluster, pinned) = trust_root(records)?;
-        let statement = MemberStatement {
-            lineage: pinned.lineage,
-            node: cluster.next_node,
-            name: config.name.clone(),
-            enrolment: keys.enrolment_spki.clone(),
-            identity: keys.identity_spki.clone(),
-        };
+        let statement = member_statement(&cluster, &config.name, keys);
         let (operators, bytes) =
             (cli::kit::operator_keys(&self.operator_keys).map_err(text)?, statement.to_bytes());
         let mut signatures =
@@ -261,6 +295,17 @@ impl Signers {
     }
 }
 
+/// Returns the statement that makes a node the first member of `cluster`'s successor.
+pub(crate) fn member_statement(cluster: &Cluster, name: &str, keys: &NodeKeys) -> MemberStatement {
+    MemberStatement {
+        lineage: cluster.lineage,
+        node: cluster.next_node,
+        name: name.to_owned(),
+        enrolment: keys.enrolment_spki.clone(),
+        identity: keys.identity_spki.clone(),
+    }
+}
+
 fn trust_root(records: &impl Records) -> Result<(Cluster, TrustRoot), String> {
     let cluster =
         view::cluster(records).map_err(text)?.ok_or("the state contains no cluster record")?;
@@ -273,7 +318,7 @@ fn trust_root(records: &impl Records) -> Result<(Cluster, TrustRoot), String> {
 /// by replacing `node.json`. Until that last step, the node keeps its old data.
 pub(crate) fn seed_replica(
     dir: &DataDir,
-    config: &Config,
+    storage: &StorageOptions,
     successor: PlannedSuccessor,
     records: &impl Records,
     leaves: Option<&mut dyn Iterator<Item = raft_store::LeafBatch>>,
@@ -292,7 +337,7 @@ pub(crate) fn seed_replica(
     let node = plan.member.node;
     let local = LocalMembership {
         node,
-        name: config.name.clone(),
+        name: plan.member.name.clone(),
         cluster: plan.cluster,
         pinned,
         seeds: vec![plan.member.clone()],
@@ -308,11 +353,7 @@ pub(crate) fn seed_replica(
         _ => {}
     }
     let lineage = local.pinned.lineage;
-    let replica = raft_store::Config {
-        format_max: config.format_max,
-        audit_disk: config.audit.dir.clone(),
-        ..raft_store::Config::new(path, node, plan.cluster, lineage)
-    };
+    let replica = storage.replica_config(dir, &local);
     let at = (last_term + 1, plan.revision.0);
     let seeded = raft_store::seed_replica(&replica, at, records, &changes).map_err(text)?;
     if let Some(leaves) = leaves {
@@ -332,12 +373,15 @@ pub(crate) fn seed_replica(
     );
     Ok(SuccessorReport {
         node_id: node.0,
+        node_name: plan.member.name.clone(),
         cluster_id: plan.cluster.to_string(),
         lineage_id: lineage.to_string(),
         from_cluster_id: from,
         from_index: plan.index,
         state_digest: seeded.digest,
         census: key_counts,
+        suspended_credentials: matches!(plan.credentials, CredentialHandling::Suspended { .. })
+            .then(|| model::count_suspensions(&changes)),
         ca: authority_pem.filter(|_| token.is_some()),
         token,
         has_approval_rules,
@@ -358,15 +402,25 @@ impl SuccessorReport {
         ));
         if self.token.is_some() {
             print_stderr(format_args!(
-                "tokens, sessions, machines' secrets and issuers are dropped; policies, machines \
-                 and the bindings of external identities are kept"
+                "nodes with [bootstrap] join only after you run `strongroom init --renew-grant \
+                 --config FILE --operator-key FILE` on this node"
             ));
+            match self.suspended_credentials {
+                Some(count) => print_stderr(format_args!(
+                    "suspended credentials: {count}. Review them with `strongroom credential \
+                     suspended`. Sessions, secrets with limited uses and access keys are dropped"
+                )),
+                None => print_stderr(format_args!(
+                    "tokens, sessions, machines' secrets and issuers are dropped; policies, machines \
+                     and the bindings of external identities are kept"
+                )),
+            }
             print_stderr(format_args!(
                 "the bootstrap token has every role: create other tokens, then revoke it"
             ));
             if self.has_approval_rules {
                 print_stderr(format_args!(
-                    "approval rules are kept, but the approvers' tokens are not: once the server runs, create \
+                    "approval rules are kept, but the approvers' tokens do not work: once the server runs, create \
                      each administrator with `strongroom recover-access --administrator NAME`"
                 ));
             }

@@ -1,6 +1,7 @@
-//! The `[log]` section: the log level, format and destination.
+//! The `[log]` section: the log level, format and destination, and which requests are logged as slow.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use super::reader::{ConfigReader, Section};
 use super::values::{InvalidValue, path};
@@ -12,6 +13,8 @@ pub(crate) struct LogConfig {
     pub(crate) level: String,
     /// A file to log to instead of stderr.
     pub(crate) file: Option<PathBuf>,
+    /// Requests that take longer are logged.
+    pub(crate) slow_request: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -26,6 +29,7 @@ pub(super) fn read<'a>(reader: &mut ConfigReader<'a>, root: &mut Section<'a>) ->
         format: reader.defaulted(&mut section, "format", "json", format),
         level: reader.defaulted(&mut section, "level", "info", level),
         file: reader.optional(&mut section, "file", path),
+        slow_request: reader.defaulted(&mut section, "slow_request", "500ms", threshold),
     };
     reader.finish(section);
     log
@@ -37,6 +41,11 @@ fn format(text: &str) -> Result<LogFormat, InvalidValue> {
         "text" => Ok(LogFormat::Text),
         _ => Err("must be \"json\" or \"text\"".into()),
     }
+}
+
+fn threshold(text: &str) -> Result<Option<Duration>, InvalidValue> {
+    let parsed = (text != "off").then(|| humantime::parse_duration(text)).transpose();
+    parsed.map_err(|_| "must be a duration such as \"500ms\", or \"off\"".into())
 }
 
 fn level(text: &str) -> Result<String, InvalidValue> {

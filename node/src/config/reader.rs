@@ -155,6 +155,21 @@ impl<'a> ConfigReader<'a> {
         }
     }
 
+    /// Like [`ConfigReader::optional`], but also accepts a floating-point number.
+    pub(super) fn optional_float(
+        &mut self,
+        section: &mut Section<'a>,
+        key: &'static str,
+        parse: impl FnOnce(&str) -> Result<f64, InvalidValue>,
+    ) -> Option<f64> {
+        if let Some(value) = section.table.as_mut().and_then(|table| table.get_mut(key))
+            && let DeValue::Float(number) = value.get_ref()
+        {
+            *value.get_mut() = DeValue::String(number.to_string().into());
+        }
+        self.optional(section, key, parse)
+    }
+
     /// Reads a boolean that defaults to `false`.
     pub(super) fn flag(&mut self, section: &mut Section<'a>, key: &'static str) -> bool {
         section.known_keys.insert(key);

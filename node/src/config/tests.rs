@@ -319,3 +319,19 @@ fn outbound_settings_are_checked_without_repeating_a_password() {
         assert!(reason.contains(expected) && !reason.contains("hunter2"), "{reason}");
     }
 }
+
+#[test]
+fn slow_request_and_traces_are_checked() {
+    let parse = |text: &str| Config::parse(&format!("{GOOD}{text}"), Path::new("f"));
+    assert_eq!(parse("").unwrap().log.slow_request, Some(Duration::from_millis(500)));
+    assert_eq!(parse("[log]\nslow_request = 'off'").unwrap().log.slow_request, None);
+    for (text, reason) in [
+        ("[log]\nslow_request = 500", "log.slow_request must be a duration"),
+        ("[traces]\nsample = 1.5", "traces.sample must be a number from 0 to 1"),
+        ("[traces]\nsample = nan", "traces.sample must be a number from 0 to 1"),
+        ("[traces]\nendpoint = 'collector:4318'", "traces.endpoint must be a URL"),
+        ("[traces]\nendpoint = 'http://user:secret@collector'", "traces.endpoint must be a URL"),
+    ] {
+        assert!(parse(text).unwrap_err()[0].1.starts_with(reason), "{text}");
+    }
+}

@@ -36,7 +36,8 @@ pub(super) async fn handle_requests(
             }
             AdminRequest::RetryPin(reply) => retry_pin(slot, reply),
             AdminRequest::Unfence(reply) => {
-                let unfenced = replica.lift_fence().await.map(|by| by.map(|by| by.0));
+                let label = |node| dispatcher.node_label(node).to_string();
+                let unfenced = replica.lift_fence().await.map(|by| by.map(label));
                 let _ = reply.send(unfenced.map_err(AdminError::from));
             }
             AdminRequest::Drain(reply) => {

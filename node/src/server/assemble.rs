@@ -43,6 +43,7 @@ pub(super) struct AssembledNode {
     pub(super) gateway: Gateway<Services>,
     pub(super) router: Router,
     pub(super) peer_listener: ListenerTask,
+    pub(super) span_exporter: Option<outbound::SpanExporter>,
 }
 
 pub(super) async fn assemble(
@@ -171,8 +172,11 @@ pub(super) async fn assemble(
         Err(error) => warn!(%error, "this node cannot admit expected members automatically"),
     }
     let forwarder = PeerForwarder { peers, addresses: roster.clone() };
+    let (span_exporter, tracer) = node.config.traces.start(&local.name).unzip();
+    let monitor = gateway::RequestMonitor::new(node.config.log.slow_request, tracer);
     let services =
-        Services::new(&pipeline, keys.clone(), access.clone(), cluster.clone(), audit.clone());
+        Services::new(&pipeline, keys.clone(), access.clone(), cluster.clone(), audit.clone())
+            .with_monitor(monitor);
     let options = gateway::GatewayOptions {
         stale_max: node.config.api_stale_max,
         failures_max: node.config.access.failures_max,
@@ -198,6 +202,7 @@ pub(super) async fn assemble(
         gateway,
         router,
         peer_listener,
+        span_exporter,
     })
 }
 

@@ -4,14 +4,13 @@
 //! problem.
 
 use hsm::{NodeKeys, RejectedPinPolicy, Slot};
-use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::failure::ServerError;
-use super::listeners::ListenerTask;
+use super::listeners::{ListenerTask, ReservedPort};
 use super::membership::DRAIN_GRANTED;
 use super::waiting::StartupApi;
 use crate::admin::{self, AWAITING_PIN, AdminError, AdminRequest, AdminState, LifecycleState};
@@ -26,7 +25,7 @@ pub(super) struct StartupContext<'a> {
     pub(super) config: &'a Config,
     pub(super) dir: &'a DataDir,
     pub(super) local: Option<&'a LocalMembership>,
-    pub(super) api: Option<&'a TcpListener>,
+    pub(super) api: Option<&'a ReservedPort>,
     pub(super) connections_max: usize,
     pub(super) certificate: &'a ApiCertificate,
     pub(super) request_sender: &'a mpsc::Sender<AdminRequest>,
@@ -134,6 +133,7 @@ impl InterimListeners {
             requests: (*request_sender).clone(),
         };
         let startup_api = StartupApi {
+            name: config.name.clone(),
             kind: slot::kind(config),
             slot: None,
             stage: stage.subscribe(),

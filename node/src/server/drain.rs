@@ -24,7 +24,7 @@ const STORAGE_CLOSE_TIME: Duration = Duration::from_secs(2);
 const SERVE_TIMEOUT: Duration = DRAIN_TIMEOUT.saturating_sub(STORAGE_CLOSE_TIME);
 
 pub(super) async fn drain(slot: Slot, member: AssembledNode, mut running: RunningTasks) {
-    let AssembledNode { cluster, replica, peer_listener, .. } = member;
+    let AssembledNode { cluster, replica, peer_listener, span_exporter, .. } = member;
     info!("draining");
     let started_at = Instant::now();
     cluster.condition.drain();
@@ -46,6 +46,9 @@ pub(super) async fn drain(slot: Slot, member: AssembledNode, mut running: Runnin
     peer_listener.shutdown().await;
     replica.stop().await;
     slot.close().await;
+    if let Some(exporter) = span_exporter {
+        exporter.stop().await;
+    }
     info!("stopped");
 }
 

@@ -22,7 +22,7 @@ pub(super) async fn join(node: &NodeContext, join: &Join, deadline: Instant) -> 
                 node.set_phase("joining", Some(why));
             }
             JoinProgress::Pending { node: id, fingerprint } => {
-                info!(node = %id, %fingerprint, "waiting for an operator to check the fingerprint and approve this node");
+                info!(node = %id, name = node.config.name, %fingerprint, "waiting for an operator to check the fingerprint and approve this node");
                 node.set_phase("awaiting_approval", None);
             }
         },

@@ -27,25 +27,70 @@ impl ListenerTask {
     }
 }
 
-/// Binds an address. `section` is its configuration section, for error messages.
+/// A port that belongs to this process, but refuses connections unless a server is listening on it.
+///
+/// The kernel completes connections to a listening socket even if nothing accepts them, so clients
+/// of a starting node would wait. A refusal tells clients and load balancers of any protocol at once
+/// that nothing was sent, so they can repeat even a write on another node.
+pub(super) struct ReservedPort {
+    section: &'static str,
+    address: SocketAddr,
+    /// Bound, but never listening.
+    reservation: TcpSocket,
+}
+
+impl ReservedPort {
+    /// Reserves an address. `section` is its configuration section, for error messages.
+    pub(super) fn new(section: &'static str, address: SocketAddr) -> Result<Self, ServerError> {
+        let reservation = bind_socket(address).map_err(listen_error(section, address))?;
+        let port = Self { section, address: reservation.local_addr()?, reservation };
+        // Linux lets all sockets with `SO_REUSEADDR` share a port until one of them has listened.
+        drop(port.listen()?);
+        Ok(port)
+    }
+
+    /// Accepts connections until the returned listener is dropped.
+    pub(super) fn listen(&self) -> Result<TcpListener, ServerError> {
+        // Share the port only for this moment, so that no other process can bind it.
+        self.reservation.set_reuseaddr(true)?;
+        let listener = bind(self.section, self.address);
+        self.reservation.set_reuseaddr(false)?;
+        listener
+    }
+}
+
+/// Listens on an address. `section` is its configuration section, for error messages.
 pub(super) fn bind(section: &'static str, address: SocketAddr) -> Result<TcpListener, ServerError> {
-    let mut bound = listen(address);
+    bind_socket(address)
+        .and_then(|socket| socket.listen(BACKLOG))
+        .map_err(listen_error(section, address))
+}
+
+fn listen_error(
+    section: &'static str,
+    address: SocketAddr,
+) -> impl FnOnce(std::io::Error) -> ServerError {
+    move |source| ServerError::Listen { section, address, source }
+}
+
+fn bind_socket(address: SocketAddr) -> std::io::Result<TcpSocket> {
+    let bound = bind_exactly(address);
     // `[::]` means all addresses, so fall back to IPv4 on a host without IPv6.
     if let Err(error) = &bound
         && address.ip() == Ipv6Addr::UNSPECIFIED
         && error.kind() != std::io::ErrorKind::AddrInUse
     {
-        bound = listen((Ipv4Addr::UNSPECIFIED, address.port()).into());
+        return bind_exactly((Ipv4Addr::UNSPECIFIED, address.port()).into());
     }
-    bound.map_err(|source| ServerError::Listen { section, address, source })
+    bound
 }
 
-fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
+fn bind_exactly(address: SocketAddr) -> std::io::Result<TcpSocket> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
     // A restarted node must be able to bind while its old connections are in TIME_WAIT.
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
-    socket.listen(BACKLOG)
+    Ok(socket)
 }
 
 /// Duplicates a listener, so that the socket stays open while one server hands over to the next.
@@ -62,6 +107,26 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_reserved_port_refuses_clients_and_other_servers() {
+        let port = ReservedPort::new("api", (Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+        // The connections of one server must not keep the next one from listening.
+        let mut connections = Vec::new();
+        for _ in 0..3 {
+            let refused = TcpStream::connect(port.address).await.unwrap_err();
+            assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
+            assert!(matches!(bind("peers", port.address), Err(ServerError::Listen { .. })));
+            assert!(matches!(
+                ReservedPort::new("aws", port.address),
+                Err(ServerError::Listen { .. })
+            ));
+
+            let listener = port.listen().unwrap();
+            connections.push(TcpStream::connect(port.address).await.unwrap());
+            connections.push(listener.accept().await.unwrap().0);
+        }
+    }
 
     #[tokio::test]
     async fn a_burst_of_connections_waits_to_be_accepted() {

@@ -14,6 +14,7 @@ use super::admin_requests;
 use super::auto_bootstrap::bootstrap_or_join;
 use super::failure::ServerError;
 use super::joining::join;
+use super::listeners::ReservedPort;
 use super::node::{NodeContext, StartMode, hsm_mismatch_message};
 use super::waiting::StartupApi;
 use crate::admin::base64::{encode, operators, signatures};
@@ -32,13 +33,18 @@ pub(super) const DRAIN_GRANTED: DrainResponse = DrainResponse { may_go: true, wh
 /// Serves health checks until the node belongs to a cluster. Returns `None` on shutdown.
 pub(super) async fn wait_for_membership(
     node: &NodeContext,
-    (api, peers): (Option<&TcpListener>, &TcpListener),
+    (api, peers): (Option<&ReservedPort>, &TcpListener),
     requests: &mut mpsc::Receiver<AdminRequest>,
     stop: &CancellationToken,
 ) -> Result<Option<StartMode>, ServerError> {
     let (kind, stage) = (slot::kind(&node.config), node.stage.subscribe());
-    let startup_api =
-        StartupApi { kind, slot: Some(node.slot.clone()), stage, connections_max: node.budget.api };
+    let startup_api = StartupApi {
+        name: node.config.name.clone(),
+        kind,
+        slot: Some(node.slot.clone()),
+        stage,
+        connections_max: node.budget.api,
+    };
     let Some(api) = api else {
         drop(node.admin_probes.send_replace(startup_api.probes()));
         return Ok(wait_for_start_mode(node, peers, requests, stop).await);

@@ -83,8 +83,8 @@ impl NodeContext {
 /// Explains that the node is waiting because its HSM does not match the member data on disk.
 pub(super) fn hsm_mismatch_message(lost: &LocalMembership) -> String {
     format!(
-        "the data directory belongs to node {}, but the HSM slot is a different one: put its \
+        "the data directory belongs to {}, but the HSM slot is a different one: put its \
          slot back or, if that is lost, replace the node with `strongroom join --replace`",
-        lost.node
+        model_types::NodeLabel::named(lost.node.0, &lost.name)
     )
 }

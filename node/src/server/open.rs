@@ -14,6 +14,7 @@ use trust::fingerprint;
 use super::awaiting_pin::{StartupContext, open_slot};
 use super::descriptors::DescriptorBudget;
 use super::failure::ServerError;
+use super::listeners::ReservedPort;
 use super::node::{NodeContext, hsm_mismatch_message};
 use super::{bootstrap_files, certificate, listeners, metrics_listener};
 use crate::admin::{self, AWAITING_REPLACEMENT, AdminRequest, AdminState, LifecycleState};
@@ -27,19 +28,19 @@ pub(super) struct OpenedNode {
     /// The stored membership, if the node is already a member.
     pub(super) local: Option<LocalMembership>,
     /// `None` on an arbiter.
-    pub(super) api: Option<TcpListener>,
+    pub(super) api: Option<ReservedPort>,
     pub(super) peers: TcpListener,
-    pub(super) optional: OptionalListeners,
+    pub(super) optional: OptionalPorts,
     /// Incoming requests from the admin socket.
     pub(super) requests: mpsc::Receiver<AdminRequest>,
 }
 
-/// The sockets that are open only if the configuration asks for them.
-pub(super) struct OptionalListeners {
-    pub(super) aws: Option<TcpListener>,
-    pub(super) kmip: Option<TcpListener>,
-    pub(super) vault: Option<TcpListener>,
-    pub(super) plain_console: Option<TcpListener>,
+/// The ports that are open only if the configuration asks for them.
+pub(super) struct OptionalPorts {
+    pub(super) aws: Option<ReservedPort>,
+    pub(super) kmip: Option<ReservedPort>,
+    pub(super) vault: Option<ReservedPort>,
+    pub(super) plain_console: Option<ReservedPort>,
 }
 
 /// Opens the node's resources. Returns `None` if shutdown is requested first.
@@ -49,17 +50,17 @@ pub(super) async fn open(
 ) -> Result<Option<OpenedNode>, ServerError> {
     let budget = DescriptorBudget::claim()?;
 
-    let bind = |section, address: Option<_>| match address {
-        Some(address) => listeners::bind(section, address).map(Some),
+    let reserve = |section, address: Option<_>| match address {
+        Some(address) => ReservedPort::new(section, address).map(Some),
         None => Ok(None),
     };
-    let api = bind("api", config.api.as_ref().map(|api| api.listen))?;
+    let api = reserve("api", config.api.as_ref().map(|api| api.listen))?;
     let peers = listeners::bind("peers", config.peers.listen)?;
-    let optional = OptionalListeners {
-        aws: bind("aws", config.aws.as_ref().map(|it| it.listen))?,
-        kmip: bind("kmip", config.kmip.as_ref().map(|it| it.listener.listen))?,
-        vault: bind("vault", config.vault.as_ref().map(|it| it.listener.listen))?,
-        plain_console: bind("console", config.console.plain_listen)?,
+    let optional = OptionalPorts {
+        aws: reserve("aws", config.aws.as_ref().map(|it| it.listen))?,
+        kmip: reserve("kmip", config.kmip.as_ref().map(|it| it.listener.listen))?,
+        vault: reserve("vault", config.vault.as_ref().map(|it| it.listener.listen))?,
+        plain_console: reserve("console", config.console.plain_listen)?,
     };
     let admin_probes = metrics_listener::serve(config.admin_listen, budget.metrics)?;
     let dir = DataDir::lock(&config.data_dir)?;

@@ -16,10 +16,12 @@ use tokio_util::sync::CancellationToken;
 use vault_api::{VaultOptions, VaultProtocol};
 
 use super::failure::ServerError;
-use super::listeners::{ListenerTask, duplicate_listener};
+use super::listeners::{ListenerTask, ReservedPort};
 use super::node::NodeContext;
 use crate::config::ListenerConfig;
 use crate::tls::{ListenerCertificate, mutual_server_config};
+
+const LISTEN_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Each protocol gets a quarter of the connections, or a sixth if all three are on. So none can starve
 /// another, and the native API keeps at least half.
@@ -32,41 +34,40 @@ pub(super) fn connections_max(node: &NodeContext) -> usize {
 pub(super) fn serve(
     node: &NodeContext,
     gateway: &Gateway<Services>,
-    aws: Option<TcpListener>,
-    kmip: Option<TcpListener>,
-    vault: Option<TcpListener>,
+    aws: Option<ReservedPort>,
+    kmip: Option<ReservedPort>,
+    vault: Option<ReservedPort>,
 ) -> Result<Vec<ListenerTask>, ServerError> {
     let (mut tasks, callers) = (Vec::new(), Arc::new(gateway.clone()));
-    if let Some((listener, config)) = aws.zip(node.config.aws.as_ref()) {
+    if let Some((port, config)) = aws.zip(node.config.aws.as_ref()) {
         let options =
             ServeOptions { idle_timeout: node.config.api_idle_timeout, ..options(node, config) };
         let server =
             Arc::new(HttpServer::new(aws_kms::router(gateway.clone()), AwsProtocol, &options));
         // An AWS client may authenticate with a registered certificate.
         tasks.push(spawn(
-            listener,
+            port.listen()?,
             node.certificate.server_config(|| true)?,
             server,
             callers.clone(),
             options,
         ));
     }
-    if let Some((listener, config)) = kmip.zip(node.config.kmip.as_ref()) {
+    if let Some((port, config)) = kmip.zip(node.config.kmip.as_ref()) {
         let certificate: Arc<dyn ResolvesServerCert> = match &config.tls {
             Some(files) => Arc::new(ListenerCertificate::load(files.clone())?),
             None => Arc::new(node.certificate.clone()),
         };
         let tls = mutual_server_config(certificate)?;
         let server = Arc::new(KmipServer::new(gateway.clone()));
-        tasks.push(spawn(
-            listener,
-            move || tls.clone(),
-            server,
-            callers.clone(),
-            options(node, &config.listener),
-        ));
+        let callers = callers.clone();
+        let options = options(node, &config.listener);
+        // KMIP has no error on which clients try another server. They do so only if they cannot connect.
+        tasks.push(spawn_once_started(gateway.clone(), port, move |listener| {
+            spawn(listener, move || tls.clone(), server, callers, options)
+        }));
     }
-    if let Some((listener, config)) = vault.zip(node.config.vault.as_ref())
+    if let Some((port, config)) = vault.zip(node.config.vault.as_ref())
         && let Some(api) = &node.config.api
     {
         let port_offset = i32::from(config.listener.listen.port()) - i32::from(api.listen.port());
@@ -80,7 +81,7 @@ pub(super) fn serve(
         };
         let server = Arc::new(HttpServer::new(router, VaultProtocol, &options));
         tasks.push(spawn(
-            listener,
+            port.listen()?,
             node.certificate.server_config(|| false)?,
             server,
             callers,
@@ -93,18 +94,47 @@ pub(super) fn serve(
 /// Reports "not initialized" to Vault's clients until the node belongs to a cluster.
 pub(super) fn serve_before_init(
     node: &NodeContext,
-    vault: Option<&TcpListener>,
+    vault: Option<&ReservedPort>,
 ) -> Result<Option<ListenerTask>, ServerError> {
-    let Some((listener, config)) = vault.zip(node.config.vault.as_ref()) else { return Ok(None) };
+    let Some((port, config)) = vault.zip(node.config.vault.as_ref()) else { return Ok(None) };
     let options =
         ServeOptions { drain_timeout: Duration::from_secs(1), ..options(node, &config.listener) };
-    let server = Arc::new(HttpServer::new(vault_api::startup_router(), VaultProtocol, &options));
+    let router = vault_api::startup_router(config.mounts.clone());
+    let server = Arc::new(HttpServer::new(router, VaultProtocol, &options));
     let tls = node.certificate.server_config(|| false)?;
-    Ok(Some(spawn(duplicate_listener(listener)?, tls, server, Arc::new(NoCallers), options)))
+    Ok(Some(spawn(port.listen()?, tls, server, Arc::new(NoCallers), options)))
 }
 
 fn options(node: &NodeContext, config: &ListenerConfig) -> ServeOptions {
     ServeOptions { connections_max: connections_max(node), ..config.proxies.serve_options() }
+}
+
+/// Refuses connections until the node has caught up, and then starts a server with `start`.
+fn spawn_once_started(
+    gateway: Gateway<Services>,
+    port: ReservedPort,
+    start: impl FnOnce(TcpListener) -> ListenerTask + Send + 'static,
+) -> ListenerTask {
+    let stop = CancellationToken::new();
+    let stopped = stop.clone();
+    let task = async move {
+        if stopped.run_until_cancelled(gateway.dispatcher().wait_until_started()).await.is_none() {
+            return;
+        }
+        let server = loop {
+            match port.listen() {
+                Ok(listener) => break start(listener),
+                // The port is reserved, so the cause is temporary, such as too many open files.
+                Err(error) => tracing::error!(%error, "cannot open a listener yet"),
+            }
+            if tokio::time::timeout(LISTEN_RETRY_DELAY, stopped.cancelled()).await.is_ok() {
+                return;
+            }
+        };
+        stopped.cancelled().await;
+        server.shutdown().await;
+    };
+    ListenerTask { stop, task: tokio::spawn(task.boxed()) }
 }
 
 fn spawn(

@@ -9,7 +9,6 @@ use futures_util::future::BoxFuture;
 use gateway::http::HttpServer;
 use gateway::listener::ServeOptions;
 use model_types::LongWait;
-use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
@@ -17,9 +16,9 @@ use tracing::info;
 
 use super::assemble::AssembledNode;
 use super::failure::ServerError;
-use super::listeners::ListenerTask;
+use super::listeners::{ListenerTask, ReservedPort};
 use super::node::NodeContext;
-use super::open::OptionalListeners;
+use super::open::OptionalPorts;
 use super::{admin_requests, certificate, metrics_listener, protocols, seeds, stage};
 use crate::admin::AdminRequest;
 use crate::commands::Sysexits;
@@ -56,11 +55,13 @@ pub(super) struct RunningTasks {
 pub(super) fn serve(
     node: &NodeContext,
     member: &AssembledNode,
-    api: Option<TcpListener>,
-    OptionalListeners { aws, kmip, vault, plain_console }: OptionalListeners,
+    api: Option<ReservedPort>,
+    OptionalPorts { aws, kmip, vault, plain_console }: OptionalPorts,
 ) -> Result<RunningTasks, ServerError> {
     let AssembledNode { local_membership: local, roster, keys, cluster, gateway, router, .. } =
         member;
+    // Listen first, because the leader probes this port when a task below requests a certificate.
+    let api = api.map(|port| port.listen()).transpose()?;
     let (cluster_tasks_stop, stop_receiver) = watch::channel(false);
     let cluster_tasks = cluster.run(&options(node), &stop_receiver);
 
@@ -93,7 +94,7 @@ pub(super) fn serve(
     let Some(api) = api else {
         let probes = metrics_listener::member_probes(cluster.condition.clone());
         drop(node.admin_probes.send_replace(probes));
-        info!(node = %local.node, cluster = %local.cluster, "serving as an arbiter");
+        info!(node = %local.node, name = local.name, cluster = %local.cluster, "serving as an arbiter");
         let listeners = Vec::new();
         return Ok(RunningTasks {
             listeners,
@@ -121,7 +122,8 @@ pub(super) fn serve(
     };
     let protocol = web_console::WithSessionCookies(RestProtocol { gateway: Some(gateway.clone()) });
     let console = web_console::Console::new(router.clone(), gateway.clone());
-    if let Some(listener) = plain_console {
+    if let Some(port) = plain_console {
+        let listener = port.listen()?;
         tasks.spawn(until_stopped(console.clone().serve_on_loopback(listener).boxed()));
     }
     let router = if node.config.console.is_enabled {
@@ -133,7 +135,7 @@ pub(super) fn serve(
     let server_task =
         gateway::listener::serve(api, tls, server, Arc::new(gateway.clone()), stopped, options);
     listeners.push(ListenerTask { stop, task: tokio::spawn(server_task.boxed()) });
-    info!(node = %local.node, cluster = %local.cluster, "serving");
+    info!(node = %local.node, name = local.name, cluster = %local.cluster, "serving");
     Ok(RunningTasks { listeners, tasks, tasks_stop, cluster_tasks, cluster_tasks_stop })
 }
 

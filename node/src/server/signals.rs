@@ -33,8 +33,8 @@ pub(super) fn shut_down_on_signals(stop: &CancellationToken) -> io::Result<()> {
     }
     for number in IGNORED.into_iter().chain(REAL_TIME) {
         // Tokio's handler stays installed after the stream is dropped, so the signal no longer
-        // kills the process.
-        drop(signal(SignalKind::from_raw(number))?);
+        // kills the process. This fails for a signal that Valgrind or an emulator reserves.
+        drop(signal(SignalKind::from_raw(number)));
     }
     Ok(())
 }

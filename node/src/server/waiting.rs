@@ -13,19 +13,19 @@ use futures_util::FutureExt;
 use gateway::http::HttpServer;
 use gateway::listener::{NoCallers, ServeOptions};
 use hsm::Slot;
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use wire::{Code, Health, HsmKind, HsmSlot, HsmState, Phase, Problem};
 
 use super::failure::ServerError;
-use super::listeners::{ListenerTask, duplicate_listener};
+use super::listeners::{ListenerTask, ReservedPort};
 use crate::admin::{AWAITING_PIN, LifecycleState};
 use crate::config::ProxyConfig;
 use crate::tls::ApiCertificate;
 
 #[derive(Clone)]
 pub(super) struct StartupApi {
+    pub(super) name: String,
     pub(super) kind: HsmKind,
     /// The HSM slot, or `None` until it is open.
     pub(super) slot: Option<Slot>,
@@ -34,15 +34,15 @@ pub(super) struct StartupApi {
 }
 
 impl StartupApi {
-    /// Starts the minimal startup API on a duplicate of the listening socket, so that the port
-    /// stays open when the full API takes over.
+    /// Starts the minimal startup API.
     pub(super) fn serve(
         self,
-        api: &TcpListener,
+        api: &ReservedPort,
         certificate: &ApiCertificate,
         proxies: &ProxyConfig,
     ) -> Result<ListenerTask, ServerError> {
-        let (tls, listener) = (certificate.server_config(|| false)?, duplicate_listener(api)?);
+        let tls = certificate.server_config(|| false)?;
+        let listener = api.listen()?;
         let stop = CancellationToken::new();
         let stopped = stop.clone().cancelled_owned();
         let options = ServeOptions {
@@ -86,7 +86,7 @@ async fn settled(State(startup_api): State<StartupApi>) -> StatusCode {
     }
 }
 
-async fn health(State(StartupApi { kind, slot, stage, .. }): State<StartupApi>) -> Response {
+async fn health(State(StartupApi { name, kind, slot, stage, .. }): State<StartupApi>) -> Response {
     let LifecycleState { phase, node_id, .. } = stage.borrow().clone();
     let phase = match phase {
         "joining" => Phase::Joining,
@@ -100,9 +100,11 @@ async fn health(State(StartupApi { kind, slot, stage, .. }): State<StartupApi>) 
     let state = if healthy { HsmState::Healthy } else { HsmState::Unhealthy };
     let health = Health {
         node_id,
+        name: Some(name),
         phase,
         role: None,
         leader: None,
+        leader_name: None,
         hsm: HsmSlot { kind, state },
         storage: None,
         version: env!("CARGO_PKG_VERSION").into(),

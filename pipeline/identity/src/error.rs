@@ -78,6 +78,8 @@ pub enum CredentialError {
         "it violates a CA's name constraints, or these constrain directory names, which is not supported"
     )]
     NameConstraint,
+    #[error("a restore has suspended it: see `strongroom credential suspended`")]
+    Suspended,
     #[error("it, or a CA of its chain, was revoked with `credential refuse`")]
     Revoked,
     #[error("it was issued before its principal was revoked with `principal revoke`")]

@@ -115,6 +115,7 @@ impl AuditCommitter {
     ) -> CommitResult {
         self.check_disk_space()?;
         let returns_result = record.entry.intent == IntendedOutcome::Release;
+        let _stage = telemetry::stages::enter_local_commit();
         let result = async {
             let result = self.enqueue(term, record, returns_result).await?;
             let mut undelivered =

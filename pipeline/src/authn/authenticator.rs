@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use identity::{CredentialError, Identity, Jwt};
 use model::{
-    CredentialRules, Issuer, IssuerBody, Principal, Session, SessionOrigin, StateReadError, Token,
-    TokenDetails, view,
+    CredentialId, CredentialRules, Issuer, IssuerBody, Principal, Session, SessionOrigin,
+    StateReadError, Token, TokenDetails, view,
 };
 use model_types::issuer::{IssuerKind, SubjectType};
 use model_types::{AuthMethod, MachineId, Name, Network, Time};
@@ -101,6 +101,7 @@ impl Authenticator<'_> {
             Some(cached) => cached,
             None => match view::token_details(self.view, token.id)? {
                 Some(details) => {
+                    self.check_not_suspended(&CredentialId::Token(token.id))?;
                     let subject = token_subject(token, &details);
                     self.cache.tokens.put(token.id, (Arc::new(details), subject))
                 }
@@ -163,6 +164,7 @@ impl Authenticator<'_> {
         // Read the machine's login secret without tracking it for validation at commit. The login
         // command itself checks the secret again when the state machine applies it.
         let secret = require_present(view::secret_by_digest(&self.view.untracked(), digest)?)?;
+        self.check_not_suspended(&CredentialId::Secret(secret.id))?;
         self.check_expiry(Some(secret.expires_at))?;
         self.check_source(&secret.source)?;
         self.check_machine(secret.machine)?;
@@ -173,6 +175,7 @@ impl Authenticator<'_> {
 
     fn certificate_caller(&self, fingerprint: &[u8; 32]) -> Result<Caller, AuthenticationFailure> {
         let it = require_present(view::client_certificate(self.view, fingerprint)?)?;
+        self.check_not_suspended(&CredentialId::Certificate(it.id))?;
         let caller = self.holder_caller(
             it.principal,
             AuthMethod::Certificate,
@@ -274,6 +277,13 @@ impl Authenticator<'_> {
         Ok(origin.issued_at.min(token.created_at))
     }
 
+    fn check_not_suspended(&self, id: &CredentialId) -> Result<(), AuthenticationFailure> {
+        if self.cache.is_suspended(&self.view.untracked(), id)? {
+            return Err(AuthenticationFailure::Rejected(CredentialError::Suspended));
+        }
+        Ok(())
+    }
+
     fn check_machine(&self, id: MachineId) -> Result<(), AuthenticationFailure> {
         self.check_source(&require_present(view::machine(self.view, id)?)?.source)
     }
@@ -291,6 +301,7 @@ impl Authenticator<'_> {
 
     fn issuer(&self, name: &Name) -> Result<(Issuer, Arc<IssuerBody>), AuthenticationFailure> {
         let issuer = require_present(view::issuer(self.view, name)?)?;
+        self.check_not_suspended(&CredentialId::Issuer(name.clone()))?;
         let body = self.cache.issuer(&self.view.untracked(), &issuer)?;
         Ok((issuer, body))
     }
@@ -345,7 +356,13 @@ impl Authenticator<'_> {
             match check(&body) {
                 None => {}
                 Some(Ok(checked)) => {
-                    return Ok(verified_credential(&issuer, &body, checked, digests()));
+                    if !self
+                        .cache
+                        .is_suspended(&records, &CredentialId::Issuer(issuer.name.clone()))?
+                    {
+                        return Ok(verified_credential(&issuer, &body, checked, digests()));
+                    }
+                    failure = AuthenticationFailure::Rejected(CredentialError::Suspended);
                 }
                 Some(Err(error)) => {
                     log_rejection(Some(&issuer.name), error);

@@ -287,7 +287,9 @@ impl<'a> AuthorizationContext<'a> {
             }
             Principal::Machine(id) => view::machine(self, *id)?.map(|_| AuthMethod::Machine),
             Principal::User(issuer, _) | Principal::Service(issuer, _) => {
-                view::issuer(self, issuer)?.map(|issuer| auth_method(issuer.kind))
+                let Some(issuer) = view::issuer(self, issuer)? else { return Ok(None) };
+                let is_suspended = self.is_suspended(&model::CredentialId::Issuer(issuer.name))?;
+                (!is_suspended).then(|| auth_method(issuer.kind))
             }
             Principal::Cluster | Principal::Unrecognized(_) => None,
         };
@@ -298,6 +300,10 @@ impl<'a> AuthorizationContext<'a> {
         let has_registered_certificate =
             default_method == AuthMethod::Machine && method == Some(AuthMethod::Certificate);
         optional_caller(caller.map(|caller| Caller { has_registered_certificate, ..caller }))
+    }
+
+    fn is_suspended(&self, id: &model::CredentialId) -> Result<bool, Error> {
+        Ok(self.cache.is_suspended(&self.view.untracked(), id)?)
     }
 
     fn require_on(

@@ -108,7 +108,8 @@ permits! {
     ChangeKeys: KeyChange;
     ChangeAccess: AccessChange | NamespaceChange | PolicyChange | IssuerChange | ApprovalChange;
     ChangeCluster: KekChange | MemberChange | JoinChange | KitChange | AuthorityChange
-        | ExposureChange | ClusterChange | AuditChange | SinkChange | WitnessChange;
+        | ExposureChange | ClusterChange | AuditChange | SinkChange | WitnessChange
+        | BackupChange;
 }
 
 #[cfg(test)]

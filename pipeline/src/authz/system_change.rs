@@ -62,6 +62,8 @@ system_changes! {
     // it instead.
     RecoverAccess,
     CreateAdministrator,
+    // The record of a backup, which a node writes after the request has been authorized.
+    RecordBackup,
     // Maintenance of the audit log.
     AddAuditKey, SealHead, Cosign, KeepCosignature, MoveSinks, PruneAudit, Tally,
 }

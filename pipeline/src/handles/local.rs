@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use model::{KekEpoch, Records, view};
-use model_types::{Lineage, NodeId, ServeOn, Time};
+use model_types::{Lineage, NodeId, NodeLabel, ServeOn, Time};
 use opaque_arc::OpaqueArc;
 use raft_store::{Replica, Subscriber, View};
 use tokio::sync::watch;
@@ -92,6 +92,16 @@ impl LocalState {
 
     pub fn node_id(&self) -> NodeId {
         self.0.node.id
+    }
+
+    /// Returns how messages refer to `node`. Inside [`Self::read`], use [`view::node_label`].
+    pub fn node_label(&self, node: NodeId) -> NodeLabel {
+        self.read(|view| view::node_label(view, node))
+    }
+
+    /// Whether this node has not yet caught up with a leader since its process started.
+    pub fn is_starting(&self) -> bool {
+        !self.0.replica.is_recovered()
     }
 
     pub fn lineage(&self) -> Lineage {

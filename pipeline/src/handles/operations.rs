@@ -7,6 +7,7 @@ use merkle_log::Tag;
 use model::{CommitVerdict, IntendedOutcome, ReadSet};
 use model_types::{Scope, Time};
 use raft_store::View;
+use telemetry::stages::{self, Stage};
 
 use super::recorder::new_record;
 use crate::audit::batch::AuditRecord;
@@ -134,6 +135,7 @@ impl CryptoOperations {
                 if !has_succeeded || record.entry.aad == Some(Tag::Untagged) {
                     return Err(NOT_LEADER);
                 }
+                let _stage = stages::enter(Stage::Commit);
                 accept_remote_verdict(leader.commit(record).await)?
             }
         };
@@ -207,6 +209,7 @@ impl CryptoOperations {
         aad: &[&[u8]],
         read: Reader<'_>,
     ) -> Result<TentativeDecision, Error> {
+        let _stage = stages::enter(Stage::Authorization);
         let requests = &self.recorder.requests;
         let tracking =
             TrackingView::new(view, TrackingMode::Operation, requests.decision_time(view)?);

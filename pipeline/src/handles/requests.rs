@@ -10,6 +10,7 @@ use model::{Principal, view};
 use model_types::Time;
 use opaque_arc::OpaqueArc;
 use raft_store::View;
+use telemetry::stages::{self, Stage};
 use tokio::time::Instant;
 
 use super::local::BARRIER_TIMEOUT;
@@ -249,6 +250,7 @@ impl CallerRequests {
             &mut RequestProgress,
         ) -> Result<(), Error>,
     ) -> Result<Authorization, Error> {
+        let _stage = stages::enter(Stage::Authorization);
         let mode = if rules.changes { TrackingMode::Change } else { TrackingMode::Off };
         let tracking = TrackingView::new(view, mode, self.decision_time(view)?);
         request.with_progress(|request, progress| {

@@ -181,7 +181,8 @@ impl SystemChanges {
             return Ok(Err(reject));
         }
         let (operation, by) = (self.local.environment().new_operation_id()?, Principal::Cluster);
-        let (change_name, subject) = (change.name(), change.subject());
+        let change_name = change.name();
+        let subject = change.subject(&|node| self.local.node_label(node));
         let is_routine = change.is_routine();
         let attribution = attribution.cloned().map(Box::new);
         let command =

@@ -117,7 +117,13 @@ async fn serve_authenticated(
             it.map_or_else(|| Credential::registered(&client.certificates), Credential::Signed)
         })
         .map_err(RequestError::Unauthenticated);
-    let incoming = IncomingRequest { action: operation.action, ids, client, credential };
+    let incoming = IncomingRequest {
+        protocol: Protocol::Aws,
+        action: operation.action,
+        ids,
+        client,
+        credential,
+    };
     let mut completed = gateway
         .serve(incoming, |screened| handle(gateway, screened, (head, body), operation))
         .await;

@@ -53,7 +53,13 @@ pub(crate) async fn assume_role(
     (client, ids): (&ClientInfo, &RequestIds),
 ) -> CompletedRequest<Reply, AwsError> {
     let credential = Ok(Credential::new(None, &[]));
-    let incoming = IncomingRequest { action: Action::Login, ids, client, credential };
+    let incoming = IncomingRequest {
+        protocol: gateway::Protocol::Aws,
+        action: Action::Login,
+        ids,
+        client,
+        credential,
+    };
     let handle = async |screened: ScreenedRequest| {
         let (request, body) = screened.admit(gateway, HttpBody::new(head, body), BODY_MAX).await?;
         let Input { account, session_name, login } = parse(&body).map_err(RequestError::Other)?;
@@ -79,7 +85,13 @@ async fn create_access_key(
 ) -> Result<CreatedAccessKey, AwsError> {
     let ids = &gateway.request_ids(Some(login_ids.request_id().as_bytes()));
     let action = Action::CreateSessionAccessKey;
-    let incoming = IncomingRequest { action, ids, client, credential: Ok(session) };
+    let incoming = IncomingRequest {
+        protocol: gateway::Protocol::Aws,
+        action,
+        ids,
+        client,
+        credential: Ok(session),
+    };
     let handle = async |screened: ScreenedRequest| {
         let (request, _) =
             screened.admit(gateway, HttpBody::new(head, Body::empty()), usize::MAX).await?;

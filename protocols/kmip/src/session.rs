@@ -221,7 +221,13 @@ impl<'a> Session<'a> {
     ) -> Result<T, Failure> {
         let (gateway, credential) = (self.gateway, Ok(self.credential.clone()));
         let ids = gateway.request_ids(self.correlation.map(str::as_bytes));
-        let incoming = IncomingRequest { action, ids: &ids, client: self.client, credential };
+        let incoming = IncomingRequest {
+            protocol: gateway::Protocol::Kmip,
+            action,
+            ids: &ids,
+            client: self.client,
+            credential,
+        };
         let completed = gateway.serve(incoming, |screened| async move {
             let (request, _) = screened.admit(gateway, NoBody, 0).await?;
             let namespace = gateway.dispatcher().certificate_namespace(&request).await?;

@@ -76,6 +76,7 @@ impl Call<'_> {
     ) -> Result<ErasedResponse, VaultError> {
         let ids = self.gateway.request_ids(Some(self.request.id.as_bytes()));
         let incoming = IncomingRequest {
+            protocol: gateway::Protocol::Vault,
             action: body.action(),
             ids: &ids,
             client: self.client,

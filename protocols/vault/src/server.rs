@@ -86,8 +86,17 @@ pub fn router(gateway: Gateway<Services>, options: VaultOptions) -> Router {
 }
 
 /// The router of a node that belongs to no cluster yet.
-pub fn startup_router() -> Router {
-    Router::new().fallback(async |request: Request| sys::before_init(&request.into_parts().0))
+pub fn startup_router(mounts: Mounts) -> Router {
+    Router::new().fallback(move |request: Request| async move {
+        let head = request.into_parts().0;
+        let mut response = sys::before_init(&head);
+        let location = mounts.locate("", head.uri.path().trim_start_matches("/v1/"));
+        if location.is_ok_and(|location| location.engine == Engine::Kv) {
+            // As in `serve`, MariaDB must get no response instead of an error.
+            response.extensions_mut().insert(NoResponse);
+        }
+        response
+    })
 }
 
 async fn serve(State(server): State<Arc<Server>>, request: Request) -> Response {
@@ -152,7 +161,13 @@ impl Server {
         let route = routed.as_ref().ok().and_then(|(_, matched)| Some(matched.as_ref()?.route));
         let action = route.map_or(Action::Authenticate, |it| it.action);
         let credential = Credential::new(token(&head.headers).filter(|_| !action.is_public()), &[]);
-        let incoming = IncomingRequest { action, ids, client, credential: Ok(credential) };
+        let incoming = IncomingRequest {
+            protocol: Protocol::Vault,
+            action,
+            ids,
+            client,
+            credential: Ok(credential),
+        };
         let handle = async |screened| {
             let (location, matched) =
                 routed.map_err(|error| error.classify(AuditTarget::default))?;

@@ -177,7 +177,8 @@ impl RaftClient {
     }
 
     fn lost_entries(&self) -> RPCError<TypeConfig> {
-        let description = format!("node {} lacks entries that it had acknowledged", self.target);
+        let target = self.network.addresses.label(NodeId(self.target));
+        let description = format!("{target} lacks entries that it had acknowledged");
         RPCError::Unreachable(Unreachable::new(&AnyError::error(description)))
     }
 
@@ -254,6 +255,7 @@ impl RaftNetworkV2<TypeConfig> for RaftClient {
                 FENCED_MEMBERS.inc();
                 tracing::error!(
                     %node,
+                    name = self.network.addresses.label(node).name,
                     index = log_id.index(),
                     "a member lacks an entry that it had acknowledged: ignoring its responses"
                 );

@@ -35,7 +35,7 @@ impl Readiness {
     }
 
     pub(crate) fn is_reached(&self, progress: LogProgress) -> bool {
-        if self.reached.load(Ordering::Relaxed) {
+        if self.was_reached() {
             return true;
         }
         // A follower must catch up to the commit index that a leader sent it. A leader needs no
@@ -47,6 +47,11 @@ impl Readiness {
         };
         let reached = progress.applied >= self.opened_at.min(progress.last).max(committed);
         self.reached.fetch_or(reached, Ordering::Relaxed) || reached
+    }
+
+    /// Whether [`Self::is_reached`] has returned true. This is cheap enough for every request.
+    pub(crate) fn was_reached(&self) -> bool {
+        self.reached.load(Ordering::Relaxed)
     }
 }
 

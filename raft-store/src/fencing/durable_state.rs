@@ -3,6 +3,9 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use model_types::NodeId;
+
+use crate::config::AddressBook;
 use crate::fencing::promises::{PeerPromises, is_same_leader};
 use crate::state::StateStore;
 use crate::storage::raft_format::decode;
@@ -27,20 +30,22 @@ impl DurableState {
 
     /// Describes a vote or acknowledged entry that a peer has seen from this node but that is
     /// missing on disk. Returns `None` if nothing is missing.
-    pub(crate) fn find_lost_data(&self, promised: &PeerPromises) -> Option<String> {
+    pub(crate) fn find_lost_data(
+        &self,
+        promised: &PeerPromises,
+        members: &dyn AddressBook,
+    ) -> Option<String> {
         let vote = self.vote();
         if let Some(cast_vote) = promised.vote
             && !vote.is_some_and(|vote| may_follow(&vote, &cast_vote))
         {
-            let stored = vote.map_or_else(
-                || "none".into(),
-                |vote| format!("node {} in term {}", vote.leader_id.voted_for, vote.leader_id.term),
-            );
-            let cast_vote = cast_vote.leader_id();
-            return Some(format!(
-                "it voted for node {} in term {}, and the last vote here is for {stored}",
-                cast_vote.voted_for, cast_vote.term
-            ));
+            let describe = |vote: Vote| {
+                let candidate = members.label(NodeId(vote.leader_id.voted_for));
+                format!("{candidate} in term {}", vote.leader_id.term)
+            };
+            let stored = vote.map_or_else(|| "none".into(), describe);
+            let cast = describe(cast_vote);
+            return Some(format!("it voted for {cast}, and the last vote here is for {stored}"));
         }
         // Require the entries that this node acknowledged to be on disk only if it still follows
         // the leader that sent them. A later leader may legitimately have truncated them.

@@ -10,12 +10,12 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{fmt, io};
 
-use model_types::NodeId;
+use model_types::{NodeId, NodeLabel};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use wal::Files;
 
-use crate::config::Config;
+use crate::config::{AddressBook, Config};
 use crate::error::OpenError;
 use crate::fencing::durable_state::DurableState;
 use crate::fencing::invalid_messages::InvalidMessageMonitor;
@@ -29,6 +29,8 @@ use crate::types::Vote;
 pub struct FenceReason {
     /// The peer that reported that this node has lost a vote or a log entry.
     pub by: NodeId,
+    #[serde(default)]
+    by_name: Option<String>,
     what: String,
     /// The last term in which this node voted, according to the reporting peer.
     pub(crate) term: u64,
@@ -36,10 +38,11 @@ pub struct FenceReason {
 
 impl fmt::Display for FenceReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { by, what: description, .. } = self;
+        let by = NodeLabel { id: self.by, name: self.by_name.clone() };
+        let description = &self.what;
         write!(
             f,
-            "node {by} reports that this node has lost a vote or an acknowledged log entry \
+            "{by} reports that this node has lost a vote or an acknowledged log entry \
              ({description}). Either node may be wrong, so do not delete any data. This node is fenced: \
              it neither votes nor acknowledges log entries until all other voters respond and \
              have a leader without it. If that is not possible, see `strongroom end-doubt --help`"
@@ -67,6 +70,7 @@ pub(crate) struct FenceState {
     overruled: Mutex<BTreeSet<NodeId>>,
     durable: DurableState,
     invalid_messages: Arc<InvalidMessageMonitor>,
+    members: Arc<dyn AddressBook>,
     files: Arc<dyn Files>,
     path: PathBuf,
 }
@@ -76,6 +80,7 @@ impl FenceState {
         config: &Config,
         durable: DurableState,
         invalid_messages: Arc<InvalidMessageMonitor>,
+        members: Arc<dyn AddressBook>,
     ) -> Result<Self, OpenError> {
         let (files, path) = (Arc::clone(&config.files), config.dir.join("doubt.json"));
         let stored = match read(&*files, &path) {
@@ -83,7 +88,15 @@ impl FenceState {
             text => text.and_then(|text| Ok(Some(serde_json::from_slice(&text)?))),
         };
         let reason = watch::Sender::new(stored.map_err(OpenError::io(&path))?);
-        Ok(Self { reason, overruled: Mutex::default(), durable, invalid_messages, files, path })
+        Ok(Self {
+            reason,
+            overruled: Mutex::default(),
+            durable,
+            invalid_messages,
+            members,
+            files,
+            path,
+        })
     }
 
     pub(crate) fn watch(&self) -> watch::Receiver<Option<FenceReason>> {
@@ -115,17 +128,21 @@ impl FenceState {
             promised.vote = None;
         }
         let overruled = self.overruled();
-        let lost_data = self.durable.find_lost_data(&promised).filter(|_| !overruled.contains(&by));
+        let lost_data = self.durable.find_lost_data(&promised, &*self.members);
+        let lost_data = lost_data.filter(|_| !overruled.contains(&by));
         let Some(description) = lost_data else { return Ok(PromiseCheck::Passed) };
         let term = term_of(promised.vote);
         match self.current() {
             Some(first) if first.by != by => {
-                let reporter = format!("nodes {} and {}", first.by.min(by), first.by.max(by));
+                let reporters = [first.by.min(by), first.by.max(by)];
+                let reporter =
+                    reporters.map(|node| self.members.label(node).to_string()).join(" and ");
                 return Err(OpenError::RolledBack { reporter, detail: description });
             }
             Some(first) if first.term >= term => {}
             Some(_) | None => {
-                let fence_reason = FenceReason { by, what: description, term };
+                let by_name = self.members.label(by).name;
+                let fence_reason = FenceReason { by, by_name, what: description, term };
                 tracing::error!("{fence_reason}");
                 let text = serde_json::to_vec(&fence_reason).expect("numbers and text encode");
                 self.reason.send_replace(Some(fence_reason));
@@ -139,7 +156,8 @@ impl FenceState {
     /// Ignores this peer's claims that the local node has lost votes or log entries, until the
     /// process exits.
     pub(crate) fn overrule(&self, node: NodeId) {
-        tracing::warn!(%node, "an operator is lifting the fence, overruling this member's report of lost data");
+        let name = self.members.label(node).name;
+        tracing::warn!(%node, name, "an operator is lifting the fence, overruling this member's report of lost data");
         self.overruled().insert(node);
     }
 
@@ -153,7 +171,7 @@ impl FenceState {
             // reappears after a power loss, the node only repeats its resync with the leader.
             remove_if_exists(&*self.files, &self.path)?;
             self.reason.send_replace(None);
-            tracing::warn!(by = %fence_reason.by, "this node is no longer fenced: it votes and acknowledges log entries again");
+            tracing::warn!(by = %fence_reason.by, name = fence_reason.by_name, "this node is no longer fenced: it votes and acknowledges log entries again");
         }
         Ok(())
     }

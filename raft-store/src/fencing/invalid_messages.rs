@@ -8,6 +8,7 @@ use model_types::NodeId;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
+use crate::config::AddressBook;
 use crate::consensus::leader_contact::LeaderContact;
 use crate::consensus::raft::{Raft, skip_to_term, term};
 use crate::fencing::validation::{InvalidMessage, TERM_JUMP_MAX};
@@ -16,13 +17,18 @@ use crate::metrics::INVALID_MESSAGES;
 /// The minimum time between two log lines about invalid messages.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct InvalidMessageMonitor {
     logged: Mutex<Option<Instant>>,
     term_rejected: Notify,
+    members: Arc<dyn AddressBook>,
 }
 
 impl InvalidMessageMonitor {
+    pub(crate) fn new(members: Arc<dyn AddressBook>) -> Self {
+        Self { logged: Mutex::default(), term_rejected: Notify::new(), members }
+    }
+
     pub(crate) fn record(&self, node: NodeId, why: InvalidMessage) {
         INVALID_MESSAGES.inc();
         if matches!(why, InvalidMessage::Term { .. }) {
@@ -31,7 +37,8 @@ impl InvalidMessageMonitor {
         let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
         if logged.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
             *logged = Some(Instant::now());
-            tracing::error!(%node, %why, "rejected an invalid Raft message from a member");
+            let name = self.members.label(node).name;
+            tracing::error!(%node, name, %why, "rejected an invalid Raft message from a member");
         }
     }
 

@@ -10,7 +10,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model_types::NodeId;
+use model_types::{NodeId, NodeLabel};
 use openraft::async_runtime::watch::WatchReceiver;
 use thiserror::Error;
 use tokio::runtime::Handle;
@@ -46,8 +46,8 @@ pub(crate) struct ResyncTask {
 /// Why a node that may have lost data failed to resync with its peers, and so still may not vote.
 #[derive(Debug, Error)]
 enum ResyncError {
-    #[error("node {0} does not respond")]
-    NoResponse(NodeId),
+    #[error("{0} does not respond")]
+    NoResponse(NodeLabel),
     #[error("no other node is a leader with a quorum")]
     NoLeader,
     #[error("the log is behind the leader's")]
@@ -92,7 +92,7 @@ impl ResyncTask {
         let is_silent =
             |voter: &NodeId| *voter != self.client.own_id && !responders.contains(voter);
         if let Some(silent) = voters.into_iter().find(is_silent) {
-            return Err(ResyncError::NoResponse(silent));
+            return Err(ResyncError::NoResponse(self.client.addresses.label(silent)));
         }
         let confirmation = confirmation.ok_or(ResyncError::NoLeader)?;
         self.catch_up(&confirmation).await?;

@@ -8,7 +8,7 @@
 use std::io::{self, Write};
 use std::time::Duration;
 
-use model_types::NodeId;
+use model_types::NodeLabel;
 use thiserror::Error;
 use tokio::runtime::Handle;
 use tokio::task::{JoinSet, block_in_place};
@@ -40,8 +40,8 @@ pub(crate) enum FetchError {
     NoMember,
     #[error("no other member offered a recent enough snapshot")]
     NoRecentSnapshot,
-    #[error("the snapshot of node {node} could not be fetched: {source}")]
-    Download { node: NodeId, source: DownloadError },
+    #[error("the snapshot of {node} could not be fetched: {source}")]
+    Download { node: NodeLabel, source: DownloadError },
     #[error("the fetched snapshot could not be stored: {0}")]
     StoreFailed(io::Error),
 }
@@ -98,12 +98,13 @@ impl SnapshotFetcher {
                     build_time = build_time.max(processing_time_max(offer.bytes));
                     continue;
                 }
-                let (node, index) = (peer.node, index_of(offer.meta.last_log_id.as_ref()));
-                tracing::info!(%node, index, bytes = offer.bytes, "fetching a snapshot");
+                let node = self.client.addresses.label(peer.node);
+                let index = index_of(offer.meta.last_log_id.as_ref());
+                tracing::info!(node = %node.id, name = node.name, index, bytes = offer.bytes, "fetching a snapshot");
                 match self.download(&peer, &offer, snapshots).await {
                     Ok(snapshot_file) => return Ok(snapshot_file),
                     Err(source) => {
-                        tracing::warn!(%node, error = %source, "failed to fetch a snapshot");
+                        tracing::warn!(node = %node.id, name = node.name, error = %source, "failed to fetch a snapshot");
                         last_error = FetchError::Download { node, source };
                     }
                 }

@@ -76,6 +76,7 @@ impl Replica {
             if self.leader_term().is_ok() && !has_space() {
                 return Err(ProposeError::StorageFull);
             }
+            let _stage = telemetry::stages::enter_local_commit();
             let _proposing = self.0.proposal_lock.read().await;
             loop {
                 // A newly elected leader rejects proposals until a quorum has responded to it, and

@@ -2,6 +2,7 @@
 
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
+use telemetry::stages::{self, Stage};
 use tokio::time::{Instant, timeout_at};
 use transport::BoxFuture;
 
@@ -15,6 +16,7 @@ impl Replica {
     /// committed entries are applied. Reads made afterwards are linearizable.
     pub fn barrier(&self, deadline: Instant) -> BoxFuture<'_, Result<u64, BarrierError>> {
         Box::pin(async move {
+            let _stage = stages::enter(Stage::Commit);
             let time_limit = deadline.saturating_duration_since(Instant::now());
             let ready =
                 timeout_at(deadline, self.0.raft.ensure_linearizable(read_index(time_limit))).await;
@@ -33,6 +35,7 @@ impl Replica {
 
     /// Waits until this node has applied the log up to `index`. Works on followers too.
     pub async fn wait_applied(&self, index: u64, deadline: Instant) -> Result<(), BarrierError> {
+        let _stage = stages::enter(Stage::Commit);
         let mut metrics = self.0.raft.metrics();
         while self.0.store.meta().index() < index {
             let changed = timeout_at(deadline, metrics.changed()).await;

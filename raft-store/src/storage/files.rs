@@ -99,6 +99,10 @@ impl FileReader {
         Ok(BufReader::with_capacity(BUFFER_BYTES, Self::new(files.open(path)?)?))
     }
 
+    pub(crate) fn file(&self) -> Arc<dyn DataFile> {
+        Arc::clone(&self.file)
+    }
+
     /// Moves the read position to `offset`.
     pub(crate) fn skip_to(&mut self, offset: u64) {
         self.position = offset.min(self.end);

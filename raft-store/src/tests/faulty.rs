@@ -127,7 +127,7 @@ async fn fenced_node_does_not_vote_and_stops_on_a_second_report() {
     assert!(rejected.to_string().contains("is fenced"), "{rejected}");
     send_message(&cluster, 1, 2, &voted_in(1000)).await.expect("the node responds");
     let reason = with_timeout(10, replicas[1].fatal()).await;
-    assert!(reason.contains("according to nodes 1 and 3"), "{reason}");
+    assert!(reason.contains("according to node 1 and node 3"), "{reason}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

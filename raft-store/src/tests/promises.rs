@@ -99,8 +99,8 @@ async fn startup_fails_if_two_peers_report_a_loss() {
     let newer = cluster.dir(3).with_extension("newer");
     copy(&cluster.dir(3), &newer);
     replace(&cluster.dir(3), &cluster.dir(3).with_extension("older"));
-    assert_rolled_back(cluster.open(3).await.err(), "nodes 1 and 2");
-    assert_rolled_back(cluster.open(3).await.err(), "nodes 1 and 2");
+    assert_rolled_back(cluster.open(3).await.err(), "node 1 and node 2");
+    assert_rolled_back(cluster.open(3).await.err(), "node 1 and node 2");
 
     // The node starts normally once its up-to-date directory is restored.
     replace(&cluster.dir(3), &newer);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use model_types::NodeId;
+use model_types::NodeLabel;
 use wal::{DataFile, Files, RealFiles};
 
 use super::commands::{create_key, has_key};
@@ -149,8 +149,10 @@ impl DamagedReplica {
         let files = Arc::new(KillableFiles { writes_left: Arc::new(AtomicI64::new(writes)) });
         let config = Config { files, ..self.config.clone() };
         recovery::open(&config, &FatalSignal::new(), &|snapshots, _| {
-            let failed =
-                |error: io::Error| FetchError::Download { node: NodeId(2), source: error.into() };
+            let failed = |error: io::Error| FetchError::Download {
+                node: NodeLabel::named(2, "n2"),
+                source: error.into(),
+            };
             self.fetch(snapshots).map_err(failed)
         })
     }

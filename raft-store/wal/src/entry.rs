@@ -29,6 +29,8 @@ pub struct Options {
     pub files: Arc<dyn Files>,
     /// Called on the writer thread with the duration of each segment fsync.
     pub on_sync: fn(Duration),
+    /// Called on the writer thread with `true` before it uses the disk, and `false` afterwards.
+    pub on_busy: fn(bool),
 }
 
 impl Options {
@@ -41,6 +43,7 @@ impl Options {
             cache_bytes: 8 << 20,
             files: Arc::new(RealFiles),
             on_sync: |_| {},
+            on_busy: |_| {},
         }
     }
 }

@@ -258,7 +258,12 @@ impl Log {
             stopped: None,
             stats: journal.stats(),
         };
-        let shared = Arc::new(WriterShared::new(state, options.idle_mark, options.cache_bytes));
+        let shared = Arc::new(WriterShared::new(
+            state,
+            options.idle_mark,
+            options.cache_bytes,
+            options.on_busy,
+        ));
         let runner = Arc::clone(&shared);
         let writer = thread::Builder::new()
             .name("wal".to_owned())

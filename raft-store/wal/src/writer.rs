@@ -48,6 +48,7 @@ pub(crate) struct WriterShared {
     work: Condvar,
     idle_mark: Duration,
     cache_bytes: usize,
+    on_busy: fn(bool),
 }
 
 enum WriterAction {
@@ -57,8 +58,13 @@ enum WriterAction {
 }
 
 impl WriterShared {
-    pub(crate) fn new(state: WriterState, idle_mark: Duration, cache_bytes: usize) -> Self {
-        Self { state: Mutex::new(state), work: Condvar::new(), idle_mark, cache_bytes }
+    pub(crate) fn new(
+        state: WriterState,
+        idle_mark: Duration,
+        cache_bytes: usize,
+        on_busy: fn(bool),
+    ) -> Self {
+        Self { state: Mutex::new(state), work: Condvar::new(), idle_mark, cache_bytes, on_busy }
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, WriterState> {
@@ -95,7 +101,9 @@ impl WriterShared {
 
     fn serve(&self, journal: &mut Journal) -> Result<(), WriteError> {
         loop {
-            match self.next(journal) {
+            let action = self.next(journal);
+            (self.on_busy)(true);
+            match action {
                 WriterAction::Batch(operations) => {
                     let mut callbacks = Vec::with_capacity(operations.len());
                     match write(journal, operations, &mut callbacks) {
@@ -116,6 +124,7 @@ impl WriterShared {
                 WriterAction::Mark => journal.write_marker().map_err(|error| poisoned(&error))?,
                 WriterAction::Stop => return journal.close().map_err(|error| poisoned(&error)),
             }
+            (self.on_busy)(false);
         }
     }
 

@@ -6,6 +6,7 @@ mod derived_sessions;
 pub(crate) mod login;
 pub(crate) mod machines;
 pub(crate) mod recovery;
+mod restored;
 pub(crate) mod revocations;
 pub(crate) mod sessions;
 pub(crate) mod token_lookup;

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{Attribute, Principal, RoleHolder, view};
+use model::{Attribute, CredentialId, Principal, ResumeCredentials, RoleHolder, view};
 use model_types::{MachineId, Minting, Namespace, Right, Scope, TokenRole};
 use pipeline::{AuthorizationContext, Caller, Error, ProtectedResource, parse_policy_principal};
 use policy::{Effect, Policy, PrincipalKind, PrincipalMatcher, Statement};
@@ -153,6 +153,31 @@ impl<'a> EscalationCheck<'a> {
              machine, or one with all roles"
                 .into(),
         ))
+    }
+
+    /// Checks that the caller does not regain a lost permission by resuming a credential that they
+    /// may know.
+    pub(crate) fn check_resumption(&self, change: &ResumeCredentials) -> Result<(), Error> {
+        if self.has_all_roles {
+            return Ok(());
+        }
+        for credential in change.selected(self.authz)? {
+            let Some(principal) = credential.principal else { continue };
+            let holder = RoleHolder::Principal(principal.clone());
+            if !self.is_own(&holder)? {
+                continue;
+            }
+            if let CredentialId::Grant(_) = credential.id {
+                self.check_role(TokenRole::User, &credential.scope)?;
+            } else if let Principal::Machine(id) = principal {
+                self.check_secret(id)?;
+            } else {
+                for binding in view::bindings_of(self.authz, &holder)? {
+                    self.check_role(binding.role, &binding.scope)?;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Checks that the caller's roles, or an unconditional `Allow` in the key's AWS policy, allow every

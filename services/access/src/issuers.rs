@@ -122,7 +122,8 @@ impl AccessService {
     pub fn login_issuers(&self) -> Result<messages::LoginIssuers, Error> {
         self.local.read(|view| {
             let mut all = Vec::new();
-            for issuer in view::issuers(view)?.iter().filter(|it| it.kind == IssuerKind::Jwt) {
+            for issuer in view::active_issuers(view)?.iter().filter(|it| it.kind == IssuerKind::Jwt)
+            {
                 let config = view::issuer_body(view, issuer)?.config;
                 let Some((jwt_issuer, (client_id, scopes))) = config
                     .jwts()

@@ -73,9 +73,14 @@ pub(crate) enum DeliveryTarget {
 }
 
 impl DeliveryTarget {
-    pub(crate) fn failure(&self, reports: &MemberReports) -> Option<String> {
+    pub(crate) fn failure(
+        &self,
+        reports: &MemberReports,
+        local: &pipeline::LocalState,
+    ) -> Option<String> {
         reports.iter().find_map(|(node, report)| {
-            Some(format!("node {node}: {:.400}", report.as_ref()?.failures.get(self)?))
+            let failure = report.as_ref()?.failures.get(self)?;
+            Some(format!("{}: {failure:.400}", local.node_label(*node)))
         })
     }
 }

@@ -91,8 +91,9 @@ impl AuditService {
                 .iter()
                 .filter_map(|hole| (hole.start.max(report.floor)..hole.end.min(before)).next());
             if let Some(leaf) = first_missing.find(is_available) {
+                let node = self.local.node_label(*node);
                 return Err(Error::WrongState(format!(
-                    "node {node} is still fetching leaf {leaf}: try again when `audit status` shows it complete"
+                    "{node} is still fetching leaf {leaf}: try again when `audit status` shows it complete"
                 ).into()));
             }
         }

@@ -111,7 +111,7 @@ impl AuditReader {
         let progress = |sink: model::Sink| SinkProgress {
             position: sink.position(),
             lag: head.tree.size().saturating_sub(sink.position()),
-            failure: DeliveryTarget::Sink(sink.id.clone()).failure(&reports),
+            failure: DeliveryTarget::Sink(sink.id.clone()).failure(&reports, &self.service.local),
             id: sink.id,
         };
         let copies = reports.iter().map(|(node, report)| {

@@ -131,7 +131,7 @@ impl AuditService {
         let first = first.filter(|first| wanted.contains(first))?;
         let stored = self.with_files(move |files| files.fill(&part)).await;
         stored.inspect_err(
-            |why| tracing::error!(%from, %why, "could not store audit leaves fetched from a peer"),
+            |why| tracing::error!(%from, name = self.local.node_label(from).name, %why, "could not store audit leaves fetched from a peer"),
         )
         .ok()
         .map(|()| first)
@@ -215,7 +215,8 @@ impl AuditService {
             received().filter(|(_, report)| !lacks(report, *leaf)).map(|(id, _)| id).eq([node])
         };
         boundaries.find(is_only_copy).map_or(Ok(()), |leaf| {
-            Err(Error::WrongState(format!("only node {node} has leaf {leaf} of the audit log: wait until it is copied, or use `force`").into()))
+            let node = self.local.node_label(node);
+            Err(Error::WrongState(format!("only {node} has leaf {leaf} of the audit log: wait until it is copied, or use `force`").into()))
         })
     }
 }

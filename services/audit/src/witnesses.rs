@@ -93,7 +93,7 @@ impl AuditService {
     ) -> Result<Vec<audit::Witness>, Error> {
         let all = self.read(|view| view::witnesses(view))?.into_iter();
         let rendered = all.map(|(Witness { name, url, vkey }, last)| audit::Witness {
-            failure: DeliveryTarget::Witness(name.clone()).failure(reports),
+            failure: DeliveryTarget::Witness(name.clone()).failure(reports, &self.local),
             name,
             url,
             vkey,

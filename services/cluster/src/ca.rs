@@ -11,6 +11,7 @@ mod rotation;
 pub(crate) use authority::{CaError, generate_ca};
 #[cfg(test)]
 pub(crate) use certificates::names_in;
+pub(crate) use certificates::validity_period;
 pub use certificates::{CertificateManager, CertificateOptions, IssuedCertificate};
 pub use client_certificates::SignedClientCertificate;
 pub(crate) use name_validation::NameValidator;

@@ -14,6 +14,7 @@ use crate::backup::{BackupSchedule, BackupService, ScheduledBackups};
 use crate::ca::{
     CaRotation, CertificateManager, CertificateNaming, CertificateOptions, NameValidator,
 };
+use crate::doctor::{Doctor, ExpiryScanner};
 use crate::exposures::ExposureService;
 use crate::formats::FormatPoller;
 use crate::handles::{ClusterHandles, Handles};
@@ -85,6 +86,7 @@ pub struct ClusterServices {
     pub authorities: CaRotation,
     pub certificates: CertificateManager,
     pub backups: BackupService,
+    pub doctor: Arc<Doctor>,
     pub settings: SettingsService,
     pub state: StateService,
     pub auto_admission: AutoAdmission,
@@ -254,7 +256,18 @@ impl ClusterServices {
             backups: scheduled.clone(),
             auto_admission: auto_admission.clone(),
         };
+        let doctor = Arc::new(Doctor {
+            handles: handles.clone(),
+            roster: roster.clone(),
+            peer_client: peer_client.clone(),
+            slot: unwrapper.slot().clone(),
+            recorder: backups.recorder.clone(),
+            scheduled: scheduled.clone(),
+            expiries: ExpiryScanner::new(handles.clone()),
+        });
         let peer_handler = PeerHandler {
+            backup_recorder: backups.recorder.clone(),
+            doctor: doctor.clone(),
             preferred_zone: PreferredZone {
                 leadership: leadership.clone(),
                 condition: condition.clone(),
@@ -287,6 +300,7 @@ impl ClusterServices {
             authorities: CaRotation::new(handles.clone(), unwrapper.clone()),
             certificates,
             backups,
+            doctor,
             settings: SettingsService::new(handles.clone(), roster.clone(), name_validator.clone()),
             state: StateService::new(handles.clone()),
             auto_admission,
@@ -402,6 +416,8 @@ impl ClusterServices {
         tasks.extend([
             tokio::spawn(until_stopped(stop, self.overview.follow_ups.clone().publish_metric())),
             tokio::spawn(until_stopped(stop, fitness.run())),
+            tokio::spawn(until_stopped(stop, self.backups.recorder.clone().run())),
+            tokio::spawn(until_stopped(stop, self.doctor.clone().publish_metrics())),
             tokio::spawn(until_stopped(stop, log_clock.run())),
             tokio::spawn(until_stopped(stop, self.peer_handler.preferred_zone.clone().run())),
             tokio::spawn(until_stopped(

@@ -49,7 +49,8 @@ impl ExposureService {
                 let exposures = view::exposures(view)?;
                 let exposure = exposures.iter().find(|exposure| exposure.node == node);
                 let exposure = exposure.ok_or_else(|| {
-                    Error::NotFound(format!("the exposure of node {node}").into())
+                    let node = view::node_label(view, node);
+                    Error::NotFound(format!("the exposure of {node}").into())
                 })?;
                 let mut cursors = view::exposed(view, exposure, after, page.size + 1)?;
                 let has_more = cursors.len() > page.size;

@@ -82,9 +82,8 @@ impl Leadership {
                     member => unfit_reason(member.as_ref().map(|member| member.standing), status),
                 };
                 if let Some(reason) = reason {
-                    return Err(Error::WrongState(
-                        format!("node {node} cannot lead: {reason}").into(),
-                    ));
+                    let node = self.handles.local.node_label(node);
+                    return Err(Error::WrongState(format!("{node} cannot lead: {reason}").into()));
                 }
                 node
             }
@@ -104,7 +103,8 @@ impl Leadership {
         done.map_err(|error| match error {
             TransferError::NotLeader { leader } => Error::NotLeader { leader },
             TransferError::NotVoter(node) => {
-                Error::WrongState(format!("node {node} cannot lead: it does not vote").into())
+                let node = self.handles.local.node_label(node);
+                Error::WrongState(format!("{node} cannot lead: it does not vote").into())
             }
             TransferError::Timeout => Error::OutcomeUnknown,
             TransferError::Stopped => Error::ShuttingDown,
@@ -137,13 +137,14 @@ impl Leadership {
     }
 
     pub(crate) async fn hand_over_to(&self, node: NodeId) -> Option<NodeId> {
-        tracing::info!(to = node.0, "this node hands the leadership over");
+        let name = self.handles.local.node_label(node).name;
+        tracing::info!(to = node.0, name, "this node hands the leadership over");
         let deadline = Instant::now() + HAND_OVER_TIMEOUT;
         match self.handles.replica.transfer_leader(node, deadline).await {
             Ok(()) => Some(node),
             Err(TransferError::NotLeader { leader: Some(other) }) => Some(other),
             Err(error) => {
-                tracing::warn!(to = node.0, %error, "the leadership transfer failed");
+                tracing::warn!(to = node.0, name, %error, "the leadership transfer failed");
                 None
             }
         }

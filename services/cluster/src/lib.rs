@@ -10,6 +10,7 @@ mod backup;
 mod bootstrap;
 mod ca;
 mod cluster;
+mod doctor;
 mod exposures;
 mod formats;
 mod handles;
@@ -51,6 +52,7 @@ pub use ca::{
     IssuedCertificate, SignedClientCertificate,
 };
 pub use cluster::{ClusterServices, TaskOptions};
+pub use doctor::Doctor;
 pub use exposures::{ExposedVersion, ExposureService, ExposureView};
 pub use formats::{FormatSwitch, UpgradeBlocker};
 pub use handles::ClusterHandles;

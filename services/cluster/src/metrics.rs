@@ -72,4 +72,14 @@ telemetry::metrics! {
     BACKUP_SECONDS: Histogram = "strongroom_backup_seconds" in buckets::WHOLE_STATE;
     /// Backup downloads from this node, by outcome: `whole` (completed) or `broken` (interrupted).
     BACKUP_STREAMS: StaticVec<DownloadOutcome, Counter> = "strongroom_backup_streams_total";
+
+    /// Recovery kits that can recover the active KEK. Only on the leader.
+    RECOVERY_KITS: DynamicVec<Gauge> = "strongroom_recovery_kits";
+    /// Long-lived credentials and client certificates that expire soon and have no replacement. Only
+    /// on the leader.
+    CREDENTIALS_EXPIRING: DynamicVec<Gauge> = "strongroom_credentials_expiring";
+    /// Requests that need more approvals. Only on the leader.
+    APPROVALS_WAITING: DynamicVec<Gauge> = "strongroom_approvals_waiting";
+    /// The age of the oldest request that needs more approvals, or 0. Only on the leader.
+    APPROVALS_OLDEST: DynamicVec<Gauge> = "strongroom_approvals_oldest_age_seconds";
 }

@@ -33,6 +33,7 @@ impl Subscriber for ReconcilerWaker {
             | Change::Use(_)
             | Change::Sink(_)
             | Change::Witness(_)
+            | Change::Backup(_)
             | Change::Access(_)
             | Change::Namespace(_)
             | Change::Policy(_)

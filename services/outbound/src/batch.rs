@@ -23,6 +23,7 @@ pub struct SinkRecord {
     /// Whether to report the record with warning severity: true for unsuccessful requests and for
     /// gaps.
     pub(crate) is_warning: bool,
+    pub(crate) trace_id: Option<String>,
     /// The record as one line of JSON, without the trailing newline.
     pub(crate) json: String,
 }
@@ -34,6 +35,7 @@ impl SinkRecord {
             leaves: entry.leaf..entry.leaf + 1,
             at: entry.at,
             is_warning: matches!(&*entry.outcome, "failed" | "denied" | "rejected"),
+            trace_id: entry.details.get("trace_id").cloned(),
             action: entry.action,
         }
     }
@@ -42,7 +44,7 @@ impl SinkRecord {
     pub fn gap(leaves: Range<u64>, at: Time) -> Self {
         let json =
             json!({"action": "gap", "at": at, "from": leaves.start, "to": leaves.end}).to_string();
-        Self { leaves, at, action: "gap".into(), is_warning: true, json }
+        Self { leaves, at, action: "gap".into(), is_warning: true, trace_id: None, json }
     }
 
     /// The size of the record as a JSON line, including the newline.

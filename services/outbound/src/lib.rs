@@ -1,10 +1,11 @@
-//! Outbound traffic: audit records to sinks, checkpoints to witnesses, and requests to issuers.
+//! Outbound traffic: audit records to sinks, checkpoints to witnesses, requests to issuers, and
+//! spans to a trace collector.
 //!
 //! API callers choose the destinations, so the node's configuration restricts them with [`AllowedHosts`]
 //! and [`SinkDirectory`]. Every attempt has a timeout. Errors never include the remote response, except
 //! for the start of a sink's reason for rejecting a batch.
 //!
-//! This crate has no access to the replicated state and leaves retries to its callers.
+//! This crate has no access to the replicated state and leaves retries to its callers, except for spans.
 
 #![forbid(unsafe_code)]
 
@@ -13,6 +14,7 @@ mod error;
 mod file;
 mod http_client;
 mod json;
+mod metrics;
 mod otlp;
 mod proxy;
 mod remote;
@@ -22,15 +24,19 @@ mod syslog;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod traces;
 mod witness;
 
 pub use batch::{SinkBatch, SinkRecord};
 pub use error::{DestinationError, SendError};
 pub use file::LogFile;
 pub use http_client::Url;
+pub use metrics::METRICS;
+pub use otlp::spans::{Span, SpanKind};
 pub use proxy::{NoProxy, Proxy};
 pub use remote::{AllowedHosts, RemoteEndpoint};
 pub use sink_client::{SinkClient, SinkSecrets};
 pub use sink_directory::SinkDirectory;
 pub use tls::ClientCertificate;
+pub use traces::{Collector, SpanExporter, SpanQueue};
 pub use witness::{WitnessResponse, add_checkpoint};

@@ -1,5 +1,7 @@
 //! OpenTelemetry logs: an `ExportLogsServiceRequest` in the JSON of OTLP/HTTP.
 
+pub(crate) mod spans;
+
 use serde_json::{Value, json};
 
 use crate::batch::{SinkBatch, SinkRecord};
@@ -28,7 +30,7 @@ pub(crate) fn request(batch: &SinkBatch) -> String {
 /// numbers for enums.
 fn log_record(record: &SinkRecord) -> Value {
     let (number, severity) = if record.is_warning { (13, "WARN") } else { (9, "INFO") };
-    json!({
+    let mut encoded = json!({
         "timeUnixNano": record.at.0.saturating_mul(1_000_000).to_string(),
         "severityNumber": number,
         "severityText": severity,
@@ -37,16 +39,20 @@ fn log_record(record: &SinkRecord) -> Value {
             attribute("strongroom.leaf", "intValue", &record.leaves.start.to_string()),
             attribute("strongroom.action", "stringValue", &record.action),
         ],
-    })
+    });
+    if let Some(trace_id) = &record.trace_id {
+        encoded["traceId"] = trace_id.as_str().into();
+    }
+    encoded
 }
 
 fn attribute(key: &str, kind: &str, value: &str) -> Value {
     json!({"key": key, "value": {kind: value}})
 }
 
-/// Returns how many records the collector dropped, according to its successful response.
-pub(crate) fn rejected_count(response: &[u8]) -> u64 {
+/// Returns how many items the collector dropped, according to `field` of its successful response.
+pub(crate) fn rejected_count(response: &[u8], field: &str) -> u64 {
     let response: Value = serde_json::from_slice(response).unwrap_or_default();
-    let count = &response["partialSuccess"]["rejectedLogRecords"];
+    let count = &response["partialSuccess"][field];
     count.as_u64().or_else(|| count.as_str()?.parse().ok()).unwrap_or(0)
 }

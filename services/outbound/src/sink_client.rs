@@ -82,7 +82,8 @@ async fn export_logs(
 ) -> Result<u64, SendError> {
     let head =
         url.post_builder(if url.path == "/" { otlp::PATH } else { &url.path }, "application/json");
-    Ok(otlp::rejected_count(&post(url, head, otlp::request(batch), batch, secrets).await?))
+    let response = post(url, head, otlp::request(batch), batch, secrets).await?;
+    Ok(otlp::rejected_count(&response, "rejectedLogRecords"))
 }
 
 async fn post(

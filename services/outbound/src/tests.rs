@@ -235,7 +235,7 @@ fn records_that_a_collector_drops_are_counted() {
     let partly = |count| format!("{{\"partialSuccess\":{{\"rejectedLogRecords\":{count}}}}}");
     assert_eq!(
         [&partly("\"2\""), &partly("3"), "{}", ""]
-            .map(|response| otlp::rejected_count(response.as_bytes())),
+            .map(|response| otlp::rejected_count(response.as_bytes(), "rejectedLogRecords")),
         [2, 3, 0, 0]
     );
 }
@@ -313,4 +313,16 @@ fn retry_after_may_be_a_date() {
         .header("retry-after", "Sun, 06 Nov 1994 08:50:07 GMT");
     let error = http_client::success_body(response.body(()).unwrap()).unwrap_err();
     assert_eq!(format!("{error:?}"), "Refused { status: 503, retry_after: Some(30s) }");
+}
+
+#[test]
+fn an_otlp_record_names_its_trace() {
+    let trace_id = "0af7651916cd43dd8448eb211c80319c";
+    let details = vec![("trace_id".into(), trace_id.into())];
+    let mut batch = batch(0..1);
+    batch.records.push(record(1, Leaf { details, ..Leaf::default() }));
+    let request: Value = serde_json::from_str(&otlp::request(&batch)).unwrap();
+    let records = &request["resourceLogs"][0]["scopeLogs"][0]["logRecords"];
+    assert_eq!(records[0].get("traceId"), None);
+    assert_eq!(records[1]["traceId"], trace_id);
 }

@@ -99,6 +99,16 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
     },
     Requirement {
         tier: Tier::Full,
+        tests: &["e2e::deployment::three_hosts::"],
+        provide: |_| Ok(variables([("STRONGROOM_PROMTOOL", tools::promtool()?)])),
+    },
+    Requirement {
+        tier: Tier::Full,
+        tests: &["jaeger_receives_one_trace"],
+        provide: |_| Ok(variables([("JAEGER_BIN", tools::jaeger()?)])),
+    },
+    Requirement {
+        tier: Tier::Full,
         tests: &["e2e::faults::porcupine::"],
         provide: |_| Ok(variables([("STRONGROOM_PORCUPINE", porcupine::build()?)])),
     },
@@ -340,6 +350,11 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
             "cli key::import::tests::ssh_and_age_keys",
         ],
         provide: |_| packages(&[tools::OPENSSL, tools::SSH_KEYGEN, tools::AGE]),
+    },
+    Requirement {
+        tier: Tier::Slow,
+        tests: &["a_drill_opens_no_socket"],
+        provide: |_| packages(&[("strace", "strace")]),
     },
     Requirement {
         tier: Tier::Slow,

@@ -82,5 +82,7 @@ fn cluster(status: wire::ClusterStatus) -> ReportCluster {
         recovery_kits: status.recovery_kits.into_iter().map(|it| it.name).collect(),
         last_backup_at: backups.last_verified_at,
         backup_failure: backups.failure,
+        // The dispatcher adds it from the state.
+        last_drill: None,
     }
 }

@@ -1,10 +1,10 @@
-//! Handlers for `/v1/cluster/backup`, and for `/v1/cluster/tombstones`, which lists the keys that
-//! must stay unusable after a backup is restored.
+//! Handlers for `/v1/cluster/backup`, `/v1/cluster/drills` and `/v1/cluster/tombstones`, which lists
+//! the keys that must stay unusable after a backup is restored.
 
 use axum::body::Body;
 use futures_util::stream;
-use gateway::requests::ListTombstones;
-use gateway::{BackupStream, Dispatcher, Services, TombstonePage};
+use gateway::requests::{ListTombstones, RecordDrill};
+use gateway::{Dispatcher, Services, TombstonePage};
 use model::{Phase, Tombstone, TombstoneState};
 
 use crate::parse::pagination;
@@ -13,23 +13,38 @@ use crate::problem::ApiError;
 use crate::response::json::HandlerResult;
 use crate::response::render;
 use crate::response::reply::{Reply, StreamedReply};
+use crate::routes::route::Parameter;
+
+pub(crate) const FILE: Parameter = Parameter {
+    name: "file",
+    values: &[],
+    description: "The name under which you will store the backup. The audit log records it as plain text",
+};
 
 pub(crate) async fn create(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> Result<StreamedReply, ApiError> {
     let wire::MakeBackup { recipients } = call.json()?;
-    let BackupStream { index, bytes, chunks } =
-        dispatcher.backup(&call.request, &recipients).await?;
-    let chunks = stream::unfold(chunks, |mut chunks| async move {
-        let chunk = chunks.recv().await?;
-        Some((chunk, chunks))
-    });
+    let backup = dispatcher.backup(&call.request, &recipients, call.parameter(FILE.name)).await?;
     Ok(StreamedReply {
-        index: Some(index),
+        index: Some(backup.index),
         media_type: wire::OCTETS,
-        bytes: Some(bytes),
-        body: Body::from_stream(chunks),
+        bytes: Some(backup.bytes),
+        body: Body::from_stream(stream::unfold(backup, |mut backup| async move {
+            let chunk = backup.next_chunk().await?;
+            Some((chunk, backup))
+        })),
+    })
+}
+
+pub(crate) async fn record_drill(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let request = RecordDrill { result: call.json()? };
+    Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, |drill| {
+        Reply::json(&drill)
     })
 }
 

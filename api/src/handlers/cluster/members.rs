@@ -96,6 +96,17 @@ pub(crate) async fn approve(dispatcher: Dispatcher<Services>, call: RestRequest)
     )
 }
 
+pub(crate) async fn names(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    Reply::from_read(dispatcher.members(&call.request).await?, |members| {
+        let nodes = members.into_iter().map(|member| wire::NamedNode {
+            id: member.node.0,
+            name: member.name,
+            removed: member.standing == MembershipState::Removed,
+        });
+        Reply::json(&wire::NodeNames { nodes: nodes.collect() })
+    })
+}
+
 pub(crate) async fn remove_node(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,

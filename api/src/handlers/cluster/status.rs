@@ -7,7 +7,7 @@ use gateway::{
     UpgradeBlocker,
 };
 use model::MembershipState;
-use model_types::NodeId;
+use model_types::{NodeId, NodeLabel};
 use wire::{NodeHsm, StateDigest};
 
 use crate::handlers::cluster::kits;
@@ -34,6 +34,10 @@ pub(crate) async fn statistics(
     })
 }
 
+pub(crate) async fn findings(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    Reply::from_read(dispatcher.findings(&call.request).await?, |findings| Reply::json(&findings))
+}
+
 fn auto_bootstrap(status: AutoBootstrapStatus) -> wire::Installation {
     wire::Installation {
         operator_key_made: status.operator_made,
@@ -48,6 +52,7 @@ fn auto_bootstrap(status: AutoBootstrapStatus) -> wire::Installation {
 pub(crate) fn to_response(status: ClusterStatus) -> wire::ClusterStatus {
     let (formats, mut recoveries, mut leaving, mut warnings) =
         (status.formats, status.recoveries, status.leaving, status.warnings);
+    let backups = status.backups.map(|view| backups(view, &status.nodes));
     let nodes = status.nodes.into_iter().map(|view| {
         let format_max = formats.get(&view.node).copied();
         let recovery = recoveries.remove(&view.node);
@@ -88,7 +93,7 @@ pub(crate) fn to_response(status: ClusterStatus) -> wire::ClusterStatus {
             .map(|audit| audit.missing.values().map(|gaps| u32::from(gaps.is_empty())).sum()),
         recovery_kits: status.kits.into_iter().map(kits::summary).collect(),
         succession: status.succession.map(succession),
-        backups: status.backups.map(backups),
+        backups,
         exposures: status.exposures.into_iter().map(exposure).collect(),
         installation: status.installation.map(auto_bootstrap),
         exposed_keys: status.exposed_keys.into_iter().map(key_to_rotate).collect(),
@@ -153,7 +158,11 @@ fn succession(origin: model::Succession) -> wire::Succession {
     }
 }
 
-fn backups(view: BackupView) -> wire::BackupStatus {
+fn backups(view: BackupView, nodes: &[NodeView]) -> wire::BackupStatus {
+    let label = |id| NodeLabel {
+        id,
+        name: nodes.iter().find(|member| member.node == id).map(|member| member.name.clone()),
+    };
     let (node, last) = view.last.unzip();
     wire::BackupStatus {
         last_verified_at: last.map(|last| render::time(last.at)),
@@ -161,7 +170,7 @@ fn backups(view: BackupView) -> wire::BackupStatus {
         bytes: last.map(|last| last.bytes),
         node: node.map(|node| node.0),
         running: view.running.map(|node| node.0),
-        failure: view.failed.map(|(node, reason)| format!("node {node}: {reason}")),
+        failure: view.failed.map(|(node, reason)| format!("{}: {reason}", label(node))),
     }
 }
 

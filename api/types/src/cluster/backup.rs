@@ -64,6 +64,16 @@ impl Tombstones {
     pub const VERSION: u32 = 2;
 }
 
+/// The statement that the operators sign in a tombstone list. Older releases read only `keys`.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct TombstoneList {
+    #[serde(flatten)]
+    pub keys: Tombstones,
+    /// Absent if the cluster had not reached state format 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access: Option<crate::AccessTombstones>,
+}
+
 /// A key, or one version of a key, that must not be used.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

@@ -136,3 +136,19 @@ pub struct StateDigest {
     /// The state digest in hexadecimal.
     pub value: String,
 }
+
+/// The names of the cluster's current and removed members.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct NodeNames {
+    pub nodes: Vec<NamedNode>,
+}
+
+/// A node's id and name. Current members have distinct names, but may share them with removed nodes.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct NamedNode {
+    pub id: NodeId,
+    pub name: String,
+    pub removed: bool,
+}

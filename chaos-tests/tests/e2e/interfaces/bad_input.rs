@@ -124,7 +124,24 @@ fn requests() -> Vec<Row> {
         codes,
         expected_detail,
     };
+    let drill = |digest: &str| {
+        let id = "0".repeat(32);
+        let body = json!({
+            "lineage_id": id, "cluster_id": id, "index": 1, "state_digest": digest, "keys": 1,
+            "versions": 1, "failed_versions": 0,
+        });
+        post("/v1/cluster/drills", &body)
+    };
+    let backup = post("/v1/cluster/backup", &json!({"recipients": [STANDARD.encode([9; 32])]}));
     vec![
+        row("a drill with a short digest", drill("00"), &["invalid_argument"], "state_digest"),
+        row("another lineage's drill", drill(&"0".repeat(64)), &["wrong_state"], "lineage"),
+        row(
+            "a file name of two lines",
+            backup.query("file", "a\nb"),
+            &["invalid_argument"],
+            "file",
+        ),
         row("broken JSON", raw("/v1/keys", "{"), &["malformed"], ""),
         row("no JSON at all", raw("/v1/keys", ""), &["malformed"], ""),
         row("not an object", raw("/v1/keys", "[]"), &["malformed"], ""),

@@ -314,13 +314,29 @@ async fn backup_restores(test: &str, fixture: Fixture) {
         "{report}"
     );
 
+    let mut drill = Command::new(binary());
+    drill.args(["-o", "json", "backup", "drill"]).arg(&backup).arg("--identity").arg(&identity);
+    drill.arg("--share").args(shares(&beside.join("kit")));
+    let drilled: Value = serde_json::from_str(&succeeded(run(&mut drill).await)).expect("JSON");
+    assert_eq!(drilled["keys"], report["keys"], "{drilled}");
+    assert_eq!(drilled["kit"], report["recovery_kits"][0]["id"], "{report}");
+
+    restore_and_decrypt(&expectations, &data, &[]).await;
+    restore_and_decrypt(&expectations, &data, &["--suspend-credentials"]).await;
+}
+
+async fn restore_and_decrypt(expectations: &Expectations, data: &Path, options: &[&str]) {
+    let scratch = tempfile::tempdir().expect("a folder");
+    let beside = data.join("beside");
+    let backup = beside.join("whole.backup");
+    let identity = beside.join("second.key");
     let node_files = NodeFiles::create(&scratch.path().join("r1"), "r1", Hsm::Embedded);
     let mut restore = Command::new(binary());
     restore.arg("restore").arg("--config").arg(&node_files.config).arg("--from").arg(&backup);
     restore.arg("--identity").arg(identity);
     restore.arg("--tombstones").arg(beside.join("tombstones"));
     restore.arg("--operator-key").arg(data.join("operator.pem"));
-    restore.args(["--reason", "to see that it opens"]);
+    restore.args(["--reason", "to see that it opens"]).args(options);
     for share in &shares(&beside.join("kit"))[1..] {
         restore.arg("--kit-share").arg(share);
     }
@@ -338,9 +354,16 @@ async fn backup_restores(test: &str, fixture: Fixture) {
     let mut values = expectations.values.clone();
     values.retain(|[key, ..]| !expectations.created_after_backup.contains(key));
     assert_eq!(
-        decrypt_all(std::slice::from_ref(&client), &expectations, &values).await,
+        decrypt_all(std::slice::from_ref(&client), expectations, &values).await,
         values.len()
     );
+    let user = client.with_token(&expectations.tokens.user).expect("a token");
+    assert_eq!(user.whoami().await.unwrap_err().code(), Some(wire::Code::Unauthenticated));
+    if !options.is_empty() {
+        let all = wire::ResumeCredentials { all: true, ..Default::default() };
+        client.resume_credentials(&all).await.expect("the cluster has format 6");
+        assert_ne!(user.whoami().await.expect("the old token works").bindings, []);
+    }
     if let Some(backup) = &expectations.key_backup {
         // This key is newer than the cluster backup, so it can only be restored from its single-key
         // backup.

@@ -304,6 +304,7 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
     }
     figure("seconds until three nodes vote and every key is rotated", started.elapsed().as_secs());
     crate::e2e::audit::log::assert_log_continues(&client, "restored").await;
+    super::doctor::await_record_after_a_restore(&client, &old).await;
     assert_eq!(decrypt_all(&client, &values).await, values.len());
     for name in values.keys().take(100).chain([&"key-0".to_owned()]) {
         assert_eq!(client.key(name).await.expect("the key exists").primary_version, 2, "{name}");

@@ -141,7 +141,10 @@ async fn a_false_rollback_claim_stops_no_node(cluster: &mut DevCluster, faulty: 
     cluster.await_exit(FAULTY).await;
     faulty.send(1, Channel::Raft, faulty.claim_past_vote(2000)).await.expect("the node responds");
     let (named, deadline) = (
-        format!("node {} reports that this node has lost", faulty.id),
+        format!(
+            "{} (id {}) reports that this node has lost",
+            cluster.nodes[FAULTY].name, faulty.id
+        ),
         Instant::now() + WAIT_TIMEOUT,
     );
     loop {

@@ -10,6 +10,7 @@ use crypto::x509::Chain;
 use wire::{RefuseCredential, RevokePrincipal, Span, Time};
 use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate, X509Version};
 
+use super::suspended;
 use crate::display::output::notice;
 use crate::{CliError, GlobalOptions, access::jwt, input::source, input::user_file, input::values};
 
@@ -49,6 +50,11 @@ pub enum CredentialCommand {
         #[arg(long, value_name = "TIME", value_parser = values::ahead)]
         until: Option<Time>,
     },
+    /// List the credentials that `restore --suspend-credentials` kept, in all namespaces unless
+    /// you give --namespace
+    Suspended,
+    /// Make suspended credentials work again: those that you name, those of --namespace, or --all
+    Resume(suspended::Resume),
 }
 
 impl PrincipalCommand {
@@ -74,7 +80,19 @@ impl PrincipalCommand {
 
 impl CredentialCommand {
     pub(crate) async fn run(self, global: &GlobalOptions) -> Result<(), CliError> {
-        let Self::Refuse { file, sha256, until } = self;
+        match self {
+            Self::Refuse { file, sha256, until } => Self::refuse(file, sha256, until, global).await,
+            Self::Suspended => suspended::show(global).await,
+            Self::Resume(resume) => resume.run(global).await,
+        }
+    }
+
+    async fn refuse(
+        file: Option<PathBuf>,
+        sha256: Option<String>,
+        until: Option<Time>,
+        global: &GlobalOptions,
+    ) -> Result<(), CliError> {
         let (sha256, end, is_authority) = match (file, sha256) {
             (Some(file), _) => read(&file)?,
             (None, sha256) => (sha256.unwrap_or_default(), None, false),

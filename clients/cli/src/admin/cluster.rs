@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 use wire::{ExposedVersions, Span};
 
 use crate::admin::enrolment::{self, Approve, JoinToken};
-use crate::admin::node::NodeArgument;
+use crate::admin::node::{NodeArgument, NodeScope};
 use crate::admin::overview::describe;
 use crate::admin::removal::{Evict, Remove};
 use crate::admin::roles::{ChangeRole, NewRole};
@@ -132,29 +132,33 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
         Command::Evict(evict) => evict.run(&client()?).await,
         Command::Exposed { node } => {
             let client = client()?;
-            let versions = kek::exposed(&client, node.id(&client).await?).await?;
+            let node = node.resolve(&client, NodeScope::PreferRemoved).await?;
+            let versions = kek::exposed(&client, node.id.0).await?;
             let exposed = ExposedVersions { versions, next_page_token: None };
             global.show(&exposed, |all| kek::exposed_table(&all.versions))
         }
         Command::TransferLeader { to } => {
             let client = client()?;
             let to = match &to {
-                Some(node) => Some(node.id(&client).await?),
+                Some(node) => Some(node.resolve(&client, NodeScope::Members).await?),
                 None => None,
             };
-            client.transfer_leader(to).await?;
-            report_success("transferred the leadership")
+            client.transfer_leader(to.as_ref().map(|node| node.id.0)).await?;
+            let to = to.map(|node| format!(" to {node}")).unwrap_or_default();
+            report_success(&format!("transferred the leadership{to}"))
         }
         Command::Promote(change) => change.run(&client()?, NewRole::Voter).await,
         Command::Demote(change) => change.run(&client()?, NewRole::Standby).await,
         Command::Cordon { node } => {
             let client = client()?;
-            client.cordon(node.id(&client).await?).await?;
+            let node = node.resolve(&client, NodeScope::Members).await?;
+            client.cordon(node.id.0).await?;
             report_success(&format!("cordoned {node}"))
         }
         Command::Uncordon { node } => {
             let client = client()?;
-            client.uncordon(node.id(&client).await?).await?;
+            let node = node.resolve(&client, NodeScope::Members).await?;
+            client.uncordon(node.id.0).await?;
             report_success(&format!("uncordoned {node}"))
         }
         Command::RotateKek { wait: true, timeout } => {

@@ -11,7 +11,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueHint};
 use client::Client;
 use crypto::sign::{GRANT, OperatorKey};
-use model_types::{Lineage, TokenId};
+use model_types::{Lineage, NodeLabel, TokenId};
 use trust::{GrantStatement, MemberStatement};
 use wire::{
     Approve as ApproveBody, Bytes64, CreateJoinToken, GrantJoins, Join, JoinTokenStatus,
@@ -19,6 +19,7 @@ use wire::{
 };
 use zeroize::Zeroizing;
 
+use crate::admin::node::{NodeArgument, NodeDirectory};
 use crate::consent::ReasonOption;
 use crate::display::output::{confirm_by, facts, notice, or_dash, rows};
 use crate::display::page::{Page, Table};
@@ -203,18 +204,19 @@ impl Approve {
                 join.role
             )));
         }
+        let names = NodeDirectory::for_nodes(client, join.proved_to.as_slice()).await;
         let mut fields = vec![
             ("join", join.id.clone()),
-            ("node", format!("{} {}", statement.node, statement.name)),
+            ("node", NodeLabel::named(statement.node.0, &statement.name).to_string()),
             ("zone", or_dash(join.zone.as_deref().map(printable::line))),
             ("role", role_name(&join.role)),
             ("lineage", statement.lineage.to_string()),
             ("requested", join.requested_at.to_string()),
             (
                 "replaces",
-                or_dash(join.replaces.map(|node| format!("node {node}, which is then removed"))),
+                or_dash(replaced(join).map(|node| format!("{node}, which is then removed"))),
             ),
-            ("HSM verified by", or_dash(join.proved_to.map(|node| format!("node {node}")))),
+            ("HSM verified by", or_dash(join.proved_to.map(|node| names.label(node)))),
         ];
         // When prompting, show the fingerprint last and on its own, so that text supplied by the
         // node cannot imitate it.
@@ -265,7 +267,11 @@ fn read_signature(file: &Path) -> Result<Vec<u8>, CliError> {
 
 fn select_join<'a>(joins: &'a [Join], requested: Option<&str>) -> Result<&'a Join, CliError> {
     let fits = |join: &&Join| {
-        requested.is_none_or(|requested| requested == join.id || requested == join.name)
+        requested.is_none_or(|requested| {
+            requested == join.id
+                || requested == join.name
+                || requested.parse() == Ok(NodeArgument::Name(join.name.clone()))
+        })
     };
     let mut matching = joins.iter().filter(fits);
     match (matching.next(), matching.next()) {
@@ -281,6 +287,11 @@ fn select_join<'a>(joins: &'a [Join], requested: Option<&str>) -> Result<&'a Joi
     }
 }
 
+/// A node can only replace the member that has its name.
+fn replaced(join: &Join) -> Option<NodeLabel> {
+    join.replaces.map(|id| NodeLabel::named(id, &join.name))
+}
+
 pub(crate) fn joins_table(joins: &[Join]) -> Table {
     let table = rows(
         ["ID", "NAME", "ZONE", "ROLE", "REPLACES", "REQUESTED", "FINGERPRINT"],
@@ -290,7 +301,7 @@ pub(crate) fn joins_table(joins: &[Join]) -> Table {
                 join.name.clone(),
                 or_dash(join.zone.clone()),
                 role_name(&join.role),
-                or_dash(join.replaces),
+                or_dash(replaced(join)),
                 join.requested_at.to_string(),
                 join.fingerprint.clone(),
             ]

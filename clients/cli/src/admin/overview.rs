@@ -65,7 +65,10 @@ fn summary(cluster: &ClusterStatus) -> Page {
     all.push(("backup", backups.unwrap_or_else(|| "none is scheduled".to_owned())));
     all.push(("founded", describe_bootstrap(cluster.installation.as_ref())));
     all.extend(cluster.last_destruction.as_ref().map(|last| {
-        ("last destruction", format!("{}, {}", last.at, remains::describe(&last.remains)))
+        (
+            "last destruction",
+            format!("{}, {}", last.at, remains::describe(&last.remains, &cluster.into())),
+        )
     }));
     facts(all)
 }
@@ -178,7 +181,10 @@ fn kits(kits: &[RecoveryKitStatus]) -> String {
         format!("{name} ({threshold} of {shares}{state})")
     };
     let kits: Vec<String> = kits.iter().map(kit).collect();
-    if kits.is_empty() { "none".to_owned() } else { kits.join(", ") }
+    if kits.is_empty() {
+        return "none, so losing the HSMs would lose every key: run `strongroom doctor`".to_owned();
+    }
+    kits.join(", ")
 }
 
 /// Describes when the active KEK was created, when it is due for rotation, and how many keys it has
@@ -216,5 +222,14 @@ fn format(cluster: &ClusterStatus) -> String {
     match waits.as_slice() {
         [] => format!("{}, switches to {} now", cluster.format, switch.to),
         waits => format!("{}; {} waits for {}", cluster.format, switch.to, waits.join("; ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_missing_recovery_kit_is_pointed_out() {
+        let text = super::describe(&crate::testing::cluster()).to_string();
+        assert!(text.contains("losing the HSMs would lose every key"), "{text}");
     }
 }

@@ -5,7 +5,7 @@ use client::Client;
 use wire::NodeId;
 
 use crate::CliError;
-use crate::admin::node::{NodeArgument, describe_node};
+use crate::admin::node::{NodeArgument, NodeScope, describe_node};
 use crate::display::output::{confirm, notice};
 
 #[derive(Args, Debug)]
@@ -46,7 +46,8 @@ impl Evict {
         if !hsm_lost {
             return Remove { node, force, yes }.run(client).await;
         }
-        let RemovalTarget { id, name, .. } = find(client, &node).await?;
+        let RemovalTarget { id, name, .. } =
+            find(client, &node, NodeScope::MembersOrRemoved).await?;
         confirm(
             &format!("Remove {name} and rotate the encryption keys that its HSM could open?"),
             yes,
@@ -65,7 +66,7 @@ impl Evict {
 impl Remove {
     pub(crate) async fn run(self, client: &Client) -> Result<(), CliError> {
         let RemovalTarget { id, name, auto_approves, is_arbiter } =
-            find(client, &self.node).await?;
+            find(client, &self.node, NodeScope::Members).await?;
         confirm(&format!("Remove {name} permanently?"), self.yes)?;
         client.remove_node(id, self.force).await?;
         if !is_arbiter {
@@ -74,7 +75,8 @@ impl Remove {
         if auto_approves {
             notice(
                 "every new member now needs an approval, so that the removed node cannot return by \
-                 itself; `strongroom init --renew-grant` on a member admits expected members again",
+                 itself; `strongroom init --renew-grant --config F --operator-key K` on a member \
+                 admits expected members again",
             );
         }
         notice(format!("removed {name}"));
@@ -92,11 +94,16 @@ struct RemovalTarget {
     is_arbiter: bool,
 }
 
-async fn find(client: &Client, node: &NodeArgument) -> Result<RemovalTarget, CliError> {
+async fn find(
+    client: &Client,
+    node: &NodeArgument,
+    scope: NodeScope,
+) -> Result<RemovalTarget, CliError> {
     let status = client.cluster().await?;
-    let id = node.resolve_in(&status)?;
+    let node = node.resolve(client, scope).await?;
+    let id = node.id.0;
     let known = status.nodes.iter().find(|member| member.id == id);
-    let name = known.map_or_else(|| format!("node {id}"), describe_node);
+    let name = known.map_or_else(|| node.to_string(), describe_node);
     let auto_approves =
         status.installation.is_some_and(|installation| installation.grant.is_some());
     Ok(RemovalTarget {

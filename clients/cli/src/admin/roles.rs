@@ -5,7 +5,7 @@ use client::{Client, Error};
 use wire::Code;
 
 use crate::CliError;
-use crate::admin::node::NodeArgument;
+use crate::admin::node::{NodeArgument, NodeScope};
 use crate::display::output::{confirm, notice};
 
 #[derive(Args, Debug)]
@@ -25,7 +25,8 @@ pub(crate) enum NewRole {
 
 impl ChangeRole {
     pub(crate) async fn run(self, client: &Client, role: NewRole) -> Result<(), CliError> {
-        let id = self.node.id(client).await?;
+        let node = self.node.resolve(client, NodeScope::Members).await?;
+        let id = node.id.0;
         let change = async |force| match role {
             NewRole::Voter => client.promote_node(id, force).await,
             NewRole::Standby => client.demote_node(id, force).await,
@@ -44,8 +45,8 @@ impl ChangeRole {
             result => result?,
         }
         notice(match role {
-            NewRole::Voter => format!("{} is a voter", self.node),
-            NewRole::Standby => format!("{} is a standby", self.node),
+            NewRole::Voter => format!("{node} is a voter"),
+            NewRole::Standby => format!("{node} is a standby"),
         });
         Ok(())
     }

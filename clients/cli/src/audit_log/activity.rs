@@ -8,6 +8,7 @@ use wire::{AccessRecord, ActionCount, Activity, ActivityQuery, Time};
 
 use super::failover::read_from_any_node;
 use super::filter;
+use crate::admin::node::{NodeArgument, NodeScope};
 use crate::display::output::{count, facts, list, notice, or_dash, rows};
 use crate::display::page::Page;
 use crate::{CliError, GlobalOptions, input::values};
@@ -18,9 +19,9 @@ pub struct Options {
     /// A principal such as `token:<id>`, `user:<issuer>/<subject>` or `machine:<name>`, or a bare id or
     /// name
     principal: Option<String>,
-    /// Summarize the requests that this node received instead; its name, or its id if it was removed
+    /// Summarize the requests that this node received instead; its name or id
     #[arg(long)]
-    node: Option<String>,
+    node: Option<NodeArgument>,
     /// The earliest time to include: a date, RFC 3339, or a duration before now
     #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = values::period_start)]
     from: Option<Time>,
@@ -46,7 +47,7 @@ impl Options {
             query.principals.push(principal);
         }
         if let Some(node) = &self.node {
-            query.node = Some(node_id(client, node).await?);
+            query.node = Some(node.resolve(client, NodeScope::MembersOrRemoved).await?.id.0);
         }
         let mut all = Activity::default();
         loop {
@@ -68,16 +69,6 @@ impl Options {
         }
         Ok(())
     }
-}
-
-async fn node_id(client: &Client, node: &str) -> Result<u64, CliError> {
-    if let Ok(id) = node.parse() {
-        return Ok(id);
-    }
-    let found = client.cluster().await?.nodes.into_iter().find(|it| it.name == node);
-    found.map(|it| it.id).ok_or_else(|| {
-        CliError::local(format_args!("no member is called {node:?}: give a removed node's id"))
-    })
 }
 
 fn page(activity: &Activity) -> Page {

@@ -38,6 +38,13 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
             "strongroom key list -o json > keys.json",
         ],
     ),
+    (
+        "backup drill",
+        &[
+            "strongroom backup drill cluster.age --identity backup.key --share share-1 --share share-2 --record",
+        ],
+    ),
+    ("doctor", &["strongroom doctor", "strongroom doctor -o json"]),
     ("key show", &["strongroom key show orders -o yaml"]),
     ("key rotate", &["strongroom key rotate orders", "strongroom key rotate tokens --stage"]),
     (
@@ -245,6 +252,14 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
     ),
     ("principal revoke", &["strongroom principal revoke user:corp/ann"]),
     ("credential refuse", &["strongroom credential refuse leaked.pem"]),
+    ("credential suspended", &["strongroom credential suspended --namespace billing"]),
+    (
+        "credential resume",
+        &[
+            "strongroom credential resume billing-api issuer:corp",
+            "strongroom credential resume --all",
+        ],
+    ),
     (
         "explain",
         &[

@@ -7,8 +7,10 @@ use std::io::IsTerminal;
 
 use wire::{Compromise, Key, KeyState, Rotation, Time, Transition, Version, Versions};
 
+use crate::admin::node::NodeDirectory;
 use crate::display::output::{facts, or_dash, rows};
 use crate::display::page::{Page, Table};
+use crate::display::remains;
 use crate::{CliError, GlobalOptions};
 
 pub(super) fn key(global: &GlobalOptions, key: &Key) -> Result<(), CliError> {
@@ -33,7 +35,24 @@ fn pairs(pairs: &BTreeMap<String, String>) -> String {
     pairs.join(" ")
 }
 
+/// Runs `key show`, the only command that reports which nodes still have a destroyed key.
+pub(super) async fn by_name(
+    global: &GlobalOptions,
+    client: &client::Client,
+    name: &str,
+) -> Result<(), CliError> {
+    let key = client.key(name).await?;
+    let ids = key.remains.iter().flat_map(|remains| remains.kept_by.iter().chain(&remains.unknown));
+    let ids: Vec<_> = ids.copied().collect();
+    let nodes = NodeDirectory::for_nodes(client, &ids).await;
+    global.show_with_names(client, &key, |key| page_with_nodes(key, &nodes)).await
+}
+
 pub(super) fn page(key: &Key) -> Page {
+    page_with_nodes(key, &NodeDirectory::default())
+}
+
+fn page_with_nodes(key: &Key, nodes: &NodeDirectory) -> Page {
     let always = [
         ("name", key.name.clone()),
         ("id", key.id.clone()),
@@ -55,13 +74,13 @@ pub(super) fn page(key: &Key) -> Page {
         ("protection", key.protection.to_string()),
         ("revision", key.revision.to_string()),
     ];
-    let set = details(key).into_iter().filter_map(|(name, value)| Some((name, value?)));
+    let set = details(key, nodes).into_iter().filter_map(|(name, value)| Some((name, value?)));
     let page = facts(always.into_iter().chain(set));
     if key.transitions.is_empty() { page } else { page.and(transitions(&key.transitions)) }
 }
 
 /// Returns the optional fields of a key, which are shown only when set.
-fn details(key: &Key) -> Vec<(&'static str, Option<String>)> {
+fn details(key: &Key, nodes: &NodeDirectory) -> Vec<(&'static str, Option<String>)> {
     fn text(value: Option<impl ToString>) -> Option<String> {
         value.map(|value| value.to_string())
     }
@@ -103,7 +122,7 @@ fn details(key: &Key) -> Vec<(&'static str, Option<String>)> {
         ("uses", text(used.and(Some(key.usage.uses)))),
         ("bytes", text(used.and(Some(key.usage.bytes)))),
         ("last used", text(used)),
-        ("wrapped material", key.remains.as_ref().map(crate::display::remains::describe)),
+        ("wrapped material", key.remains.as_ref().map(|copies| remains::describe(copies, nodes))),
         ("policy only", text(key.policy_only.then_some(true))),
         ("former name", key.former_name.clone()),
         ("name released", key.name_released.then(|| "yes, a new key may take it".to_owned())),

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use client::{Client, Error};
 use serde::Serialize;
-use wire::{ClusterStatus, Health, Role};
+use wire::{ClusterStatus, Health, NodeStatus, Role};
 
+use crate::admin::node::as_argument;
 use crate::display::output::{or_dash, rows};
 use crate::display::page::Table;
 use crate::{CliError, GlobalOptions};
@@ -89,27 +90,37 @@ pub(super) fn unreachable(nodes: &[NodeHealth]) -> Error {
     Error::Unreachable { tried: tried.collect(), maybe_done: false }
 }
 
-pub(super) fn table(nodes: &[NodeHealth]) -> Table {
+pub(super) fn table(nodes: &[NodeHealth], cluster: Option<&ClusterStatus>) -> Table {
+    let members = cluster.map_or(&[][..], |cluster| &cluster.nodes);
     let table = rows(
         ["ADDRESS", "NODE", "PHASE", "ROLE", "LEADER", "HSM", "VERSION"],
-        nodes.iter().map(NodeHealth::row),
+        nodes.iter().map(|node| node.row(members)),
     );
     table.droppable(["VERSION", "LEADER", "HSM"])
 }
 
 impl NodeHealth {
-    fn row(&self) -> [String; 7] {
+    /// `members` supplies the names of nodes that do not respond or run an older release.
+    fn row(&self, members: &[NodeStatus]) -> [String; 7] {
         let address = self.address.clone();
         let Some(health) = &self.health else {
-            let [node, role, leader, hsm, version] = [(); 5].map(|()| "-".to_owned());
+            let host = address.trim_start_matches("https://");
+            let member =
+                members.iter().find(|member| member.address.trim_start_matches("https://") == host);
+            let node = or_dash(as_argument(None, member.map(|member| member.name.as_str())));
+            let [role, leader, hsm, version] = [(); 4].map(|()| "-".to_owned());
             return [address, node, "no answer".to_owned(), role, leader, hsm, version];
+        };
+        let name = |id, reported: Option<&str>| {
+            let member = members.iter().find(|member| Some(member.id) == id);
+            or_dash(as_argument(id, reported.or(member.map(|member| member.name.as_str()))))
         };
         [
             address,
-            or_dash(health.node_id),
+            name(health.node_id, health.name.as_deref()),
             if health.removed { "removed".to_owned() } else { health.phase.to_string() },
             or_dash(health.role),
-            or_dash(health.leader),
+            name(health.leader, health.leader_name.as_deref()),
             format!("{} {}", health.hsm.kind, health.hsm.state),
             health.version.clone(),
         ]
@@ -125,6 +136,8 @@ mod tests {
     fn node(state: Option<(Role, Option<wire::NodeId>)>) -> NodeHealth {
         let health = state.map(|(role, leader)| Health {
             node_id: Some(1),
+            name: None,
+            leader_name: None,
             phase: Phase::Serving,
             role: Some(role),
             leader,
@@ -134,6 +147,15 @@ mod tests {
             version: "0".to_owned(),
         });
         NodeHealth { address: "https://kms-1:8443".to_owned(), health, error: None, failure: None }
+    }
+
+    #[test]
+    fn the_cluster_status_names_older_and_unresponsive_nodes() {
+        let members = crate::testing::cluster().nodes;
+        let older = node(Some((Role::Follower, Some(2))));
+        assert_eq!(older.row(&members)[1..5], ["kms-1", "serving", "follower", "kms-3"]);
+        assert_eq!(older.row(&[])[1..5], ["1", "serving", "follower", "2"]);
+        assert_eq!(node(None).row(&members)[1..3], ["kms-1", "no answer"]);
     }
 
     #[test]

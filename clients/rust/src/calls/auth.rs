@@ -1,6 +1,9 @@
 //! API calls for login sessions, caller identity, and revoking external credentials.
 
-use wire::{Caller, Login, LoginIssuer, RefuseCredential, RevokePrincipal, Session};
+use wire::{
+    Caller, Login, LoginIssuer, RefuseCredential, ResumeCredentials, ResumedCredentials,
+    RevokePrincipal, Session, SuspendedCredential, SuspendedCredentials,
+};
 
 use super::Call;
 use crate::session::login_request;
@@ -39,5 +42,17 @@ impl Client {
     /// Blocks a single JWT or certificate, identified by its digest.
     pub async fn refuse_credential(&self, body: &RefuseCredential) -> Result<(), Error> {
         self.change_without_result("/v1/credentials/refuse", Some(body)).await
+    }
+
+    /// Lists the credentials that a restore has suspended, in all namespaces.
+    pub fn suspended_credentials(&self) -> Call<'_, Vec<SuspendedCredential>> {
+        self.all_pages(Request::get("/v1/credentials/suspended"), |page: SuspendedCredentials| {
+            (page.credentials, page.next_page_token)
+        })
+    }
+
+    /// Makes suspended credentials work again.
+    pub fn resume_credentials(&self, body: &ResumeCredentials) -> Call<'_, ResumedCredentials> {
+        self.value(self.post_request("/v1/credentials/resume".to_owned(), body))
     }
 }

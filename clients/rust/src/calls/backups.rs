@@ -1,9 +1,9 @@
 //! API calls for backups, and for tombstones: the list of disabled and destroyed keys, which keeps
 //! a restore from making them usable again.
 
-use wire::{MakeBackup, Page, Tombstones};
+use wire::{AccessTombstones, Code, Drill, DrillResult, MakeBackup, Page, Tombstones};
 
-use super::with_page;
+use super::{Call, with_page};
 use crate::{Client, Download, Error, Request};
 
 impl Client {
@@ -11,6 +11,39 @@ impl Client {
     pub async fn backup(&self, body: &MakeBackup) -> Result<Download, Error> {
         // Taking a backup changes nothing, so the request is safe to retry.
         self.download(Request::usage("/v1/cluster/backup").json(body)?).await
+    }
+
+    /// Lists the revocations of access that a restore must repeat, fetching every page.
+    pub async fn access_tombstones(&self) -> Result<AccessTombstones, Error> {
+        let request = Request::get("/v1/cluster/tombstones/access");
+        let pages = self.all_pages(request, |mut page: AccessTombstones| {
+            let next = page.next_page_token.take();
+            (vec![page], next)
+        });
+        let merged = pages.await?.into_iter().reduce(|mut all, page| {
+            all.valid.extend(page.valid);
+            all.revoked_principals.extend(page.revoked_principals);
+            all.refused_credentials.extend(page.refused_credentials);
+            all
+        });
+        Ok(merged.expect("at least one page was fetched"))
+    }
+
+    /// Like [`Self::backup`], and has the cluster record `file` as the backup's name.
+    pub async fn backup_named(&self, body: &MakeBackup, file: &str) -> Result<Download, Error> {
+        let request = Request::usage("/v1/cluster/backup").query("file", file).json(body)?;
+        match self.download(request).await {
+            // Older nodes reject the parameter, and the backup matters more than its name.
+            Err(error) if matches!(error.code(), Some(Code::Malformed | Code::InvalidArgument)) => {
+                self.backup(body).await
+            }
+            result => result,
+        }
+    }
+
+    /// Records the result of a restore drill in the cluster's state and audit log.
+    pub fn record_drill(&self, result: &DrillResult) -> Call<'_, Drill> {
+        self.value(self.post_request("/v1/cluster/drills".into(), result))
     }
 
     /// Lists all disabled and destroyed keys and versions, fetching every page.

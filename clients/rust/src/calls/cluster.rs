@@ -13,6 +13,11 @@ use super::with_page;
 use crate::{Client, Error, Repeat, Request};
 
 impl Client {
+    /// Lists the names of the current and removed members. This needs no permission.
+    pub async fn node_names(&self) -> Result<wire::NodeNames, Error> {
+        self.value(Ok(Request::get("/v1/cluster/node-names"))).await
+    }
+
     /// Returns one node's health, even if it is not serving. Queries the node that this client is
     /// restricted to, if any, or else the node that responded last.
     pub async fn health(&self) -> Result<Health, Error> {

@@ -2,8 +2,8 @@
 
 use http::Method;
 use wire::{
-    Activity, ActivityQuery, Inventory, Permissions, PrincipalNames, Principals, ReportFiles,
-    ReportPeriod, ReportProgress, SignInLink, Statistics,
+    Activity, ActivityQuery, Findings, Inventory, Permissions, PrincipalNames, Principals,
+    ReportFiles, ReportPeriod, ReportProgress, SignInLink, Statistics,
 };
 
 use super::Call;
@@ -22,6 +22,11 @@ impl Client {
     /// Returns the cluster's operations, denials and latency in the last hour.
     pub fn statistics(&self) -> Call<'_, Statistics> {
         self.value(Ok(Request::get("/v1/cluster/statistics")))
+    }
+
+    /// Checks whether the cluster is fit for production.
+    pub fn findings(&self) -> Call<'_, Findings> {
+        self.value(Ok(Request::get("/v1/cluster/findings")))
     }
 
     /// Summarizes the audit log. If the result has `next_leaf`, call this again and combine the

@@ -6,6 +6,7 @@
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use telemetry::stages::{self, Stage};
 use tokio::sync::oneshot;
 
 use super::job::Job;
@@ -20,6 +21,7 @@ pub(super) async fn asynchronous<T: Send + 'static>(
     submit: impl FnOnce(Job) -> Result<(), HsmError>,
     attempt: impl FnMut(&mut dyn Session) -> Result<T, Fault> + Send + 'static,
 ) -> Result<T, HsmError> {
+    let _stage = stages::enter(Stage::Hsm);
     let started = Instant::now();
     let (sender, receiver) = oneshot::channel();
     let job = Job::new(started + timeout, attempt, move |result| {

@@ -68,6 +68,13 @@ impl<'de> Decoder<'de> {
         }
     }
 
+    pub(crate) fn binary(&mut self) -> Result<&'de [u8], DecodeError> {
+        match self.token()? {
+            Token::Binary(length) => self.take(length),
+            _ => Err(expected("binary data")),
+        }
+    }
+
     fn token(&mut self) -> Result<Token<'de>, DecodeError> {
         let [first] = self.take_array()?;
         if self.binary_elements > 0 {

@@ -133,7 +133,8 @@ rights! {
     ManageAccess on Cluster:
         CreateNamespace = "create_namespace" [], DeleteNamespace = "delete_namespace" [],
         PutIssuer = "put_issuer" [WidenAccess], DeleteIssuer = "delete_issuer" [],
-        RefreshIssuer = "refresh_issuer" [];
+        RefreshIssuer = "refresh_issuer" [],
+        ResumeCredentials = "resume_credentials" [WidenAccess];
     RevokeAccess on Cluster | Namespace:
         RevokeToken = "revoke_token" [], DeleteBinding = "delete_binding" [],
         RevokeMachine = "revoke_machine" [], RevokePrincipal = "revoke_principal" [],

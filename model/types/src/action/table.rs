@@ -259,4 +259,8 @@ actions! {
     ShowDigest = "show_digest", since 6, CryptoOperation, needs [ExportKey], as [], also [], secret true;
     PromoteNode = "promote_node", since 6, Change, needs [ApproveJoin], as [], also [], secret false;
     DemoteNode = "demote_node", since 6, Change, needs [RemoveNode], as [], also [], secret false;
+    RecordDrill = "record_drill", since 6, Change, needs [MakeBackup], as [], also [], secret false;
+    ListSuspendedCredentials = "list_suspended_credentials", since 6, Read, needs [ListBindings], as [], also [], secret false;
+    ResumeCredentials = "resume_credentials", since 6, Change, needs [ResumeCredentials], as [], also [ReleaseMaterial], secret false;
+    ListAccessTombstones = "list_access_tombstones", since 6, Read, needs [ListTombstones], as [], also [], secret false;
 }

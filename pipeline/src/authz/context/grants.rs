@@ -7,7 +7,7 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Grant, GrantParty, Key, Principal, view};
+use model::{CredentialId, Grant, GrantParty, Key, Principal, view};
 use model_types::limits::{GRANT_CHAIN_MAX, KEY_GRANTS_MAX};
 use model_types::{Effect, GrantId, GrantOperation, KeyId, Right, RightGroup};
 use policy::{AttributeSet, Context, Verdict};
@@ -140,7 +140,11 @@ impl AuthorizationContext<'_> {
         Ok(false)
     }
 
-    fn grantor(&self, Grant { grantor, .. }: &Grant) -> Result<Option<Caller>, Error> {
+    /// Returns `None` if the grant is suspended, or its grantor could not authenticate now.
+    fn grantor(&self, Grant { id, grantor, .. }: &Grant) -> Result<Option<Caller>, Error> {
+        if self.is_suspended(&CredentialId::Grant(*id))? {
+            return Ok(None);
+        }
         self.simulate_caller(&grantor.principal, &grantor.groups, Some(grantor.method), grantor.mfa)
     }
 

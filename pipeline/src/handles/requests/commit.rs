@@ -115,7 +115,8 @@ impl CallerRequests {
         if change.scope().is_some_and(|changed| !authorization.scope.contains(&changed)) {
             return Err(Error::Internal("the change is outside the scope of its permit".into()));
         }
-        let (change_name, subject) = (change.name(), change.subject());
+        let change_name = change.name();
+        let subject = change.subject(&|node| self.local.node_label(node));
         let command = Command {
             at: self.local.now(),
             operation: request.operation,
@@ -244,6 +245,8 @@ fn revision(receipt: &Receipt) -> Option<Revision> {
         | Receipt::Member(_)
         | Receipt::Epoch(_)
         | Receipt::Rewrapped(_)
-        | Receipt::Kit(_) => None,
+        | Receipt::Kit(_)
+        | Receipt::Resumed(_)
+        | Receipt::Drill(_) => None,
     }
 }

@@ -43,7 +43,7 @@ impl AccessService {
             .filter(|_| login.method == LoginMethod::Kubernetes);
         let Some(jwt) = jwt else { return Ok(None) };
         self.local.barrier().await?;
-        for issuer in self.local.read(|view| view::issuers(view))? {
+        for issuer in self.local.read(|view| view::active_issuers(view))? {
             if issuer.kind != IssuerKind::Kubernetes
                 || login.of.as_deref().is_some_and(|name| issuer.name != name)
             {

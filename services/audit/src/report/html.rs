@@ -6,7 +6,7 @@ use std::fmt::Display;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use model_types::{KeyFinding, Minting, Right, RightGroup};
 use values::report::{KeyDestruction, Report, ReportKey, ReportRule, RotationStatus};
-use values::{AuditEntry, Time};
+use values::{AuditEntry, Drill, Time};
 
 /// Browsers cannot print much longer tables. `report.json` has every row.
 const ROWS_MAX: usize = 2_000;
@@ -112,6 +112,11 @@ fn warnings(Report { counts, access, cluster, log, .. }: &Report) -> Vec<String>
         ),
         ("No scheduled backup has been verified.", cluster.last_backup_at.is_none()),
         ("The last scheduled backup failed.", cluster.backup_failure.is_some()),
+        ("No restore drill has been recorded.", cluster.last_drill.is_none()),
+        (
+            "The last restore drill failed.",
+            cluster.last_drill.as_ref().is_some_and(|drill| !drill.passed),
+        ),
     ];
     let stated = stated.into_iter().filter(|it| it.1).map(|(text, _)| text.to_owned());
     stated
@@ -278,8 +283,19 @@ fn backups(report: &Report) -> Markup {
             dt { "Last scheduled backup, verified" } dd { (optional_time(report.cluster.last_backup_at)) }
             @if let Some(failure) = &report.cluster.backup_failure { dt { "Last failure" } dd { (failure) } }
             dt { "Recovery kits" } dd { (list(&report.cluster.recovery_kits)) }
+            dt { "Last restore drill" } dd { @if let Some(last) = &report.cluster.last_drill { (drill(last)) } @else { "none" } }
         }
         (records(report, "Backups downloaded in the period", &report.records.backups))
+    }
+}
+
+fn drill(Drill { recorded_at, passed, result }: &Drill) -> Markup {
+    html! {
+        (time(*recorded_at)) ": " @if *passed { "passed" } @else { b { "failed" } }
+        @if let Some(failure) = &result.failure { " (" (failure) ")" }
+        ", as reported by the operator who ran it. Keys: " (result.keys) ", versions: " (result.versions)
+        ", versions that could not be unwrapped: " (result.failed_versions) ". "
+        small { "Backup of cluster " (result.cluster_id) " at index " (result.index) @if let Some(kit) = &result.kit { ", recovery kit " (kit) } }
     }
 }
 

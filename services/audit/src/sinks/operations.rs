@@ -137,11 +137,24 @@ impl AuditService {
         Ok(ReadResponse { value: (sinks, last), index })
     }
 
+    /// Returns the ids of the sinks whose last delivery failed. The caller must be authorized already.
+    pub async fn failing_sinks(&self) -> Result<Vec<String>, Error> {
+        let sinks = self.read(|view| view::sinks(view))?;
+        if sinks.is_empty() {
+            return Ok(Vec::new());
+        }
+        let reports = self.reports().await?;
+        let is_failing =
+            |id: &String| DeliveryTarget::Sink(id.clone()).failure(&reports, &self.local).is_some();
+        Ok(sinks.into_iter().map(|sink| sink.id).filter(is_failing).collect())
+    }
+
     fn render_sink(&self, sink: Sink) -> audit::Sink {
         let transport = options::render_transport(&sink.destination);
         let (position, (kind, options)) = (sink.position(), options::render(sink.destination));
         let lag = self.log().map_or(0, |(_, head)| head.tree.size().saturating_sub(position));
-        let failure = DeliveryTarget::Sink(sink.id.clone()).failure(&lock(&self.shared.reports));
+        let failure =
+            DeliveryTarget::Sink(sink.id.clone()).failure(&lock(&self.shared.reports), &self.local);
         audit::Sink {
             id: sink.id,
             kind,

@@ -129,7 +129,8 @@ fn decide(
         let reason = format!(
             "{other} is a member of a cluster that no longer admits nodes automatically (a \
              member was removed manually, its operators changed, or it was restored): join by \
-             hand, or have an operator run `strongroom init --renew-grant` there"
+             hand, or have an operator run `strongroom init --renew-grant --config F \
+             --operator-key K` there"
         );
         return Decision::Wait { reason, cluster_exists: true };
     }

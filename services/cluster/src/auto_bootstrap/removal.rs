@@ -25,7 +25,8 @@ const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 /// The message that a removed node shows when auto-bootstrap is not configured.
 const REMOVED_MESSAGE: &str = "this node was removed from its cluster. To have it join again, stop it, empty its data \
                        directory, start it and run `strongroom join`";
-const NO_GRANT_MESSAGE: &str = "this node was removed and cannot rejoin automatically: run `strongroom init --renew-grant` \
+const NO_GRANT_MESSAGE: &str = "this node was removed and cannot rejoin automatically: run `strongroom init --renew-grant \
+     --config F --operator-key K` \
      on a member to let it in again";
 
 /// Watches for this node's removal from the cluster.

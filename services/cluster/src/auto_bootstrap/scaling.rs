@@ -73,7 +73,7 @@ impl ScaleDown {
                 // stopping or unreachable, so keeping it as a voter would not help.
                 None | Some(RemovalRisk::FaultTolerance) => {}
                 Some(why @ (RemovalRisk::LastVoter | RemovalRisk::Quorum)) => {
-                    tracing::warn!(%node, %why, "cannot remove a member that is no longer in the configuration");
+                    tracing::warn!(%node, name, %why, "cannot remove a member that is no longer in the configuration");
                     continue;
                 }
             }

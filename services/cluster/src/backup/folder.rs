@@ -114,7 +114,7 @@ impl Write for ChecksumWriter {
 
 /// Returns a backup's file name, `strongroom-<lineage>-<time>-<index>.age`, which sorts
 /// chronologically. `<lineage>` is the start of the ID that the cluster keeps across restores.
-fn name(lineage: Lineage, backup: &VerifiedBackup) -> String {
+pub(super) fn name(lineage: Lineage, backup: &VerifiedBackup) -> String {
     let time = UNIX_EPOCH + Duration::from_millis(backup.at.0);
     let time = humantime::format_rfc3339_seconds(time).to_string().replace(['-', ':'], "");
     format!("{}{time}-{:020}.age", prefix(lineage), backup.index)

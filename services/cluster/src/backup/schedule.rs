@@ -17,6 +17,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use crypto::backup::{EncryptingWriter, Recipient};
+use model::BackupRecord;
 use model_types::{NodeId, Time};
 use pipeline::Error;
 use raft_store::archive;
@@ -25,6 +26,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::folder::{BackupFolder, ChecksumWriter};
+use super::recorder;
 use super::stream::{BackupService, SNAPSHOT_TIMEOUT, export_error};
 use crate::handles::Handles;
 use crate::lock::lock;
@@ -96,6 +98,10 @@ impl ScheduledBackups {
         let lineage = self.0.handles.local.lineage();
         let folder = BackupFolder { files: &RealFiles, path: &schedule.folder, lineage };
         let backups = folder.list_backups().unwrap_or_default();
+        let recorder = &self.0.backups.recorder;
+        for backup in backups.iter().flat_map(|(file, _)| recorder.describe_file(file)) {
+            recorder.enqueue(backup);
+        }
         let last = backups.into_iter().map(|(verified, _)| verified).max();
         {
             let mut status = lock(&self.0.status);
@@ -182,7 +188,8 @@ impl ScheduledBackups {
                 .map(drop)
         };
         if let Err(error) = started {
-            tracing::warn!(%node, %error, "failed to start a scheduled backup");
+            let name = self.0.handles.local.node_label(node).name;
+            tracing::warn!(%node, name, %error, "failed to start a scheduled backup");
         }
     }
 
@@ -229,6 +236,7 @@ impl ScheduledBackups {
         let export = export.map_err(|error| export_error(&error))?;
         let (handles, condition) = (self.0.handles.clone(), self.0.condition.clone());
         let path = schedule.folder.clone();
+        let contents = recorder::contents(&export).await;
         let log =
             handles.local.read(|view| model::view::audit_log(view))?.filter(|_| schedule.audit);
         let written = tokio::task::spawn_blocking(move || {
@@ -267,7 +275,14 @@ impl ScheduledBackups {
         });
         let backup = written.await.map_err(|error| Error::Internal(error.to_string()))?;
         BACKUP_SECONDS.record(started_at.elapsed());
-        backup.map_err(|error| Error::Internal(format!("{}: {error}", path.display())))
+        let backup =
+            backup.map_err(|error| Error::Internal(format!("{}: {error}", path.display())))?;
+        let recorder = &self.0.backups.recorder;
+        match recorder.describe_file(&backup) {
+            Ok(record) => recorder.record(BackupRecord { contents, ..record }).await,
+            Err(error) => tracing::warn!(%error, "cannot record a scheduled backup"),
+        }
+        Ok(backup)
     }
 }
 

@@ -11,7 +11,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crypto::backup::{EncryptingWriter, Recipient};
-use model_types::limits::BACKUP_RECIPIENTS_MAX;
+use model::{BackupKind, BackupRecord};
+use model_types::limits::{BACKUP_FILE_NAME_MAX, BACKUP_RECIPIENTS_MAX};
+use model_types::text::is_plain_line;
 use pipeline::{Error, MakeBackup, RequestContext};
 use raft_store::SnapshotError;
 use tokio::sync::mpsc::error::TrySendError;
@@ -19,6 +21,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::Instant;
 use transport::Bytes;
 
+use super::recorder::{self, BackupRecorder};
 use crate::handles::Handles;
 use crate::metrics::{BACKUP_STREAMS, DownloadOutcome};
 use crate::peer::client::PeerClient;
@@ -41,7 +44,8 @@ const MAX_QUEUED_CHUNKS: usize = 4;
 /// Serves backup downloads.
 #[derive(Clone, Debug)]
 pub struct BackupService {
-    handles: Handles,
+    pub(super) handles: Handles,
+    pub(crate) recorder: Arc<BackupRecorder>,
     peer_client: PeerClient,
     condition: NodeCondition,
     /// Limits the number of concurrent backups.
@@ -54,14 +58,31 @@ pub struct BackupStream {
     /// The last Raft log index that the backup includes.
     pub index: u64,
     pub bytes: u64,
-    /// The encrypted chunks. The backup is incomplete and unusable if the stream yields an error or
-    /// ends before `bytes` bytes.
-    pub chunks: mpsc::Receiver<io::Result<Bytes>>,
+    chunks: mpsc::Receiver<io::Result<Bytes>>,
+    sent_bytes: u64,
+    recorder: Arc<BackupRecorder>,
+    record: BackupRecord,
+}
+
+impl BackupStream {
+    /// Returns the next encrypted chunk. The backup is incomplete and unusable if the stream yields
+    /// an error or ends before `bytes` bytes.
+    pub async fn next_chunk(&mut self) -> Option<io::Result<Bytes>> {
+        let chunk = self.chunks.recv().await?;
+        self.sent_bytes += chunk.as_ref().map_or(0, |chunk| chunk.len() as u64);
+        // Record before sending the last chunk, so that the caller's next request sees the record.
+        if self.sent_bytes == self.bytes && !self.record.is_complete() {
+            self.record.kind = BackupKind::Download;
+            self.recorder.record(self.record.clone()).await;
+        }
+        Some(chunk)
+    }
 }
 
 impl BackupService {
     pub(crate) fn new(handles: Handles, peer_client: PeerClient, condition: NodeCondition) -> Self {
         Self {
+            recorder: Arc::new(BackupRecorder::new(handles.clone(), peer_client.clone())),
             handles,
             peer_client,
             condition,
@@ -70,11 +91,12 @@ impl BackupService {
     }
 
     /// Starts a backup encrypted to `recipients`, which are age keys (`age1...`) or raw X25519 keys
-    /// in base64.
+    /// in base64. `file` is the name under which the caller will store it.
     pub async fn stream(
         &self,
         context: &RequestContext,
         recipients: &[String],
+        file: Option<&str>,
     ) -> Result<BackupStream, Error> {
         // Catch up with the leader first, so that this node can authorize the request against its
         // local state.
@@ -88,6 +110,7 @@ impl BackupService {
             .clone();
         let request_id = context.request_id.clone();
         let recipients = parse_recipients(recipients)?;
+        let file = file.map(parse_file_name).transpose()?;
         let running_permit = self.begin()?;
         let export = self
             .handles
@@ -95,6 +118,14 @@ impl BackupService {
             .export(Instant::now() + SNAPSHOT_TIMEOUT)
             .await
             .map_err(|error| export_error(&error))?;
+
+        let recorder = self.recorder.clone();
+        let id = self.handles.local.environment().random_id()?;
+        let contents = recorder::contents(&export).await;
+        let record =
+            BackupRecord { file, contents, ..recorder.describe_download(id, export.index())? };
+        // Even a part of a backup contains keys, so record it before its first byte leaves.
+        recorder.record(record.clone()).await;
 
         let (sender, chunks) = mpsc::channel(MAX_QUEUED_CHUNKS);
         let pipe = ChunkWriter {
@@ -126,7 +157,7 @@ impl BackupService {
             };
             BACKUP_STREAMS[outcome].inc();
         });
-        Ok(BackupStream { index, bytes, chunks })
+        Ok(BackupStream { index, bytes, chunks, sent_bytes: 0, recorder, record })
     }
 
     /// Reserves capacity for one backup until the returned permit is dropped.
@@ -146,6 +177,14 @@ pub(crate) fn export_error(error: &SnapshotError) -> Error {
         SnapshotError::StorageFull => Error::StorageFull,
         SnapshotError::Timeout | SnapshotError::Unreadable(_) => Error::Internal(error.to_string()),
     }
+}
+
+fn parse_file_name(name: &str) -> Result<String, Error> {
+    if (1..=BACKUP_FILE_NAME_MAX).contains(&name.len()) && is_plain_line(name) {
+        return Ok(name.to_owned());
+    }
+    let message = format!("`file` must be one line of 1 to {BACKUP_FILE_NAME_MAX} bytes");
+    Err(Error::invalid_field("file", message))
 }
 
 fn parse_recipients(recipients: &[String]) -> Result<Vec<Recipient>, Error> {

@@ -87,7 +87,8 @@ impl NameValidator {
             // DNS record may be new. Issuing the certificate without the name would be worse: the
             // member would report ready, but clients would reject its certificate.
             let not_yet = || {
-                Error::WrongState(format!("node {node} is not reached at {peer_address}").into())
+                let node = self.handles.local.node_label(*node);
+                Error::WrongState(format!("{node} is not reached at {peer_address}").into())
             };
             return self
                 .discovery

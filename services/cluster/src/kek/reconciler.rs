@@ -149,7 +149,8 @@ impl Reconciler {
                 let removed = replica.remove(node, deadline).await;
                 self.peers.disconnect(node.0);
                 if removed.is_ok() {
-                    tracing::info!(node = node.0, "removed from the cluster");
+                    let name = self.handles.local.node_label(node).name;
+                    tracing::info!(node = node.0, name, "removed from the cluster");
                 }
                 map_membership_result(removed)
             }
@@ -161,7 +162,8 @@ impl Reconciler {
             ReconcileStep::AddLearner(node) => {
                 let added = replica.add_learner(node, deadline).await;
                 if added.is_ok() {
-                    tracing::info!(node = node.0, "added a new member as a learner");
+                    let name = self.handles.local.node_label(node).name;
+                    tracing::info!(node = node.0, name, "added a new member as a learner");
                 }
                 map_membership_result(added)
             }
@@ -178,11 +180,13 @@ impl Reconciler {
             }
             ReconcileStep::Promote(node) => {
                 let promoted = replica.promote(node, deadline).await;
-                tracing::info!(node = node.0, "promoting a learner to voter");
+                let name = self.handles.local.node_label(node).name;
+                tracing::info!(node = node.0, name, "promoting a learner to voter");
                 map_membership_result(promoted)
             }
             ReconcileStep::Demote(node) => {
-                tracing::info!(node = node.0, "demoting a voter to standby");
+                let name = self.handles.local.node_label(node).name;
+                tracing::info!(node = node.0, name, "demoting a voter to standby");
                 map_membership_result(replica.demote(node, deadline).await)
             }
             ReconcileStep::Rewrap(number) => {

@@ -84,7 +84,8 @@ impl DrainCoordinator {
         };
         let blockers = match response {
             Ok(DrainResponse::Granted { by }) if drain.accept_grant_from(by) => {
-                tracing::info!(%by, "this node may now stop");
+                let by_name = self.handles.local.node_label(by).name;
+                tracing::info!(%by, by_name, "this node may now stop");
                 return Ok(());
             }
             Ok(DrainResponse::Wait(blockers)) => blockers,

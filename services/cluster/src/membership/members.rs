@@ -104,7 +104,8 @@ impl MemberService {
         ChangeCluster: Permits<C::Group>,
     {
         let (RemovalKind::Removed { force } | RemovalKind::Lost { force }) = kind;
-        let not_found = || Error::NotFound(format!("node {node}").into());
+        let label = self.handles.local.node_label(node);
+        let not_found = || Error::NotFound(label.to_string().into());
         let find =
             |view: &AuthorizationContext<'_>| view::member(view, node)?.ok_or_else(not_found);
         let (permit, member) =
@@ -173,8 +174,9 @@ impl MemberService {
         if self.auto_admission.revoke_grant(Instant::now() + REMOVAL_TIMEOUT).await? {
             tracing::warn!(
                 %node,
+                name = self.handles.local.node_label(node).name,
                 "a member is being removed manually: automatic admission is disabled until an \
-                 operator runs `strongroom init --renew-grant`"
+                 operator runs `strongroom init --renew-grant --config F --operator-key K`"
             );
         }
         // If the Raft membership change needs this node for its quorum, make the change now, before
@@ -213,6 +215,13 @@ impl MemberService {
         standing: MembershipState,
     ) -> Result<ChangeResponse<Member>, Error> {
         let permit = self.handles.requests.authorize::<ChangeCluster>(context).await?;
-        self.handles.requests.commit(context, permit, SetStanding { node, standing }).await
+        let change = SetStanding { node, standing };
+        let result = self.handles.requests.propose(context, permit, change).await?;
+        if let Err(model::Reject::WrongState(message)) = &result {
+            // The state machine's messages are part of the stored format, so they have only the id.
+            let label = self.handles.local.node_label(node).to_string();
+            return Err(Error::WrongState(message.replace(&format!("node {node}"), &label).into()));
+        }
+        Ok(result?)
     }
 }

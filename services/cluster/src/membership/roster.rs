@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 
 use model::{Member, MembershipState, view};
-use model_types::{Lineage, NodeId, Time};
+use model_types::{Lineage, NodeId, NodeLabel, Time};
 use pipeline::Error;
 use raft_store::StateReader;
 use trust::{OperatorsLink, TrustRoot};
@@ -88,7 +88,8 @@ impl Roster {
         let peer = self.peer(node).ok_or_else(|| Error::NotFound(format!("node {node}").into()))?;
         let accepted = self.delegates.accept(signed, &peer.statement.identity, self.lineage(), now);
         accepted.map_err(|reason| {
-            Error::Invalid(format!("invalid delegate key for node {node}: {reason}").into())
+            let node = NodeLabel::named(node.0, &peer.statement.name);
+            Error::Invalid(format!("invalid delegate key for {node}: {reason}").into())
         })
     }
 
@@ -271,6 +272,12 @@ impl raft_store::AddressBook for Roster {
 
     fn is_standby(&self, node: NodeId) -> bool {
         self.snapshot(|snapshot| snapshot.peers.get(&node).is_some_and(|peer| peer.is_standby))
+    }
+
+    fn label(&self, id: NodeId) -> NodeLabel {
+        // Use the cached members, because the caller may hold the lock of the state.
+        let name = self.cached_snapshot().peers.get(&id).map(|peer| peer.statement.name.clone());
+        NodeLabel { id, name }
     }
 
     fn members(&self) -> Vec<NodeId> {

@@ -102,7 +102,7 @@ impl PeerClient {
                 | MemberResponse::Recovery(_)
                 | MemberResponse::LogStart { .. }),
             ) => Ok(reply),
-            Err(error) => Err(call_error(node, &error)),
+            Err(error) => Err(call_error(&self.handles.local.node_label(node), &error)),
         }
     }
 
@@ -162,7 +162,9 @@ impl PeerClient {
         rpc: &PeerRpc,
     ) -> Result<T, Error> {
         let response = self.send(node, RPC_PREFIX, trust::encode(rpc), LEADER_RPC_TIMEOUT).await;
-        protocol::decode_response(&response.map_err(|error| call_error(node, &error))?)
+        protocol::decode_response(
+            &response.map_err(|error| call_error(&self.handles.local.node_label(node), &error))?,
+        )
     }
 
     /// Sends an RPC with a custom timeout and returns the transport error, for callers that need to
@@ -226,11 +228,11 @@ impl PeerClient {
     }
 }
 
-fn call_error(node: NodeId, error: &CallError) -> Error {
+fn call_error(node: &model_types::NodeLabel, error: &CallError) -> Error {
     match error {
         CallError::Unknown(_) => Error::OutcomeUnknown,
         CallError::NotSent(_) | CallError::Rejected(_) => {
-            Error::Internal(format!("node {node}: {error}"))
+            Error::Internal(format!("{node}: {error}"))
         }
     }
 }

@@ -91,7 +91,7 @@ impl AddressDiscovery {
             AddressCheck::NotReached => reachability.record_failure(by),
             AddressCheck::Duplicate => self.condition.mark_duplicate(by),
         }
-        let warning = reachability.warning();
+        let warning = reachability.warning(&|node| self.handles.local.node_label(node));
         self.condition.warnings().report(WarningKind::PeerAddress, warning.map_or(Ok(()), Err));
     }
 
@@ -125,7 +125,8 @@ impl AddressDiscovery {
         match self.locate(node, None, address).await? {
             AddressCheck::Reached => Ok(()),
             AddressCheck::NotReached | AddressCheck::Duplicate => {
-                Err(Error::WrongState(format!("node {node} is not reached at {address}").into()))
+                let node = self.handles.local.node_label(node);
+                Err(Error::WrongState(format!("{node} is not reached at {address}").into()))
             }
         }
     }
@@ -136,7 +137,7 @@ impl AddressDiscovery {
         process: Option<ProcessId>,
         address: &str,
     ) -> Result<AddressCheck, Error> {
-        let not_found = || Error::NotFound(format!("node {node}").into());
+        let not_found = || Error::NotFound(self.handles.local.node_label(node).to_string().into());
         let known = self.roster.peer(node).ok_or_else(not_found)?.peer_address;
         let (at_known, at_announced) = if known == address {
             let probed = self.probe(node, address).await;
@@ -145,7 +146,8 @@ impl AddressDiscovery {
             tokio::join!(self.probe(node, &known), self.probe(node, address))
         };
         let located = classify_announcement(process, at_known, at_announced);
-        tracing::info!(%node, known, address, ?located, "checked a member's announced address");
+        let name = self.handles.local.node_label(node).name;
+        tracing::info!(%node, name, known, address, ?located, "checked a member's announced address");
         Ok(located)
     }
 

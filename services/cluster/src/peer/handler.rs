@@ -1,12 +1,15 @@
 //! Handles RPCs from other nodes by dispatching each to the responsible service.
 
+use std::sync::Arc;
+
 use model_types::NodeId;
 use pipeline::Error;
 use transport::{PeerCaller, PeerRejection};
 
 use crate::auto_bootstrap::{AutoAdmission, OperatorTakeover};
-use crate::backup::ScheduledBackups;
+use crate::backup::{BackupRecorder, ScheduledBackups};
 use crate::ca::CertificateManager;
+use crate::doctor::Doctor;
 use crate::handles::Handles;
 use crate::leadership::PreferredZone;
 use crate::membership::drain::DrainCoordinator;
@@ -29,6 +32,8 @@ pub struct PeerHandler {
     pub(crate) admissions: AdmissionHandler,
     pub(crate) join_handler: JoinHandler,
     pub(crate) backups: ScheduledBackups,
+    pub(crate) backup_recorder: Arc<BackupRecorder>,
+    pub(crate) doctor: Arc<Doctor>,
     pub(crate) drain: DrainCoordinator,
     pub(crate) takeover: OperatorTakeover,
     pub(crate) auto_admission: AutoAdmission,
@@ -136,9 +141,15 @@ impl PeerHandler {
             PeerRpc::Locate(announcement) => {
                 encode_response(self.discovery.handle_announcement(from, announcement).await)
             }
-            PeerRpc::TakeOver(_) if self.involves_arbiter(from) => {
+            PeerRpc::TakeOver(_) | PeerRpc::RecordBackup(_) | PeerRpc::Facts
+                if self.involves_arbiter(from) =>
+            {
                 encode_response::<()>(Err(Error::Forbidden))
             }
+            PeerRpc::RecordBackup(backup) => {
+                encode_response(self.backup_recorder.commit(from, *backup).await)
+            }
+            PeerRpc::Facts => encode_response(Ok(self.doctor.node_facts())),
             PeerRpc::TakeOver(rpc) => encode_response(self.takeover.handle(rpc).await),
         })
     }

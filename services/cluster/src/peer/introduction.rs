@@ -203,7 +203,8 @@ impl Introducer {
         let failed = |error: CallError| Error::Internal(error.to_string());
         let server = self.peers.connect_for_join(address, deadline).await.map_err(failed)?;
         if server.server_spki != identity {
-            return Err(Error::Internal(format!("{address} is not node {node}")));
+            let node = self.handles.local.node_label(node);
+            return Err(Error::Internal(format!("{address} is not {node}")));
         }
         let (members, links) = self.handles.local.read(|view| {
             Ok::<_, Error>((view::present_members(view)?, view::operators_links(view)?))

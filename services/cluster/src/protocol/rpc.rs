@@ -23,6 +23,20 @@ pub(crate) enum PeerRpc {
     Condition(ConditionRpc),
     /// Announces the sender's address and asks the receiver to verify it.
     Locate(AddressAnnouncement),
+    /// Asks the leader to record one of the sender's backups. Used from state format 6 on.
+    RecordBackup(Box<model::BackupRecord>),
+    /// Requests the receiver's [`NodeFacts`]. Release 0.3 rejects this request.
+    Facts,
+}
+
+/// What `doctor` needs to know about a member besides its status.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub(crate) struct NodeFacts {
+    /// The manufacturer and model of the HSM token.
+    pub(crate) hsm_model: String,
+    pub(crate) backup_interval_ms: Option<u64>,
+    /// The member's newest backup that is not in the replicated state yet.
+    pub(crate) unrecorded_backup: Option<model::BackupRecord>,
 }
 
 /// Requests to the leader when operators take control of an auto-bootstrapped cluster.

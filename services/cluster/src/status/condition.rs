@@ -56,9 +56,11 @@ struct Inner {
 #[derive(Clone, Debug)]
 pub struct NodeHealth {
     pub node_id: NodeId,
+    pub name: String,
     pub phase: Phase,
     pub role: Role,
     pub leader: Option<NodeId>,
+    pub leader_name: Option<String>,
     pub hsm_kind: &'static str,
     pub hsm_healthy: bool,
     pub storage: DiskStatus,
@@ -117,7 +119,8 @@ impl NodeCondition {
     pub(crate) fn mark_duplicate(&self, by: NodeId) {
         if !self.0.is_duplicate.swap(true, Ordering::Relaxed) {
             self.0.handles.replica.withdraw();
-            tracing::error!(told_by = by.0, "{DUPLICATE_NODE_MESSAGE}");
+            let told_by_name = self.0.handles.local.node_label(by).name;
+            tracing::error!(told_by = by.0, told_by_name, "{DUPLICATE_NODE_MESSAGE}");
         }
     }
 
@@ -222,15 +225,18 @@ impl NodeCondition {
             | raft_store::Role::Candidate
             | raft_store::Role::Stopped => Role::Follower,
         };
+        // Report the leader only if it was heard from recently, since it may have died.
+        let leader = handles
+            .local
+            .leader()
+            .filter(|_| handles.replica.had_leader_within(LEADERLESS_GRACE_PERIOD));
         NodeHealth {
             node_id: handles.local.node_id(),
+            name: handles.local.node().name.clone(),
             phase,
             role,
-            // Report the leader only if it was heard from recently, since it may have died.
-            leader: handles
-                .local
-                .leader()
-                .filter(|_| handles.replica.had_leader_within(LEADERLESS_GRACE_PERIOD)),
+            leader,
+            leader_name: leader.and_then(|leader| handles.local.node_label(leader).name),
             hsm_kind: unwrapper.slot().info().kind,
             hsm_healthy: unwrapper.is_healthy(),
             storage: status.storage,

@@ -69,7 +69,8 @@ impl OutageReporter {
         }
         self.condition.set_outage_reason(None);
         if let Some(leader) = logged.and(self.condition.health().leader) {
-            tracing::info!(%leader, seconds = started_at.elapsed().as_secs(), "this node has a leader again");
+            let name = self.handles.local.node_label(leader).name;
+            tracing::info!(%leader, name, seconds = started_at.elapsed().as_secs(), "this node has a leader again");
         }
     }
 

@@ -133,7 +133,7 @@ async fn a_lost_volume_joins_as_a_new_node_and_retires_the_old_one() {
     let token = cluster.join_token().await;
     let slot = cluster.nodes[&3].slot.clone();
     let rejected = cluster.try_join_with(&slot, "n3", &token, false).await.unwrap_err();
-    assert!(rejected.to_string().contains("node 3 is still running"), "{rejected}");
+    assert!(rejected.to_string().contains("n3 (id 3) is still running"), "{rejected}");
     drop(slot);
 
     for lost in [3, 4] {

@@ -65,7 +65,7 @@ pub(crate) fn warnings(cluster: &ClusterStatus) -> impl Iterator<Item = String> 
 }
 
 fn prefix_with_node(node: &NodeStatus, line: &str) -> String {
-    format!("{} (id {}) {line}", node.name, node.id)
+    format!("{} {line}", model_types::NodeLabel::named(node.id, &node.name))
 }
 
 fn warnings_of(node: &NodeStatus) -> impl Iterator<Item = String> {

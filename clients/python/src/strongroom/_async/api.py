@@ -253,9 +253,17 @@ class AsyncApi(AsyncRoutes):
         """Show the CA certificates that callers must trust."""
         return await self._read("/v1/cluster/ca", options)
 
+    async def record_drill(self, body: Body, **options: Option) -> Any:
+        """Record the result of a restore drill."""
+        return await self._change("POST", "/v1/cluster/drills", body, options)
+
     def list_exposed_versions(self, id_: int, **options: Option) -> AsyncIterator[Any]:
         """List the key versions that a node's lost HSM can unwrap."""
         return self._list(f"/v1/cluster/exposures/{int(id_)}", "versions", options)
+
+    async def show_cluster_findings(self, **options: Option) -> Any:
+        """Check whether the cluster is fit for production."""
+        return await self._read("/v1/cluster/findings", options)
 
     async def drop_former_ca(self, **options: Option) -> Any:
         """Stop trusting the former CA."""
@@ -284,6 +292,10 @@ class AsyncApi(AsyncRoutes):
     async def approve_join(self, id_: int, body: Body, **options: Option) -> Any:
         """Approve a node."""
         return await self._change("POST", f"/v1/cluster/joins/{int(id_)}/approve", body, options)
+
+    async def list_node_names(self, **options: Option) -> Any:
+        """List the names of current and removed nodes."""
+        return await self._read("/v1/cluster/node-names", options)
 
     async def remove_node(self, id_: int, **options: Option) -> Any:
         """Remove a node permanently."""
@@ -381,6 +393,10 @@ class AsyncApi(AsyncRoutes):
         """List the keys and versions that a restore must not bring back."""
         return self._list("/v1/cluster/tombstones", "tombstones", options)
 
+    async def list_access_tombstones(self, **options: Option) -> Any:
+        """List the revocations of access that a restore must repeat."""
+        return await self._read("/v1/cluster/tombstones/access", options)
+
     async def transfer_leader(self, body: Body | None = None, **options: Option) -> Any:
         """Transfer the leadership to another node."""
         return await self._change("POST", "/v1/cluster/transfer-leader", body, options, is_repeated=False)
@@ -388,6 +404,14 @@ class AsyncApi(AsyncRoutes):
     async def refuse_credential(self, body: Body, **options: Option) -> Any:
         """Revoke one JWT or certificate."""
         return await self._change("POST", "/v1/credentials/refuse", body, options)
+
+    async def resume_credentials(self, body: Body, **options: Option) -> Any:
+        """Make suspended credentials work again."""
+        return await self._change("POST", "/v1/credentials/resume", body, options)
+
+    def list_suspended_credentials(self, **options: Option) -> AsyncIterator[Any]:
+        """List the credentials that a restore has suspended."""
+        return self._list("/v1/credentials/suspended", "credentials", options)
 
     async def decrypt_any(self, body: Body, **options: Option) -> Any:
         """Decrypt with the key that the ciphertext names."""

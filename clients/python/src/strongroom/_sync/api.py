@@ -254,9 +254,17 @@ class Api(Routes):
         """Show the CA certificates that callers must trust."""
         return self._read("/v1/cluster/ca", options)
 
+    def record_drill(self, body: Body, **options: Option) -> Any:
+        """Record the result of a restore drill."""
+        return self._change("POST", "/v1/cluster/drills", body, options)
+
     def list_exposed_versions(self, id_: int, **options: Option) -> Iterator[Any]:
         """List the key versions that a node's lost HSM can unwrap."""
         return self._list(f"/v1/cluster/exposures/{int(id_)}", "versions", options)
+
+    def show_cluster_findings(self, **options: Option) -> Any:
+        """Check whether the cluster is fit for production."""
+        return self._read("/v1/cluster/findings", options)
 
     def drop_former_ca(self, **options: Option) -> Any:
         """Stop trusting the former CA."""
@@ -285,6 +293,10 @@ class Api(Routes):
     def approve_join(self, id_: int, body: Body, **options: Option) -> Any:
         """Approve a node."""
         return self._change("POST", f"/v1/cluster/joins/{int(id_)}/approve", body, options)
+
+    def list_node_names(self, **options: Option) -> Any:
+        """List the names of current and removed nodes."""
+        return self._read("/v1/cluster/node-names", options)
 
     def remove_node(self, id_: int, **options: Option) -> Any:
         """Remove a node permanently."""
@@ -382,6 +394,10 @@ class Api(Routes):
         """List the keys and versions that a restore must not bring back."""
         return self._list("/v1/cluster/tombstones", "tombstones", options)
 
+    def list_access_tombstones(self, **options: Option) -> Any:
+        """List the revocations of access that a restore must repeat."""
+        return self._read("/v1/cluster/tombstones/access", options)
+
     def transfer_leader(self, body: Body | None = None, **options: Option) -> Any:
         """Transfer the leadership to another node."""
         return self._change("POST", "/v1/cluster/transfer-leader", body, options, is_repeated=False)
@@ -389,6 +405,14 @@ class Api(Routes):
     def refuse_credential(self, body: Body, **options: Option) -> Any:
         """Revoke one JWT or certificate."""
         return self._change("POST", "/v1/credentials/refuse", body, options)
+
+    def resume_credentials(self, body: Body, **options: Option) -> Any:
+        """Make suspended credentials work again."""
+        return self._change("POST", "/v1/credentials/resume", body, options)
+
+    def list_suspended_credentials(self, **options: Option) -> Iterator[Any]:
+        """List the credentials that a restore has suspended."""
+        return self._list("/v1/credentials/suspended", "credentials", options)
 
     def decrypt_any(self, body: Body, **options: Option) -> Any:
         """Decrypt with the key that the ciphertext names."""

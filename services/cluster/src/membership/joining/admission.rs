@@ -273,8 +273,9 @@ impl AdmissionHandler {
         deadline: Instant,
     ) -> Result<JoinResponse, Error> {
         if let Some(node) = lost {
+            let node = self.handles.local.node_label(node);
             return Ok(JoinResponse::Refused(format!(
-                "node {node} ran before and lost its data directory: remove it, and join anew \
+                "{node} ran before and lost its data directory: remove it, and join anew \
                  with another join token"
             )));
         }
@@ -327,9 +328,8 @@ impl AdmissionHandler {
         }
         Err(Error::AlreadyExists(
             format!(
-                "use `--replace` to replace a member that has another slot: the node {} (member \
-                 {})",
-                details.name, existing.node
+                "use `--replace` to replace a member that has another slot: the node {}",
+                model_types::NodeLabel::named(existing.node.0, &details.name)
             )
             .into(),
         ))
@@ -387,7 +387,8 @@ impl AdmissionHandler {
             let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
             let members = view::present_members(view)?;
             if !members.iter().any(|member| member.node == node) {
-                return Ok(JoinResponse::Refused(format!("node {node} was removed")));
+                let node = view::node_label(view, node);
+                return Ok(JoinResponse::Refused(format!("{node} was removed")));
             }
             Ok(JoinResponse::Admitted(Box::new(Admission {
                 cluster: cluster.id,

@@ -72,7 +72,8 @@ impl JoinApprovals {
             signatures,
         );
         if let Err(refused) = self.roster.pinned().verify_member(node, &statement, &signatures) {
-            tracing::warn!(node = node.0, %refused, "rejected a join approval that lacks valid operator signatures");
+            let name = self.handles.local.node_label(node).name;
+            tracing::warn!(node = node.0, name, %refused, "rejected a join approval that lacks valid operator signatures");
             return Err(signature_error(&refused));
         }
         if let Some(replaced) = self.replacements.replaced_by(node)? {

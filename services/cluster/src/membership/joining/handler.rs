@@ -47,7 +47,7 @@ impl JoinHandler {
             PeerCaller::NonMember { spki } => spki,
             PeerCaller::Member(node) => {
                 let peer = self.roster.peer(NodeId(node));
-                let gone = || PeerRejection::Denied(format!("node {node} was removed"));
+                let gone = || PeerRejection::Denied("this node was removed".into());
                 peer.ok_or_else(gone)?.statement.identity
             }
         };
@@ -150,7 +150,8 @@ impl JoinHandler {
         };
         let Some(named) = members.iter().find(names).cloned() else { return unsigned() };
         if self.roster.was_removed(named.node) {
-            return JoinResponse::Refused(format!("node {} was removed", named.node));
+            let node = model_types::NodeLabel::named(named.node.0, &named.name);
+            return JoinResponse::Refused(format!("{node} was removed"));
         }
         if !self.roster.may_belong_to_cluster(named.node) {
             return JoinResponse::Refused(

@@ -107,7 +107,7 @@ pub async fn join(
                 Ok(AttemptOutcome::Pending(node)) => {
                     let fingerprint =
                         fingerprint(&client.keys.enrolment_spki, &client.keys.identity_spki);
-                    reason = format!("node {node} awaits an operator's signature");
+                    reason = "this node awaits an operator's signature".into();
                     JoinProgress::Pending { node, fingerprint }
                 }
                 Err(failed) => {

@@ -30,16 +30,15 @@ impl ReplacementChecker {
     pub(crate) async fn check_replaceable(&self, node: NodeId) -> Result<(), Error> {
         let is_running = node == self.handles.local.node_id()
             || self.peer_client.call(node, &MemberRequest::Clock, LIVENESS_TIMEOUT).await.is_ok();
+        let label = self.handles.local.node_label(node);
         if is_running {
             return Err(Error::WrongState(
-                format!("node {node} is still running: stop it first, then replace it").into(),
+                format!("{label} is still running: stop it first, then replace it").into(),
             ));
         }
         let survey = self.status_poller.survey().await?;
         match removal_risk(&survey.voter_sets, node) {
-            Some(reason) => {
-                Err(Error::WrongState(format!("node {node} is needed: {reason}").into()))
-            }
+            Some(reason) => Err(Error::WrongState(format!("{label} is needed: {reason}").into())),
             None => Ok(()),
         }
     }

@@ -32,7 +32,9 @@ impl MemberService {
         let _guard = self.role_lock.lock().await;
         let nodes = self.status_poller.survey().await?.nodes;
         let member = nodes.iter().find(|view| view.node == node);
-        let member = member.ok_or_else(|| Error::NotFound(format!("node {node}").into()))?;
+        let member = member.ok_or_else(|| {
+            Error::NotFound(self.handles.local.node_label(node).to_string().into())
+        })?;
         let reject = |risk: RoleRisk| Error::WrongState(format!("{} {risk}", member.name).into());
         match check(&nodes, member, role) {
             Err(RoleRisk::FaultTolerance { .. }) if force => {}

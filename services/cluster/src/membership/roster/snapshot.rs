@@ -126,7 +126,7 @@ pub(super) fn trusted_peers(
                 Some((member.node, Peer { statement, peer_address, is_standby: member.is_standby() }))
             }
             Err(refused) => {
-                tracing::error!(node = member.node.0, %refused, "ignoring a member that lacks valid operator signatures");
+                tracing::error!(node = member.node.0, name = member.name, %refused, "ignoring a member that lacks valid operator signatures");
                 None
             }
         })

@@ -43,9 +43,12 @@ impl Reachability {
 
     /// Returns a warning if a member cannot reach this node. The warning is logged whenever its
     /// text changes, so the text must not depend on the order in which members reported.
-    pub(super) fn warning(&self) -> Option<String> {
+    pub(super) fn warning(
+        &self,
+        label: &dyn Fn(NodeId) -> model_types::NodeLabel,
+    ) -> Option<String> {
         let (member, _) = self.failures.iter().find(|(_, at)| at.elapsed() < REPORT_LIFETIME)?;
-        Some(format!("node {member} does not reach this node at {}", self.address))
+        Some(format!("{} does not reach this node at {}", label(*member), self.address))
     }
 }
 
@@ -55,27 +58,32 @@ mod tests {
 
     use super::*;
 
+    fn label(node: NodeId) -> model_types::NodeLabel {
+        model_types::NodeLabel::named(node.0, "kms-3")
+    }
+
     #[tokio::test(start_paused = true)]
     async fn a_name_is_blamed_only_after_dns_caches_have_expired() {
         let mut reachability = Reachability::new("kms-1.example:8444");
         reachability.record_failure(NodeId(2));
-        assert_eq!(reachability.warning(), None);
+        assert_eq!(reachability.warning(&label), None);
         advance(DNS_GRACE).await;
         reachability.record_failure(NodeId(2));
-        assert!(reachability.warning().is_some());
+        assert!(reachability.warning(&label).is_some());
         reachability.record_success(NodeId(2));
-        assert_eq!(reachability.warning(), None);
+        assert_eq!(reachability.warning(&label), None);
     }
 
     #[tokio::test(start_paused = true)]
     async fn reports_of_other_members_do_not_make_the_warning_flap() {
         let mut reachability = Reachability::new("192.0.2.1:8444");
         reachability.record_failure(NodeId(2));
-        let first = reachability.warning().unwrap();
+        let first = reachability.warning(&label).unwrap();
+        assert_eq!(first, "kms-3 (id 2) does not reach this node at 192.0.2.1:8444");
         reachability.record_failure(NodeId(3));
         reachability.record_success(NodeId(4));
-        assert_eq!(reachability.warning(), Some(first));
+        assert_eq!(reachability.warning(&label), Some(first));
         advance(REPORT_LIFETIME).await;
-        assert_eq!(reachability.warning(), None);
+        assert_eq!(reachability.warning(&label), None);
     }
 }

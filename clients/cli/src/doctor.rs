@@ -1,0 +1,52 @@
+//! The `doctor` command, which prints the cluster's findings about its fitness for production.
+
+use client::Client;
+use wire::{Code, Finding, Findings, Severity};
+
+use crate::display::output::{count, notice};
+use crate::{CliError, Format, GlobalOptions};
+
+pub(crate) async fn run(global: &GlobalOptions) -> Result<(), CliError> {
+    let all = fetch(&global.client()?).await?;
+    global.show(&all, |all| {
+        let (render, separator): (fn(&Finding) -> String, _) = if global.format == Format::Name {
+            (|finding| finding.id.clone(), "\n")
+        } else {
+            (paragraph, "\n\n")
+        };
+        all.findings.iter().map(render).collect::<Vec<_>>().join(separator)
+    })?;
+    let total = all.findings.len() as u64;
+    let is_warning = |finding: &&Finding| finding.severity == Severity::Warning;
+    let warnings = all.findings.iter().filter(is_warning).count() as u64;
+    if total > warnings {
+        let serious = count(total - warnings, "serious finding");
+        return Err(CliError::local(format_args!(
+            "the cluster is not fit for production: {serious}"
+        )));
+    }
+    notice(format!("nothing is serious; {}", count(warnings, "warning")));
+    Ok(())
+}
+
+/// During an upgrade, only some nodes have the route.
+async fn fetch(client: &Client) -> Result<Findings, CliError> {
+    match client.findings().await {
+        Err(error) if error.code() == Some(Code::NotFound) => {
+            for node in 0..client.addresses().len() {
+                if let Ok(findings) = client.pinned(node).findings().await {
+                    return Ok(findings);
+                }
+            }
+            let tip = "the node runs an older release: give --addr an upgraded node".into();
+            Err(CliError::WithTip { error, tip })
+        }
+        result => Ok(result?),
+    }
+}
+
+/// Commands are on lines of their own and never wrapped, so that they can be copied.
+fn paragraph(Finding { id, severity, message, fix }: &Finding) -> String {
+    let message = message.replacen(". ", ".\n  ", 1);
+    format!("{severity} [{id}] {message}\n    {}", fix.replace('\n', "\n    "))
+}

@@ -1,0 +1,75 @@
+//! Commands that record backups and restore drills.
+
+use model_types::{ClusterId, KitId};
+use serde::{Deserialize, Serialize};
+
+use super::state::{BackupRecord, Drill};
+use crate::machine::changes;
+use crate::machine::details::{Details, list, text};
+
+changes! {
+    /// A new record of a backup or a drill.
+    BackupChange(change) {
+        RecordBackup -> (), since 6, reserve false, text true, sensitive [];
+        RecordDrill -> Drill, since 6, reserve false, text true, sensitive [];
+    }
+}
+
+/// Adds a backup's record, or completes it. A command that adds no knowledge is rejected, so that
+/// repeating it writes no second audit record.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct RecordBackup(pub BackupRecord);
+
+/// Replaces the last drill's record. Earlier drills remain in the audit log.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct RecordDrill {
+    /// The cluster whose backup was restored.
+    pub cluster: ClusterId,
+    pub index: u64,
+    pub state_digest: [u8; 32],
+    pub kit: Option<KitId>,
+    pub keys: u64,
+    pub versions: u64,
+    pub failed_versions: u64,
+    pub failure: Option<String>,
+}
+
+impl RecordDrill {
+    pub fn has_passed(&self) -> bool {
+        self.failure.is_none() && self.failed_versions == 0
+    }
+}
+
+impl BackupChange {
+    pub(crate) fn details(&self) -> Details {
+        match self {
+            Self::RecordBackup(change) => {
+                let backup = &change.0;
+                let contents = backup.contents.as_ref();
+                vec![
+                    ("backup", text(hex::encode(backup.id))),
+                    ("kind", text(backup.kind.audit_name())),
+                    ("cluster", text(backup.cluster)),
+                    ("index", text(backup.index)),
+                    ("made_at", text(backup.at.0)),
+                    ("node", text(backup.node)),
+                    ("name", text(&backup.node_name)),
+                    ("file", backup.file.clone()),
+                    ("state_digest", contents.and_then(|contents| text(&contents.state_digest))),
+                    ("kits", contents.and_then(|contents| list(&contents.kits))),
+                ]
+            }
+            Self::RecordDrill(drill) => vec![
+                ("result", text(if drill.has_passed() { "passed" } else { "failed" })),
+                ("cluster", text(drill.cluster)),
+                ("index", text(drill.index)),
+                ("state_digest", text(hex::encode(drill.state_digest))),
+                ("kit", drill.kit.and_then(text)),
+                ("keys", text(drill.keys)),
+                ("versions", text(drill.versions)),
+                ("failed_versions", text(drill.failed_versions)),
+                ("failure", drill.failure.clone()),
+            ],
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! Credentials after a restore: those that are suspended, and those that must stay revoked.
+
+use serde::{Deserialize, Serialize};
+
+use super::{RefuseCredential, RevokePrincipal};
+use crate::Time;
+
+/// A credential from a backup, which works only after an administrator has resumed it.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct SuspendedCredential {
+    /// `token:ID`, `secret:ID`, `certificate:ID`, `grant:ID` or `issuer:NAME`.
+    pub id: String,
+    /// For a secret, this is the name of its machine.
+    pub name: String,
+    /// Absent for an issuer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// The principal that gets access. Absent for an issuer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub principal: Option<String>,
+    /// The principal's roles or the grant's operations, each as `NAME@SCOPE`. Policies may permit more.
+    pub access: Vec<String>,
+    /// The suspended credentials that must be resumed too before this one works.
+    pub depends_on: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created_at: Option<Time>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<Time>,
+    /// The last use of a token before the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_used_at: Option<Time>,
+}
+
+/// A page of the suspended credentials. Some may have been revoked after the backup was taken.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct SuspendedCredentials {
+    pub credentials: Vec<SuspendedCredential>,
+    /// Pass this as `page_token` to get the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_page_token: Option<String>,
+}
+
+/// Selects the suspended credentials to resume. Give exactly one of the fields.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ResumeCredentials {
+    /// Resume these. If one of them is not suspended, none is resumed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ids: Vec<String>,
+    /// Resume those of this namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// Resume all, including the issuers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub all: bool,
+}
+
+/// The result of resuming credentials.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ResumedCredentials {
+    /// How many credentials were resumed.
+    pub resumed: u64,
+}
+
+/// The revocations of access that a restore must repeat before it suspends a backup's credentials.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct AccessTombstones {
+    /// The cluster's time when it made this page.
+    pub at: Time,
+    /// The fingerprints of the credentials and role bindings that are not revoked. Those of an
+    /// older backup count as revoked unless one of the pages lists them.
+    pub valid: Vec<String>,
+    pub revoked_principals: Vec<RevokePrincipal>,
+    pub refused_credentials: Vec<RefuseCredential>,
+    /// Pass this as `page_token` to get the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_page_token: Option<String>,
+}

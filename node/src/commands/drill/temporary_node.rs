@@ -1,0 +1,94 @@
+//! Restores a backup into a node that has storage and an HSM, but runs neither Raft nor a service.
+//!
+//! If the process is killed, the files that remain give no access: the HSM's PIN and the bootstrap
+//! token exist only in memory, and no operator has signed the node's membership.
+
+use std::path::Path;
+
+use crypto::kit::KitPrivateKey;
+use hsm::{PoolOptions, Slot, TokenConfig};
+use model::{Member, MembershipState, Records};
+use model_types::{MemberRole, Time};
+use raft_store::SurvivingReplica;
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
+use zeroize::Zeroizing;
+
+use super::check_stop;
+use crate::commands::backup::LoadedBackup;
+use crate::commands::restore::{import_backup_keks, seed_from_backup};
+use crate::commands::shared::text;
+use crate::commands::succession::{
+    OldCredentials, StorageOptions, SuccessorOptions, member_statement,
+};
+use crate::data_dir::DataDir;
+
+const NAME: &str = "drill";
+/// A busy or suspended machine must not make a key look damaged.
+const HSM_DEADLINE: std::time::Duration = std::time::Duration::from_hours(24);
+
+/// Restores `backup` in `directory`, and calls `inspect` with the node's state and HSM. Blocks.
+pub(super) fn with_restored_node<T>(
+    directory: &Path,
+    backup: &LoadedBackup,
+    kit: &KitPrivateKey,
+    stop: &CancellationToken,
+    inspect: impl FnOnce(&dyn Records, &Slot) -> Result<T, String>,
+) -> Result<T, String> {
+    let dir = DataDir::lock(directory).map_err(text)?;
+    let slot = create_slot(directory)?;
+    let outcome = restore(&dir, &slot, backup, kit, stop).and_then(|replica| {
+        let outcome = inspect(&replica, &slot);
+        replica.close();
+        outcome
+    });
+    Handle::current().block_on(slot.close());
+    outcome
+}
+
+fn create_slot(directory: &Path) -> Result<Slot, String> {
+    let mut pin = Zeroizing::new([0; 32]);
+    crypto::random(pin.as_mut_slice()).map_err(text)?;
+    let pin = hex::encode(pin.as_slice()).into();
+    let token = TokenConfig::Embedded { path: directory.join("token"), pin };
+    Slot::open(token, PoolOptions { deadline: HSM_DEADLINE, ..PoolOptions::default() })
+        .map_err(text)
+}
+
+fn restore(
+    dir: &DataDir,
+    slot: &Slot,
+    backup: &LoadedBackup,
+    kit: &KitPrivateKey,
+    stop: &CancellationToken,
+) -> Result<SurvivingReplica, String> {
+    let runtime = Handle::current();
+    let keys = runtime.block_on(slot.node_keys(NAME)).map_err(text)?;
+    let shares = runtime.block_on(import_backup_keks(slot, &keys, backup, Some(kit)))?;
+    check_stop(stop)?;
+    let statement = member_statement(&backup.cluster, NAME, &keys);
+    let member = Member {
+        node: statement.node,
+        name: NAME.into(),
+        signatures: Vec::new(),
+        statement: statement.to_bytes(),
+        api_address: String::new(),
+        peer_address: String::new(),
+        zone: None,
+        role: MemberRole::Voter,
+        standing: MembershipState::Admitted,
+        joined_at: Time::default(),
+    };
+    let options = SuccessorOptions {
+        member,
+        reason: String::new(),
+        credentials: OldCredentials::Drop,
+        tombstones: None,
+        audit_from: u64::MAX,
+    };
+    let storage = StorageOptions { format_max: model::FORMAT, audit_disk: None };
+    seed_from_backup(dir, &storage, backup, options, shares, None)?;
+    check_stop(stop)?;
+    let local = dir.read(NAME).map_err(text)?.ok_or("the restore created no node")?;
+    SurvivingReplica::open(&storage.replica_config(dir, &local)).map_err(text)
+}

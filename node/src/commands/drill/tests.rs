@@ -1,0 +1,80 @@
+//! Drills a backup whose checksums are right, but whose key versions were already damaged.
+
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::process::Command;
+
+use model::{Changes, Records, view};
+use model_types::NodeId;
+use raft_store::backup::BackupRecords;
+
+use super::*;
+
+const RELEASED: &str = "../chaos-tests/tests/released/stored/8cabff0/embedded-clean.tar.xz";
+
+#[test]
+fn a_damaged_or_missing_version_fails_the_drill() {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let _context = runtime.enter();
+    let folder = tempfile::tempdir().unwrap();
+    let tar = Command::new("tar").args(["-xf", RELEASED, "-C"]).arg(folder.path()).status();
+    assert!(tar.unwrap().success());
+    let beside = folder.path().join("embedded-clean/beside");
+    let kit = cli::kit::combine(list(&beside.join("kit"))).unwrap();
+    let file = beside.join("whole.backup");
+    let identity = beside.join("second.key");
+    let backup = load(&cli::backup::Verify { file, identity, scratch: None }).unwrap();
+
+    let keys = view::all_keys(&backup.records, None, 10_000).unwrap();
+    let key = keys.iter().find(|key| &*key.name == "key-14").unwrap();
+    // This version is disabled, and is not the primary one.
+    let version = view::versions(&backup.records, key.id, None, 1).unwrap().remove(0);
+    let blob = version.wrapped.unwrap().blob;
+    let records = backup.records.scan(&[], None, 1 << 20).unwrap();
+    let damaged = records.into_iter().filter_map(|(name, mut value)| {
+        let start = value.windows(blob.len()).position(|bytes| bytes == blob)?;
+        value[start + blob.len() - 1] ^= 1;
+        Some((name, Some(value)))
+    });
+    let damaged: Changes = damaged.collect();
+    let drill = |changes: &Changes| {
+        let scratch = tempfile::tempdir().unwrap();
+        let backup = with_changes(&backup, changes);
+        let report = rehearse(&backup, &kit, scratch.path(), &CancellationToken::new()).unwrap();
+        assert!(list(scratch.path()).is_empty());
+        assert!(!report.passed);
+        report
+    };
+
+    let report = drill(&damaged);
+    let failed: Vec<_> = report.results.failed.iter().map(ToString::to_string).collect();
+    assert_eq!(failed, ["default/key-14 version 1"], "{:?}", report.failure);
+    assert_eq!(report.to_record().failed_versions, 1);
+
+    let missing = damaged.into_keys().map(|name| (name, None)).collect();
+    let failure = drill(&missing).failure.unwrap();
+    assert!(failure.ends_with(&format!("has only {}", report.results.versions - 1)), "{failure}");
+}
+
+#[test]
+fn a_long_failure_is_shortened_between_characters() {
+    let report = DrillReport { failure: Some("€".repeat(100)), ..DrillReport::default() };
+    assert_eq!(report.to_record().failure, Some("€".repeat(85)));
+}
+
+/// A backup is a snapshot, so the snapshot of a new replica is a backup with valid checksums.
+fn with_changes(backup: &LoadedBackup, changes: &Changes) -> LoadedBackup {
+    let LoadedBackup { records, summary, cluster } = backup;
+    let folder = tempfile::tempdir().unwrap();
+    let config = raft_store::Config::new(folder.path(), NodeId(1), cluster.id, cluster.lineage);
+    raft_store::seed_replica(&config, (summary.term, summary.index), records, changes).unwrap();
+    let files = list(&folder.path().join("snapshots"));
+    let file = files.iter().find(|file| file.extension() == Some("snapshot".as_ref())).unwrap();
+    let scratch = tempfile::tempfile().unwrap();
+    let (summary, records) = BackupRecords::read(&mut File::open(file).unwrap(), scratch).unwrap();
+    LoadedBackup { records, summary, cluster: cluster.clone() }
+}
+
+fn list(directory: &Path) -> Vec<PathBuf> {
+    fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect()
+}

@@ -1,0 +1,169 @@
+//! Lists and resumes the credentials that a restore has suspended, and lists the revocations that
+//! a later restore must repeat.
+
+use model::{CredentialId, ResumeCredentials, RoleHolder, SuspendedCredential, view};
+use model_types::Namespace;
+use model_types::limits::RESUMED_IDS_MAX;
+use pipeline::{
+    AuthorizationContext, ChangeResponse, Error, Page, ReadCluster, ReadResponse, RequestContext,
+};
+
+use crate::escalation::EscalationCheck;
+use crate::service::{AccessService, ListPage, paginate};
+use crate::{messages, render, validate};
+
+impl AccessService {
+    /// Returns a page of the suspended credentials of all namespaces.
+    pub async fn list_suspended(
+        &self,
+        request: &mut RequestContext,
+        page: &Page,
+    ) -> Result<ListPage<messages::SuspendedCredential>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            let after = page.after.as_deref();
+            if after.is_some_and(|id| CredentialId::parse(id).is_none()) {
+                return Err(validate::page_token());
+            }
+            let found = view::suspended_credentials(authz, after, page.size + 1)?;
+            let (found, next) = paginate(found, page, |credential| credential.id.to_string());
+            let described = found.into_iter().map(|credential| describe(authz, credential));
+            Ok((described.collect::<Result<_, _>>()?, next))
+        };
+        self.read(request, read).await
+    }
+
+    /// Resumes suspended credentials in one change, and returns their number.
+    pub async fn resume_credentials(
+        &self,
+        request: &mut RequestContext,
+        params: &messages::ResumeCredentials,
+    ) -> Result<ChangeResponse<u64>, Error> {
+        let decide = |authz: &AuthorizationContext<'_>| {
+            let change = parse_selection(params)?;
+            if let ResumeCredentials::InNamespace(name) = &change
+                && view::namespace(authz, name)?.is_none()
+            {
+                return Err(Error::NotFound(format!("the namespace {name}").into()));
+            }
+            EscalationCheck::new(authz)?.check_resumption(&change)?;
+            Ok(change)
+        };
+        self.change(request, decide).await
+    }
+
+    /// Returns a page of the access tombstones. Pages are not read from one snapshot, so a
+    /// credential that is revoked after the first page was read may still be listed as valid.
+    pub async fn access_tombstones(
+        &self,
+        request: &mut RequestContext,
+        page: &Page,
+    ) -> Result<ReadResponse<messages::AccessTombstones>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            let after = page.after.as_ref().map(hex::decode).transpose();
+            let after = after.map_err(|_| validate::page_token())?;
+            let (list, next) = view::access_tombstones(authz, after.as_deref(), page.size)?;
+            let revoked = list.revoked_principals.iter().map(|(principal, not_before)| {
+                messages::RevokePrincipal {
+                    principal: principal.to_string(),
+                    not_before: Some(render::time(*not_before)),
+                }
+            });
+            let refused =
+                list.denied_credentials.iter().map(|(digest, until)| messages::RefuseCredential {
+                    sha256: hex::encode(digest),
+                    until: render::time(*until),
+                });
+            Ok(messages::AccessTombstones {
+                at: render::time(list.at),
+                valid: list.valid.iter().map(hex::encode).collect(),
+                revoked_principals: revoked.collect(),
+                refused_credentials: refused.collect(),
+                next_page_token: next.map(hex::encode),
+            })
+        };
+        // Before this, tokens have no role bindings, so a restore would treat those as revoked.
+        self.system.ensure_access_control(request.deadline).await?;
+        self.requests.read::<ReadCluster, _>(request, read).await
+    }
+}
+
+fn parse_selection(params: &messages::ResumeCredentials) -> Result<ResumeCredentials, Error> {
+    match (&params.ids[..], &params.namespace, params.all) {
+        ([], None, true) => Ok(ResumeCredentials::All),
+        ([], Some(name), false) => Namespace::new(name.as_str())
+            .map(ResumeCredentials::InNamespace)
+            .map_err(|reason| validate::invalid(format!("`namespace` {reason}"))),
+        (ids, None, false) if ids.len() > RESUMED_IDS_MAX => Err(validate::invalid(format!(
+            "`ids` must have at most {RESUMED_IDS_MAX} entries: to resume more at once, revoke \
+             the unwanted credentials and then resume a namespace or all"
+        ))),
+        (ids @ [_, ..], None, false) => {
+            let ids = ids.iter().map(|id| CredentialId::parse(id)).collect::<Option<_>>();
+            ids.map(ResumeCredentials::Listed).ok_or_else(|| {
+                validate::invalid(
+                    "each of `ids` must be token:ID, secret:ID, certificate:ID, grant:ID or \
+                     issuer:NAME",
+                )
+            })
+        }
+        _ => Err(validate::invalid("give exactly one of `ids`, `namespace` and `all`")),
+    }
+}
+
+fn describe(
+    authz: &AuthorizationContext<'_>,
+    credential: SuspendedCredential,
+) -> Result<messages::SuspendedCredential, Error> {
+    let SuspendedCredential { id, scope, principal, operations, .. } = &credential;
+    let access = match (id, principal) {
+        (CredentialId::Grant(_), _) | (_, None) => {
+            operations.iter().map(|operation| format!("{operation}@{scope}")).collect()
+        }
+        (_, Some(principal)) => {
+            let bindings = view::bindings_of(authz, &RoleHolder::Principal(principal.clone()))?;
+            bindings.iter().map(|binding| format!("{}@{}", binding.role, binding.scope)).collect()
+        }
+    };
+    let mut depends_on = Vec::new();
+    for other in &credential.depends_on {
+        if view::is_suspended(authz, other)? {
+            depends_on.push(other.to_string());
+        }
+    }
+    let last_used_at =
+        if let CredentialId::Token(id) = id { view::token_use(authz, *id)? } else { None };
+    Ok(messages::SuspendedCredential {
+        id: id.to_string(),
+        namespace: scope.namespace().map(ToString::to_string),
+        principal: principal.as_ref().map(ToString::to_string),
+        name: credential.name,
+        access,
+        depends_on,
+        created_at: credential.created_at.map(render::time),
+        expires_at: credential.expires_at.map(render::time),
+        last_used_at: last_used_at.map(render::time),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_unclear_selection_never_means_all() {
+        for (body, reason) in [
+            (json!({}), "exactly one"),
+            (json!({"ids": []}), "exactly one"),
+            (json!({"all": true, "namespace": "team"}), "exactly one"),
+            (json!({"all": true, "ids": ["issuer:corp"]}), "exactly one"),
+            (json!({"namespace": ""}), "`namespace`"),
+            (json!({"ids": ["issuer:corp", "billing"]}), "token:ID"),
+            (json!({"ids": vec!["issuer:corp"; RESUMED_IDS_MAX + 1]}), "at most 50"),
+        ] {
+            let error = parse_selection(&serde_json::from_value(body).unwrap()).unwrap_err();
+            assert!(error.to_string().contains(reason), "{error}");
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Records the result of a restore drill, which an operator ran away from the cluster.
+
+use model::{RecordDrill, view};
+use model_types::limits::DRILL_FAILURE_MAX;
+use model_types::text::is_plain_line;
+use model_types::{ClusterId, KitId, Lineage};
+use pipeline::{ChangeCluster, ChangeResponse, Error, RequestContext};
+use values::{Drill, DrillResult};
+
+use super::BackupService;
+
+impl BackupService {
+    /// Writes a drill's result, also a failed one, to the state and the audit log.
+    pub async fn record_drill(
+        &self,
+        context: &mut RequestContext,
+        result: &DrillResult,
+    ) -> Result<ChangeResponse<Drill>, Error> {
+        let permit = self.handles.requests.authorize::<ChangeCluster>(context).await?;
+        let lineage = self.handles.local.lineage();
+        let done = self.handles.requests.commit(context, permit, parse(result, lineage)?).await?;
+        Ok(done.map(|drill| render(drill, lineage)))
+    }
+
+    /// Returns the last drill in this node's state. The caller must be authorized already.
+    pub fn last_drill(&self) -> Result<Option<Drill>, Error> {
+        let drill = self.handles.local.read(|view| view::last_drill(view))?;
+        Ok(drill.map(|drill| render(drill, self.handles.local.lineage())))
+    }
+}
+
+fn parse(result: &DrillResult, lineage: Lineage) -> Result<RecordDrill, Error> {
+    let not_hex = |field: &str, digits: u8| {
+        Error::invalid_field(field, format!("`{field}` must be {digits} hexadecimal digits"))
+    };
+    let given = Lineage::parse(&result.lineage_id).ok_or_else(|| not_hex("lineage_id", 32))?;
+    let cluster = ClusterId::parse(&result.cluster_id).ok_or_else(|| not_hex("cluster_id", 32))?;
+    let kit = result.kit.as_deref().map(|kit| KitId::parse(kit).ok_or_else(|| not_hex("kit", 32)));
+    let kit = kit.transpose()?;
+    let mut state_digest = [0; 32];
+    hex::decode_to_slice(&result.state_digest, &mut state_digest)
+        .map_err(|_| not_hex("state_digest", 64))?;
+    let failure = result.failure.clone();
+    let is_valid =
+        |text: &str| (1..=DRILL_FAILURE_MAX).contains(&text.len()) && is_plain_line(text);
+    if !failure.as_deref().is_none_or(is_valid) {
+        let message = format!("`failure` must be one line of 1 to {DRILL_FAILURE_MAX} bytes");
+        return Err(Error::invalid_field("failure", message));
+    }
+    if given != lineage {
+        let message = format!(
+            "the backup has the lineage {given}, and this cluster has {lineage}: record the drill \
+             in the cluster that made the backup"
+        );
+        return Err(Error::WrongState(message.into()));
+    }
+    let DrillResult { index, keys, versions, failed_versions, .. } = *result;
+    Ok(RecordDrill { cluster, index, state_digest, kit, keys, versions, failed_versions, failure })
+}
+
+fn render(model::Drill { at, result }: model::Drill, lineage: Lineage) -> Drill {
+    Drill {
+        recorded_at: values::Time(at.0),
+        passed: result.has_passed(),
+        result: DrillResult {
+            lineage_id: lineage.to_string(),
+            cluster_id: result.cluster.to_string(),
+            index: result.index,
+            state_digest: hex::encode(result.state_digest),
+            kit: result.kit.map(|kit| kit.to_string()),
+            keys: result.keys,
+            versions: result.versions,
+            failed_versions: result.failed_versions,
+            failure: result.failure,
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_result_is_stored_unchanged_or_rejected_by_field() {
+        let lineage = Lineage([1; 16]);
+        let valid = || DrillResult {
+            lineage_id: lineage.to_string(),
+            cluster_id: "02".repeat(16),
+            index: 7,
+            state_digest: "03".repeat(32),
+            kit: Some("04".repeat(16)),
+            keys: 2,
+            versions: 3,
+            failed_versions: 1,
+            failure: None,
+        };
+        let result = parse(&valid(), lineage).unwrap();
+        let drill = render(model::Drill { at: model_types::Time(1), result }, lineage);
+        assert_eq!((drill.passed, drill.result), (false, valid()));
+        for (result, expected) in [
+            (DrillResult { lineage_id: "05".repeat(16), ..valid() }, "has the lineage"),
+            (DrillResult { cluster_id: "x".into(), ..valid() }, "`cluster_id`"),
+            (DrillResult { state_digest: "03".into(), ..valid() }, "`state_digest`"),
+            (DrillResult { kit: Some("offsite".into()), ..valid() }, "`kit`"),
+            (DrillResult { failure: Some("é".repeat(129)), ..valid() }, "`failure`"),
+            (DrillResult { failure: Some("a\nb".into()), ..valid() }, "`failure`"),
+        ] {
+            let error = parse(&result, lineage).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! Checks whether the cluster is fit for production. This file gathers the facts, and `findings`
+//! judges them.
+//!
+//! The node that received the request does this work, on top of the leader's status. The checks
+//! therefore also work during an upgrade, while the leader runs an older release.
+
+mod expiry;
+mod facts;
+mod findings;
+mod fixes;
+mod monitor;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::{BackupRecord, CredentialId, LifetimeKind, Principal, Records, Token, view};
+use model_types::{Namespace, NodeId, Right, Scope, Span, Time, TokenRole};
+use pipeline::{AuthorizationContext, Error, RequestContext};
+use values::Findings;
+
+use self::expiry::ExpiringGroup;
+pub(crate) use self::expiry::ExpiryScanner;
+use self::facts::{BootstrapToken, Facts, MemberFacts};
+use crate::backup::{BackupRecorder, ScheduledBackups};
+use crate::ca::validity_period;
+use crate::handles::Handles;
+use crate::membership::roster::Roster;
+use crate::peer::client::PeerClient;
+use crate::protocol::{NodeFacts, PeerRpc};
+use crate::status::overview::ClusterStatus;
+use crate::status::poller::BROADCAST_TIMEOUT;
+
+/// The most groups of expiring credentials that get a finding of their own.
+const NAMED_GROUPS_MAX: usize = 20;
+/// How many tokens with the name `bootstrap` are examined.
+const BOOTSTRAP_CANDIDATES_MAX: usize = 1_000;
+
+/// Serves the findings of `strongroom doctor`, and publishes the related metrics.
+#[derive(Debug)]
+pub struct Doctor {
+    pub(crate) handles: Handles,
+    pub(crate) roster: Arc<Roster>,
+    pub(crate) peer_client: PeerClient,
+    pub(crate) slot: hsm::Slot,
+    pub(crate) recorder: Arc<BackupRecorder>,
+    pub(crate) scheduled: ScheduledBackups,
+    pub(crate) expiries: ExpiryScanner,
+}
+
+impl Doctor {
+    /// Returns the findings for a caller to whom the leader has just shown `status`.
+    pub async fn findings(
+        &self,
+        context: &mut RequestContext,
+        status: &ClusterStatus,
+        failing_sinks: Vec<String>,
+    ) -> Result<Findings, Error> {
+        let peers = self.peer_client.broadcast_rpc(|| PeerRpc::Facts, BROADCAST_TIMEOUT).await;
+        let mut nodes: BTreeMap<NodeId, NodeFacts> = peers.into_iter().collect();
+        nodes.insert(self.handles.local.node_id(), self.node_facts());
+        let backup = self.newest_backup(status, &nodes)?;
+        let expiring = self.expiries.list().await?;
+        let operators = self.roster.pinned().operators.clone();
+        let facts = self.handles.requests.read_authenticated_locally(context, |authz| {
+            let may = |right| authz.is_allowed(right, &Scope::Cluster);
+            let sees_file = may(Right::MakeBackup)? || may(Right::ReadAudit)?;
+            let sees_sinks = may(Right::ListAuditSinks)?;
+            let (expiring, unnamed_expiring) = split_by_visibility(authz, &expiring)?;
+            let authority = match view::next_authority(authz)? {
+                Some(next) => Some(next.authority),
+                None => view::authority(authz)?,
+            };
+            let validity = authority.and_then(|ca| validity_period(&ca.certificate_pem));
+            let intervals = nodes.values().filter_map(|node| node.backup_interval_ms);
+            Ok(Facts {
+                now: authz.now(),
+                format: status.format,
+                members: MemberFacts::all(status, &nodes),
+                survives: status.survives,
+                has_exposed_keys: !status.exposed_keys.is_empty(),
+                kits: status.kits.clone(),
+                first_kit_at: view::kits(authz)?.iter().map(|kit| kit.pinned_at).min(),
+                backup: backup.map(|backup| BackupRecord {
+                    file: backup.file.filter(|_| sees_file),
+                    ..backup
+                }),
+                backup_interval: intervals.min().map(Span),
+                backup_failure: status.backups.as_ref().and_then(|backups| backups.failed.clone()),
+                drill: view::last_drill(authz)?,
+                operator_threshold: operators.threshold,
+                operator_keys: may(Right::ShowOperators)?.then_some(operators.keys),
+                has_generated_operator: status
+                    .installation
+                    .as_ref()
+                    .is_some_and(|installation| installation.operator_made),
+                bootstrap_token: bootstrap_token(authz)?,
+                has_suspended_credentials: !view::suspended_credentials(authz, None, 1)?.is_empty(),
+                minting: view::minting(authz)?,
+                is_development: view::is_development(authz)?,
+                has_sink: !view::sinks(authz)?.is_empty(),
+                failing_sinks: failing_sinks
+                    .into_iter()
+                    .map(|id| sees_sinks.then_some(id))
+                    .collect(),
+                ca_expires_at: validity.map(|(_, end)| Time(end.saturating_mul(1000))),
+                expiring,
+                unnamed_expiring,
+            })
+        })?;
+        Ok(Findings { findings: findings::findings(&facts) })
+    }
+
+    pub(crate) fn node_facts(&self) -> NodeFacts {
+        NodeFacts {
+            hsm_model: self.slot.info().model,
+            backup_interval_ms: self.scheduled.status().interval_ms,
+            unrecorded_backup: self.recorder.newest_pending(),
+        }
+    }
+
+    /// Before state format 6 no backup is recorded, and a node of release 0.3 reports only the time
+    /// and index of its scheduled ones.
+    fn newest_backup(
+        &self,
+        status: &ClusterStatus,
+        nodes: &BTreeMap<NodeId, NodeFacts>,
+    ) -> Result<Option<BackupRecord>, Error> {
+        let recorded = self.handles.local.read(|view| view::newest_backup(view))?;
+        let scheduled = status.backups.as_ref().and_then(|backups| backups.last);
+        let scheduled =
+            scheduled.map(|(_, file)| self.recorder.describe_file(&file)).transpose()?;
+        let unrecorded = nodes.values().filter_map(|node| node.unrecorded_backup.clone());
+        let all = unrecorded.chain(recorded).chain(scheduled);
+        Ok(all.filter(|backup| backup.cluster == status.cluster).max_by_key(BackupRecord::recency))
+    }
+}
+
+/// Returns the groups to name, and the number of credentials in the others.
+fn split_by_visibility(
+    authz: &AuthorizationContext<'_>,
+    groups: &[ExpiringGroup],
+) -> Result<(Vec<ExpiringGroup>, usize), Error> {
+    let mut named = Vec::new();
+    let mut unnamed = 0;
+    for (position, group) in groups.iter().enumerate() {
+        let right = match group.first.kind {
+            LifetimeKind::MachineSecret => Right::ListMachines,
+            LifetimeKind::Token | LifetimeKind::AccessKey | LifetimeKind::ClientCertificate => {
+                Right::ListTokens
+            }
+        };
+        if position < NAMED_GROUPS_MAX
+            && authz.is_allowed(right, &Scope::Namespace(group.first.namespace.clone()))?
+        {
+            named.push(group.clone());
+        } else {
+            unnamed += group.count;
+        }
+    }
+    Ok((named, unnamed))
+}
+
+fn bootstrap_token(authz: &AuthorizationContext<'_>) -> Result<Option<BootstrapToken>, Error> {
+    let Some(Token { id, .. }) = find_bootstrap_token(authz)? else { return Ok(None) };
+    let is_visible =
+        authz.is_allowed(Right::ListTokens, &Scope::Namespace(Namespace::default()))?;
+    let is_caller = authz.caller().principal == Principal::Token(id);
+    Ok(Some(BootstrapToken { id: is_visible.then_some(id), is_caller }))
+}
+
+fn find_bootstrap_token(records: &dyn Records) -> Result<Option<Token>, Error> {
+    const NAME: &str = "bootstrap";
+    let is_bootstrap = |token: &Token| {
+        token.name == NAME
+            && token.expires_at.is_none()
+            && token.roles.iter().eq(TokenRole::FIRST_FOUR)
+    };
+    // The oldest state formats have no index of names.
+    if view::access(records)?.is_none() {
+        return Ok(view::tokens(records)?.into_iter().find(is_bootstrap));
+    }
+    let index = (&Namespace::default(), false);
+    for id in view::token_ids(records, index, Some(NAME), BOOTSTRAP_CANDIDATES_MAX)? {
+        let token = view::token(records, id)?.filter(|token| token.name == NAME);
+        let Some(token) = token else { break };
+        if is_bootstrap(&token) && !view::is_suspended(records, &CredentialId::Token(id))? {
+            return Ok(Some(token));
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,119 @@
+//! Finds the credentials that expire soon and have no replacement.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use model::{CredentialLifetime, LifetimeKind};
+use model_types::{Span, Time};
+use pipeline::Error;
+
+use crate::handles::Handles;
+use crate::lock::lock;
+
+const NOTICE_MAX: Span = Span::from_hours(30 * 24);
+/// A scan's result is reused for this long for each full page that it read. A small cluster is thus
+/// always current, and the average cost of scanning does not grow with the number of credentials.
+const REUSE_PER_PAGE: Duration = Duration::from_millis(500);
+
+/// The expiring credentials of one kind in one namespace.
+#[derive(Clone, Debug)]
+pub(super) struct ExpiringGroup {
+    pub(super) count: usize,
+    /// The credential that expires first.
+    pub(super) first: CredentialLifetime,
+}
+
+/// Scans all credentials. Clones share the last result.
+#[derive(Clone, Debug)]
+pub(crate) struct ExpiryScanner {
+    handles: Handles,
+    last: Arc<Mutex<Option<Scan>>>,
+}
+
+#[derive(Debug)]
+struct Scan {
+    groups: Arc<[ExpiringGroup]>,
+    valid_until: Instant,
+}
+
+impl ExpiryScanner {
+    pub(crate) fn new(handles: Handles) -> Self {
+        Self { handles, last: Arc::default() }
+    }
+
+    pub(super) async fn list(&self) -> Result<Arc<[ExpiringGroup]>, Error> {
+        let scanner = self.clone();
+        let task = tokio::task::spawn_blocking(move || {
+            let mut last = lock(&scanner.last);
+            let valid = last.take().filter(|scan| Instant::now() < scan.valid_until);
+            let scan = valid.map_or_else(|| scanner.scan(), Ok)?;
+            Ok(Arc::clone(&last.insert(scan).groups))
+        });
+        task.await.map_err(|error| Error::Internal(error.to_string()))?
+    }
+
+    /// Reads one page at a time, so that the state machine is not blocked.
+    fn scan(&self) -> Result<Scan, Error> {
+        let local = &self.handles.local;
+        let mut credentials = Vec::new();
+        let mut reuse = Duration::ZERO;
+        for kind in LifetimeKind::ALL {
+            let mut after: Option<Vec<u8>> = None;
+            loop {
+                let page = local.read(|view| kind.page(view, after.as_deref()))?;
+                credentials.extend(page.credentials);
+                after = page.next;
+                if after.is_none() {
+                    break;
+                }
+                reuse += REUSE_PER_PAGE;
+            }
+        }
+        let groups = expiring(&credentials, local.now()).into();
+        Ok(Scan { groups, valid_until: Instant::now() + reuse })
+    }
+}
+
+/// Returns the groups in the order of their first expiry. A credential counts as replaced if its
+/// principal, or for a token its name, has a newer one that lasts longer.
+pub(super) fn expiring(credentials: &[CredentialLifetime], now: Time) -> Vec<ExpiringGroup> {
+    let end = |credential: &CredentialLifetime| credential.expires_at.unwrap_or(Time(u64::MAX));
+    let mut by_age: Vec<_> = credentials.iter().collect();
+    by_age.sort_unstable_by_key(|credential| (credential.created_at, end(credential)));
+    let mut last_ends = BTreeMap::new();
+    let mut groups = BTreeMap::new();
+    for credential in by_age.into_iter().rev() {
+        let group = (credential.kind, &credential.namespace);
+        let holder = credential.principal.as_ref().ok_or(&credential.name);
+        let last_end = last_ends.entry((group, holder)).or_insert(now);
+        // This also skips the credentials that have expired.
+        if end(credential) <= *last_end {
+            continue;
+        }
+        *last_end = end(credential);
+        if end(credential) <= now.plus(notice(credential)) {
+            let (count, first) = groups.entry(group).or_insert((0, credential));
+            *count += 1;
+            if end(credential) < end(first) {
+                *first = credential;
+            }
+        }
+    }
+    let groups = groups.into_values();
+    let mut groups: Vec<_> =
+        groups.map(|(count, first)| ExpiringGroup { count, first: first.clone() }).collect();
+    groups.sort_by_key(|group| group.first.expires_at);
+    groups
+}
+
+/// How long before its expiry a credential is reported.
+fn notice(credential: &CredentialLifetime) -> Span {
+    match credential.kind {
+        // The state has only the time of a certificate's registration, which can be late in its life.
+        LifetimeKind::ClientCertificate => NOTICE_MAX,
+        LifetimeKind::Token | LifetimeKind::MachineSecret | LifetimeKind::AccessKey => {
+            NOTICE_MAX.min(Span(credential.ttl.0 / 4))
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! The input of the production checks. It contains no name that the caller may not read.
+
+use std::collections::BTreeMap;
+
+use model::{BackupRecord, Drill, MembershipState, ToleratedFailures};
+use model_types::{MemberRole, Minting, NodeId, Span, Time, TokenId};
+use raft_store::StorageState;
+
+use super::expiry::ExpiringGroup;
+use crate::kek::KitSummary;
+use crate::protocol::NodeFacts;
+use crate::status::overview::ClusterStatus;
+use crate::status::poller::NodeView;
+
+#[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the facts are independent of each other")]
+pub(super) struct Facts {
+    pub(super) now: Time,
+    pub(super) format: u16,
+    pub(super) members: Vec<MemberFacts>,
+    pub(super) survives: ToleratedFailures,
+    pub(super) has_exposed_keys: bool,
+    pub(super) kits: Vec<KitSummary>,
+    /// When the oldest of `kits` was registered.
+    pub(super) first_kit_at: Option<Time>,
+    /// The newest complete backup.
+    pub(super) backup: Option<BackupRecord>,
+    pub(super) backup_interval: Option<Span>,
+    pub(super) backup_failure: Option<(NodeId, String)>,
+    pub(super) drill: Option<Drill>,
+    pub(super) operator_threshold: u16,
+    /// `None` if the caller may not read them.
+    pub(super) operator_keys: Option<Vec<[u8; 32]>>,
+    /// Whether the operator key is the one that an automatic bootstrap generated.
+    pub(super) has_generated_operator: bool,
+    pub(super) bootstrap_token: Option<BootstrapToken>,
+    pub(super) has_suspended_credentials: bool,
+    pub(super) minting: Minting,
+    pub(super) is_development: bool,
+    pub(super) has_sink: bool,
+    /// An id is `None` if the caller may not read it.
+    pub(super) failing_sinks: Vec<Option<String>>,
+    pub(super) ca_expires_at: Option<Time>,
+    pub(super) expiring: Vec<ExpiringGroup>,
+    /// The number of expiring credentials that are not in `expiring`.
+    pub(super) unnamed_expiring: usize,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct MemberFacts {
+    pub(super) id: NodeId,
+    pub(super) name: String,
+    pub(super) is_voter_without_zone: bool,
+    /// The kind and model of the HSM token. Empty if the member has none or did not respond.
+    pub(super) hsm: String,
+    /// Why the member did not respond.
+    pub(super) silence: Option<String>,
+    pub(super) hsm_failure: Option<String>,
+    pub(super) is_short_of_space: bool,
+    pub(super) warnings: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct BootstrapToken {
+    /// `None` if the caller may not read it.
+    pub(super) id: Option<TokenId>,
+    pub(super) is_caller: bool,
+}
+
+impl MemberFacts {
+    pub(super) fn all(status: &ClusterStatus, nodes: &BTreeMap<NodeId, NodeFacts>) -> Vec<Self> {
+        let member = |view: &NodeView| {
+            let report = view.status.as_ref().filter(|_| view.role != MemberRole::Arbiter);
+            let model = nodes.get(&view.node).map_or("", |node| &node.hsm_model);
+            Self {
+                id: view.node,
+                name: view.name.clone(),
+                is_voter_without_zone: view.votes && view.zone.is_none(),
+                hsm: report
+                    .map(|report| format!("{} {model}", report.hsm_kind))
+                    .unwrap_or_default(),
+                silence: view.silence.clone(),
+                hsm_failure: report.and_then(|report| report.hsm_reason.clone()),
+                is_short_of_space: view.storage.is_some_and(|disk| disk.state != StorageState::Ok),
+                warnings: status.warnings.get(&view.node).cloned().unwrap_or_default(),
+            }
+        };
+        let present = status.nodes.iter().filter(|view| view.standing != MembershipState::Removed);
+        present.map(member).collect()
+    }
+}

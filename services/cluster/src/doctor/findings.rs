@@ -1,0 +1,312 @@
+//! Decides from the facts what keeps a cluster from being fit for production.
+
+use model::{FORMAT_6, LifetimeKind};
+use model_types::{Minting, Span, Time};
+use telemetry::Label;
+use values::{Finding, Severity};
+
+use super::expiry::ExpiringGroup;
+use super::facts::{Facts, MemberFacts};
+use super::fixes::{self, PROBE_HSM, STATUS};
+use crate::status::condition::WarningKind;
+
+const BACKUP_AGE_MAX: Span = Span::from_hours(2 * 24);
+const DRILL_AGE_MAX: Span = Span::from_hours(90 * 24);
+/// Every client must learn of a new CA, which takes long.
+const CA_NOTICE: Span = Span::from_hours(90 * 24);
+/// PKCS#11 has no reliable flag for a token without hardware, so these are recognized by name.
+const SOFTWARE_TOKENS: [&str; 3] = ["embedded", "softhsm", "kryoptic"];
+
+/// Returns the serious findings and then the warnings, each in the order in which to fix them.
+pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
+    let checks = [
+        fault_tolerance,
+        exposed_keys,
+        recovery_kit,
+        recent_backup,
+        backup_coverage,
+        backup_failure,
+        drill,
+        bootstrap_token,
+        suspended_credentials,
+        software_hsm,
+        minting,
+        development,
+        operator_threshold,
+        audit_sink,
+        authority,
+    ];
+    let mut all: Vec<_> = facts.members.iter().flat_map(member).collect();
+    all.extend(checks.iter().filter_map(|check| check(facts)));
+    all.extend(facts.failing_sinks.iter().map(|id| failing_sink(id.as_deref())));
+    all.extend(facts.expiring.iter().map(expiring));
+    all.extend(unnamed_expiring(facts.unnamed_expiring));
+    all.sort_by_key(|finding| finding.severity);
+    all
+}
+
+fn serious(id: &str, message: &str, fix: &str) -> Finding {
+    Finding { severity: Severity::Serious, ..warning(id, message, fix) }
+}
+
+fn warning(id: &str, message: &str, fix: &str) -> Finding {
+    Finding { id: id.into(), severity: Severity::Warning, message: message.into(), fix: fix.into() }
+}
+
+fn member(member: &MemberFacts) -> Vec<Finding> {
+    let name = &member.name;
+    let mut all = Vec::new();
+    if let Some(cause) = &member.silence {
+        let message = format!("Node {name} does not respond. Check it on its host: {cause}.");
+        all.push(serious("node_down", &message, fixes::HEALTH));
+    }
+    if let Some(cause) = &member.hsm_failure {
+        let message = format!("Node {name} cannot use its HSM. Check it on its host: {cause}.");
+        all.push(serious("hsm_unavailable", &message, PROBE_HSM));
+    }
+    if member.is_short_of_space {
+        let message = format!(
+            "Node {name} is running out of disk space. Enlarge its volume, or prune the audit log."
+        );
+        all.push(serious("low_disk_space", &message, STATUS));
+    }
+    // All releases send a warning as one line that starts with its kind.
+    let tls = format!("`{}`", WarningKind::Tls.word());
+    for line in &member.warnings {
+        let id = if line.starts_with(&tls) { "expiring_certificate" } else { "node_warning" };
+        all.push(warning(id, &format!("Node {name} reports a warning. {line}."), STATUS));
+    }
+    all
+}
+
+fn fault_tolerance(facts: &Facts) -> Option<Finding> {
+    const ID: &str = "fault_tolerance";
+    const ADD_VOTERS: &str = "strongroom cluster join-token --uses 2";
+    if facts.survives.nodes == 0 {
+        let message = "The cluster would not survive the loss of a node. Repair or add nodes until \
+                       three voters are healthy.";
+        return Some(serious(
+            ID,
+            message,
+            if facts.members.len() < 3 { ADD_VOTERS } else { STATUS },
+        ));
+    }
+    if facts.survives.zones == 0 {
+        let message = "The cluster would not survive the loss of a zone. Add voters until no zone \
+                       has half of them.";
+        return Some(warning(ID, message, ADD_VOTERS));
+    }
+    let names = member_names(facts, |member| member.is_voter_without_zone)?;
+    let message = format!(
+        "The voters may all be in one zone. Set `node.zone` on {names}, and restart one node at a \
+         time."
+    );
+    Some(warning(ID, &message, STATUS))
+}
+
+fn software_hsm(facts: &Facts) -> Option<Finding> {
+    let names = member_names(facts, |member| {
+        SOFTWARE_TOKENS.iter().any(|token| member.hsm.to_lowercase().contains(token))
+    })?;
+    let message = format!(
+        "The KEK is in a software token on {names}. Anyone with the token's files and PIN can read \
+         it. Configure and probe an HSM on each host, and then replace the node."
+    );
+    Some(warning("software_hsm", &message, PROBE_HSM))
+}
+
+fn member_names(facts: &Facts, is_wanted: fn(&MemberFacts) -> bool) -> Option<String> {
+    let wanted = facts.members.iter().filter(|member| is_wanted(member));
+    let mut names: Vec<_> = wanted.map(|member| member.name.as_str()).collect();
+    names.sort_unstable();
+    (!names.is_empty()).then(|| names.join(", "))
+}
+
+fn exposed_keys(facts: &Facts) -> Option<Finding> {
+    let message = "A lost HSM can unwrap keys that are still trusted. Rotate them and mark the \
+                   exposed versions as compromised, or run `strongroom key accept-exposure`.";
+    let fix = "strongroom inventory --finding exposed";
+    facts.has_exposed_keys.then(|| serious("exposed_keys", message, fix))
+}
+
+fn recovery_kit(facts: &Facts) -> Option<Finding> {
+    const ID: &str = "no_recovery_kit";
+    if facts.kits.is_empty() {
+        let message = "There is no recovery kit. If the HSMs are lost, every key is lost, even with \
+                       a backup.";
+        return Some(serious(ID, message, &fixes::signed(facts, "recovery-kit create --out kit")));
+    }
+    let message = "No recovery kit covers the active KEK yet. The cluster rotates the KEK by itself, \
+                   and its status shows what the rotation waits for.";
+    facts.kits.iter().all(|kit| !kit.escrowed).then(|| serious(ID, message, STATUS))
+}
+
+fn recent_backup(facts: &Facts) -> Option<Finding> {
+    let two_intervals =
+        Span(facts.backup_interval.map_or(0, |interval| interval.0.saturating_mul(2)));
+    let problem = match &facts.backup {
+        None => "No backup of this cluster is known".to_owned(),
+        Some(backup) if facts.now <= backup.at.plus(BACKUP_AGE_MAX.max(two_intervals)) => {
+            return None;
+        }
+        Some(backup) => format!("The last backup is from {}", time(backup.at)),
+    };
+    let advice = match facts.backup_interval {
+        Some(_) => "check the nodes' logs for the scheduled ones",
+        None => "schedule more with a `[backup]` section in the nodes' configuration",
+    };
+    let message = format!("{problem}. Make one now, and {advice}.");
+    Some(serious("no_backup", &message, &fixes::backup(facts)))
+}
+
+fn backup_coverage(facts: &Facts) -> Option<Finding> {
+    const ID: &str = "backup_not_covered";
+    // A new backup helps only once a kit covers the active KEK.
+    let backup = facts.backup.as_ref().filter(|_| facts.kits.iter().any(|kit| kit.escrowed))?;
+    let fix = fixes::backup(facts);
+    match &backup.contents {
+        Some(contents) if facts.kits.iter().any(|kit| contents.kits.contains(&kit.id)) => None,
+        None if facts.first_kit_at < Some(backup.at) => {
+            let message = "It is not known whether a recovery kit can open the last backup. The node \
+                           that made it did not record its kits.";
+            Some(warning(ID, message, &fix))
+        }
+        Some(_) | None => {
+            let message = "No current recovery kit can open the last backup. Make a new one when \
+                           `strongroom status` shows that all keys are rewrapped.";
+            Some(serious(ID, message, &fix))
+        }
+    }
+}
+
+fn backup_failure(facts: &Facts) -> Option<Finding> {
+    let (node, cause) = facts.backup_failure.as_ref()?;
+    let member = facts.members.iter().find(|member| member.id == *node);
+    let name = member.map_or("a former member", |member| &member.name);
+    let message = format!("The last scheduled backup failed. Remove the cause on {name}: {cause}.");
+    Some(serious("backup_failed", &message, STATUS))
+}
+
+fn drill(facts: &Facts) -> Option<Finding> {
+    if facts.format < FORMAT_6 {
+        let message = "The cluster has not finished its upgrade. It records backups and drills once \
+                       every node runs this release.";
+        return Some(warning("upgrade_unfinished", message, STATUS));
+    }
+    let is_removed = |id| facts.kits.iter().all(|kit| kit.id != id);
+    let problem = match &facts.drill {
+        None => "No restore drill is recorded".to_owned(),
+        Some(drill) if !drill.result.has_passed() => {
+            let message = format!(
+                "The restore drill of {} failed. Its audit record, with the action `record_drill`, \
+                 has the cause.",
+                time(drill.at)
+            );
+            return Some(serious("drill_failed", &message, &fixes::drill(facts)));
+        }
+        Some(drill) if facts.now > drill.at.plus(DRILL_AGE_MAX) => {
+            format!("The last restore drill is from {}", time(drill.at))
+        }
+        Some(drill) if drill.result.kit.is_some_and(is_removed) => {
+            "The last restore drill used a recovery kit that was removed".to_owned()
+        }
+        Some(_) => return None,
+    };
+    let message = format!("{problem}. Only a drill shows that a backup and the kit's shares work.");
+    Some(warning("no_drill", &message, &fixes::drill(facts)))
+}
+
+fn bootstrap_token(facts: &Facts) -> Option<Finding> {
+    let message = "The bootstrap token is still valid. It has every role and never expires. Give \
+                   each administrator a credential of their own, revoke it, and switch to yours.";
+    Some(serious("bootstrap_token", message, &fixes::bootstrap_token(facts.bootstrap_token?)))
+}
+
+fn suspended_credentials(facts: &Facts) -> Option<Finding> {
+    let message = "Credentials are still suspended after a restore. Review them, and resume or \
+                   revoke each one.";
+    let fix = "strongroom credential suspended";
+    facts.has_suspended_credentials.then(|| warning("suspended_credentials", message, fix))
+}
+
+fn minting(facts: &Facts) -> Option<Finding> {
+    let message = "Minting is open. Admins and operators can give themselves any role.";
+    let fix = fixes::signed(facts, "cluster settings --minting within");
+    (facts.minting == Minting::Open).then(|| warning("open_minting", message, &fix))
+}
+
+fn development(facts: &Facts) -> Option<Finding> {
+    let message = "The cluster is marked as for development. Its safeguards can be weakened without \
+                   the operators' signatures.";
+    let fix = "strongroom cluster settings --development false";
+    facts.is_development.then(|| warning("development_mode", message, fix))
+}
+
+fn operator_threshold(facts: &Facts) -> Option<Finding> {
+    const ID: &str = "operator_threshold";
+    if facts.has_generated_operator {
+        let message = "The cluster still uses the operator key that a node generated. Replace it on \
+                       the first node's host.";
+        return Some(serious(ID, message, fixes::TAKE_OVER));
+    }
+    let message = "One operator alone can sign for new nodes, restores and emergency access. Require \
+                   two, give each key to a different person, and then make a new backup.";
+    (facts.operator_threshold < 2).then(|| warning(ID, message, &fixes::operator_threshold(facts)))
+}
+
+fn audit_sink(facts: &Facts) -> Option<Finding> {
+    let message = "The audit log has no sink. Send it to another system, or to a file that your log \
+                   shipper collects.";
+    let fix = "strongroom audit sinks add local --kind file --path audit.jsonl";
+    (!facts.has_sink).then(|| warning("no_audit_sink", message, fix))
+}
+
+fn failing_sink(id: Option<&str>) -> Finding {
+    let sink = id.map_or_else(|| "An audit sink".to_owned(), |id| format!("Audit sink {id}"));
+    let message = format!("{sink} is failing. Repair its receiver, or update the sink.");
+    serious("audit_sink_failing", &message, "strongroom audit sinks list")
+}
+
+fn authority(facts: &Facts) -> Option<Finding> {
+    let end = facts.ca_expires_at.filter(|end| *end <= facts.now.plus(CA_NOTICE))?;
+    let message = format!(
+        "The cluster's CA is valid only until {}. Replace it, and give the output of `strongroom \
+         cluster ca` to all clients within a day.",
+        time(end)
+    );
+    Some(warning("expiring_certificate", &message, "strongroom cluster rotate-ca"))
+}
+
+fn expiring(ExpiringGroup { count, first }: &ExpiringGroup) -> Finding {
+    let (id, noun) = match first.kind {
+        LifetimeKind::Token => ("expiring_credential", "token"),
+        LifetimeKind::MachineSecret => ("expiring_credential", "machine secret"),
+        LifetimeKind::AccessKey => ("expiring_credential", "access key"),
+        LifetimeKind::ClientCertificate => ("expiring_certificate", "client certificate"),
+    };
+    let message = format!(
+        "{} in {} will expire soon. The first is {:?}, at {}.",
+        counted(*count, noun),
+        first.namespace,
+        first.name,
+        time(first.expires_at.unwrap_or_default())
+    );
+    warning(id, &message, &fixes::renew(first))
+}
+
+fn unnamed_expiring(count: usize) -> Option<Finding> {
+    let message = format!(
+        "{} not named here will expire soon. Renew those that are named, or run this check as an \
+         auditor of the cluster.",
+        counted(count, "credential")
+    );
+    (count > 0).then(|| warning("expiring_credential", &message, "strongroom doctor"))
+}
+
+fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+fn time(at: Time) -> String {
+    format!("{:.16} UTC", values::Time(at.0).to_string().replace('T', " "))
+}

@@ -1,0 +1,109 @@
+//! Writes the shell commands that fix findings. Each command uses the file names that the earlier
+//! ones create, and none overwrites a key or a backup.
+
+use model::{CredentialLifetime, LifetimeKind};
+use model_types::Namespace;
+
+use super::facts::{BootstrapToken, Facts};
+
+pub(super) const STATUS: &str = "strongroom status";
+pub(super) const HEALTH: &str = "strongroom health --config /etc/strongroom/node.toml";
+pub(super) const PROBE_HSM: &str = "strongroom hsm probe --config /etc/strongroom/node.toml";
+pub(super) const TAKE_OVER: &str = "strongroom init --config /etc/strongroom/node.toml \
+     --operator-key operator.pem --operator-key operator-2.pem --threshold 2";
+
+/// A command that needs the operators' signatures.
+pub(super) fn signed(facts: &Facts, command: &str) -> String {
+    format!("strongroom {command} {}", operator_keys(facts.operator_threshold.into()))
+}
+
+fn operator_keys(count: usize) -> String {
+    let option = |number| match number {
+        1 => "--operator-key operator.pem".to_owned(),
+        _ => format!("--operator-key operator-{number}.pem"),
+    };
+    (1..=count).map(option).collect::<Vec<_>>().join(" ")
+}
+
+pub(super) fn operator_threshold(facts: &Facts) -> String {
+    const OPERATORS: &str = "strongroom cluster operators";
+    let Some(keys) = &facts.operator_keys else { return format!("{OPERATORS} show") };
+    let mut keys: Vec<_> = keys.iter().map(hex::encode).collect();
+    if keys.len() < 2 {
+        keys.push(format!("\"$({OPERATORS} public --operator-key operator-2.pem)\""));
+    }
+    format!(
+        "{OPERATORS} prepare --threshold 2 --out change.json --operator {} &&\n\
+         {OPERATORS} sign --change change.json {} &&\n\
+         {OPERATORS} rotate --change change.json",
+        keys.join(" --operator "),
+        operator_keys(keys.len())
+    )
+}
+
+pub(super) fn backup(facts: &Facts) -> String {
+    const BACKUP: &str = "strongroom backup --recipients-file backup.pub";
+    match &facts.backup {
+        Some(last) => format!("{BACKUP} --out backup-after-{}.age", last.index),
+        // The backup must run even if `keygen` finds that the key exists, as after a restore.
+        None => format!(
+            "strongroom backup keygen --out backup.key >> backup.pub\n{BACKUP} --out backup.age"
+        ),
+    }
+}
+
+pub(super) fn drill(facts: &Facts) -> String {
+    let file = facts.backup.as_ref().and_then(|backup| backup.file.as_deref());
+    let file = quote(&format!("./{}", file.unwrap_or("backup.age")));
+    let covering = facts.backup.as_ref().and_then(|backup| backup.contents.as_ref());
+    let covers = |id| covering.is_some_and(|contents| contents.kits.contains(&id));
+    let kit = facts.kits.iter().max_by_key(|kit| (covers(kit.id), kit.shares));
+    let share = |number| match kit {
+        Some(kit) => format!("--share kit/{}.share-{number}-of-{}", kit.id, kit.shares),
+        None => format!("--share kit/*.share-{number}-of-5"),
+    };
+    let shares: Vec<_> = (1..=kit.map_or(3, |kit| kit.threshold)).map(share).collect();
+    format!("strongroom backup drill {file} --identity backup.key --record {}", shares.join(" "))
+}
+
+pub(super) fn bootstrap_token(token: BootstrapToken) -> String {
+    let id = token.id.map_or_else(|| "bootstrap".to_owned(), |id| id.to_string());
+    let revoke = format!("strongroom token revoke {id}");
+    if !token.is_caller {
+        return revoke;
+    }
+    // The caller may have no other credential, and could not regain a role that they give up.
+    let roles = "admin,operator,officer,user,auditor";
+    format!("strongroom token create administrator --role {roles} --ttl 90d &&\n{revoke}")
+}
+
+pub(super) fn renew(credential: &CredentialLifetime) -> String {
+    let CredentialLifetime { id, namespace, .. } = credential;
+    let name = quote(&credential.name);
+    let ttl = values::Span(credential.ttl.0);
+    let principal = credential.principal.as_ref().map(ToString::to_string);
+    let principal = quote(&principal.unwrap_or_default());
+    let command = match credential.kind {
+        LifetimeKind::Token => format!("token renew {id}"),
+        LifetimeKind::MachineSecret => format!("machine secret create {name} --ttl {ttl}"),
+        LifetimeKind::AccessKey => {
+            format!("access-key create --principal {principal} --ttl {ttl} -- {name}")
+        }
+        LifetimeKind::ClientCertificate => format!(
+            "client-certificate create --principal {principal} --out renewed-{id} -- {name}"
+        ),
+    };
+    if *namespace == Namespace::default() {
+        format!("strongroom {command}")
+    } else {
+        format!("strongroom --namespace {namespace} {command}")
+    }
+}
+
+/// Makes a user's text one word for a POSIX shell.
+fn quote(text: &str) -> String {
+    if text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_./:".contains(&byte)) {
+        return text.to_owned();
+    }
+    format!("'{}'", text.replace('\'', r"'\''"))
+}

@@ -1,0 +1,193 @@
+//! Provokes each finding from the facts of a cluster that has none.
+
+use model::{
+    BackupContents, BackupKind, CredentialLifetime, Drill, RecordDrill, ToleratedFailures,
+};
+use model_types::{ClusterId, KitId, MachineId, Minting, TokenId};
+
+use super::*;
+use crate::KitSummary;
+
+const DAY: u64 = 24 * 60 * 60 * 1000;
+const NOW: Time = Time(1000 * DAY);
+const KIT: KitId = KitId([1; 16]);
+
+fn healthy() -> Facts {
+    let cluster = ClusterId([2; 16]);
+    let member = |id| MemberFacts {
+        id: NodeId(id),
+        name: format!("kms-{id}"),
+        hsm: "pkcs11 Thales Luna".into(),
+        ..MemberFacts::default()
+    };
+    let backup = BackupRecord {
+        id: [3; 16],
+        kind: BackupKind::Download,
+        cluster,
+        index: 9,
+        at: Time(998 * DAY),
+        node: NodeId(1),
+        node_name: "kms-1".into(),
+        file: None,
+        contents: Some(BackupContents { state_digest: String::new(), kits: vec![KIT] }),
+    };
+    let result = RecordDrill {
+        cluster,
+        index: 9,
+        state_digest: [0; 32],
+        kit: Some(KIT),
+        keys: 1,
+        versions: 1,
+        failed_versions: 0,
+        failure: None,
+    };
+    Facts {
+        now: NOW,
+        format: 6,
+        members: (1..=3).map(member).collect(),
+        survives: ToleratedFailures { nodes: 1, zones: 1 },
+        has_exposed_keys: false,
+        kits: vec![KitSummary {
+            id: KIT,
+            name: "k".into(),
+            threshold: 2,
+            shares: 3,
+            escrowed: true,
+        }],
+        first_kit_at: Some(Time(0)),
+        backup: Some(backup),
+        backup_interval: None,
+        backup_failure: None,
+        drill: Some(Drill { at: Time(910 * DAY), result }),
+        operator_threshold: 2,
+        operator_keys: Some(vec![[4; 32], [5; 32]]),
+        has_generated_operator: false,
+        bootstrap_token: None,
+        has_suspended_credentials: false,
+        minting: Minting::Within,
+        is_development: false,
+        has_sink: true,
+        failing_sinks: Vec::new(),
+        ca_expires_at: Some(Time(1091 * DAY)),
+        expiring: Vec::new(),
+        unnamed_expiring: 0,
+    }
+}
+
+/// A credential that is valid from one day to another. Today is day 1000.
+fn credential(kind: LifetimeKind, name: &str, from: u64, to: u64) -> CredentialLifetime {
+    CredentialLifetime {
+        kind,
+        namespace: Namespace::default(),
+        id: TokenId([6; 16]),
+        name: name.into(),
+        principal: (kind != LifetimeKind::Token).then_some(Principal::Machine(MachineId([7; 16]))),
+        created_at: Time(from * DAY),
+        expires_at: Some(Time(to * DAY)),
+        ttl: Span((to - from) * DAY),
+    }
+}
+
+fn expire(facts: &mut Facts, kind: LifetimeKind) {
+    facts.expiring = expiry::expiring(&[credential(kind, "billing", 911, 1001)], NOW);
+}
+
+fn backup(facts: &mut Facts) -> &mut BackupRecord {
+    facts.backup.as_mut().unwrap()
+}
+
+fn drill(facts: &mut Facts) -> &mut Drill {
+    facts.drill.as_mut().unwrap()
+}
+
+/// The expected findings, a part of their messages or fixes, and the change that provokes them.
+type Case = (&'static str, &'static str, fn(&mut Facts));
+
+#[rustfmt::skip]
+const CASES: &[Case] = &[
+    ("", "", |_| {}),
+    ("serious node_down", "kms-2", |facts| facts.members[1].silence = Some("refused".into())),
+    ("serious hsm_unavailable", "wrong PIN", |facts| facts.members[1].hsm_failure = Some("wrong PIN".into())),
+    ("serious low_disk_space", "kms-3", |facts| facts.members[2].is_short_of_space = true),
+    ("warning node_warning", "skew", |facts| facts.members[0].warnings.push("`clock`: skew".into())),
+    ("warning expiring_certificate", "kms-1", |facts| facts.members[0].warnings.push("`tls`: expires".into())),
+    ("serious fault_tolerance", "loss of a node", |facts| facts.survives.nodes = 0),
+    ("warning fault_tolerance", "loss of a zone", |facts| facts.survives.zones = 0),
+    ("warning fault_tolerance", "on kms-2,", |facts| facts.members[1].is_voter_without_zone = true),
+    ("warning software_hsm", "on kms-1.", |facts| facts.members[0].hsm = "embedded ".into()),
+    ("warning software_hsm", "on kms-3.", |facts| facts.members[2].hsm = "pkcs11 SoftHSM project".into()),
+    ("serious exposed_keys", "inventory", |facts| facts.has_exposed_keys = true),
+    ("serious no_recovery_kit, warning no_drill", "operator-2.pem", |facts| facts.kits.clear()),
+    ("serious no_recovery_kit", "active KEK", |facts| facts.kits[0].escrowed = false),
+    ("serious no_backup", "keygen", |facts| facts.backup = None),
+    ("serious no_backup", "1972-09-24 23:59 UTC", |facts| backup(facts).at.0 -= 1),
+    ("", "", |facts| { backup(facts).at = Time(986 * DAY); facts.backup_interval = Some(Span(7 * DAY)); }),
+    ("serious no_backup", "logs", |facts| { backup(facts).at = Time(985 * DAY); facts.backup_interval = Some(Span(7 * DAY)); }),
+    ("serious backup_not_covered, warning no_drill", "removed", |facts| facts.kits[0].id = KitId([9; 16])),
+    ("warning backup_not_covered", "not known", |facts| backup(facts).contents = None),
+    ("serious backup_not_covered", "backup-after-9.age", |facts| { backup(facts).contents = None; facts.first_kit_at = Some(NOW); }),
+    ("serious backup_failed", "kms-2: full", |facts| facts.backup_failure = Some((NodeId(2), "full".into()))),
+    ("warning no_drill", "share-2-of-3", |facts| facts.drill = None),
+    ("warning no_drill", r"'./-a'\''$(b)'", |facts| { drill(facts).at.0 -= 1; backup(facts).file = Some("-a'$(b)".into()); }),
+    ("serious drill_failed", "--record", |facts| drill(facts).result.failed_versions = 1),
+    ("warning upgrade_unfinished", "upgrade", |facts| { facts.drill = None; facts.format = 5; }),
+    ("warning operator_threshold", "04 --operator 05", |facts| facts.operator_threshold = 1),
+    ("serious operator_threshold", "strongroom init", |facts| facts.has_generated_operator = true),
+    ("serious bootstrap_token", "token create", |facts| facts.bootstrap_token = Some(BootstrapToken { id: None, is_caller: true })),
+    ("warning suspended_credentials", "credential suspended", |facts| facts.has_suspended_credentials = true),
+    ("warning open_minting", "--minting within", |facts| facts.minting = Minting::Open),
+    ("warning development_mode", "--development false", |facts| facts.is_development = true),
+    ("warning no_audit_sink", "sinks add", |facts| facts.has_sink = false),
+    ("serious audit_sink_failing", "An audit sink", |facts| facts.failing_sinks.push(None)),
+    ("warning expiring_certificate", "rotate-ca", |facts| facts.ca_expires_at = Some(Time(1090 * DAY))),
+    ("warning expiring_certificate", "-- billing", |facts| expire(facts, LifetimeKind::ClientCertificate)),
+    ("warning expiring_credential", "token renew 0606", |facts| expire(facts, LifetimeKind::Token)),
+    ("warning expiring_credential", "secret create billing --ttl 90d", |facts| expire(facts, LifetimeKind::MachineSecret)),
+    ("warning expiring_credential", "--principal machine:0707", |facts| expire(facts, LifetimeKind::AccessKey)),
+    ("warning expiring_credential", "2 credentials", |facts| facts.unnamed_expiring = 2),
+];
+
+#[test]
+fn each_problem_has_its_finding_and_no_other() {
+    for (expected, part, provoke) in CASES {
+        let mut facts = healthy();
+        provoke(&mut facts);
+        let all = findings::findings(&facts);
+        let ids: Vec<_> =
+            all.iter().map(|found| format!("{} {}", found.severity, found.id)).collect();
+        assert_eq!(ids.join(", "), *expected, "{all:?}");
+        let text: String = all.into_iter().flat_map(|found| [found.message, found.fix]).collect();
+        assert!(text.contains(part), "{text}");
+    }
+}
+
+#[test]
+fn the_manual_lists_every_finding() {
+    let manual = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operating/doctor.md");
+    let manual = std::fs::read_to_string(manual).unwrap();
+    for (_, id) in CASES.iter().filter_map(|(expected, ..)| expected.rsplit_once(' ')) {
+        assert!(manual.contains(&format!("| `{id}` |")), "{id}");
+    }
+}
+
+#[test]
+fn a_credential_is_reported_late_in_its_life_unless_it_was_replaced() {
+    let token = |name, from, to| credential(LifetimeKind::Token, name, from, to);
+    let certificate = |name, from, to| credential(LifetimeKind::ClientCertificate, name, from, to);
+    for (credentials, expected) in [
+        (vec![token("a", 995, 1003)], None),
+        (vec![token("a", 994, 1002)], Some((1, "a"))),
+        (vec![token("a", 0, 1031)], None),
+        (vec![token("a", 0, 1000)], None),
+        (vec![token("a", 1, 1030), token("b", 0, 1002)], Some((2, "b"))),
+        (vec![token("a", 0, 1002), token("a", 999, 1100)], None),
+        (vec![token("a", 0, 2000), token("a", 900, 1002)], Some((1, "a"))),
+        (vec![token("a", 0, 1002), token("a", 900, 950)], Some((1, "a"))),
+        (vec![certificate("a", 1000, 1030)], Some((1, "a"))),
+        (vec![certificate("a", 0, 1002), certificate("b", 999, 1100)], None),
+    ] {
+        let groups = expiry::expiring(&credentials, NOW);
+        let found: Vec<_> = groups.iter().map(|group| (group.count, &*group.first.name)).collect();
+        assert_eq!(found, expected.as_slice(), "{credentials:?}");
+    }
+}
