@@ -299,6 +299,26 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="StrongroomStandbyBehind",alertstate="firing",job="kms",node="stuck",severity="warning"}', value: 1}
 
+  - name: one cluster neglects its kit, a credential and a request across a leader change, and one acts in time
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_recovery_kits{job="late",instance="n1"}', values: "0+0x30 stale"}
+      - {series: 'strongroom_recovery_kits{job="late",instance="n2"}', values: "_x31 0+0x40"}
+      - {series: 'strongroom_credentials_expiring{job="late",instance="n1"}', values: "2+0x30 stale"}
+      - {series: 'strongroom_credentials_expiring{job="late",instance="n2"}', values: "_x31 2+0x40"}
+      - {series: 'strongroom_approvals_oldest_age_seconds{job="late",instance="n2"}', values: "_x31 1860+60x40"}
+      - {series: 'strongroom_recovery_kits{job="prompt",instance="n1"}', values: "0+0x50 1+0x20"}
+      - {series: 'strongroom_credentials_expiring{job="prompt",instance="n1"}', values: "1+0x50 0+0x20"}
+      - {series: 'strongroom_approvals_oldest_age_seconds{job="prompt",instance="n1"}', values: "0+60x50 0+60x20"}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 50m, exp_samples: []}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 70m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="StrongroomNoRecoveryKit",alertstate="firing",job="late",severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomCredentialsExpire",alertstate="firing",job="late",severity="warning"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomApprovalsWaiting",alertstate="firing",job="late",severity="warning"}', value: 1}
+
   - name: another site makes the backups, and then stops
     interval: 1m
     input_series:

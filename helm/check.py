@@ -313,7 +313,7 @@ def of_access() -> Iterator[str]:
     """An image from before access control gets none of its keys, until a value asks for one."""
     usual = render({}).objects
     newer = ("access.", "api.trusted_proxies", "api.proxy_protocol", "bootstrap.minting")
-    newer += ("outbound.", "audit.client_", "aws.", "kmip.", "vault.", "console.")
+    newer += ("outbound.", "audit.client_", "aws.", "kmip.", "vault.", "console.", "traces.", "log.slow_")
     yield from (f"{key} is written by default" for key in laws.keys(usual) if key.startswith(newer))
     if "access.failures_max" not in laws.keys(render({"access": {"failures_max": 0}}).objects):
         yield "the limit of failed authentications can not be turned off"

@@ -298,6 +298,12 @@ INSTALLATIONS: dict[str, Installation] = {
             "extraVolumeMounts": [{"name": "audit-files", "mountPath": "/var/log/strongroom"}],
         }
     ),
+    "traces and slow requests": Installation(
+        {
+            "log": {"slowRequest": "250ms"},
+            "traces": {"endpoint": "https://collector.example:4318", "sample": 0.05, "caFile": "/etc/collector/ca.pem"},
+        }
+    ),
     "a proxy without a password": Installation({"outbound": {"proxy": "http://proxy.example:3128"}}),
     "credentials for a proxy, for sinks and for other clusters": Installation(
         {
@@ -420,6 +426,7 @@ REFUSED: dict[str, tuple[Values, str]] = {
     "fewer failures than none": ({"access": {"failures_max": -1}}, "failures_max"),
     "tokens reviewed in the clear": ({"access": {"tokenReview": {"url": "http://kubernetes"}}}, "url"),
     "an unknown way of minting": ({"bootstrap": {"minting": "closed"}}, "minting"),
+    "a percentage as the share of traces": ({"traces": {"sample": 5}}, "sample"),
     "a level that does not exist": ({"log": {"level": "info,wal=loud"}}, "level"),
     "a name that no certificate can have": ({"api": {"names": ["https://kms"]}}, "names"),
     "an address with a piece too many": ({"api": {"names": ["1:2:3:4:5:6:7:8:9"]}}, "names"),

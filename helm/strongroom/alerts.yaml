@@ -182,6 +182,33 @@ groups:
           description: The server logs and `strongroom status` show why the backups failed.
           manual: docs/operating/recovery.md#scheduled-backups
 
+      - alert: StrongroomNoRecoveryKit
+        expr: max by (namespace, job) (strongroom_recovery_kits) == 0
+        for: 1h
+        labels: {severity: critical}
+        annotations:
+          summary: No recovery kit covers the active KEK. Losing the HSMs would lose every key.
+          description: "`strongroom doctor` shows the command that creates a kit. Make a backup afterwards."
+          manual: docs/operating/recovery.md#recovery-kits
+
+      - alert: StrongroomCredentialsExpire
+        expr: max by (namespace, job) (strongroom_credentials_expiring) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} credentials expire soon and have no replacement."
+          description: "`strongroom doctor` names them, and shows the commands that renew them."
+          manual: docs/operating/doctor.md#expiring-credentials
+
+      - alert: StrongroomApprovalsWaiting
+        expr: max by (namespace, job) (strongroom_approvals_oldest_age_seconds) > 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A request has waited for approval for more than an hour.
+          description: "`strongroom approval list` shows the requests. Ask an approver to approve or reject them."
+          manual: docs/operating/doctor.md#alerts
+
       # Issuers renew when half or a third of the lifetime is left.
       - alert: StrongroomCertificateExpires
         expr: |

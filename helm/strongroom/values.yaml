@@ -216,6 +216,17 @@ audit:
 log:
   format: json
   level: info
+  # Requests that take longer are logged with their stages: a duration, or "off". Empty means 500ms.
+  slowRequest: ""
+
+# OpenTelemetry traces. Set headers, such as a credential, with OTEL_EXPORTER_OTLP_HEADERS in extraEnv.
+traces:
+  # The URL of a collector for OTLP over HTTP, such as http://collector.monitoring:4318.
+  endpoint: ""
+  # The share of requests that are traced, from 0 to 1.
+  sample: 0.01
+  # The collector's CA certificates, as a path in one of extraVolumeMounts.
+  caFile: ""
 
 metrics:
   # Serves metrics over plain HTTP to networkPolicy.scrapers. If false, metrics listen on loopback only,

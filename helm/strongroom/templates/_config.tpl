@@ -186,6 +186,18 @@ token_file = "/etc/strongroom/config/join-token"
 [log]
 format = {{ .log.format | toJson }}
 level = {{ .log.level | toJson }}
+{{- with .log.slowRequest }}
+slow_request = {{ toJson . }}
+{{- end }}
+{{- if (.traces).endpoint }}
+
+[traces]
+endpoint = {{ toJson .traces.endpoint }}
+sample = {{ hasKey .traces "sample" | ternary .traces.sample 0.01 | toJson }}
+{{- with .traces.caFile }}
+ca_file = {{ toJson . }}
+{{- end }}
+{{- end }}
 {{- end -}}
 {{- end -}}
 
