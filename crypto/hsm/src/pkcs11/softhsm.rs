@@ -10,6 +10,33 @@ use crate::error::OpenError;
 /// Where Debian and other distributions keep SoftHSM's configuration.
 const SYSTEM_FILES: [&str; 2] = ["/etc/softhsm/softhsm2.conf", "/etc/softhsm2.conf"];
 
+#[derive(Debug, thiserror::Error)]
+enum SetupError {
+    #[error(
+        "SoftHSM cannot read its configuration {0}: {1}. Write the line `directories.tokendir = \
+         DIRECTORY` to a file that the server's user can read, and name it as SOFTHSM2_CONF in \
+         [hsm.environment]"
+    )]
+    UnreadableConfig(PathBuf, io::Error),
+    #[error("SoftHSM's configuration {0} {1}")]
+    InvalidConfig(PathBuf, &'static str),
+    #[error(
+        "SoftHSM cannot read the token directory {directory}, which {config} names: {error}. It \
+         must exist and belong to the server's user"
+    )]
+    UnreadableDirectory { directory: PathBuf, config: PathBuf, error: io::Error },
+    #[error(
+        "SoftHSM has no token yet: as the server's user, and with SOFTHSM2_CONF set to {0}, run \
+         `softhsm2-util --init-token --free --label LABEL`"
+    )]
+    NoToken(PathBuf),
+    #[error(
+        "SoftHSM cannot open the token {0}: {1}. If another user created it for this node, give it \
+         to the server's user with `chown -R`"
+    )]
+    InaccessibleToken(PathBuf, io::Error),
+}
+
 /// Adds the likely cause to an error from loading `module` or finding its token, if it is SoftHSM.
 pub(super) fn explain(module: &Path, mut error: OpenError) -> OpenError {
     if let OpenError::ModuleFailed { advice, .. } | OpenError::NoSuchToken { advice, .. } =
@@ -17,7 +44,7 @@ pub(super) fn explain(module: &Path, mut error: OpenError) -> OpenError {
         && module.file_name().is_some_and(|name| name.to_string_lossy().contains("softhsm"))
         && let Err(mistake) = check_setup(&config_file())
     {
-        *advice = mistake;
+        *advice = mistake.to_string();
     }
     error
 }
@@ -46,22 +73,14 @@ fn config_file() -> PathBuf {
     files.find(|file| file.exists()).unwrap_or_else(|| SYSTEM_FILES[0].into())
 }
 
-fn check_setup(config: &Path) -> Result<(), String> {
+fn check_setup(config: &Path) -> Result<(), SetupError> {
     let tokens = token_directories(config)?;
     if tokens.is_empty() {
-        return Err(format!(
-            "SoftHSM has no token yet: as the server's user, and with SOFTHSM2_CONF set to {}, run \
-             `softhsm2-util --init-token --free --label LABEL`",
-            config.display()
-        ));
+        return Err(SetupError::NoToken(config.into()));
     }
     for token in tokens {
         if let Some(error) = access_error(&token) {
-            return Err(format!(
-                "SoftHSM cannot open the token {}: {error}. If another user created it for this \
-                 node, give it to the server's user with `chown -R`",
-                token.display()
-            ));
+            return Err(SetupError::InaccessibleToken(token, error));
         }
     }
     Ok(())
@@ -73,23 +92,16 @@ fn access_error(token: &Path) -> Option<io::Error> {
     (error.kind() != io::ErrorKind::NotFound).then_some(error)
 }
 
-fn token_directories(config: &Path) -> Result<Vec<PathBuf>, String> {
-    let file = config.display();
-    let bytes = fs::read(config).map_err(|error| {
-        format!(
-            "SoftHSM cannot read its configuration {file}: {error}. Write the line \
-             `directories.tokendir = DIRECTORY` to a file that the server's user can read, and \
-             name it as SOFTHSM2_CONF in [hsm.environment]"
-        )
-    })?;
+fn token_directories(config: &Path) -> Result<Vec<PathBuf>, SetupError> {
+    let bytes =
+        fs::read(config).map_err(|error| SetupError::UnreadableConfig(config.into(), error))?;
     let text = String::from_utf8_lossy(&bytes);
     let directory =
-        token_store(&text).map_err(|rule| format!("SoftHSM's configuration {file} {rule}"))?;
-    let entries = fs::read_dir(directory).map_err(|error| {
-        format!(
-            "SoftHSM cannot read the token directory {directory}, which {file} names: {error}. It \
-             must exist and belong to the server's user"
-        )
+        token_store(&text).map_err(|rule| SetupError::InvalidConfig(config.into(), rule))?;
+    let entries = fs::read_dir(directory).map_err(|error| SetupError::UnreadableDirectory {
+        directory: directory.into(),
+        config: config.into(),
+        error,
     })?;
     Ok(entries.flatten().map(|entry| entry.path()).filter(|path| path.is_dir()).collect())
 }
@@ -125,7 +137,9 @@ mod tests {
     fn each_mistake_in_the_setup_is_named() {
         let folder = tempfile::tempdir().unwrap();
         let config = folder.path().join("conf");
-        assert!(check_setup(&config).unwrap_err().contains("cannot read its configuration"));
+        assert!(
+            check_setup(&config).unwrap_err().to_string().contains("cannot read its configuration")
+        );
         let valid = format!("directories.tokendir = {}", folder.path().display());
         for (text, expected) in [
             (format!("# {valid}"), "must have the line"),
@@ -137,10 +151,10 @@ mod tests {
             (format!("{valid}/missing\r\n{valid} # the last one counts\r\n"), "--init-token"),
         ] {
             fs::write(&config, &text).unwrap();
-            let mistake = check_setup(&config).unwrap_err();
+            let mistake = check_setup(&config).unwrap_err().to_string();
             assert!(mistake.contains(expected), "{text}: {mistake}");
         }
         fs::create_dir(folder.path().join("token")).unwrap();
-        assert_eq!(check_setup(&config), Ok(()));
+        check_setup(&config).unwrap();
     }
 }
