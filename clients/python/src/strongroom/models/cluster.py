@@ -353,3 +353,5 @@ class Health:
     storage: StorageState | None = None
     removed: bool = False
     """It was a member of a cluster, and was removed from it."""
+    name: str | None = None
+    leader_name: str | None = None
