@@ -18,6 +18,8 @@ use zeroize::Zeroizing;
 pub(crate) use self::decoder::{DecodeError, Decoder, expected};
 
 const INFALLIBLE: &str = "serializing a message to memory cannot fail";
+/// Most messages fit in this many bytes.
+const INITIAL_CAPACITY: usize = 512;
 
 /// An encoded message. It may contain a plaintext or a credential, so it is zeroized on drop.
 pub(crate) type Encoded = Zeroizing<Vec<u8>>;
@@ -26,17 +28,18 @@ pub(crate) fn encode(value: &impl Serialize) -> Encoded {
     encode_with(&|encoder| encoder.write(value))
 }
 
-/// Encodes what `write` writes. It is called twice, first to measure the message, because a growing
-/// buffer would leave copies of secrets in memory.
+/// Encodes what `write` writes. If that does not fit, it is called again with a buffer of the right
+/// size, because a growing buffer would leave copies of secrets in memory.
 pub(crate) fn encode_with(write: &dyn Fn(&mut Encoder)) -> Encoded {
-    let run = |bytes: Option<Encoded>| {
+    let run = |capacity: usize| {
+        let bytes = Zeroizing::new(Vec::with_capacity(capacity));
         let serializer = Serializer::new(Output { length: 0, bytes });
         let mut encoder = Encoder(serializer.with_struct_map().with_bytes(BytesMode::ForceAll));
         write(&mut encoder);
         encoder.0.into_inner()
     };
-    let buffer = Zeroizing::new(Vec::with_capacity(run(None).length));
-    run(Some(buffer)).bytes.unwrap_or_default()
+    let Output { length, bytes } = run(INITIAL_CAPACITY);
+    if bytes.len() == length { bytes } else { run(length).bytes }
 }
 
 /// Writes consecutive values.
@@ -63,19 +66,18 @@ impl Encoder {
     }
 }
 
-/// Counts bytes, and keeps them if it has a buffer. One type does both, so that the serializer of
-/// each message is compiled only once.
+/// Counts bytes, and keeps them for as long as they fit in the buffer.
 struct Output {
     length: usize,
-    bytes: Option<Encoded>,
+    bytes: Encoded,
 }
 
 impl Write for Output {
     #[inline]
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.length += bytes.len();
-        if let Some(buffer) = &mut self.bytes {
-            buffer.extend_from_slice(bytes);
+        if self.length <= self.bytes.capacity() {
+            self.bytes.extend_from_slice(bytes);
         }
         Ok(bytes.len())
     }
@@ -119,10 +121,19 @@ mod tests {
     }
 
     #[test]
+    fn a_message_of_any_size_is_complete_and_its_buffer_never_grows() {
+        for size in 0..2 * INITIAL_CAPACITY {
+            let message = After { bytes: vec![200; size], more: Some(7) };
+            let encoded = encode(&message);
+            assert_eq!(encoded.capacity(), encoded.len().max(INITIAL_CAPACITY));
+            assert_eq!(decode::<After>(&encoded).unwrap(), message);
+        }
+    }
+
+    #[test]
     fn added_fields_are_compatible_between_releases() {
         let before = Before { bytes: vec![200; 100] };
         let encoded = encode(&before);
-        assert_eq!(encoded.len(), encoded.capacity(), "the buffer must have the exact size");
         assert!(encoded.len() < 120, "bytes must be encoded as binary: {}", encoded.len());
         let read: After = decode(&encoded).unwrap();
         assert_eq!(read, After { bytes: before.bytes.clone(), more: None });
