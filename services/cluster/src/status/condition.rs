@@ -60,6 +60,7 @@ pub struct NodeHealth {
     pub phase: Phase,
     pub role: Role,
     pub leader: Option<NodeId>,
+    /// Set only by [`NodeCondition::health_with_leader_name`].
     pub leader_name: Option<String>,
     pub hsm_kind: &'static str,
     pub hsm_healthy: bool,
@@ -204,6 +205,13 @@ impl NodeCondition {
         &self.0.warnings
     }
 
+    /// Adds the leader's name to [`Self::health`], which background tasks call too often to read it.
+    pub fn health_with_leader_name(&self) -> NodeHealth {
+        let health = self.health();
+        let leader_name = health.leader.and_then(|id| self.0.handles.local.node_label(id).name);
+        NodeHealth { leader_name, ..health }
+    }
+
     /// Returns this node's current phase, Raft role, and HSM and disk health.
     pub fn health(&self) -> NodeHealth {
         let Inner { handles, unwrapper, .. } = &*self.0;
@@ -236,7 +244,7 @@ impl NodeCondition {
             phase,
             role,
             leader,
-            leader_name: leader.and_then(|leader| handles.local.node_label(leader).name),
+            leader_name: None,
             hsm_kind: unwrapper.slot().info().kind,
             hsm_healthy: unwrapper.is_healthy(),
             storage: status.storage,
