@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 pub mod access;
+pub mod callgrind;
 pub mod chart;
 pub mod cluster;
 pub mod cpu;

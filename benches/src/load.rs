@@ -136,6 +136,11 @@ impl LoadTarget {
         connection.exchange(request).await
     }
 
+    /// Opens a connection to the first address, for a benchmark that must leave out the handshake.
+    pub async fn connect(&self) -> OpenConnection {
+        OpenConnection(Connection::open(self, self.addresses[0]).await)
+    }
+
     /// Sends `count` unmeasured requests on 64 connections, for example to create keys.
     pub async fn send_all(&self, count: usize, request: impl Fn(usize) -> Request) {
         const CONNECTIONS: usize = 64;
@@ -300,6 +305,17 @@ async fn run_client(
 
 fn histogram() -> Histogram<u64> {
     Histogram::new_with_bounds(1, 60_000_000, 3).expect("three digits over a minute fit")
+}
+
+/// A connection that outlives a measurement.
+#[expect(missing_debug_implementations, reason = "its buffers contain the bearer token")]
+pub struct OpenConnection(Connection);
+
+impl OpenConnection {
+    /// Sends a request, which must succeed.
+    pub async fn send(&mut self, request: &Request) {
+        self.0.exchange(request).await;
+    }
 }
 
 enum Connection {

@@ -66,6 +66,8 @@ enum Need {
     Vault,
     /// PyKMIP, for its server.
     Pykmip,
+    /// Valgrind, for callgrind.
+    Valgrind,
 }
 
 pub(crate) fn list() -> Outcome {
@@ -194,6 +196,10 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
             Need::AuditReaders => command.envs(tools::audit_readers()?),
             Need::IdentityProviders => command.envs([tools::identity_providers()?]),
             Need::Pykmip => command.envs([tools::kmip_python()?]),
+            Need::Valgrind => {
+                tools::system_packages(&[("valgrind", "valgrind")])?;
+                continue;
+            }
             Need::Vault => command.env("VAULT_BIN", tools::vault()?),
         };
     }
