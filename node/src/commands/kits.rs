@@ -11,7 +11,7 @@ use trust::KitStatement;
 use super::shared::text;
 use super::succession::needed_epochs;
 
-/// A recovery kit for which a backup has a copy of every KEK that it needs.
+/// A recovery kit that can decrypt every KEK needed to restore a backup.
 #[derive(Serialize)]
 pub(super) struct CoveringKit {
     pub(super) id: String,

@@ -5,7 +5,8 @@
 //! and [`SinkDirectory`]. Every attempt has a timeout. Errors never include the remote response, except
 //! for the start of a sink's reason for rejecting a batch.
 //!
-//! This crate has no access to the replicated state and leaves retries to its callers, except for spans.
+//! This crate has no access to the replicated state. Only the span exporter retries a failed request;
+//! the other clients leave that to their callers.
 
 #![forbid(unsafe_code)]
 

@@ -47,13 +47,13 @@ pub struct SuspendedCredentials {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ResumeCredentials {
-    /// Resume these. If one of them is not suspended, none is resumed.
+    /// The ids of the credentials to resume. If one of them is not suspended, none is resumed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ids: Vec<String>,
-    /// Resume those of this namespace.
+    /// Resume every suspended credential in this namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
-    /// Resume all, including the issuers.
+    /// Resume every suspended credential, including the issuers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub all: bool,
 }
