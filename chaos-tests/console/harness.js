@@ -75,4 +75,12 @@ async function accessibilityViolations(page) {
   return serious.map((it) => `${it.id}: ${it.nodes[0].html} ${it.nodes[0].failureSummary}`);
 }
 
-module.exports = { accessibilityViolations, api, cli, cluster, confirm, consoleUrl, follow, launch, newPage, press, see, send, signIn };
+/** Returns the rows of a table, each as an object that maps headings to the text of their cells. */
+function readTable(page, name) {
+  return page.getByRole("region", { name, exact: true }).locator("table").evaluate((table) => {
+    const [headings, ...rows] = [...table.rows].map((row) => [...row.cells].map((cell) => cell.innerText.trim()));
+    return rows.map((cells) => Object.fromEntries(headings.map((heading, index) => [heading, cells[index]])));
+  });
+}
+
+module.exports = { accessibilityViolations, api, cli, cluster, confirm, consoleUrl, follow, launch, newPage, press, readTable, see, send, signIn };

@@ -74,6 +74,45 @@ test("a narrow window needs no sideways scrolling, and the dark theme is readabl
   }
 });
 
+test("a narrow window shows each record's outcome", async (t) => {
+  const page = await signIn(await newPage(browser, t, { viewport: { width: 375, height: 700 } }));
+  await page.goto(`${consoleUrl}audit`);
+  const { x, width } = await page.locator("td .badge").first().boundingBox();
+  assert.ok(x >= 0 && x + width <= 375, `${x} + ${width}`);
+});
+
+test("every link on these pages leads to a page", async (t) => {
+  const page = await signIn(await newPage(browser, t));
+  const links = new Set();
+  for (const path of [...pages.map(([path]) => path), "audit?action=create_key"]) {
+    await page.goto(consoleUrl + path);
+    for (const link of await page.evaluate(() => [...document.links].map((anchor) => anchor.href.split("#")[0]))) {
+      if (link.startsWith(consoleUrl) && link !== page.url()) links.add(link);
+    }
+  }
+  assert.match(await page.innerText("main"), /\(internal\)/);
+  assert.ok(links.has(`${consoleUrl}keys/default/escaping`));
+  const broken = [];
+  for (const link of links) {
+    if (!(await page.evaluate(async (url) => (await fetch(url)).ok, link))) broken.push(link);
+  }
+  assert.deepEqual(broken, []);
+});
+
+test("a destroyed key's page names its remaining copies, and no users", async (t) => {
+  await api("PATCH /v1/cluster/settings", { min_destruction_after: "0s" });
+  await api("POST /v1/keys", { name: "gone" });
+  const page = await signIn(await newPage(browser, t));
+  await page.goto(`${consoleUrl}keys/default/gone`);
+  assert.match(await page.innerText("main"), /Who can use it/);
+  await api("POST /v1/keys/gone/schedule-destruction", { after: "0s" });
+  while ((await api("GET /v1/keys/gone")).state !== "destroyed") await page.waitForTimeout(100);
+  await page.reload();
+  const text = await page.innerText("main");
+  assert.match(text, /cannot be used\. Wrapped copies are still in the log and snapshots of n1 \(id 1\)/);
+  assert.doesNotMatch(text, /Who can use it/);
+});
+
 test("the overview puts urgent things first, and counts requests", async (t) => {
   const page = await signIn(await newPage(browser, t));
   const items = await page.locator(".attention li").allInnerTexts();

@@ -4,7 +4,7 @@ const { execFileSync } = require("node:child_process");
 const { createHash } = require("node:crypto");
 const { readFileSync, writeFileSync } = require("node:fs");
 const { after, before, test } = require("node:test");
-const { accessibilityViolations, api, cluster, confirm, consoleUrl, follow, launch, newPage, press, see, send, signIn } = require("./harness");
+const { accessibilityViolations, api, cluster, confirm, consoleUrl, follow, launch, newPage, press, readTable, see, send, signIn } = require("./harness");
 
 let browser;
 before(async () => (browser = await launch()));
@@ -79,7 +79,8 @@ test("find what a leaked token and its child did, and revoke both", async (t) =>
   const leaked = await api("POST /v1/namespaces/billing/tokens", { name: "ci", roles: ["user", "admin"] });
   const child = await api("POST /v1/namespaces/billing/tokens", { name: "spare", roles: ["user"] }, leaked.token);
   const sign = (token) => send("POST /v1/namespaces/billing/keys/receipts/sign", { message: "aGk=" }, token.token);
-  assert.equal((await sign(child)).status, 200);
+  await api("POST /v1/namespaces/billing/keys/receipts/rotate");
+  for (let count = 0; count < 3; count++) assert.equal((await sign(child)).status, 200);
   const page = await signIn(await newPage(browser, t));
   await follow(page, "Access");
   await page.getByLabel("Namespace").selectOption("billing");
@@ -96,7 +97,9 @@ test("find what a leaked token and its child did, and revoke both", async (t) =>
   }
   await page.getByLabel("Find a principal").fill(leaked.token);
   await press(page, "Find");
-  assert.match(await page.getByRole("row", { name: "receipts" }).innerText(), /billing\s+sign\s+1\s+1\b.*forgery/s);
+  const row = (await readTable(page, "Activity")).find((cells) => cells.Key === "receipts");
+  const expected = { Namespace: "billing", Action: "sign", Versions: "2", Succeeded: "3", Items: "3", Failed: "0", Risk: "forgery" };
+  assert.deepEqual(row, { ...row, ...expected });
   assert.equal(await page.innerText("h1"), "ci");
   assert.ok(!(page.url() + (await page.content())).includes(leaked.token));
   await see(page, "spare");

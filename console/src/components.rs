@@ -3,11 +3,12 @@
 use std::fmt::Display;
 
 use maud::{Markup, html};
-use model_types::Right;
+use model_types::{Namespace, Right};
 use wire::{AuditEntry, PrincipalNames, Time};
 
 use crate::context::Context;
 use crate::format::{relative, timestamp, words};
+use crate::table::{columns, table};
 use crate::url::Url;
 
 /// The color class for a state, a finding, an outcome or a risk.
@@ -63,30 +64,12 @@ pub(crate) fn principal(context: &Context, names: &PrincipalNames, id: &str) -> 
     }
 }
 
+/// A key's name, linked to its page. The cluster's own keys have no page.
 pub(crate) fn key_link(namespace: &str, name: &str) -> Markup {
-    html! { a href=(Url::key_page(namespace, name)) { (name) } }
-}
-
-/// A table that scrolls sideways in a narrow window, or the text `empty` if there are no rows.
-pub(crate) fn table(
-    name: &str,
-    columns: &[&str],
-    rows: impl IntoIterator<Item = Markup>,
-    empty: &str,
-) -> Markup {
-    let rows: Vec<_> = rows.into_iter().collect();
-    html! {
-        @if rows.is_empty() {
-            p.empty { (with_code(empty)) }
-        } @else {
-            .scroll role="region" aria-label=(name) tabindex="0" {
-                table {
-                    thead { tr { @for column in columns { th scope="col" { (column) } } } }
-                    tbody { @for row in rows { tr { (row) } } }
-                }
-            }
-        }
+    if namespace == Namespace::SYSTEM {
+        return html! { (name) " " span.muted { "(internal)" } };
     }
+    html! { a href=(Url::key_page(namespace, name)) { (name) } }
 }
 
 pub(crate) fn csrf_field(context: &Context) -> Markup {
@@ -182,28 +165,25 @@ pub(crate) fn audit_table(
     entries: &[AuditEntry],
     empty: &str,
 ) -> Markup {
-    let row = |entry: &AuditEntry| {
-        html! {
-            td.nowrap {
-                a href=(Url::new("/ui/audit").join(&entry.leaf.to_string()).query("namespace", scope)) {
-                    (timestamp(entry.at))
-                }
+    let columns = columns! { |entry: &AuditEntry|
+        "Time (UTC)", "nowrap" => {
+            a href=(Url::new("/ui/audit").join(&entry.leaf.to_string()).query("namespace", scope)) {
+                (timestamp(entry.at))
             }
-            td { (principal(context, names, &entry.principal)) }
-            td { (entry.action) }
-            td {
-                @for key in &entry.keys {
-                    @if let Some(name) = &key.name { (key_link(&entry.namespace, name)) } @else { code { (key.id) } }
-                    " "
-                }
-            }
-            td { (entry.namespace) }
-            td { (badge(&entry.effective)) " " span.muted { (entry.reason.as_deref().unwrap_or_default()) } }
-            td.nowrap { (entry.source) }
         }
+        "Principal" => { (principal(context, names, &entry.principal)) }
+        "Action" => { (entry.action) }
+        "Key" => {
+            @for key in &entry.keys {
+                @if let Some(name) = &key.name { (key_link(&entry.namespace, name)) } @else { code { (key.id) } }
+                " "
+            }
+        }
+        "Namespace" => { (entry.namespace) }
+        "Outcome", "pinned" => { (badge(&entry.effective)) " " span.muted { (entry.reason.as_deref().unwrap_or_default()) } }
+        "Source", "nowrap" => { (entry.source) }
     };
-    let columns = ["Time (UTC)", "Principal", "Action", "Key", "Namespace", "Outcome", "Source"];
-    table("Audit records", &columns, entries.iter().map(row), empty)
+    table("Audit records", &columns, entries.iter(), empty)
 }
 
 /// Shows the parts of a message that are between backticks as code.

@@ -15,6 +15,7 @@ mod pages;
 mod request;
 mod routes;
 mod session;
+mod table;
 mod url;
 
 use axum::Router;

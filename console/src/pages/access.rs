@@ -11,12 +11,12 @@ use wire::{
 use super::attention::end_of;
 use crate::api::{Result, problem};
 use crate::components::{
-    Dialog, badge, csrf_field, hidden, pager, principal, select, table, time, time_or_never,
-    verbatim,
+    Dialog, badge, csrf_field, hidden, pager, principal, select, time, time_or_never, verbatim,
 };
 use crate::context::{Context, Output, needs, redirect};
 use crate::format::count;
 use crate::layout::Page;
+use crate::table::{columns, table};
 use crate::url::Url;
 
 /// One tab of the page.
@@ -73,8 +73,8 @@ impl View {
         context.with_parameters(Url::new("/ui/access"), &["namespace"]).query("view", self.name)
     }
 
-    /// The table cell with the button that revokes one item, if the user may do that.
-    fn revoke_cell(&self, context: &Context, id: &str, what: &str, effect: &str) -> Markup {
+    /// The button that revokes one item, if the user may do that.
+    fn revoke_button(&self, context: &Context, id: &str, what: &str, effect: &str) -> Markup {
         let content = html! {
             (hidden("namespace", context.parameter("namespace"))) (hidden("view", self.name)) (hidden("id", id))
             p { (effect) " This cannot be undone." }
@@ -87,7 +87,7 @@ impl View {
             action: &action,
             is_dangerous: true,
         };
-        html! { td { @if self.revoke.is_some_and(|it| self.allows(context, it)) { (dialog.render(context, &content)) } } }
+        html! { @if self.revoke.is_some_and(|it| self.allows(context, it)) { (dialog.render(context, &content)) } }
     }
 }
 
@@ -186,29 +186,23 @@ async fn tokens(
                 .collect(),
         )
         .await?;
-    let row = |(token, id): (&Token, &String)| {
-        html! {
-            td { (principal(context, &names, id)) }
-            td { @for it in &token.bindings { span title=(it.scope) { (badge(&it.role)) } " " } }
-            td { @if let Some(owner) = &token.owner { (principal(context, &names, owner)) } }
-            td { (time(context, token.created_at)) }
-            td { (time_or_never(context, token.last_used_at)) }
-            td { (time_or_never(context, token.expires_at)) }
+    let columns = columns! { |(token, id): (&Token, &String)|
+        "Principal" => { (principal(context, &names, id)) }
+        "Roles" => { @for it in &token.bindings { span title=(it.scope) { (badge(&it.role)) } " " } }
+        "Created by" => { @if let Some(owner) = &token.owner { (principal(context, &names, owner)) } }
+        "Created" => { (time(context, token.created_at)) }
+        "Last used" => { (time_or_never(context, token.last_used_at)) }
+        "Expires" => { (time_or_never(context, token.expires_at)) }
+        "Action" => {
             @if view.name == "sessions" {
-                (view.revoke_cell(context, &token.id, "this session", "The session ends at once. Its user can sign in again."))
+                (view.revoke_button(context, &token.id, "this session", "The session ends at once. Its user can sign in again."))
             } @else {
-                (view.revoke_cell(context, &token.id, &format!("the token {}", token.name), "The token, its sessions and its child tokens stop working at once."))
+                (view.revoke_button(context, &token.id, &format!("the token {}", token.name), "The token, its sessions and its child tokens stop working at once."))
             }
         }
     };
-    let columns = ["Principal", "Roles", "Created by", "Created", "Last used", "Expires", "Action"];
     Ok((
-        table(
-            view.label,
-            &columns,
-            tokens.iter().zip(&principals).map(row),
-            "This namespace has none.",
-        ),
+        table(view.label, &columns, tokens.iter().zip(&principals), "This namespace has none."),
         next_page_token,
     ))
 }
@@ -219,87 +213,61 @@ async fn machines(
     Machines { machines, next_page_token }: Machines,
 ) -> Result<List> {
     let names = context.names(machines.iter().map(|it| it.principal.as_str()).collect()).await?;
-    let row = |machine: &Machine| {
-        html! {
-            td { (principal(context, &names, &machine.principal)) }
-            td { (count(machine.secrets.len() as u64, "secret")) }
-            td { @if machine.source.is_empty() { "any" } @else { (machine.source.join(", ")) } }
-            td { (time(context, machine.created_at)) }
-            (view.revoke_cell(context, &machine.id, &format!("the machine {}", machine.name), "The machine loses its secrets, sessions and roles at once."))
-        }
+    let columns = columns! { |machine: &Machine|
+        "Machine" => { (principal(context, &names, &machine.principal)) }
+        "Secrets" => { (count(machine.secrets.len() as u64, "secret")) }
+        "Networks" => { @if machine.source.is_empty() { "any" } @else { (machine.source.join(", ")) } }
+        "Created" => { (time(context, machine.created_at)) }
+        "Action" => { (view.revoke_button(context, &machine.id, &format!("the machine {}", machine.name), "The machine loses its secrets, sessions and roles at once.")) }
     };
     let empty = "This namespace has no machines. `strongroom machine create` adds one.";
-    Ok((
-        table(
-            view.label,
-            &["Machine", "Secrets", "Networks", "Created", "Action"],
-            machines.iter().map(row),
-            empty,
-        ),
-        next_page_token,
-    ))
+    Ok((table(view.label, &columns, machines.iter(), empty), next_page_token))
 }
 
 async fn access_keys(context: &Context, view: &View, listed: AccessKeys) -> Result<List> {
     let all = &listed.access_keys;
     let names = context.names(all.iter().map(|it| it.principal.as_str()).collect()).await?;
-    let row = |it: &AccessKey| {
-        html! {
-            td { (it.name) " " code { (it.access_key_id) } }
-            td { (principal(context, &names, &it.principal)) }
-            td { @for role in &it.roles { (badge(role)) " " } }
-            td { (time_or_never(context, it.last_used_at)) }
-            td { (time_or_never(context, it.expires_at)) }
-            (view.revoke_cell(context, &it.id, &format!("the access key {}", it.name), "Its client loses access at once."))
-        }
+    let columns = columns! { |key: &AccessKey|
+        "Name" => { (key.name) " " code { (key.access_key_id) } }
+        "Principal" => { (principal(context, &names, &key.principal)) }
+        "Roles" => { @for role in &key.roles { (badge(role)) " " } }
+        "Last used" => { (time_or_never(context, key.last_used_at)) }
+        "Expires" => { (time_or_never(context, key.expires_at)) }
+        "Action" => { (view.revoke_button(context, &key.id, &format!("the access key {}", key.name), "Its client loses access at once.")) }
     };
     let empty = "This namespace has no AWS clients. `strongroom access-key create` adds one.";
-    let columns = ["Name", "Principal", "Roles", "Last used", "Expires", "Action"];
-    Ok((table(view.label, &columns, all.iter().map(row), empty), listed.next_page_token))
+    Ok((table(view.label, &columns, all.iter(), empty), listed.next_page_token))
 }
 
 async fn grants(context: &Context, view: &View, listed: Grants) -> Result<List> {
     let all = &listed.grants;
     let principals = all.iter().flat_map(|it| [it.grantee.as_str(), &it.grantor]);
     let names = context.names(principals.collect()).await?;
-    let row = |it: &Grant| {
-        html! {
-            td { (it.key) }
-            td { (principal(context, &names, &it.grantee)) }
-            td { @for operation in &it.operations { (badge(operation)) " " } @if it.constraints.is_some() { (badge("conditional")) } }
-            td { (principal(context, &names, &it.grantor)) }
-            td { (time_or_never(context, it.expires_at)) }
-            (view.revoke_cell(context, &format!("{}.{}", it.id, it.key), &format!("this grant on {}", it.key), "The grants that were made under it end too."))
-        }
+    let columns = columns! { |grant: &Grant|
+        "Key" => { (grant.key) }
+        "Grantee" => { (principal(context, &names, &grant.grantee)) }
+        "May" => { @for operation in &grant.operations { (badge(operation)) " " } @if grant.constraints.is_some() { (badge("conditional")) } }
+        "Grantor" => { (principal(context, &names, &grant.grantor)) }
+        "Expires" => { (time_or_never(context, grant.expires_at)) }
+        "Action" => { (view.revoke_button(context, &format!("{}.{}", grant.id, grant.key), &format!("this grant on {}", grant.key), "The grants that were made under it end too.")) }
     };
     let empty = "This namespace has no grants. `strongroom grant create` adds one.";
-    let columns = ["Key", "Grantee", "May", "Grantor", "Expires", "Action"];
-    Ok((table(view.label, &columns, all.iter().map(row), empty), listed.next_page_token))
+    Ok((table(view.label, &columns, all.iter(), empty), listed.next_page_token))
 }
 
 async fn certificates(context: &Context, view: &View, listed: ClientCertificates) -> Result<List> {
     let all = &listed.client_certificates;
     let names = context.names(all.iter().map(|it| it.principal.as_str()).collect()).await?;
-    let row = |it: &ClientCertificate| {
-        html! {
-            td { (it.name) }
-            td { (principal(context, &names, &it.principal)) }
-            td { @for role in &it.roles { (badge(role)) " " } }
-            td { (time(context, end_of(it))) }
-            (view.revoke_cell(context, &it.id, &format!("the certificate {}", it.name), "Its client loses access at once, on open connections too."))
-        }
+    let columns = columns! { |certificate: &ClientCertificate|
+        "Name" => { (certificate.name) }
+        "Principal" => { (principal(context, &names, &certificate.principal)) }
+        "Roles" => { @for role in &certificate.roles { (badge(role)) " " } }
+        "Expires" => { (time(context, end_of(certificate))) }
+        "Action" => { (view.revoke_button(context, &certificate.id, &format!("the certificate {}", certificate.name), "Its client loses access at once, on open connections too.")) }
     };
     let empty =
         "This namespace has no KMIP clients. `strongroom client-certificate create` adds one.";
-    Ok((
-        table(
-            view.label,
-            &["Name", "Principal", "Roles", "Expires", "Action"],
-            all.iter().map(row),
-            empty,
-        ),
-        listed.next_page_token,
-    ))
+    Ok((table(view.label, &columns, all.iter(), empty), listed.next_page_token))
 }
 
 async fn bindings(
@@ -308,24 +276,14 @@ async fn bindings(
     Bindings { bindings, next_page_token }: Bindings,
 ) -> Result<List> {
     let names = context.names(bindings.iter().map(|it| it.subject.as_str()).collect()).await?;
-    let row = |it: &Binding| {
-        html! {
-            td { (principal(context, &names, &it.subject)) }
-            td { (badge(&it.role)) }
-            td { (time(context, it.created_at)) }
-            (view.revoke_cell(context, &it.id, &format!("the role {} from {}", it.role, names.names.get(&it.subject).unwrap_or(&it.subject)), "The role ends at once."))
-        }
+    let columns = columns! { |binding: &Binding|
+        "Principal or group" => { (principal(context, &names, &binding.subject)) }
+        "Role" => { (badge(&binding.role)) }
+        "Granted" => { (time(context, binding.created_at)) }
+        "Action" => { (view.revoke_button(context, &binding.id, &format!("the role {} from {}", binding.role, names.names.get(&binding.subject).unwrap_or(&binding.subject)), "The role ends at once.")) }
     };
     let empty = "No roles are granted here. `strongroom binding create` grants one.";
-    Ok((
-        table(
-            view.label,
-            &["Principal or group", "Role", "Granted", "Action"],
-            bindings.iter().map(row),
-            empty,
-        ),
-        next_page_token,
-    ))
+    Ok((table(view.label, &columns, bindings.iter(), empty), next_page_token))
 }
 
 fn policies(Policies { policies, next_page_token }: Policies) -> List {

@@ -6,11 +6,10 @@ use serde_json::json;
 use wire::{Approval, ApprovalDecision, ApprovalState, Approvals, Code, PrincipalNames};
 
 use crate::api::{Result, problem};
-use crate::components::{
-    Dialog, any_or, badge, hidden, key_link, pager, principal, select, table, time,
-};
+use crate::components::{Dialog, any_or, badge, hidden, key_link, pager, principal, select, time};
 use crate::context::{Context, Output, redirect};
 use crate::layout::Page;
+use crate::table::{columns, table};
 use crate::url::Url;
 
 pub(crate) fn page_url(id: &str) -> Url {
@@ -23,18 +22,15 @@ pub(crate) async fn list(context: &Context) -> Result<Output> {
         .query("page_size", "50");
     let Approvals { approvals, next_page_token } = context.api.get(url).await?;
     let names = context.names(approvals.iter().map(|it| it.requester.as_str()).collect()).await?;
-    let row = |it: &Approval| {
-        html! {
-            td { strong { a href=(page_url(&it.id)) { (it.operation) } } }
-            td { (keys(it)) }
-            td { (it.namespace.as_deref().unwrap_or("whole cluster")) }
-            td { (principal(context, &names, &it.requester)) }
-            td { (badge(&it.state)) @if it.may_approve { " " span.badge.warn { "you can approve" } } }
-            td.nowrap { (it.have) " of " (it.needed) }
-            td { (time(context, it.created_at)) }
-        }
+    let columns = columns! { |request: &Approval|
+        "Operation" => { strong { a href=(page_url(&request.id)) { (request.operation) } } }
+        "Key" => { (keys(request)) }
+        "Namespace" => { (request.namespace.as_deref().unwrap_or("whole cluster")) }
+        "Requester" => { (principal(context, &names, &request.requester)) }
+        "State", "pinned" => { (badge(&request.state)) @if request.may_approve { " " span.badge.warn { "you can approve" } } }
+        "Approvals", "nowrap" => { (request.have) " of " (request.needed) }
+        "Requested" => { (time(context, request.created_at)) }
     };
-    let columns = ["Operation", "Key", "Namespace", "Requester", "State", "Approvals", "Requested"];
     let empty = "There is no request that you may see. `strongroom approval-rule put` makes operations wait for approval.";
     let content = html! {
         h1 { "Approvals" }
@@ -43,7 +39,7 @@ pub(crate) async fn list(context: &Context) -> Result<Output> {
             button { "Apply" }
         }
         section #requests.card data-live {
-            (table("Requests", &columns, approvals.iter().map(row), empty))
+            (table("Requests", &columns, approvals.iter(), empty))
             (pager(context, &context.with_parameters(Url::new("/ui/approvals"), &["state"]), next_page_token.as_deref()))
         }
     };
@@ -156,18 +152,14 @@ fn decisions(context: &Context, names: &PrincipalNames, approval: &Approval) -> 
         .approvals
         .iter()
         .map(|it| (it, badge(if it.counts { "approved" } else { "no longer counts" })));
-    let row = |(it, what): (&ApprovalDecision, Markup)| {
-        html! {
-            td { (principal(context, names, &it.principal)) } td { (what) } td { (time(context, it.at)) } td { (it.comment) }
-        }
+    let columns = columns! { |(it, what): (&ApprovalDecision, Markup)|
+        "Principal" => { (principal(context, names, &it.principal)) }
+        "Decision" => { (what) }
+        "When" => { (time(context, it.at)) }
+        "Comment" => { (it.comment) }
     };
-    let rows = votes.chain(approval.closed.iter().map(|it| (it, badge(&approval.state)))).map(row);
-    table(
-        "Decisions",
-        &["Principal", "Decision", "When", "Comment"],
-        rows,
-        "Nobody has decided yet.",
-    )
+    let rows = votes.chain(approval.closed.iter().map(|it| (it, badge(&approval.state))));
+    table("Decisions", &columns, rows, "Nobody has decided yet.")
 }
 
 fn collect_texts<'a>(value: &'a serde_json::Value, all: &mut Vec<&'a str>) {

@@ -7,10 +7,11 @@ use wire::{ClusterStatus, Code, HsmState, NodeStatus};
 
 use super::{attention, overview};
 use crate::api::Result;
-use crate::components::{badge, table, time_or_never};
+use crate::components::{badge, time_or_never};
 use crate::context::{Context, LEADER_TIMEOUT, Output, needs};
 use crate::format::{count, duration, number};
 use crate::layout::Page;
+use crate::table::{columns, table};
 use crate::url::Url;
 
 const ZONE_WIDTH: usize = 260;
@@ -143,31 +144,18 @@ fn clip(text: &str) -> String {
 }
 
 fn node_table(context: &Context, status: &ClusterStatus) -> Markup {
-    let row = |node: &NodeStatus| {
-        html! {
-            td { strong { (node.name) } " " span.muted { "id " (node.id) } }
-            td { (node.zone.as_deref().unwrap_or_default()) }
-            td { (node.role_name().unwrap_or_default()) @if node.cordoned { " " (badge("cordoned")) } }
-            td { (badge(node.phase.map_or("unreachable", wire::Phase::as_str))) }
-            td { (node.lag.map(number).unwrap_or_default()) }
-            td { @if let Some(hsm) = &node.hsm { (badge(hsm.state)) " " (hsm.kind) } }
-            td { @if let Some(storage) = node.storage { (number(storage.free_bytes >> 20)) " MiB" } }
-            td { @if let Some(at) = node.last_contact { (duration(wire::Span(context.now.0.saturating_sub(at.0)))) " ago" } }
-            td { code { (node.address) } }
-        }
+    let columns = columns! { |node: &NodeStatus|
+        "Node" => { strong { (node.name) } " " span.muted { "id " (node.id) } }
+        "Zone" => { (node.zone.as_deref().unwrap_or_default()) }
+        "Role" => { (node.role_name().unwrap_or_default()) @if node.cordoned { " " (badge("cordoned")) } }
+        "Phase" => { (badge(node.phase.map_or("unreachable", wire::Phase::as_str))) }
+        "Lag (entries)" => { (node.lag.map(number).unwrap_or_default()) }
+        "HSM" => { @if let Some(hsm) = &node.hsm { (badge(hsm.state)) " " (hsm.kind) } }
+        "Free disk" => { @if let Some(storage) = node.storage { (number(storage.free_bytes >> 20)) " MiB" } }
+        "Last contact" => { @if let Some(at) = node.last_contact { (duration(wire::Span(context.now.0.saturating_sub(at.0)))) " ago" } }
+        "Address" => { code { (node.address) } }
     };
-    let columns = [
-        "Node",
-        "Zone",
-        "Role",
-        "Phase",
-        "Lag (entries)",
-        "HSM",
-        "Free disk",
-        "Last contact",
-        "Address",
-    ];
-    table("Nodes", &columns, status.nodes.iter().map(row), "")
+    table("Nodes", &columns, status.nodes.iter(), "")
 }
 
 fn facts(context: &Context, status: &ClusterStatus) -> Markup {

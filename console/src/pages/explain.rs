@@ -6,10 +6,11 @@ use serde_json::json;
 use wire::{Explanation, Reason};
 
 use crate::api::Result;
-use crate::components::{badge, input, select, table, verbatim, with_code};
+use crate::components::{badge, input, select, verbatim, with_code};
 use crate::context::{Context, Output, needs};
 use crate::format::sentence;
 use crate::layout::{Page, error_notice};
+use crate::table::{columns, table};
 use crate::url::Url;
 
 pub(crate) async fn show(context: &Context) -> Result<Output> {
@@ -55,20 +56,18 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
 }
 
 fn decision(explanation: &Explanation) -> Markup {
-    let row = |it: &Reason| {
-        html! {
-            td { (it.effect) @if it.erred { " " span.badge.bad { "failed to evaluate" } } }
-            td { @if let Some(role) = &it.role { "role " (role) } @else { "policy " (it.id) } }
-            td { (it.scope) }
-            td { @if let Some(text) = &it.text { pre { (text) } } }
-        }
+    let columns = columns! { |rule: &Reason|
+        "Effect" => { (rule.effect) @if rule.erred { " " span.badge.bad { "failed to evaluate" } } }
+        "Rule" => { @if let Some(role) = &rule.role { "role " (role) } @else { "policy " (rule.id) } }
+        "Scope" => { (rule.scope) }
+        "Text" => { @if let Some(text) = &rule.text { pre { (text) } } }
     };
     let others = explanation.forbids.iter().filter(|it| !explanation.by.contains(it));
     html! {
         section.card {
             h2 { "Decision: " (badge(&explanation.decision)) }
             @if let Some(note) = &explanation.note { p { (with_code(&sentence(note))) } }
-            (table("Rules that apply", &["Effect", "Rule", "Scope", "Text"], explanation.by.iter().chain(others).map(row), "No role or policy permits this request."))
+            (table("Rules that apply", &columns, explanation.by.iter().chain(others), "No role or policy permits this request."))
             @if !explanation.grants.is_empty() { p { "It would be granted by: " (explanation.grants.join(", ")) "." } }
             @if !explanation.missing_context.is_empty() {
                 p { "A real request may be decided differently, depending on: " (explanation.missing_context.join(", ")) "." }

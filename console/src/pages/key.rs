@@ -5,20 +5,21 @@ use std::collections::BTreeMap;
 use futures_util::future::try_join_all;
 use futures_util::try_join;
 use maud::{Markup, html};
-use model_types::Right;
+use model_types::{NodeId, Right};
 use serde_json::json;
 use wire::{
-    AuditEntries, Key, Permitted, PermittedSubject, PrincipalNames, Purpose, Version, Versions,
-    Word,
+    AuditEntries, Key, KeyState, Permitted, PermittedSubject, PrincipalNames, Purpose, Version,
+    Versions, Word,
 };
 
 use super::{key_actions, try_key};
 use crate::api::Result;
 use crate::charts;
-use crate::components::{audit_table, badge, principal, table, time, time_or_never, tone};
+use crate::components::{audit_table, badge, principal, time, time_or_never, tone};
 use crate::context::{Context, Output, PAGE_SIZE_MAX};
 use crate::format::{count, duration, number, timestamp, words};
 use crate::layout::Page;
+use crate::table::{columns, table};
 use crate::url::Url;
 
 const VERSIONS_SHOWN: usize = 20;
@@ -75,6 +76,7 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
         @if let Some(at) = key.destroy_at {
             p.notice.bad { "This key will be destroyed " (time(context, at)) ", on " (timestamp(at)) " UTC." }
         }
+        @if key.state == KeyState::Destroyed { (destroyed_notice(context, &key)) }
         section.card { h2 { "Details" } (details(context, &names, &key)) }
         @if !versions.is_empty() { section.card { h2 { "Versions" } (timeline(context, &key, &versions)) } }
         @if let Some(users) = &users {
@@ -91,6 +93,24 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
         }
     };
     Ok(Page::new(key.name, content).into())
+}
+
+fn destroyed_notice(context: &Context, key: &Key) -> Markup {
+    let dispatcher = context.request.console.gateway.dispatcher();
+    let list = |nodes: &[u64]| {
+        let labels = nodes.iter().map(|id| dispatcher.node_label(NodeId(*id)).to_string());
+        labels.collect::<Vec<_>>().join(", ")
+    };
+    html! {
+        p.notice.warn {
+            "This key is destroyed, and cannot be used. "
+            @if let Some(remains) = &key.remains {
+                @if !remains.kept_by.is_empty() { "Wrapped copies are still in the log and snapshots of " (list(&remains.kept_by)) ". " }
+                @if !remains.unknown.is_empty() { (list(&remains.unknown)) " did not respond, and may still have copies. " }
+            }
+            "Backups that were made while it existed still contain it."
+        }
+    }
 }
 
 /// The newest versions, oldest first.
@@ -111,7 +131,7 @@ async fn versions(context: &Context) -> Result<Vec<Version>> {
 }
 
 async fn users(context: &Context, key: &Key) -> Result<Option<Users>> {
-    if !context.may_on_key(Right::WhoCan) {
+    if key.state == KeyState::Destroyed || !context.may_on_key(Right::WhoCan) {
         return Ok(None);
     }
     let (url, rights) =
@@ -202,23 +222,21 @@ fn details(context: &Context, names: &PrincipalNames, key: &Key) -> Markup {
 fn timeline(context: &Context, key: &Key, versions: &[Version]) -> Markup {
     let whole = (versions[0].created_at, context.now);
     let most_uses = versions.iter().map(|it| it.usage.uses).max().unwrap_or(0);
-    let row = |(index, version): (usize, &Version)| {
-        let end = versions.get(index + 1).map_or(context.now, |next| next.created_at);
-        html! {
-            td.nowrap {
-                (version.version) " "
-                @if version.version == key.primary_version { (badge("primary")) }
-            }
-            td { (badge(version.state)) @if version.exposed_at.is_some() { " " (badge("exposed")) } }
-            td { (time(context, version.created_at)) }
-            td.wide { (charts::interval((version.created_at, end), whole, tone(version.state.as_str()))) }
-            td { (number(version.usage.uses)) (charts::bar(version.usage.uses, most_uses, "neutral")) }
-            td { (time_or_never(context, version.usage.last_used_at.or(version.last_used_at))) }
-        }
-    };
     let axis = format!("Timeline, from {} UTC to now", &timestamp(whole.0)[..16]);
+    let end = |index: usize| versions.get(index + 1).map_or(context.now, |next| next.created_at);
+    let columns = columns! { |(index, version): (usize, &Version)|
+        "Version", "nowrap" => {
+            (version.version) " "
+            @if version.version == key.primary_version { (badge("primary")) }
+        }
+        "State" => { (badge(version.state)) @if version.exposed_at.is_some() { " " (badge("exposed")) } }
+        "Created" => { (time(context, version.created_at)) }
+        &axis, "wide" => { (charts::interval((version.created_at, end(index)), whole, tone(version.state.as_str()))) }
+        "Operations" => { (number(version.usage.uses)) (charts::bar(version.usage.uses, most_uses, "neutral")) }
+        "Last used" => { (time_or_never(context, version.usage.last_used_at.or(version.last_used_at))) }
+    };
     html! {
-        (table("Versions", &["Version", "State", "Created", &axis, "Operations", "Last used"], versions.iter().enumerate().rev().map(row), ""))
+        (table("Versions", &columns, versions.iter().enumerate().rev(), ""))
         @if versions.len() == VERSIONS_SHOWN && versions[0].version > 1 {
             p.muted { "These are the newest versions. " code { "strongroom key versions" } " lists all." }
         }
@@ -226,24 +244,22 @@ fn timeline(context: &Context, key: &Key, versions: &[Version]) -> Markup {
 }
 
 fn users_table(context: &Context, names: &PrincipalNames, users: &Users) -> Markup {
-    let row = |(subject, rights): &(PermittedSubject, Vec<Right>)| {
-        html! {
-            td { (principal(context, names, &subject.subject)) }
-            td {
-                (rights.iter().map(|it| it.as_str()).collect::<Vec<_>>().join(", "))
-                @if subject.conditional { " " (badge("conditional")) }
-            }
-            td {
-                @if let Some(role) = &subject.role { "role " (role) }
-                @else if subject.via == "grant" { "grant " (subject.by) }
-                @else { "policy " (subject.by) }
-                span.muted { " at " (subject.scope) }
-            }
+    let columns = columns! { |(subject, rights): &(PermittedSubject, Vec<Right>)|
+        "Principal or group" => { (principal(context, names, &subject.subject)) }
+        "May" => {
+            (rights.iter().map(|it| it.as_str()).collect::<Vec<_>>().join(", "))
+            @if subject.conditional { " " (badge("conditional")) }
+        }
+        "Through" => {
+            @if let Some(role) = &subject.role { "role " (role) }
+            @else if subject.via == "grant" { "grant " (subject.by) }
+            @else { "policy " (subject.by) }
+            span.muted { " at " (subject.scope) }
         }
     };
-    let rows = users.subjects.values().take(SUBJECTS_SHOWN).map(row);
+    let rows = users.subjects.values().take(SUBJECTS_SHOWN);
     html! {
-        (table("Who can use the key", &["Principal or group", "May", "Through"], rows, "No role or policy lets anyone use this key."))
+        (table("Who can use the key", &columns, rows, "No role or policy lets anyone use this key."))
         @if users.is_incomplete || users.subjects.len() > SUBJECTS_SHOWN {
             p.muted { "There are more. " code { "strongroom who-can" } " lists them." }
         }

@@ -6,11 +6,12 @@ use wire::{Algorithm, Code, Inventory, InventoryKey, KeyFinding, KeyState};
 
 use crate::api::{Result, problem};
 use crate::components::{
-    any_or, badge, input, key_link, pager, principal, select, table, time, time_or_never,
+    any_or, badge, input, key_link, pager, principal, select, time, time_or_never,
 };
 use crate::context::{Context, Output, needs};
 use crate::format::count;
 use crate::layout::Page;
+use crate::table::{columns, table};
 use crate::url::Url;
 
 const FILTERS: [&str; 5] = ["search", "namespace", "state", "algorithm", "finding"];
@@ -39,33 +40,20 @@ pub(crate) async fn list(context: &Context) -> Result<Output> {
     let names = context.names(keys.iter().filter_map(|it| it.owner.as_deref()).collect()).await?;
     let is_filtered =
         !label.is_empty() || FILTERS.iter().any(|it| !context.parameter(it).is_empty());
-    let row = |key: &InventoryKey| {
-        html! {
-            td {
-                strong { (key_link(&key.namespace, &key.name)) }
-                .muted.summary { (key.description) }
-            }
-            td { (key.namespace) }
-            td { (badge(key.state)) }
-            td.nowrap { (key.algorithm) }
-            td { @if let Some(owner) = &key.owner { (principal(context, &names, owner)) } }
-            td { (time(context, key.created_at)) }
-            td { (time_or_never(context, key.last_rotated_at)) }
-            td { (time_or_never(context, key.last_used_at)) }
-            td { @for finding in &key.findings { (badge(finding)) " " } }
+    let columns = columns! { |key: &InventoryKey|
+        "Name" => {
+            strong { (key_link(&key.namespace, &key.name)) }
+            .muted.summary { (key.description) }
         }
+        "Namespace" => { (key.namespace) }
+        "State" => { (badge(key.state)) }
+        "Algorithm", "nowrap" => { (key.algorithm) }
+        "Owner" => { @if let Some(owner) = &key.owner { (principal(context, &names, owner)) } }
+        "Created" => { (time(context, key.created_at)) }
+        "Rotated" => { (time_or_never(context, key.last_rotated_at)) }
+        "Last used" => { (time_or_never(context, key.last_used_at)) }
+        "Findings" => { @for finding in &key.findings { (badge(finding)) " " } }
     };
-    let columns = [
-        "Name",
-        "Namespace",
-        "State",
-        "Algorithm",
-        "Owner",
-        "Created",
-        "Rotated",
-        "Last used",
-        "Findings",
-    ];
     let states = KeyState::ALL.iter().filter(|it| **it != KeyState::Unknown).map(|it| it.as_str());
     let content = html! {
         .heading {
@@ -91,7 +79,7 @@ pub(crate) async fn list(context: &Context) -> Result<Output> {
             @if keys.is_empty() && !is_filtered {
                 (no_keys(context))
             } @else {
-                (table("Keys", &columns, keys.iter().map(row), "No key on this page matches the filters."))
+                (table("Keys", &columns, keys.iter(), "No key on this page matches the filters."))
             }
             (pager(context, &filtered("/ui/keys").query("label", label), next_page_token.as_deref()))
         }

@@ -15,10 +15,11 @@ use wire::{
 
 use super::audit::{scope, time_parameter};
 use crate::api::{Result, problem};
-use crate::components::{Dialog, badge, hidden, input, key_link, principal, table, time};
+use crate::components::{Dialog, badge, hidden, input, key_link, principal, time};
 use crate::context::{Context, Output, PAGE_SIZE_MAX, contains, redirect};
 use crate::format::{count, number};
 use crate::layout::Page;
+use crate::table::{columns, table};
 use crate::url::Url;
 
 /// How long the page reads the audit log before it shows a partial result.
@@ -216,31 +217,18 @@ async fn activity(context: &Context, id: &str) -> Result<Activity> {
 }
 
 fn summary(context: &Context, activity: &Activity) -> Markup {
-    let row = |it: &ActionCount| {
-        html! {
-            td { @if let Some(key) = &it.key { (key_link(&it.namespace, key)) } }
-            td { (it.namespace) }
-            td { (it.action) }
-            td { (number(it.succeeded)) }
-            td { (number(it.items)) }
-            td { (number(it.failed)) }
-            td { (time(context, it.first_at)) }
-            td { (time(context, it.last_at)) }
-            td { @if let Some(risk) = it.risk { (badge(risk)) } }
-        }
+    let columns = columns! { |action: &ActionCount|
+        "Key" => { @if let Some(key) = &action.key { (key_link(&action.namespace, key)) } }
+        "Namespace" => { (action.namespace) }
+        "Action" => { (action.action) }
+        "Versions" => { (action.versions.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")) }
+        "Succeeded" => { (number(action.succeeded)) }
+        "Items" => { (number(action.items)) }
+        "Failed" => { (number(action.failed)) }
+        "First" => { (time(context, action.first_at)) }
+        "Last" => { (time(context, action.last_at)) }
+        "Risk" => { @if let Some(risk) = action.risk { (badge(risk)) } }
     };
-    let columns = [
-        "Key",
-        "Namespace",
-        "Action",
-        "Versions",
-        "Succeeded",
-        "Items",
-        "Failed",
-        "First",
-        "Last",
-        "Risk",
-    ];
     let risks: BTreeSet<_> = activity.actions.iter().filter_map(|it| it.risk).collect();
     html! {
         @if let Some(leaf) = activity.next_leaf.filter(|_| context.parameter("all").is_empty()) {
@@ -261,7 +249,7 @@ fn summary(context: &Context, activity: &Activity) -> Markup {
         }
         section.card {
             h2 { "Activity" }
-            (table("Activity", &columns, activity.actions.iter().take(ROWS_SHOWN).map(row), "The audit log has no request of this principal in this period."))
+            (table("Activity", &columns, activity.actions.iter().take(ROWS_SHOWN), "The audit log has no request of this principal in this period."))
             (omitted(activity.actions.len()))
         }
         @if !activity.actions.is_empty() {
@@ -286,20 +274,18 @@ fn summary(context: &Context, activity: &Activity) -> Markup {
 }
 
 fn access_changes(context: &Context, scope: &str, changes: &[AccessRecord]) -> Markup {
-    let row = |it: &AccessRecord| {
-        html! {
-            td { a href=(Url::new("/ui/audit").join(&it.leaf.to_string()).query("namespace", scope)) { (time(context, it.at)) } }
-            td { (it.action) }
-            td { (it.namespace) }
-            td { @for (name, value) in &it.details { span.muted { (name) "=" } (value) " " } }
-        }
+    let columns = columns! { |change: &AccessRecord|
+        "When" => { a href=(Url::new("/ui/audit").join(&change.leaf.to_string()).query("namespace", scope)) { (time(context, change.at)) } }
+        "Action" => { (change.action) }
+        "Namespace" => { (change.namespace) }
+        "Details" => { @for (name, value) in &change.details { span.muted { (name) "=" } (value) " " } }
     };
     html! {
         @if !changes.is_empty() {
             section.card {
                 h2 { "Changes to access" }
                 p.muted { "Check that you have undone each of these. Revoking one principal does not do that." }
-                (table("Changes to access", &["When", "Action", "Namespace", "Details"], changes.iter().rev().take(ROWS_SHOWN).map(row), ""))
+                (table("Changes to access", &columns, changes.iter().rev().take(ROWS_SHOWN), ""))
                 (omitted(changes.len()))
             }
         }
