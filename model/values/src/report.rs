@@ -180,6 +180,8 @@ pub struct ReportAccess {
     pub minting: Minting,
     /// Whether there is an approval rule, and one person cannot act as two.
     pub enforces_dual_control: bool,
+    /// The time since which the audit log shows no change to an approval rule or to minting.
+    pub dual_control_unchanged_since: Time,
     pub rules: Vec<ReportRule>,
     /// The operators' names, if they have one, by their public key in hexadecimal.
     pub operators: BTreeMap<String, Option<String>>,
@@ -192,6 +194,7 @@ pub struct ReportAccess {
     /// The tokens and machines that can approve, but whose holder the cluster does not know.
     pub unattributed_approvers: BTreeSet<String>,
     pub policies: Vec<ReportPolicy>,
+    pub grants: Vec<ReportGrant>,
 }
 
 /// An approval rule.
@@ -214,6 +217,21 @@ pub struct ReportBinding {
     pub id: String,
     pub created_at: Time,
     /// When the holder expires, if it is a token that cannot renew itself.
+    pub expires_at: Option<Time>,
+}
+
+/// A grant on a key. It works only while its grantor has the same permissions.
+#[derive(Debug, Serialize)]
+pub struct ReportGrant {
+    pub id: String,
+    pub namespace: String,
+    pub key: String,
+    pub grantee: String,
+    pub grantor: String,
+    pub operations: Vec<&'static str>,
+    pub has_constraints: bool,
+    pub created_at: Time,
+    pub not_before: Option<Time>,
     pub expires_at: Option<Time>,
 }
 

@@ -157,6 +157,33 @@ async fn the_report_shows_pruned_records_and_open_minting() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_report_lists_grants_and_dates_dual_control() {
+    const WARNING: &str = "may not have applied for the whole period";
+    let cluster = one_node(Minting::Open).await;
+    run_cli(&cluster, "key create cards", 0);
+    run_cli(&cluster, "machine create support", 0);
+    run_cli(&cluster, "grant create cards --grantee machine:support --operation decrypt", 0);
+    run_cli(&cluster, "approval-rule put export --operation export_keys --approvals 1", 0);
+    let report = checked_report(&cluster, "");
+    let grant = &report["access"]["grants"][0];
+    assert_eq!((&grant["key"], &grant["operations"]), (&json!("cards"), &json!(["decrypt"])));
+    assert_eq!(report["names"][grant["grantee"].as_str().unwrap()], "support");
+    assert!(read(&cluster, "out/report.html").contains(grant["id"].as_str().unwrap()));
+    let since = |report: &Value| report["access"]["dual_control_unchanged_since"].clone();
+    assert_eq!(since(&report), report["records"]["approvals"][0]["at"]);
+
+    let key = cluster.operator_key.display();
+    run_cli(&cluster, &format!("cluster settings --minting within --operator-key {key}"), 0);
+    let year = checked_report(&cluster, " --from 365d");
+    let change = year["records"]["operator_actions"].as_array().unwrap().last().unwrap();
+    assert_eq!(since(&year), change["at"]);
+    assert!(read(&cluster, "out/report.html").contains(WARNING));
+
+    assert_eq!(since(&checked_report(&cluster, " --from 0s")), change["at"]);
+    assert!(!read(&cluster, "out/report.html").contains(WARNING));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_edited_report_fails_verification() {
     let cluster = one_node(Minting::Open).await;
     TestCaller::root(&cluster).namespace("default").await;

@@ -1,14 +1,17 @@
-//! Reads the role bindings, policies, approval rules and operators for a report.
+//! Reads the role bindings, policies, grants, approval rules and operators for a report.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
-    ApprovalRule, Binding, GroupObservation, NamespaceRecord, Person, Principal, RoleHolder, view,
+    ApprovalRule, Binding, Grant, GrantConstraints, GroupObservation, NamespaceRecord, Person,
+    Principal, RoleHolder, view,
 };
 use model_types::{Minting, Name, Namespace, Right, Scope, Time, TokenRole};
 use pipeline::{Error, parse_policy_principal};
 use policy::{Effect, Policy, PrincipalKind, PrincipalMatcher, Statement};
-use values::report::{ReportAccess, ReportBinding, ReportPolicy, ReportRule, ReportStatement};
+use values::report::{
+    ReportAccess, ReportBinding, ReportGrant, ReportPolicy, ReportRule, ReportStatement,
+};
 use values::{Approvers, Exemption};
 
 use super::{PAGE_SIZE, read_all};
@@ -18,6 +21,7 @@ pub(super) fn collect(
     service: &AuditService,
     key_scopes: &[Scope],
     now: Time,
+    dual_control_unchanged_since: values::Time,
 ) -> Result<ReportAccess, Error> {
     let namespaces = read_all(service, |view, last: Option<&NamespaceRecord>| {
         view::namespaces(view, last.map(|it| it.name.as_str()), PAGE_SIZE)
@@ -78,6 +82,7 @@ pub(super) fn collect(
     Ok(ReportAccess {
         minting,
         enforces_dual_control: minting == Minting::Within && !rules.is_empty(),
+        dual_control_unchanged_since,
         rules,
         operators: operators
             .keys
@@ -90,7 +95,37 @@ pub(super) fn collect(
         unattributed_approvers,
         bindings,
         policies,
+        grants: current_grants(service, &scopes, now)?,
     })
+}
+
+fn current_grants(
+    service: &AuditService,
+    scopes: &[Scope],
+    now: Time,
+) -> Result<Vec<ReportGrant>, Error> {
+    let time = |at: Time| values::Time(at.0);
+    let mut all = Vec::new();
+    for namespace in scopes.iter().filter_map(Scope::namespace) {
+        let stored = read_all(service, |view, last: Option<&Grant>| {
+            let after = last.map(|grant| format!("{}\0{}", grant.key, grant.id));
+            view::key_grants(view, (namespace, None), None, after.as_deref(), PAGE_SIZE)
+        })?;
+        let current = stored.into_iter().filter(|grant| !grant.has_expired(now));
+        all.extend(current.map(|grant| ReportGrant {
+            id: grant.id.to_string(),
+            namespace: namespace.to_string(),
+            key: grant.key.to_string(),
+            grantee: grant.grantee.to_string(),
+            grantor: grant.grantor.principal.to_string(),
+            operations: grant.operations.iter().map(|operation| operation.as_str()).collect(),
+            has_constraints: grant.constraints != GrantConstraints::default(),
+            created_at: time(grant.created_at),
+            not_before: grant.not_before.map(time),
+            expires_at: grant.expires_at.map(time),
+        }));
+    }
+    Ok(all)
 }
 
 /// Returns `None` for the binding of an expired token that has not been deleted yet.

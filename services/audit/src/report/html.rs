@@ -71,7 +71,7 @@ pub(super) fn render(report: &Report) -> String {
     page.into_string() + "\n"
 }
 
-fn warnings(Report { counts, access, cluster, log, .. }: &Report) -> Vec<String> {
+fn warnings(Report { counts, access, cluster, log, period, .. }: &Report) -> Vec<String> {
     let finding = |it| counts.findings.get(&it).copied().unwrap_or(0);
     let counted = [
         ("Keys whose rotation is overdue", finding(KeyFinding::RotationOverdue)),
@@ -97,6 +97,10 @@ fn warnings(Report { counts, access, cluster, log, .. }: &Report) -> Vec<String>
         (
             "Dual control is not enforced: minting is open, so one person can act as several.",
             access.minting == Minting::Open,
+        ),
+        (
+            "The present rules of dual control may not have applied for the whole period.",
+            access.enforces_dual_control && period.from < Some(access.dual_control_unchanged_since),
         ),
         (
             "One operator alone can sign for new nodes, restores and emergency access.",
@@ -145,7 +149,7 @@ fn summary(report: &Report) -> Markup {
             dt { "By state" } dd { (totals(&counts.states)) }
             dt { "By algorithm" } dd { (totals(&counts.algorithms)) }
             dt { "Findings" } dd { (totals(&counts.findings)) }
-            dt { "Dual control" } dd { @if report.access.enforces_dual_control { "enforced" } @else { "not enforced" } }
+            dt { "Dual control" } dd { @if report.access.enforces_dual_control { "enforced, with its present rules since " (time(report.access.dual_control_unchanged_since)) } @else { "not enforced" } }
             dt { "Shortest wait before a destruction" } dd { (report.min_destruction_after) }
             dt { "Approvals requested in the period" } dd { (records.approvals.iter().filter(|it| it.action == "request_approval").count()) }
             dt { "Operations executed with approval" } dd { (totals(&executed)) }
@@ -181,7 +185,7 @@ fn dual_control(report: &Report) -> Markup {
         .cloned()
         .collect();
     html! {
-        p { @if report.access.enforces_dual_control { "Dual control is enforced for the operations below." } @else { "Dual control is not enforced." } }
+        p { @if report.access.enforces_dual_control { "Dual control has been enforced for the operations below since " (time(report.access.dual_control_unchanged_since)) "." } @else { "Dual control is not enforced." } }
         (table("Approval rules", &["Rule", "Scope", "Operations", "Approvers"], &report.access.rules, |it| html! {
             td { (it.id) } td { (it.scope) } td { (it.operations.join(", ")) } td { (approvers(it)) }
         }))
@@ -261,6 +265,12 @@ fn access(report: &Report) -> Markup {
             td { (it.id) } td { (it.scope) }
             td { @for it in &it.statements { p { b { (it.effect) } " " (name(report, &it.principals)) ": " (permissions(&it.permissions)) @if it.has_conditions { ", under conditions" } } } }
             td { pre { (it.text) } }
+        }))
+        (table("Grants", &["Grantee", "Key", "May", "Grantor", "Since", "Expires", "Grant"], &access.grants, |grant| html! {
+            td { (principal(report, &grant.grantee)) } td.long { (grant.namespace) "/" (grant.key) }
+            td { (grant.operations.join(", ")) @if grant.has_constraints { ", under conditions" } }
+            td { (principal(report, &grant.grantor)) } td { (optional_time(grant.not_before.max(Some(grant.created_at)))) }
+            td { (optional_time(grant.expires_at)) } td { code { (grant.id) } }
         }))
         (table("What each role permits", &["Role", "Permissions"], &roles, |(role, all)| html! { td { (role) } td { (all.join(", ")) } }))
     }

@@ -24,6 +24,8 @@ const APPROVALS: [&str; 6] = [
 ];
 const DESTRUCTIONS: [&str; 3] = ["destroy_key", "destroy_version", "expire_material"];
 const GAPS: [&str; 2] = ["pruned", "succeeded"];
+/// Besides a change of minting, these can change dual control. A restore brings back older rules.
+const RULE_CHANGES: [&str; 3] = ["put_approval_rule", "delete_approval_rule", "succeeded"];
 /// Operator actions that have no permission of their own.
 const SIGNED_ACTIONS: [&str; 3] = ["recover_access", "admit_granted", "succeeded"];
 
@@ -36,15 +38,24 @@ struct RecordFilter {
     actions: BTreeSet<&'static str>,
 }
 
-/// Returns the records to quote, and the time of the oldest record in `leaves`.
+/// What a report takes from the audit log.
+#[derive(Default)]
+pub(super) struct LogContents {
+    pub(super) quoted: QuotedRecords,
+    pub(super) oldest_record_at: Option<Time>,
+    /// The last change to an approval rule or to minting, also outside the period.
+    pub(super) dual_control_changed_at: Option<Time>,
+}
+
 pub(super) fn collect(
     service: &AuditService,
     leaves: Range<u64>,
     period: ReportPeriod,
     output: &ReportOutput,
-) -> Result<(QuotedRecords, Option<Time>), Error> {
-    let (filter, mut quoted, mut next) =
-        (RecordFilter::new(period), QuotedRecords::default(), leaves.start);
+) -> Result<LogContents, Error> {
+    let filter = RecordFilter::new(period);
+    let mut contents = LogContents::default();
+    let mut next = leaves.start;
     while next < leaves.end {
         output.progress("audit records", next - leaves.start, leaves.end - leaves.start)?;
         next = service.read_files(|files| {
@@ -53,7 +64,7 @@ pub(super) fn collect(
             if summary.ok().is_none_or(|it| filter.may_match(&it)) {
                 files
                     .batches(part.clone())
-                    .try_for_each(|batch| filter.add(&batch?, &part, &mut quoted))?;
+                    .try_for_each(|batch| filter.add(&batch?, &part, &mut contents))?;
             }
             Ok(part.end)
         })?;
@@ -63,7 +74,8 @@ pub(super) fn collect(
         .next()
         .map(|first| service.read_files(|files| files.leaf(first)))
         .transpose()?;
-    Ok((quoted, oldest.and_then(|bytes| LeafHeader::parse(&bytes).ok()).map(|it| Time(it.at))))
+    let header = oldest.and_then(|bytes| LeafHeader::parse(&bytes).ok());
+    Ok(LogContents { oldest_record_at: header.map(|header| Time(header.at)), ..contents })
 }
 
 impl RecordFilter {
@@ -98,7 +110,8 @@ impl RecordFilter {
     }
 
     fn may_match(&self, summary: &SegmentSummary) -> bool {
-        GAPS.iter().any(|it| summary.may_contain(it))
+        GAPS.iter().chain(&RULE_CHANGES).any(|action| summary.may_contain(action))
+            || summary.may_contain(Action::UpdateSettings.audit_name())
             || (self.overlaps(summary.times)
                 && self.actions.iter().any(|it| summary.may_contain(it)))
     }
@@ -107,7 +120,7 @@ impl RecordFilter {
         &self,
         batch: &LeafBatch,
         part: &Range<u64>,
-        quoted: &mut QuotedRecords,
+        LogContents { quoted, dual_control_changed_at, .. }: &mut LogContents,
     ) -> Result<(), LeafError> {
         for (index, bytes) in batch.leaves().filter(|(index, _)| part.contains(index)) {
             let corrupt = |_| LeafError::HashMismatch(index);
@@ -116,6 +129,9 @@ impl RecordFilter {
                 || !self.actions.contains(leaf.action)
             {
                 continue;
+            }
+            if RULE_CHANGES.contains(&leaf.action) || leaf.detail("minting").is_some() {
+                *dual_control_changed_at = Some(Time(leaf.stamp.at));
             }
             let (is_in_period, is_backup) = (
                 self.overlaps((leaf.stamp.at, leaf.stamp.at)),
