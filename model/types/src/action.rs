@@ -1,7 +1,9 @@
 //! Actions: the kinds of request that a caller can make, independent of the protocol.
 
+mod labels;
 mod table;
 
+pub use self::labels::{action_label, outcome_label};
 pub use self::table::Action;
 use self::table::{DECLARATIONS, Declaration};
 use crate::{Effect, Right};
