@@ -20,8 +20,47 @@ OPERATOR_ACTIONS = {
     *("cordon_node", "uncordon_node", "transfer_leader", "rotate_kek", "rotate_ca", "drop_former_ca"),
     *("rotate_operators", "name_operators", "make_snapshot", "update_settings", "recover_access", "succeeded"),
     *("pin_recovery_kit", "drop_recovery_kit", "prune_audit", "update_audit_witnesses", "record_drill"),
-    *("create_audit_sink", "update_audit_sink", "delete_audit_sink", "promote_node", "demote_node"),
+    *("create_audit_sink", "update_audit_sink", "delete_audit_sink", "promote_node", "demote_node", "purge_copies"),
 }
+ACCESS_CHANGES = {
+    *("create_binding", "delete_binding", "put_policy", "delete_policy", "put_issuer", "delete_issuer"),
+    *("register_certificate", "revoke_client_certificate", "retire_grant", "delete_namespace"),
+    *("create_token", "create_machine", "create_machine_secret", "create_access_key", "create_grant"),
+    *("revoke_token", "revoke_machine", "revoke_machine_secret", "revoke_access_key", "revoke_grant"),
+}
+INCIDENTS = {
+    *("compromise_key", "compromise_version", "revoke_principal", "refuse_credential", "freeze_namespace"),
+    *("thaw_namespace", "restore_key", "succeeded", "resume_credentials", "recover_access"),
+}
+QUOTED_PER_ACTION_MAX = 10_000
+
+
+def is_access_change(record: Record) -> bool:
+    """Returns whether a record changes access. An access key for the caller's own session is only a sign-in."""
+    details = record.get("details", {})
+    if record["action"] == "create_access_key":
+        return details["subject"] != f"token:{details.get('session')}"
+    return record["action"] in ACCESS_CHANGES or "administrator" in details or "policy_only" in details
+
+
+def is_incident(report: Record, record: Record) -> bool:
+    """Returns whether a record is an emergency action. The log does not say which HSMs were lost."""
+    details = record.get("details", {})
+    if record["action"] == "remove_node":
+        lost_at = report.get("hsms_lost_at", {}).get(details.get("node"))
+        return lost_at is not None and lost_at <= record["at"]
+    return (record["action"] in INCIDENTS and "administrator" not in details) or "exposure" in details
+
+
+def newest_of_each_action(records: list[Record]) -> list[Record]:
+    """Returns the access changes that a report has room for."""
+    remaining = Counter(record["action"] for record in records)
+    newest = []
+    for record in records:
+        remaining[record["action"]] -= 1
+        if remaining[record["action"]] < QUOTED_PER_ACTION_MAX:
+            newest.append(record)
+    return newest
 
 
 def rotation(key: Record) -> str:
@@ -45,6 +84,8 @@ def sections(report: Record, log: list[Record]) -> dict[str, list[Record]]:
         "destructions": [it for it in period if it["action"] in DESTRUCTIONS and it["namespace"] != "_system"],
         "backups": [it for it in period if it["action"] == "make_backup"],
         "gaps": [it for it in done if it["action"] in ("pruned", "succeeded")],
+        "access_changes": [record for record in period if is_access_change(record)],
+        "incidents": [record for record in period if is_incident(report, record)],
     }
 
 
@@ -53,7 +94,13 @@ def main() -> None:
     report_file, log_file, inventory_file = (Path(name).read_text(encoding="utf-8-sig") for name in sys.argv[1:])
     report, keys = json.loads(report_file)["report"], json.loads(inventory_file)["keys"]
     quoted = sections(report, [json.loads(line) for line in log_file.splitlines()[1:]])
+    access_changes = quoted["access_changes"]
+    quoted["access_changes"] = newest_of_each_action(access_changes)
+    if "access_changes" not in report["counts"]:
+        # Strongroom 0.3 did not write these sections.
+        del quoted["access_changes"], quoted["incidents"]
     counts = {
+        "access_changes": Counter(record["action"] for record in access_changes),
         "keys": len(keys),
         "states": Counter(key["state"] for key in keys),
         "algorithms": Counter(key["algorithm"] for key in keys),

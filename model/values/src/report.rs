@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model_types::{Algorithm, Export, KeyFinding, Minting, Protection, State, TokenRole, words};
+use model_types::{
+    Algorithm, ApprovalState, Export, KeyFinding, Minting, Protection, State, TokenRole, words,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::{AuditEntry, Span, Time};
@@ -46,12 +48,39 @@ pub struct Report {
     pub cluster: ReportCluster,
     pub log: ReportLog,
     pub access: ReportAccess,
+    /// `None` until the cluster keeps an access history.
+    pub past_access: Option<ReportPastAccess>,
     pub records: QuotedRecords,
-    /// The names of the tokens and machines in this report that still exist.
+    /// What became of the approval requests in `records`, by id, if the cluster still stores them.
+    pub request_outcomes: BTreeMap<String, RequestOutcome>,
+    /// The role bindings and grants that `records` removed, by the index of the audit record.
+    pub removed_access: BTreeMap<u64, RemovedAccess>,
+    /// When each lost HSM was reported, by node id.
+    pub hsms_lost_at: BTreeMap<u64, Time>,
+    /// The names of the tokens and machines in this report.
     pub names: BTreeMap<String, String>,
     pub scheduled_for_destruction: Vec<KeyDestruction>,
     pub destroyed: Vec<KeyDestruction>,
     pub keys: Vec<ReportKey>,
+}
+
+/// Who could use or export keys during the report's period.
+#[derive(Debug, Serialize)]
+pub struct ReportPastAccess {
+    /// Access before this time may be missing from `periods`.
+    pub complete_from: Time,
+    pub periods: Vec<ReportAccessPeriod>,
+}
+
+/// A period in which a principal or group could perform some actions.
+#[derive(Debug, Serialize)]
+pub struct ReportAccessPeriod {
+    pub namespace: String,
+    /// `None` for a role, or for a policy of the namespace or the cluster.
+    pub key: Option<String>,
+    pub actions: Vec<&'static str>,
+    #[serde(flatten)]
+    pub period: crate::access::AccessPeriod,
 }
 
 /// The report's figures. The maps leave out what does not occur.
@@ -64,6 +93,27 @@ pub struct ReportCounts {
     pub rotation: BTreeMap<RotationStatus, u64>,
     /// The number of quoted records, by section and action.
     pub records: BTreeMap<&'static str, BTreeMap<String, u64>>,
+    /// The number of access changes in the period by action, including those that are not quoted.
+    pub access_changes: BTreeMap<&'static str, usize>,
+}
+
+/// The state of an approval request when the report was made.
+#[derive(Debug, Serialize)]
+pub struct RequestOutcome {
+    /// An open request is `pending`, even if it has enough approvals.
+    pub state: ApprovalState,
+    /// When the request was closed, or else its time of expiry.
+    pub at: Time,
+    pub by: Option<String>,
+    pub comment: String,
+}
+
+/// A deleted role binding or grant, which its audit record identifies only by id.
+#[derive(Debug, Serialize)]
+pub struct RemovedAccess {
+    pub holder: String,
+    /// The binding's role, or the grant's operations.
+    pub allowed: Vec<&'static str>,
 }
 
 words! {
@@ -158,11 +208,15 @@ pub struct QuotedRecords {
     pub backups: Vec<AuditEntry>,
     /// Each pruning, restore and recovery, also outside the period.
     pub gaps: Vec<AuditEntry>,
+    /// The newest changes of each kind to roles, policies, grants, identity providers and credentials.
+    pub access_changes: Vec<AuditEntry>,
+    /// Actions that usually respond to an incident, such as marking a key as compromised.
+    pub incidents: Vec<AuditEntry>,
 }
 
 impl QuotedRecords {
     /// Each list with its name in JSON.
-    pub fn sections(&self) -> [(&'static str, &[AuditEntry]); 6] {
+    pub fn sections(&self) -> [(&'static str, &[AuditEntry]); 8] {
         [
             ("approvals", &self.approvals),
             ("operator_actions", &self.operator_actions),
@@ -170,6 +224,8 @@ impl QuotedRecords {
             ("destructions", &self.destructions),
             ("backups", &self.backups),
             ("gaps", &self.gaps),
+            ("access_changes", &self.access_changes),
+            ("incidents", &self.incidents),
         ]
     }
 }

@@ -7,10 +7,10 @@ use chaos_tests::dev_cluster::DevCluster;
 use serde_json::{Value, json};
 use wire::Minting;
 
-use crate::e2e::approvals::Team;
+use crate::e2e::approvals::{Team, held, signed_token};
 use crate::e2e::operations::restore::side_effects::new_recipient;
 use crate::e2e::support::audit::{eventually, run_cli};
-use crate::e2e::support::callers::{TestCaller, field_values, one_node, statement};
+use crate::e2e::support::callers::{TestCaller, field_values, one_node, statement, text};
 
 const VERIFY: &str = "report verify out --operators operators.pem";
 
@@ -181,6 +181,83 @@ async fn the_report_lists_grants_and_dates_dual_control() {
 
     assert_eq!(since(&checked_report(&cluster, " --from 0s")), change["at"]);
     assert!(!read(&cluster, "out/report.html").contains(WARNING));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_report_describes_access_changes_and_incidents_by_name() {
+    let Team { cluster, ann, .. } = &Team::start(1).await;
+    ann.namespace("billing").await;
+    ann.key("default", json!({"name": "cards"})).await;
+    let machine = ann.machine("default", "support").await;
+    let binding = json!({"subject": machine, "role": "user"});
+    let binding = ann.send("POST /v1/bindings", binding).await.ok();
+    let grant = json!({"grantee": machine, "operations": ["decrypt"]});
+    let grant = ann.send("POST /v1/keys/cards/grants", grant).await.ok();
+    let token = ann.send("POST /v1/tokens", json!({"name": "<ci>", "roles": ["user"]})).await.ok();
+    let login = json!({"method": "token", "secret": token["token"]});
+    TestCaller::anonymous(cluster).login(login).await.ok();
+    for (path, created) in [("bindings", binding), ("keys/cards/grants", grant), ("tokens", token)]
+    {
+        ann.call(&format!("DELETE /v1/{path}/{}", text(&created["id"]))).await.ok();
+    }
+    run_cli(cluster, "machine revoke support", 0);
+    run_cli(cluster, "key compromise cards --version 1 --reason leaked --yes", 0);
+    run_cli(cluster, "namespace freeze billing --yes", 0);
+    signed_token(cluster, "");
+
+    let report = checked_report(cluster, "");
+    assert_eq!(
+        field_values(&report["records"]["incidents"], "action"),
+        ["compromise_version", "freeze_namespace", "recover_access"]
+    );
+    assert_eq!(report["counts"]["access_changes"]["create_token"], 1);
+    let html = read(cluster, "out/report.html");
+    for sentence in [
+        "<b>ann</b> gave support the role user in the namespace default.",
+        "<b>ann</b> took the role user in the namespace default from support.",
+        "revoked the grant that allowed support to decrypt with the key default/cards.",
+        "<b>ann</b> revoked the token &lt;ci&gt;.",
+        "marked version 1 of the key default/cards as compromised.</td>",
+        "froze the namespace billing.",
+        "<b>The operators</b> created the emergency token",
+    ] {
+        assert!(html.contains(sentence), "{sentence}\n{html}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_report_tells_what_became_of_each_request() {
+    let Team { cluster, ann, bob, .. } = &Team::start(1).await;
+    ann.namespace("default").await;
+    ann.namespace("brief").await;
+    for (namespace, expiry) in [("default", "1h"), ("brief", "1s")] {
+        let rule = json!({"operations": ["rotate_key"], "approvals": 1, "expires_after": expiry});
+        ann.send(&format!("PUT /v1/namespaces/{namespace}/approval-rules/r"), rule).await.ok();
+    }
+    let path = |request: &Value| format!("/v1/approvals/{}", text(&request["id"]));
+    let expired = held(ann.call("POST /v1/namespaces/brief/keys/k/rotate").await);
+    let open = held(bob.call("POST /v1/keys/k/rotate").await);
+    let rejected = held(ann.call("POST /v1/keys/k/rotate").await);
+    eventually("the request expires", async || {
+        ann.call(&format!("GET {}", path(&expired))).await.ok()["state"] == "expired"
+    })
+    .await;
+    let before_rejection = checked_report(cluster, "")["created_at"].take();
+    let decision = json!({"hash": rejected["hash"], "comment": "not today"});
+    bob.send(&format!("POST {}/reject", path(&rejected)), decision).await.ok();
+
+    for options in [String::new(), format!(" --to {}", text(&before_rejection))] {
+        checked_report(cluster, &options);
+        let html = read(cluster, "out/report.html");
+        for (request, outcome) in [
+            (&expired, "<td>expired"),
+            (&open, "<td>still open"),
+            (&rejected, "<td>rejected by bob"),
+        ] {
+            let row = html.lines().find(|row| row.contains(text(&request["id"]))).unwrap();
+            assert!(row.contains("<td>rotate the key ") && row.contains(outcome), "{row}");
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

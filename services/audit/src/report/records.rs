@@ -1,6 +1,6 @@
 //! Finds the audit records that a report quotes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
 use merkle_log::{Leaf, LeafHeader, LeafOf, Outcome};
@@ -28,9 +28,48 @@ const GAPS: [&str; 2] = ["pruned", "succeeded"];
 const RULE_CHANGES: [&str; 3] = ["put_approval_rule", "delete_approval_rule", "succeeded"];
 /// Operator actions that have no permission of their own.
 const SIGNED_ACTIONS: [&str; 3] = ["recover_access", "admit_granted", "succeeded"];
+/// The access changes that end a credential.
+pub(super) const REVOCATIONS: [&str; 5] = [
+    "revoke_token",
+    "revoke_machine",
+    "revoke_machine_secret",
+    "revoke_client_certificate",
+    "revoke_access_key",
+];
+const OTHER_ACCESS_CHANGES: [&str; 15] = [
+    "create_binding",
+    "delete_binding",
+    "put_policy",
+    "delete_policy",
+    "create_grant",
+    "revoke_grant",
+    "retire_grant",
+    "put_issuer",
+    "delete_issuer",
+    "create_token",
+    "create_machine",
+    "create_machine_secret",
+    "register_certificate",
+    "create_access_key",
+    "delete_namespace",
+];
+const INCIDENTS: [&str; 9] = [
+    "compromise_key",
+    "compromise_version",
+    "revoke_principal",
+    "refuse_credential",
+    "freeze_namespace",
+    "thaw_namespace",
+    "restore_key",
+    "succeeded",
+    "resume_credentials",
+];
+/// Programs can create millions of tokens or grants, and a node holds the whole report in memory.
+pub(super) const QUOTED_PER_ACTION_MAX: usize = 10_000;
 
 struct RecordFilter {
     period: ReportPeriod,
+    hsms_lost_at: BTreeMap<u64, Time>,
     operator_actions: BTreeSet<&'static str>,
     /// The actions that schedule or cancel a destruction.
     scheduling: BTreeSet<&'static str>,
@@ -45,15 +84,19 @@ pub(super) struct LogContents {
     pub(super) oldest_record_at: Option<Time>,
     /// The last change to an approval rule or to minting, also outside the period.
     pub(super) dual_control_changed_at: Option<Time>,
+    pub(super) access_change_counts: BTreeMap<&'static str, usize>,
+    /// The newest access changes of each action, until the scan ends and they are quoted.
+    access_changes: BTreeMap<&'static str, VecDeque<AuditEntry>>,
 }
 
 pub(super) fn collect(
     service: &AuditService,
     leaves: Range<u64>,
     period: ReportPeriod,
+    hsms_lost_at: BTreeMap<u64, Time>,
     output: &ReportOutput,
 ) -> Result<LogContents, Error> {
-    let filter = RecordFilter::new(period);
+    let filter = RecordFilter::new(period, hsms_lost_at);
     let mut contents = LogContents::default();
     let mut next = leaves.start;
     while next < leaves.end {
@@ -69,6 +112,9 @@ pub(super) fn collect(
             Ok(part.end)
         })?;
     }
+    let newest = std::mem::take(&mut contents.access_changes);
+    contents.quoted.access_changes = newest.into_values().flatten().collect();
+    contents.quoted.access_changes.sort_unstable_by_key(|record| record.leaf);
     let oldest = leaves
         .clone()
         .next()
@@ -79,7 +125,7 @@ pub(super) fn collect(
 }
 
 impl RecordFilter {
-    fn new(period: ReportPeriod) -> Self {
+    fn new(period: ReportPeriod, hsms_lost_at: BTreeMap<u64, Time>) -> Self {
         let names = |is_wanted: fn(Action) -> bool| {
             Action::ALL.iter().filter(move |it| is_wanted(**it)).map(|it| it.audit_name())
         };
@@ -99,9 +145,12 @@ impl RecordFilter {
             .chain(scheduling.clone())
             .chain(DESTRUCTIONS)
             .chain(GAPS)
+            .chain(REVOCATIONS)
+            .chain(OTHER_ACCESS_CHANGES)
+            .chain(INCIDENTS)
             .chain(operator_actions.clone())
             .collect();
-        Self { period, operator_actions, scheduling, actions }
+        Self { period, hsms_lost_at, operator_actions, scheduling, actions }
     }
 
     fn overlaps(&self, (first, last): (u64, u64)) -> bool {
@@ -120,23 +169,31 @@ impl RecordFilter {
         &self,
         batch: &LeafBatch,
         part: &Range<u64>,
-        LogContents { quoted, dual_control_changed_at, .. }: &mut LogContents,
+        contents: &mut LogContents,
     ) -> Result<(), LeafError> {
         for (index, bytes) in batch.leaves().filter(|(index, _)| part.contains(index)) {
             let corrupt = |_| LeafError::HashMismatch(index);
             let leaf = LeafOf::<&str>::parse(bytes).map_err(corrupt)?;
-            if !matches!(leaf.stamp.outcome, Outcome::Done | Outcome::Released)
-                || !self.actions.contains(leaf.action)
-            {
+            if !matches!(leaf.stamp.outcome, Outcome::Done | Outcome::Released) {
                 continue;
             }
+            let Some(&action) = self.actions.get(leaf.action) else { continue };
+            let entry =
+                || Leaf::parse(bytes).map(|owned| AuditEntry::of(index, bytes, owned, false));
             if RULE_CHANGES.contains(&leaf.action) || leaf.detail("minting").is_some() {
-                *dual_control_changed_at = Some(Time(leaf.stamp.at));
+                contents.dual_control_changed_at = Some(Time(leaf.stamp.at));
             }
-            let (is_in_period, is_backup) = (
-                self.overlaps((leaf.stamp.at, leaf.stamp.at)),
-                leaf.action == Action::MakeBackup.as_str(),
-            );
+            let is_in_period = self.overlaps((leaf.stamp.at, leaf.stamp.at));
+            let is_backup = action == Action::MakeBackup.as_str();
+            if is_in_period && is_access_change(&leaf) {
+                *contents.access_change_counts.entry(action).or_default() += 1;
+                let newest = contents.access_changes.entry(action).or_default();
+                if newest.len() == QUOTED_PER_ACTION_MAX {
+                    newest.pop_front();
+                }
+                newest.push_back(entry().map_err(corrupt)?);
+            }
+            let quoted = &mut contents.quoted;
             for (list, belongs) in [
                 (
                     &mut quoted.approvals,
@@ -156,17 +213,119 @@ impl RecordFilter {
                 ),
                 (&mut quoted.backups, is_in_period && is_backup),
                 (&mut quoted.gaps, GAPS.contains(&leaf.action)),
+                (&mut quoted.incidents, is_in_period && self.is_incident(&leaf)),
             ] {
                 if belongs {
-                    list.push(AuditEntry::of(
-                        index,
-                        bytes,
-                        Leaf::parse(bytes).map_err(corrupt)?,
-                        false,
-                    ));
+                    list.push(entry().map_err(corrupt)?);
                 }
             }
         }
         Ok(())
+    }
+
+    fn is_incident(&self, leaf: &LeafOf<&str>) -> bool {
+        match leaf.action {
+            // The record of a node's removal does not say whether its HSM was lost.
+            "remove_node" => (leaf.detail("node"))
+                .and_then(|node| self.hsms_lost_at.get(&node.parse::<u64>().ok()?))
+                .is_some_and(|lost_at| lost_at.0 <= leaf.stamp.at),
+            "recover_access" => !is_access_change(leaf),
+            action => INCIDENTS.contains(&action) || leaf.detail("exposure").is_some(),
+        }
+    }
+}
+
+fn is_access_change(leaf: &LeafOf<&str>) -> bool {
+    match leaf.action {
+        "recover_access" => leaf.detail("administrator").is_some(),
+        // An AWS client signs in by getting an access key for its own session.
+        "create_access_key" => {
+            let token = leaf.detail("subject").and_then(|subject| subject.strip_prefix("token:"));
+            token.is_none() || token != leaf.detail("session")
+        }
+        action => {
+            REVOCATIONS.contains(&action)
+                || OTHER_ACCESS_CHANGES.contains(&action)
+                || leaf.detail("policy_only").is_some()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use merkle_log::Frontier;
+
+    use super::*;
+
+    fn leaf(action: &str, at: u64, details: &[(&str, &str)]) -> Leaf {
+        Leaf {
+            stamp: LeafHeader { at, ..LeafHeader::default() },
+            action: action.into(),
+            details: details.iter().map(|&(name, value)| (name.into(), value.into())).collect(),
+            ..Leaf::default()
+        }
+    }
+
+    /// Scans the period from 10 to 30, in which node 7 lost its HSM at 20.
+    fn scan(leaves: Vec<Leaf>) -> LogContents {
+        let mut batch = LeafBatch { first: 0, before: Frontier::default(), bundle: Vec::new() };
+        for leaf in leaves {
+            leaf.push_to(&mut batch.bundle);
+        }
+        let period = ReportPeriod { from: Some(Time(10)), to: Some(Time(30)) };
+        let filter = RecordFilter::new(period, [(7, Time(20))].into());
+        let mut contents = LogContents::default();
+        filter.add(&batch, &(0..u64::MAX), &mut contents).unwrap();
+        contents
+    }
+
+    #[test]
+    fn records_are_sorted_into_access_changes_and_incidents() {
+        let mut denied = leaf("put_policy", 20, &[]);
+        denied.stamp.outcome = Outcome::Denied;
+        for (leaf, changes, incidents) in [
+            (leaf("put_policy", 20, &[]), 1, 0),
+            (leaf("put_policy", 31, &[]), 0, 0),
+            (denied, 0, 0),
+            (leaf("login", 20, &[]), 0, 0),
+            (leaf("create_access_key", 20, &[("subject", "token:a"), ("session", "a")]), 0, 0),
+            (leaf("create_access_key", 20, &[("subject", "machine:b")]), 1, 0),
+            (leaf("update_key", 20, &[]), 0, 0),
+            (leaf("update_key", 20, &[("policy_only", "false")]), 1, 0),
+            (leaf("recover_access", 20, &[("administrator", "ann")]), 1, 0),
+            (leaf("recover_access", 20, &[]), 0, 1),
+            (leaf("remove_node", 20, &[("node", "7")]), 0, 1),
+            (leaf("remove_node", 19, &[("node", "7")]), 0, 0),
+            (leaf("remove_node", 20, &[("node", "8")]), 0, 0),
+            (leaf("succeeded", 20, &[]), 0, 1),
+            (leaf("succeeded", 9, &[]), 0, 0),
+        ] {
+            let found = scan(vec![leaf.clone()]);
+            assert_eq!(found.access_changes.len(), changes, "{leaf:?}");
+            assert_eq!(found.quoted.incidents.len(), incidents, "{leaf:?}");
+        }
+    }
+
+    #[test]
+    fn every_action_that_widens_or_revokes_access_is_reported() {
+        let changes_access = |right: Right| {
+            right.has_effect(Effect::WidenAccess) || right.is_in(&[RightGroup::RevokeAccess])
+        };
+        for action in Action::ALL.iter().filter(|action| action.right().is_some_and(changes_access))
+        {
+            let found = scan(vec![leaf(action.audit_name(), 20, &[])]);
+            let count = found.access_changes.len() + found.quoted.incidents.len();
+            assert_eq!(count, usize::from(*action != Action::RenewToken), "{action}");
+        }
+    }
+
+    #[test]
+    fn frequent_changes_are_all_counted_and_do_not_displace_rare_ones() {
+        let mut leaves = vec![leaf("create_token", 20, &[]); QUOTED_PER_ACTION_MAX + 3];
+        leaves[0] = leaf("put_policy", 20, &[]);
+        let found = scan(leaves);
+        assert_eq!(found.access_change_counts["create_token"], QUOTED_PER_ACTION_MAX + 2);
+        assert_eq!(found.access_changes["create_token"][0].leaf, 3);
+        assert_eq!(found.access_changes["put_policy"][0].leaf, 0);
     }
 }
