@@ -74,6 +74,11 @@ pub struct RevokeAccessKey {
 }
 
 impl AccessKeyHandle {
+    /// The storage key of the access key's record.
+    pub(crate) fn record(self) -> Vec<u8> {
+        record(tables::ACCESS_KEY, self)
+    }
+
     /// Parses an AWS access key id, such as `AKIA…`.
     pub fn parse(text: &str) -> Option<Self> {
         let digits =

@@ -190,7 +190,7 @@ impl ApplyContext<'_> {
         Ok(approval.ok_or_else(|| Reject::Superseded("approval".into()))?)
     }
 
-    fn outcome(&self, state: ApprovalState) -> ApprovalOutcome {
+    pub(super) fn outcome(&self, state: ApprovalState) -> ApprovalOutcome {
         ApprovalOutcome {
             state,
             by: self.by.clone(),
@@ -200,7 +200,7 @@ impl ApplyContext<'_> {
         }
     }
 
-    fn close_approval(
+    pub(super) fn close_approval(
         &mut self,
         approval: Approval,
         outcome: ApprovalOutcome,

@@ -4,6 +4,7 @@ mod apply;
 mod change;
 pub(crate) mod people;
 mod request;
+mod revocation;
 mod rule;
 pub(crate) mod view;
 

@@ -1,6 +1,6 @@
 //! Read-only queries for approval rules and requests.
 
-use model_types::{ApprovalId, Name, Scope};
+use model_types::{ApprovalId, Name, Scope, Time};
 
 pub use super::people::people;
 use super::request::{Approval, ApprovalVote};
@@ -74,8 +74,26 @@ pub fn approval_description(
     Ok(range::<Vec<u8>>(records, &part_record(id, &[DESCRIPTION]), None, usize::MAX)?.concat())
 }
 
+/// Whether `principal` is a token or a machine that has expired or was revoked.
+pub fn has_principal_ended(
+    records: &dyn Records,
+    principal: &Principal,
+    now: Time,
+) -> Result<bool, StateReadError> {
+    Ok(match principal {
+        Principal::Token(id) => crate::view::token(records, *id)?
+            .is_none_or(|token| token.expires_at.is_some_and(|end| end <= now)),
+        Principal::Machine(id) => crate::view::machine(records, *id)?.is_none(),
+        Principal::User(..)
+        | Principal::Service(..)
+        | Principal::Cluster
+        | Principal::Unrecognized(_) => false,
+    })
+}
+
 pub(super) const VOTE: u8 = 0;
 pub(super) const DESCRIPTION: u8 = 1;
+pub(super) const CREDENTIALS: u8 = 2;
 
 pub(super) fn rule_record(scope: &Scope, id: &str) -> Vec<u8> {
     record_key(tables::APPROVAL_RULE, &[&scope_part(scope), id.as_bytes()])

@@ -1,5 +1,7 @@
 //! Tests of approvals, which state format 5 added.
 
+mod revocation;
+
 use model_types::{
     Action, ApprovalId, ApprovalState, AuthMethod, Revision, Scope, Span, Time, TokenRole,
 };
