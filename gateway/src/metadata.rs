@@ -72,7 +72,7 @@ pub struct RequestMetadata {
     pub legacy: Option<Arc<dyn LegacyEncoder>>,
     /// The HTTP request, if its action can need approval.
     pub original: Option<Arc<pipeline::OriginalRequest>>,
-    /// The reason that the caller gave for an operator-signed change.
+    /// The reason that the caller gave for a change or an export.
     pub reason: Option<String>,
     pub hints: pipeline::ProtocolHints,
 }

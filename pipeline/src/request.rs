@@ -137,7 +137,7 @@ pub struct RequestOrigin {
     pub is_forwarded: bool,
     /// The HTTP request, if its action can need approval.
     pub original: Option<std::sync::Arc<approval::OriginalRequest>>,
-    /// The reason that the caller gave for an operator-signed change.
+    /// The reason that the caller gave for a change or an export.
     pub reason: Option<String>,
     pub hints: ProtocolHints,
 }

@@ -28,15 +28,15 @@ const DRY_RUN: Parameter = Parameter {
     description: "`true` authenticates, authorizes and validates the request without executing it",
 };
 
-/// The parameter of every route that takes operator signatures.
+/// The parameter of every route that changes something or can need approval.
 pub(crate) const REASON: Parameter = Parameter {
     name: "reason",
     values: &[],
-    description: "Why the change is made. The audit log records it as plain text",
+    description: "Why the change is made. Approvers see it, and the audit log records it as plain text",
 };
 
 /// The first path segments of the routes that also exist under `/v1/namespaces/{ns}`.
-const NAMESPACED: [&str; 17] = [
+const NAMESPACED: &[&str] = &[
     "access-keys",
     "aliases",
     "grants",
@@ -54,6 +54,7 @@ const NAMESPACED: [&str; 17] = [
     "machines",
     "explain",
     "who-can",
+    "who-could",
 ];
 
 /// Pairs of a path parameter and a value that is also a fixed segment of another route. For
@@ -187,8 +188,8 @@ impl Route {
         Self { status: StatusCode::CREATED, ..self.returns::<T>() }
     }
 
-    /// All query parameters of the route: its own, plus `consistency` or `dry_run` where they
-    /// apply.
+    /// All query parameters of the route: its own, plus `consistency`, `dry_run` or `reason` where
+    /// they apply.
     pub(crate) fn parameters(&self) -> impl Iterator<Item = &'static Parameter> {
         let common: &'static [Parameter] = match self.kind {
             RequestKind::Public | RequestKind::Local => &[],
@@ -197,7 +198,8 @@ impl Route {
                 &[DRY_RUN]
             }
         };
-        self.query.iter().chain(common)
+        let takes_reason = self.changes() || self.action.can_need_approval();
+        self.query.iter().chain(takes_reason.then_some(&REASON)).chain(common)
     }
 
     /// Whether unknown query parameters are ignored. Some health checkers add parameters that

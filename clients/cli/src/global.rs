@@ -75,6 +75,9 @@ pub struct GlobalOptions {
     /// The time limit for a request, including retries
     #[arg(long, value_name = "DURATION", default_value = "10s", global = true)]
     pub timeout: Span,
+    /// Why you make a change or an export; approvers see it, and the audit log records it
+    #[arg(long, value_name = "TEXT", value_parser = model_types::limits::check_reason, global = true)]
+    pub reason: Option<String>,
 }
 
 impl GlobalOptions {
@@ -86,7 +89,8 @@ impl GlobalOptions {
     /// Builds a client for the selected namespace. Uses the saved login session if no other
     /// credential is given.
     pub(crate) fn build(&self, builder: Builder) -> Result<Client, CliError> {
-        let mut client = builder.build()?;
+        let reason = self.reason.as_deref().filter(|reason| !reason.is_empty());
+        let mut client = builder.build()?.with_reason(reason);
         if let Some(name) = self.namespace.as_deref().filter(|name| !name.is_empty()) {
             model_types::Namespace::new(name).map_err(|reason| {
                 CliError::local(format_args!("the namespace {name:?} {reason}"))

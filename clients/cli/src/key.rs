@@ -5,6 +5,7 @@ mod attributes;
 mod certificate;
 mod create;
 mod destroy;
+mod erasure;
 mod import;
 mod jwks;
 mod lifecycle;
@@ -83,6 +84,11 @@ pub enum Command {
     Destroy(destroy::Destroy),
     /// Cancel a scheduled destruction
     CancelDestruction(KeySelector),
+    /// Write a destruction certificate: who had a key destroyed, and which nodes and backups still
+    /// hold copies
+    ///
+    /// Requires the policy action `make_report`.
+    Erasure(erasure::Erasure),
     /// Let a new key take the name of a key that is destroyed or scheduled for destruction
     ///
     /// Requires the policy action `schedule_key_destruction`.
@@ -133,7 +139,12 @@ pub enum Command {
 }
 
 pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
-    let client = &global.client()?;
+    let mut client = global.client()?;
+    if matches!(command, Command::Compromise(_) | Command::AcceptExposure { .. }) {
+        // These commands store their `--reason` with the key, and the audit log gets only its hash.
+        client = client.with_reason(None);
+    }
+    let client = &client;
     let (target, step) = match command {
         Command::Disable(target) => (target, StateChange::Disable),
         Command::Enable(target) => (target, StateChange::Enable),
@@ -181,6 +192,7 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
             };
         }
         Command::Destroy(destroy) => return destroy.run(client, global).await,
+        Command::Erasure(erasure) => return erasure.run(client, global).await,
         Command::Update(update) => return update.run(client, global).await,
         Command::PublicKey(public) => return public.run(client, global).await,
         Command::Import(import) => return import.run(client, global).await,

@@ -136,7 +136,11 @@ impl Client {
             Some(_) => Request::new(method, path, Repeat::Never),
             None => Request::change(method, path)?,
         };
-        Ok(self.reason.iter().fold(request, |it, reason| it.query("reason", reason)))
+        Ok(self.add_reason(request))
+    }
+
+    fn add_reason(&self, request: Request) -> Request {
+        self.reason.iter().fold(request, |request, reason| request.query("reason", reason))
     }
 
     async fn change<B, T>(&self, path: &str, body: Option<&B>) -> Result<T, Error>

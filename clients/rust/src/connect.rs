@@ -163,8 +163,8 @@ impl Client {
         Self { context: wire::DerivationContext(context.to_vec().into()), ..self.clone() }
     }
 
-    /// Returns a client that gives this reason for its changes. Only the calls that take operator signatures
-    /// accept one, and the audit log records it as plain text.
+    /// Returns a client that gives this reason for its changes and exports. Approvers see it,
+    /// and the audit log records it as plain text.
     #[must_use]
     pub fn with_reason(&self, reason: Option<&str>) -> Self {
         Self { reason: reason.map(Into::into), ..self.clone() }

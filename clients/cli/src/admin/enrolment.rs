@@ -108,7 +108,8 @@ fn role_name(role: &wire::Word<MemberRole>) -> String {
 impl JoinToken {
     pub(crate) async fn run(self, client: &Client) -> Result<wire::JoinToken, CliError> {
         let signers = self.auto_approve.then(|| operator_keys(&self.operator_keys)).transpose()?;
-        let mut created = client.create_join_token(&self.body()).await?;
+        // The reason belongs to the signed grant. A node of release 0.3 would reject it here.
+        let mut created = client.with_reason(None).create_join_token(&self.body()).await?;
         if let Some(signers) = signers {
             let key = self.grant(client, &created, &signers).await.inspect_err(|_| {
                 notice(format!("nodes that join with the token {} need an approval", created.id));

@@ -49,7 +49,10 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
     ("key rotate", &["strongroom key rotate orders", "strongroom key rotate tokens --stage"]),
     (
         "key destroy",
-        &["strongroom key destroy orders --after 7d", "strongroom key destroy orders --version 2"],
+        &[
+            "strongroom key destroy orders --after 7d --reason CHG-1234",
+            "strongroom key destroy orders --version 2",
+        ],
     ),
     (
         "key update",
@@ -68,6 +71,7 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
         &["strongroom key compromise orders --version 2 --reason leaked --occurred-at 3d"],
     ),
     ("key release-name", &["strongroom key release-name orders"]),
+    ("key erasure", &["strongroom key erasure customer-17 --purge --out certificate"]),
     ("key restore-name", &["strongroom key restore-name deleted-5f0c1d7e8a9b4c2d9e1f3a4b5c6d7e8f"]),
     ("key accept-exposure", &["strongroom key accept-exposure releases --reason INC-1234"]),
     ("key primary", &["strongroom key primary orders --version 2"]),
@@ -267,7 +271,13 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
             "strongroom explain decrypt --key orders --principal user:corp/ann --source 10.2.0.7",
         ],
     ),
-    ("who-can", &["strongroom who-can decrypt --key orders --seen"]),
+    (
+        "who-can",
+        &[
+            "strongroom who-can decrypt --key orders --seen",
+            "strongroom who-can decrypt --key orders --from 30d",
+        ],
+    ),
     ("token revoke", &["strongroom token revoke 0f3a6c1be0d94a5f8a7d2c4b6e801357"]),
     (
         "cluster join-token",

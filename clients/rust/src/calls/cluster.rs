@@ -65,7 +65,11 @@ impl Client {
 
     /// Transfers Raft leadership to the node `to`, or to any healthy node.
     pub async fn transfer_leader(&self, to: Option<NodeId>) -> Result<(), Error> {
-        let request = Request::new(Method::POST, "/v1/cluster/transfer-leader", Repeat::Never);
+        let request = self.add_reason(Request::new(
+            Method::POST,
+            "/v1/cluster/transfer-leader",
+            Repeat::Never,
+        ));
         self.call::<IgnoredAny>(request.json(&TransferLeader { to })?).await.map(drop)
     }
 
@@ -113,7 +117,8 @@ impl Client {
 
     /// Triggers a Raft snapshot. Returns `None` if it is still being written.
     pub async fn snapshot(&self) -> Result<Option<Snapshot>, Error> {
-        let request = Request::new(Method::POST, "/v1/cluster/snapshot", Repeat::Never);
+        let request =
+            self.add_reason(Request::new(Method::POST, "/v1/cluster/snapshot", Repeat::Never));
         Ok(self.call(request).await?.value)
     }
 

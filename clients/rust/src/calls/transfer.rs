@@ -11,7 +11,7 @@ use crate::{Answered, Client, Request};
 impl Client {
     /// Wraps key material, or another key of the cluster, under `key`.
     pub fn wrap_key(&self, key: &str, body: &Wrap) -> Call<'_, Wrapped> {
-        self.value(key_operation(key, "/wrap", body))
+        self.value(key_operation(key, "/wrap", body).map(|request| self.add_reason(request)))
     }
 
     /// Unwraps key material that was wrapped under `key`.
@@ -36,12 +36,14 @@ impl Client {
 
     /// Exports the material of an exportable key.
     pub fn export_key(&self, name: &str, body: &ExportRequest) -> Call<'_, Answered<KeyMaterial>> {
-        self.value_with_head(key_operation(name, "/export", body))
+        self.value_with_head(
+            key_operation(name, "/export", body).map(|request| self.add_reason(request)),
+        )
     }
 
     /// Creates an encrypted backup of one key with all its versions.
     pub fn backup_key(&self, name: &str, body: &KeyBackupRequest) -> Call<'_, KeyBackup> {
-        self.value(key_operation(name, "/backup", body))
+        self.value(key_operation(name, "/backup", body).map(|request| self.add_reason(request)))
     }
 
     /// Copies versions of a key from Vault, and creates the key if it is missing.
