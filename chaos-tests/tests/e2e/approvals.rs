@@ -1,5 +1,6 @@
 //! Approvals: who may approve, what a rule covers, and that a request executes exactly once.
 
+mod context;
 mod coverage;
 mod execution;
 mod rejections;

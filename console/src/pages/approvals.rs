@@ -2,12 +2,17 @@
 
 use axum::http::Method;
 use maud::{Markup, html};
+use model_types::{Action, action_label};
 use serde_json::json;
-use wire::{Approval, ApprovalDecision, ApprovalState, Approvals, Code, PrincipalNames};
+use wire::{
+    Approval, ApprovalDecision, ApprovalKeyUse, ApprovalParameter, ApprovalState, Approvals, Code,
+    PrincipalNames, RecentKeyUser,
+};
 
 use crate::api::{Result, problem};
 use crate::components::{Dialog, any_or, badge, hidden, key_link, pager, principal, select, time};
-use crate::context::{Context, Output, redirect};
+use crate::context::{Context, Output, PAGE_SIZE_MAX, redirect};
+use crate::format::{count, number};
 use crate::layout::Page;
 use crate::table::{columns, table};
 use crate::url::Url;
@@ -23,7 +28,7 @@ pub(crate) async fn list(context: &Context) -> Result<Output> {
     let Approvals { approvals, next_page_token } = context.api.get(url).await?;
     let names = context.names(approvals.iter().map(|it| it.requester.as_str()).collect()).await?;
     let columns = columns! { |request: &Approval|
-        "Operation" => { strong { a href=(page_url(&request.id)) { (request.operation) } } }
+        "Operation" => { strong { a href=(page_url(&request.id)) { (title(request)) } } }
         "Key" => { (keys(request)) }
         "Namespace" => { (request.namespace.as_deref().unwrap_or("whole cluster")) }
         "Requester" => { (principal(context, &names, &request.requester)) }
@@ -49,21 +54,19 @@ pub(crate) async fn list(context: &Context) -> Result<Output> {
 pub(crate) async fn show(context: &Context) -> Result<Output> {
     let it: Approval =
         context.api.get(Url::new("/v1/approvals").join(context.parameter("id"))).await?;
-    let mut mentioned = Vec::new();
-    it.request.body.iter().for_each(|body| collect_texts(body, &mut mentioned));
-    let deciders = it.approvals.iter().chain(&it.closed).map(|it| it.principal.as_str());
-    let names = context
-        .names(deciders.chain([it.requester.as_str()]).chain(mentioned.iter().copied()).collect())
-        .await?;
+    let principals = it.principals().collect();
+    let names = context.names(principals).await?;
     let is_open = it.state == ApprovalState::Pending || it.state == ApprovalState::Approved;
     let is_own = it.requester == context.permissions.principal;
+    // The console can show a new token, but no other secret.
+    let has_other_secret = it.returns_secret() && it.operation != Action::CreateToken.as_str();
     let needs_client =
-        it.request.method.is_none() || !it.request.secret_fields.is_empty() || it.returns_secret();
+        it.request.method.is_none() || !it.request.secret_fields.is_empty() || has_other_secret;
     let is_ready = is_own && it.state == ApprovalState::Approved && !it.target_changed;
     let content = html! {
         p.breadcrumb { a href="/ui/approvals" { "Approvals" } }
         .heading {
-            h1 { (it.operation) " " (badge(&it.state)) }
+            h1 { (title(&it)) " " (badge(&it.state)) }
             .actions {
                 @if it.may_approve {
                     (dialog(context, &it, "approve", "Approve", "The requester can then execute exactly this request, once."))
@@ -82,17 +85,26 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
         }
         section.card {
             h2 { "Request" }
+            p { strong { (visible(&it.summary)) } }
             dl.facts {
                 div { dt { "Requester" } dd { (principal(context, &names, &it.requester)) } }
                 div { dt { "Namespace" } dd { (it.namespace.as_deref().unwrap_or("whole cluster")) } }
                 @if !it.keys.is_empty() { div { dt { "Key" } dd { (keys(&it)) } } }
                 div { dt { "Requested" } dd { (time(context, it.created_at)) } }
                 @if is_open { div { dt { "Expires" } dd { (time(context, it.expires_at)) } } }
-                @for id in mentioned.iter().filter(|id| names.names.contains_key(**id)) {
-                    div { dt { "Concerns" } dd { (principal(context, &names, id)) } }
-                }
+            }
+            (parameters(context, &names, &it))
+        }
+        section.card {
+            h2 { "The requester's reason" }
+            @if let Some(reason) = &it.reason {
+                pre { (visible(reason)) }
+                p.small.muted { "The requester wrote this text. It is not verified, so compare it with the request." }
+            } @else {
+                p.muted { "The requester gave no reason." }
             }
         }
+        @for usage in &it.key_use { (key_use(context, &names, usage)) }
         section.card {
             h2 { "What was sent" }
             pre {
@@ -116,8 +128,95 @@ pub(crate) async fn decide(context: &Context) -> Result<Output> {
         "cancel" | "execute" => None,
         _ => return Err(problem(Code::Malformed, "The form names an unknown action.")),
     };
-    context.api.send(Method::POST, Url::new("/v1/approvals").join(id).join(action), body).await?;
+    let response = context
+        .api
+        .send(Method::POST, Url::new("/v1/approvals").join(id).join(action), body)
+        .await?;
+    if let Ok(created) = crate::api::parse::<wire::CreatedToken>(&response) {
+        return Ok(super::new_token::secret_page(&created, &page_url(id)));
+    }
     Ok(redirect(&page_url(id)))
+}
+
+/// The pending and approved requests for a key that the user may see, for the key's page.
+pub(crate) async fn open_for_key(context: &Context, namespace: &str, key: &str) -> Result<Markup> {
+    let mut open = Vec::new();
+    for state in ["approved", "pending"] {
+        let url = Url::new("/v1/approvals").query("state", state).query("page_size", PAGE_SIZE_MAX);
+        let mut next = Some(String::new());
+        while let Some(token) = next {
+            let page: Approvals = context.api.get(url.clone().query("page_token", &token)).await?;
+            open.extend(page.approvals.into_iter().filter(|request| {
+                request.namespace.as_deref() == Some(namespace)
+                    && request.keys.iter().any(|name| name == key)
+            }));
+            next = page.next_page_token;
+        }
+    }
+    let names =
+        context.names(open.iter().map(|request| request.requester.as_str()).collect()).await?;
+    let columns = columns! { |request: &Approval|
+        "Request" => {
+            // A leader that runs an earlier release sends no summary.
+            a href=(page_url(&request.id)) { @if request.summary.is_empty() { (title(request)) } @else { (visible(&request.summary)) } }
+        }
+        "Requester" => { (principal(context, &names, &request.requester)) }
+        "State", "pinned" => { (badge(&request.state)) @if request.target_changed { " " span.badge { "outdated" } } }
+        "Approvals", "nowrap" => { (request.have) " of " (request.needed) }
+        "Requested" => { (time(context, request.created_at)) }
+    };
+    Ok(html! {
+        @if !open.is_empty() {
+            section.card { h2 { "Open requests" } (table("Open requests", &columns, open.iter(), "")) }
+        }
+    })
+}
+
+fn title(approval: &Approval) -> String {
+    let mut title = action_label(&approval.operation).into_owned();
+    if let Some(initial) = title.get_mut(..1) {
+        initial.make_ascii_uppercase();
+    }
+    title
+}
+
+fn parameters(context: &Context, names: &PrincipalNames, approval: &Approval) -> Markup {
+    let columns = columns! { |parameter: &ApprovalParameter|
+        "Parameter" => { (visible(&parameter.name)) }
+        "Value" => {
+            @if names.names.contains_key(&parameter.value) { (principal(context, names, &parameter.value)) }
+            // Line breaks matter in a policy, where they end a comment.
+            @else if parameter.value.contains('\n') { pre { (visible(&parameter.value)) } }
+            @else { (visible(&parameter.value)) }
+        }
+    };
+    table("Parameters", &columns, approval.parameters.iter(), "The whole request is shown below.")
+}
+
+fn key_use(context: &Context, names: &PrincipalNames, usage: &ApprovalKeyUse) -> Markup {
+    let heading = format!("Recent use of {}", usage.key);
+    let columns = columns! { |user: &RecentKeyUser|
+        "Principal" => { (principal(context, names, &user.principal)) }
+        "Actions" => { (user.actions.iter().map(|action| action_label(action)).collect::<Vec<_>>().join(", ")) }
+        "Operations" => { (number(user.uses)) }
+        "Last use" => { (time(context, user.last_used_at)) }
+    };
+    html! {
+        section.card {
+            h2 { (heading) }
+            @if let Some(last) = usage.last_used_at {
+                p { "The key was used " (count(usage.uses, "time")) ", most recently " (time(context, last)) "." }
+                @if let Some(recent) = &usage.recent {
+                    p { (count(recent.principals, "principal")) " used it in the period that began " (time(context, recent.since)) "." }
+                    (table(&heading, &columns, recent.users.iter(), "Search the audit log for earlier use."))
+                } @else {
+                    p.muted { "To see who used it, you need access to the audit log." }
+                }
+            } @else {
+                p { "The key has no recorded use." }
+            }
+        }
+    }
 }
 
 fn dialog(
@@ -160,16 +259,6 @@ fn decisions(context: &Context, names: &PrincipalNames, approval: &Approval) -> 
     };
     let rows = votes.chain(approval.closed.iter().map(|it| (it, badge(&approval.state))));
     table("Decisions", &columns, rows, "Nobody has decided yet.")
-}
-
-fn collect_texts<'a>(value: &'a serde_json::Value, all: &mut Vec<&'a str>) {
-    all.extend(value.as_str());
-    let children = value
-        .as_array()
-        .into_iter()
-        .flatten()
-        .chain(value.as_object().into_iter().flat_map(|it| it.values()));
-    children.for_each(|child| collect_texts(child, all));
 }
 
 /// Escapes invisible characters, with which a request could look like another one.

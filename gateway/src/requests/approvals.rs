@@ -1,5 +1,7 @@
 //! Requests that manage approval rules, and decide about the requests that wait for approval.
 
+mod recent_use;
+
 use approval_service::{ApprovalDetails, Decision};
 use model_types::{ApprovalId, ApprovalState, Name};
 use pipeline::{ChangeResponse, Page, ReadResponse, RequestTarget};
@@ -39,7 +41,7 @@ requests! {
 
     /// Reads one request for approval.
     ShowApproval { id: ApprovalId } -> ReadResponse<ApprovalDetails>,
-        on RequestTarget::Cluster, services.approvals.show(context, request.id);
+        on RequestTarget::Cluster, recent_use::show(services, context, request.id);
 
     /// Adds the caller's approval to a request.
     ApproveRequest { decision: Decision } -> ChangeResponse<ApprovalDetails>,

@@ -30,6 +30,11 @@ impl ApprovalService {
         let vote = |authz: &AuthorizationContext<'_>| {
             let (approval, details) = check_decision(authz, decision)?;
             authz.check_open(&approval)?;
+            if details.state == ApprovalState::Cancelled {
+                return Err(Error::WrongState(
+                    "the request was cancelled: its requester was revoked or has expired".into(),
+                ));
+            }
             if !details.may_approve {
                 return Err(Error::WrongState(
                     "you have already approved this request, possibly with another credential"

@@ -28,6 +28,9 @@ pub struct RequestDescription {
     /// The fields that were removed from `body`, as JSON pointers.
     pub secret_fields: Vec<String>,
     pub details: BTreeMap<String, String>,
+    /// The requester's own explanation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
 }
 
 /// Returns the JSON of a [`RequestDescription`].
@@ -36,6 +39,7 @@ pub(crate) fn describe(
     details: Vec<(String, String)>,
     effects: &[Effect],
     key_expires_at: Option<Time>,
+    reason: Option<&str>,
 ) -> Result<String, Error> {
     let mut description = match original {
         None => {
@@ -64,10 +68,11 @@ pub(crate) fn describe(
                 path: Some(path.clone()),
                 body,
                 secret_fields,
-                details: BTreeMap::new(),
+                ..RequestDescription::default()
             }
         }
     };
+    description.reason = reason.filter(|text| !text.trim().is_empty()).map(str::to_owned);
     if !effects.is_empty() {
         let names: Vec<_> = effects.iter().map(|effect| effect.as_str()).collect();
         description.details.insert("effects".into(), names.join(", "));
@@ -98,7 +103,7 @@ fn secrets_are_left_out_and_everything_else_is_kept() {
         body: body.to_owned().into(),
         approval: None,
     };
-    let text = describe(Some(&original), Vec::new(), &[], None).unwrap();
+    let text = describe(Some(&original), Vec::new(), &[], None, None).unwrap();
     let described: RequestDescription = serde_json::from_str(&text).unwrap();
     assert_eq!(described.secret_fields, ["/options/secret"]);
     let expected = serde_json::json!({"kind": "webhook", "options": {"url": "u", "secret": "(secret)", "authorization": null}});

@@ -7,6 +7,7 @@ mod decisions;
 mod description;
 mod requests;
 mod rules;
+mod words;
 
 use pipeline::{CallerRequests, LocalState};
 

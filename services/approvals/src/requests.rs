@@ -1,16 +1,17 @@
 //! Stores the requests that need approval, and shows them to the people whom they concern.
 
 use model::{Approval, ApprovalRequest, ApprovalTarget, Quorum, RequestApproval, view};
-use model_types::{Action, ApprovalId, ApprovalState, Right, Time};
+use model_types::{Action, ApprovalId, ApprovalState, Right, Scope, Time};
 use pipeline::{
     ApprovalDemand, AuthenticatedOnly, AuthorizationContext, Error, Page, PendingApproval,
     ReadResponse, RequestContext, approval_not_found,
 };
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use values::{ApprovalKeyUse, ApprovalParameter};
 
-use crate::ApprovalService;
 use crate::description::describe;
+use crate::{ApprovalService, words};
 
 /// The most requests that one call examines. Its page may therefore be short.
 const SCANNED_MAX: usize = 2_000;
@@ -37,6 +38,12 @@ pub struct ApprovalDetails {
     pub closed: Option<VoteDetails>,
     pub is_target_changed: bool,
     pub may_approve: bool,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub summary: String,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub parameters: Vec<ApprovalParameter>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub key_use: Vec<ApprovalKeyUse>,
 }
 
 /// One person's decision about a request.
@@ -64,8 +71,13 @@ impl ApprovalService {
             effects,
             key_expires_at,
         } = demand;
-        let description =
-            describe(held.origin.original.as_deref(), details, &effects, key_expires_at)?;
+        let description = describe(
+            held.origin.original.as_deref(),
+            details,
+            &effects,
+            key_expires_at,
+            held.origin.reason.as_deref(),
+        )?;
         let environment = self.local.environment();
         // Use a new operation id. With the original one, a retry of the original request would be
         // treated as already applied.
@@ -144,7 +156,14 @@ impl ApprovalService {
         request: &mut RequestContext,
         id: ApprovalId,
     ) -> Result<ReadResponse<ApprovalDetails>, Error> {
-        self.requests.read::<AuthenticatedOnly, _>(request, |authz| Ok(find(authz, id)?.1)).await
+        let read = |authz: &AuthorizationContext<'_>| {
+            let (approval, mut details) = find(authz, id)?;
+            if approval.is_open(authz.now()) {
+                details.key_use = key_use(authz, &approval.request)?;
+            }
+            Ok(details)
+        };
+        self.requests.read::<AuthenticatedOnly, _>(request, read).await
     }
 
     /// Returns a request that the caller wants to execute. The execution itself checks its approvals.
@@ -165,6 +184,30 @@ impl ApprovalService {
         };
         self.requests.read::<AuthenticatedOnly, _>(request, read).await
     }
+}
+
+/// Returns the usage counters of the request's keys, as far as the caller may read those keys.
+fn key_use(
+    authz: &AuthorizationContext<'_>,
+    request: &ApprovalRequest,
+) -> Result<Vec<ApprovalKeyUse>, Error> {
+    let mut all = Vec::new();
+    for (target, _) in &request.targets {
+        if let ApprovalTarget::Key(namespace, name) = target
+            && let Some(key) = view::key(authz, namespace, name)?
+            && authz.is_allowed(Right::ShowKey, &Scope::Key(namespace.clone(), name.clone()))?
+        {
+            let usage = view::key_usage(authz, key.id)?;
+            all.push(ApprovalKeyUse {
+                key: name.to_string(),
+                key_id: hex::encode(key.id.0),
+                uses: usage.all.uses,
+                last_used_at: usage.last.map(|at| values::Time(at.0)),
+                recent: None,
+            });
+        }
+    }
+    Ok(all)
 }
 
 /// Returns the requests to examine, plus one more if it exists, which shows that another page
@@ -211,9 +254,13 @@ fn details(
         return Ok(None);
     }
     let (tally, is_open) = (authz.tally(approval, &quorums)?, approval.is_open(authz.now()));
+    // The state machine cancels such a request only at the next clock tick, and only from state
+    // format 6 on.
+    let has_ended = is_open && view::has_principal_ended(authz, &request.requester, authz.now())?;
     let state = match &approval.closed {
         Some(outcome) => outcome.state,
         None if !is_open => ApprovalState::Expired,
+        None if has_ended => ApprovalState::Cancelled,
         None if tally.have >= tally.needed => ApprovalState::Approved,
         None => ApprovalState::Pending,
     };
@@ -242,14 +289,20 @@ fn details(
     let key_name = |(target, _): &(ApprovalTarget, _)| {
         if let ApprovalTarget::Key(_, name) = target { Some(name.to_string()) } else { None }
     };
+    let keys: Vec<_> = request.targets.iter().filter_map(key_name).collect();
+    let description = view::approval_description(authz, request.id)?;
+    let stored = serde_json::from_slice(&description)
+        .map_err(|error| Error::Internal(format!("a stored request is unreadable: {error}")))?;
     Ok(Some(ApprovalDetails {
         id: request.id,
         state,
         operation: request.action.audit_name().to_owned(),
         namespace: request.subject.namespace.as_ref().map(ToString::to_string),
-        keys: request.targets.iter().filter_map(key_name).collect(),
-        description: String::from_utf8_lossy(&view::approval_description(authz, request.id)?)
-            .into_owned(),
+        summary: words::summary(request.action, &scope, &keys, &stored),
+        parameters: words::parameters(&stored),
+        key_use: Vec::new(),
+        keys,
+        description: String::from_utf8_lossy(&description).into_owned(),
         hash: request.hash,
         requester: request.requester.to_string(),
         needed,
@@ -264,6 +317,6 @@ fn details(
             is_counted: true,
         }),
         is_target_changed,
-        may_approve: is_open && is_approver && is_separate && !is_target_changed,
+        may_approve: is_open && !has_ended && is_approver && is_separate && !is_target_changed,
     }))
 }

@@ -156,7 +156,8 @@ fn reply(details: ApprovalDetails) -> HandlerResult {
 }
 
 fn to_wire(it: ApprovalDetails) -> Result<wire::Approval, ApiError> {
-    let RequestDescription { method, path, body, secret_fields, details } = description(&it)?;
+    let RequestDescription { method, path, body, secret_fields, details, reason } =
+        description(&it)?;
     let decision = |VoteDetails { principal, at, comment, is_counted }| wire::ApprovalDecision {
         principal,
         at: render::time(at),
@@ -180,5 +181,9 @@ fn to_wire(it: ApprovalDetails) -> Result<wire::Approval, ApiError> {
         closed: it.closed.map(decision),
         target_changed: it.is_target_changed,
         may_approve: it.may_approve,
+        summary: it.summary,
+        parameters: it.parameters,
+        reason,
+        key_use: it.key_use,
     })
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+pub use values::{ApprovalKeyUse, ApprovalParameter, RecentKeyUse, RecentKeyUser};
 
 use crate::{ApprovalRule, ApprovalState, Time, Word};
 
@@ -44,9 +45,35 @@ pub struct Approval {
     pub target_changed: bool,
     /// Whether the caller can approve the request now.
     pub may_approve: bool,
+    /// What the request does, in words that the cluster derives from `request`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub summary: String,
+    /// Every parameter of `request`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub parameters: Vec<ApprovalParameter>,
+    /// The requester's own explanation. The cluster does not verify it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The use of those of `keys` that the caller may read. Present only when you read a single open
+    /// request.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub key_use: Vec<ApprovalKeyUse>,
 }
 
 impl Approval {
+    /// The tokens and machines that this response mentions, for looking up their names.
+    pub fn principals(&self) -> impl Iterator<Item = &str> {
+        let deciders = self.approvals.iter().chain(&self.closed).map(|vote| &vote.principal);
+        let users =
+            self.key_use.iter().flat_map(|key| &key.recent).flat_map(|recent| &recent.users);
+        std::iter::once(&self.requester)
+            .chain(deciders)
+            .chain(users.map(|user| &user.principal))
+            .chain(self.parameters.iter().map(|parameter| &parameter.value))
+            .map(String::as_str)
+            .filter(|text| text.starts_with("token:") || text.starts_with("machine:"))
+    }
+
     /// Whether executing the request returns key material or a credential.
     pub fn returns_secret(&self) -> bool {
         self.operation.parse().is_ok_and(model_types::Action::returns_secret)

@@ -5,10 +5,14 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueHint};
 use client::Client;
-use wire::{Approval, ApprovalDecision, ApprovalState, Approvals, DecideApproval, OperationBody};
+use model_types::action_label;
+use wire::{
+    Approval, ApprovalDecision, ApprovalState, Approvals, DecideApproval, OperationBody,
+    PrincipalNames,
+};
 
 use crate::choice::one_of;
-use crate::display::output::{confirm, facts, list, notice, or_dash, rows, write};
+use crate::display::output::{confirm, count, facts, list, notice, or_dash, rows, write};
 use crate::display::page::{Page, Table};
 use crate::display::printable;
 use crate::{CliError, GlobalOptions};
@@ -70,7 +74,11 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
             return global.show_with_names(&client, &all, |all| table(&all.approvals)).await;
         }
         Command::Show { id } => {
-            return global.show_with_names(&client, &client.approval(&id).await?, page).await;
+            let approval = client.approval(&id).await?;
+            let names = principal_names(&client, &approval).await;
+            return global
+                .show_with_names(&client, &approval, |approval| page(approval, &names))
+                .await;
         }
         Command::Execute { id, secrets } => return execute(&client, &id, secrets).await,
         Command::Approve(it) => {
@@ -88,15 +96,11 @@ impl Decide {
     /// Shows the whole request on stderr, where no output format can shorten it, and asks.
     async fn review(&self, client: &Client, verb: &str) -> Result<DecideApproval, CliError> {
         let approval = client.approval(&self.id).await?;
-        let names = client
-            .principal_names(vec![approval.requester.clone()])
-            .await
-            .unwrap_or_default()
-            .names;
+        let names = principal_names(client, &approval).await;
         for (name, value) in summary(&approval) {
-            let known = names.get(&value).map(|it| format!(" ({it})")).unwrap_or_default();
-            notice(format!("{name}: {value}{known}"));
+            notice(format!("{name}: {}", with_name(&names, &value)));
         }
+        explanation(&approval, &names).lines().for_each(notice);
         request_text(&approval).lines().for_each(notice);
         confirm(&format!("{verb} this request?"), self.yes || self.hash.is_some())?;
         Ok(DecideApproval {
@@ -150,6 +154,55 @@ fn summary(it: &Approval) -> Vec<(&'static str, String)> {
     all
 }
 
+async fn principal_names(client: &Client, approval: &Approval) -> PrincipalNames {
+    let principals = approval.principals().take(wire::PAGE_SIZE_MAX as usize).map(str::to_owned);
+    client.principal_names(principals.collect()).await.unwrap_or_default()
+}
+
+fn with_name(names: &PrincipalNames, text: &str) -> String {
+    names.names.get(text).map_or_else(|| text.to_owned(), |name| format!("{text} ({name})"))
+}
+
+/// The request in words, the requester's reason and the use of the keys. This is not a table,
+/// because a table may shorten its cells.
+fn explanation(approval: &Approval, names: &PrincipalNames) -> String {
+    let mut lines = vec![approval.summary.clone()];
+    for parameter in &approval.parameters {
+        lines.push(format!("  {}: {}", parameter.name, with_name(names, &parameter.value)));
+    }
+    lines.push(match &approval.reason {
+        Some(reason) => format!("The requester's reason (not verified): {reason:?}"),
+        None => "The requester gave no reason.".into(),
+    });
+    for usage in &approval.key_use {
+        let Some(last) = usage.last_used_at else {
+            lines.push(format!("The key {} has no recorded use.", usage.key));
+            continue;
+        };
+        let times = count(usage.uses, "time");
+        lines.push(format!("The key {} was used {times}, most recently at {last}.", usage.key));
+        let Some(recent) = &usage.recent else {
+            lines.push("To see who used it, you need access to the audit log.".into());
+            continue;
+        };
+        lines.push(format!(
+            "Since {}, {} used it.",
+            recent.since,
+            count(recent.principals, "principal")
+        ));
+        for user in &recent.users {
+            let actions = list(user.actions.iter().map(|action| action_label(action)));
+            lines.push(format!(
+                "  {}: {} ({actions}), most recently at {}",
+                with_name(names, &user.principal),
+                count(user.uses, "time"),
+                user.last_used_at
+            ));
+        }
+    }
+    lines.iter().map(|line| printable::line(line)).collect::<Vec<_>>().join("\n")
+}
+
 fn request_text(Approval { request, .. }: &Approval) -> String {
     let line =
         request.method.iter().zip(&request.path).map(|(method, path)| format!("{method} {path}"));
@@ -161,7 +214,7 @@ fn request_text(Approval { request, .. }: &Approval) -> String {
     line.chain(body).chain(details).collect::<Vec<_>>().join("\n")
 }
 
-fn page(it: &Approval) -> Page {
+fn page(it: &Approval, names: &PrincipalNames) -> Page {
     let decisions = it.approvals.iter().map(|vote| {
         (vote, if vote.counts { "approved" } else { "approved, but no longer counts" }.to_owned())
     });
@@ -169,7 +222,7 @@ fn page(it: &Approval) -> Page {
     let row = |(it, what): (&ApprovalDecision, String)| {
         [it.principal.clone(), what, it.at.to_string(), it.comment.clone()]
     };
-    facts(summary(it)).and(request_text(it)).and(
+    facts(summary(it)).and(explanation(it, names)).and(request_text(it)).and(
         rows(["PRINCIPAL", "DECISION", "AT", "COMMENT"], decisions.map(row))
             .when_empty("nobody has decided yet"),
     )
