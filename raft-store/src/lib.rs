@@ -58,7 +58,7 @@ pub use fencing::fence::FenceReason;
 pub use leaves::{LeafBatch, LeafError};
 pub use metrics::METRICS;
 pub use recovery::{RecoveryPath, RecoveryReport};
-pub use replica::{CommittedCommand, Replica};
+pub use replica::{CommittedCommand, PurgeError, Replica};
 pub use restore::seed::{SeedSummary, seed_replica};
 pub use restore::survivor::SurvivingReplica;
 pub use startup::RecoveredReplica;

@@ -7,6 +7,7 @@ mod export;
 mod handover;
 mod membership;
 mod proposals;
+mod purge;
 mod reads;
 
 use std::collections::BTreeMap;
@@ -26,6 +27,7 @@ use tokio::sync::watch;
 use transport::BoxFuture;
 
 pub use self::proposals::CommittedCommand;
+pub use self::purge::PurgeError;
 use crate::audit_files::AuditFiles;
 use crate::consensus::handler::RaftHandler;
 use crate::consensus::leader_watch::CurrentLeader;
@@ -186,7 +188,7 @@ impl Replica {
     }
 
     /// Lists the corrupt files in the quarantine directory. They stay there until an operator
-    /// removes them.
+    /// or [`Self::purge_old_files`] removes them.
     pub fn quarantined(&self) -> Vec<String> {
         self.0.snapshots.quarantined()
     }

@@ -80,6 +80,8 @@ pub(super) fn open_state(
         moved.map_err(OpenError::io(generations.path(number)))?;
     }
     let (loaded, path) = rebuild(generations, snapshots, log, &why, fetch)?;
+    // An unused sled directory can hold destroyed keys, and would keep a purge from finishing.
+    generations.remove_others(loaded.number);
     Ok((loaded, path, Some(why)))
 }
 

@@ -188,6 +188,30 @@ impl SnapshotDirectory {
         names
     }
 
+    /// Durably deletes everything in the quarantine.
+    pub(crate) fn empty_quarantine(&self) -> io::Result<()> {
+        let names = match self.disk.list(&self.quarantine) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            names => names?,
+        };
+        for name in names {
+            let path = self.quarantine.join(name);
+            tracing::warn!(path = %path.display(), "deleting quarantined data");
+            self.disk.remove(&path).or_else(|_| self.disk.remove_dir_all(&path))?;
+        }
+        self.disk.sync_dir(&self.quarantine)
+    }
+
+    /// Returns a file, also a temporary one, that does not belong to a snapshot from `index` on. If
+    /// there is none, a power loss cannot bring one back.
+    pub(crate) fn find_older_than(&self, index: u64) -> io::Result<Option<PathBuf>> {
+        let names = self.disk.list(&self.dir)?;
+        self.disk.sync_dir(&self.dir)?;
+        let newer = self.all().into_iter().filter(|file| file.index() >= index);
+        let newer: Vec<_> = newer.flat_map(|file| [index_path(&file.path), file.path]).collect();
+        Ok(names.iter().map(|name| self.dir.join(name)).find(|path| !newer.contains(path)))
+    }
+
     pub(crate) fn newest(&self) -> Option<SnapshotFile> {
         self.files().last().cloned()
     }

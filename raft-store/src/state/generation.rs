@@ -71,8 +71,8 @@ impl Generations {
         let disk = Arc::clone(&config.files);
         let dir = config.dir.join("state");
         make_dir(&*disk, &dir)?;
-        let number = |name: &String| name.strip_prefix("gen-")?.parse::<u64>().ok();
-        let highest = disk.list(&dir)?.iter().filter_map(number).max().unwrap_or(0);
+        let highest =
+            disk.list(&dir)?.iter().filter_map(|name| directory_number(name)).max().unwrap_or(0);
         let next = AtomicU64::new(highest + 1);
         Ok(Self {
             disk,
@@ -96,6 +96,20 @@ impl Generations {
 
     pub(crate) fn path(&self, number: u64) -> PathBuf {
         self.dir.join(format!("gen-{number:06}"))
+    }
+
+    /// Returns a number that is higher than that of every sled directory so far.
+    pub(crate) fn next_number(&self) -> u64 {
+        self.next.load(Ordering::Relaxed)
+    }
+
+    /// Returns a sled directory whose number is below `limit`. If there is none, a power loss cannot
+    /// bring one back.
+    pub(crate) fn find_older_than(&self, limit: u64) -> io::Result<Option<PathBuf>> {
+        let names = self.disk.list(&self.dir)?;
+        self.disk.sync_dir(&self.dir)?;
+        let mut numbers = names.iter().filter_map(|name| directory_number(name));
+        Ok(numbers.find(|number| *number < limit).map(|number| self.path(number)))
     }
 
     /// Whether the sled directory with this number exists and is not empty.
@@ -358,6 +372,10 @@ fn remove_torn_snapshots(disk: &dyn Files, path: &Path) -> io::Result<()> {
     };
     let torn = |name: &String| name.starts_with("snap.") && name.ends_with(".generating");
     names.iter().filter(|name| torn(name)).try_for_each(|name| disk.remove(&path.join(name)))
+}
+
+fn directory_number(name: &str) -> Option<u64> {
+    name.strip_prefix("gen-")?.parse().ok()
 }
 
 /// Parses a file that holds only a number.

@@ -100,4 +100,9 @@ pub struct Stats {
     pub appended: u64,
     pub bytes: u64,
     pub segments: u64,
+    /// How often [`Log::retire_files`](crate::Log::retire_files) has finished.
+    pub retirements: u64,
+    /// The index up to which the log must be purged before all retired files are deleted, or `None`
+    /// if none is left. After a truncation, it can be past the end of the log.
+    pub retired_upto: Option<u64>,
 }

@@ -141,6 +141,18 @@ impl Journal {
         Ok(())
     }
 
+    /// Does one step of [`Log::retire_files`](crate::Log::retire_files).
+    pub(crate) fn retire_files(&mut self) -> io::Result<()> {
+        if self.pool.prepare_fresh_spare() {
+            self.pool.remove_used_spares()?;
+            self.roll(0)?;
+            self.pool.reusable_from = self.last().segment.sequence;
+            self.must_recycle = true;
+            self.stats.retirements += 1;
+        }
+        Ok(())
+    }
+
     pub(crate) fn set_committed(&mut self, committed: Vec<u8>) {
         self.committed = Some(committed);
     }
@@ -196,7 +208,10 @@ impl Journal {
     }
 
     pub(crate) fn stats(&self) -> Stats {
-        Stats { segments: self.live.len() as u64, ..self.stats }
+        let retired =
+            self.live.iter().take_while(|live| live.segment.sequence < self.pool.reusable_from);
+        let retired_upto = retired.map(|live| live.highest.unwrap_or(0)).max();
+        Stats { segments: self.live.len() as u64, retired_upto, ..self.stats }
     }
 
     fn put(

@@ -135,6 +135,15 @@ impl Log {
         });
     }
 
+    /// Continues the log in a new file, and has later purges delete the present files. Otherwise a
+    /// purged entry stays readable until its file is reused and overwritten.
+    ///
+    /// Each call prepares only a part of the new file, so that appends never wait long. Repeat it
+    /// until [`Stats::retirements`] grows. Reopening the log forgets which files are retired.
+    pub fn retire_files(&self, done: WriteCallback) {
+        self.submit(done, |_, done| WriteRequest::RetireFiles(done));
+    }
+
     /// Returns the entries in `range` that the log still has. Recent ones come from the cache; the
     /// rest are read from disk and checksummed.
     pub fn read(&self, range: impl RangeBounds<u64>) -> Result<Vec<Entry>, ReadError> {

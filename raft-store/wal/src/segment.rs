@@ -65,6 +65,8 @@ pub(crate) struct SegmentPool {
     /// When preallocating a segment file last failed.
     failed_at: Option<Instant>,
     numbers: u64,
+    /// Segments with a lower sequence number are deleted after a purge, instead of being reused.
+    pub(crate) reusable_from: u64,
 }
 
 impl SegmentPool {
@@ -83,6 +85,7 @@ impl SegmentPool {
             filling: None,
             failed_at: None,
             numbers: 0,
+            reusable_from: 0,
         }
     }
 
@@ -124,12 +127,33 @@ impl SegmentPool {
     /// wait. Does nothing if `due_bytes` are filled already. A failure is only logged.
     pub(crate) fn preallocate(&mut self, due_bytes: u64) {
         let filled = self.filling.as_ref().map_or(0, |(_, filled)| *filled);
-        let failed_recently = self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY);
-        if !self.spares.is_empty() || failed_recently || filled >= due_bytes {
+        if !self.spares.is_empty() || filled >= due_bytes {
             return;
         }
         let chunk = (due_bytes - filled).max(self.segment_bytes / 256);
-        let chunk = chunk.next_multiple_of(PAGE_BYTES).min(CHUNK_BYTES_MAX);
+        self.try_fill(chunk.next_multiple_of(PAGE_BYTES).min(CHUNK_BYTES_MAX));
+    }
+
+    /// Zero-fills one more chunk of a spare that has never held entries, and returns whether such a
+    /// spare is complete.
+    pub(crate) fn prepare_fresh_spare(&mut self) -> bool {
+        let is_ready = |pool: &Self| pool.spares.iter().any(|spare| spare.fresh);
+        if !is_ready(self) {
+            self.try_fill(CHUNK_BYTES_MAX);
+        }
+        is_ready(self)
+    }
+
+    /// Deletes the spares that still contain purged entries. The caller must sync the directory.
+    pub(crate) fn remove_used_spares(&mut self) -> io::Result<()> {
+        let mut used = self.spares.extract_if(.., |spare| !spare.fresh);
+        used.try_for_each(|spare| self.files.remove(&spare.path))
+    }
+
+    fn try_fill(&mut self, chunk: u64) {
+        if self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY) {
+            return;
+        }
         if let Err(error) = self.fill(chunk, true) {
             tracing::warn!(%error, "no spare segment could be prepared");
             self.failed_at = Some(Instant::now());
@@ -144,7 +168,10 @@ impl SegmentPool {
     pub(crate) fn recycle(&mut self, segments: Vec<Arc<Segment>>) -> io::Result<()> {
         for segment in segments {
             let path = segment_path(&self.dir, segment.sequence);
-            if segment.bytes == self.segment_bytes && self.spares.len() < SPARES_MAX {
+            if segment.sequence >= self.reusable_from
+                && segment.bytes == self.segment_bytes
+                && self.spares.len() < SPARES_MAX
+            {
                 let spare = self.next_path();
                 self.files.rename(&path, &spare)?;
                 let file = Arc::clone(&segment.file);

@@ -25,6 +25,7 @@ pub(crate) enum WriteRequest {
     Committed(Vec<u8>),
     Purge(PurgePoint, WriteCallback),
     Rejected(WriteError, WriteCallback),
+    RetireFiles(WriteCallback),
     Truncate(Option<(u64, u64)>, WriteCallback),
     Vote(Vec<u8>, WriteCallback),
 }
@@ -216,6 +217,7 @@ fn write(
                 callbacks.push((done, Err(error)));
                 continue;
             }
+            WriteRequest::RetireFiles(done) => (journal.retire_files(), done),
             WriteRequest::Truncate(keep, done) => (journal.put_truncate(keep), done),
             WriteRequest::Vote(vote, done) => (journal.put_vote(vote), done),
         };
@@ -241,6 +243,7 @@ impl WriteRequest {
             | Self::Barrier(done)
             | Self::Purge(_, done)
             | Self::Rejected(_, done)
+            | Self::RetireFiles(done)
             | Self::Truncate(_, done)
             | Self::Vote(_, done) => Some(done),
             Self::Committed(_) => None,

@@ -14,6 +14,7 @@ pub(crate) enum Change {
     Append(Vec<Entry>),
     Committed(Vec<u8>),
     Purge(PurgePoint),
+    RetireFiles,
     Truncate(Option<u64>),
     Vote(Vec<u8>),
 }
@@ -32,7 +33,7 @@ impl LogModel {
             Change::Append(entries) => {
                 self.entries.extend(entries.into_iter().map(|entry| (entry.index, entry)));
             }
-            Change::Committed(_) => {}
+            Change::Committed(_) | Change::RetireFiles => {}
             Change::Purge(purged) => {
                 self.entries.retain(|index, _| *index > purged.index);
                 self.purged = Some(purged);
@@ -68,6 +69,7 @@ pub(crate) enum Step {
     Committed,
     Purge { back: u64 },
     Reopen,
+    RetireFiles,
     Truncate { back: u64 },
     TruncateAll,
     Vote,
@@ -95,6 +97,7 @@ impl Step {
             Self::Truncate { back } => {
                 Change::Truncate(Some((next - 1).saturating_sub(back).max(floor)))
             }
+            Self::RetireFiles => Change::RetireFiles,
             Self::TruncateAll => Change::Truncate(None),
             Self::Vote => Change::Vote(bytes),
             Self::Reopen => return None,
@@ -109,6 +112,7 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
         2 => Just(Step::Committed),
         2 => (0..12u64).prop_map(|back| Step::Purge { back }),
         2 => Just(Step::Reopen),
+        1 => Just(Step::RetireFiles),
         3 => (0..8u64).prop_map(|back| Step::Truncate { back }),
         1 => Just(Step::TruncateAll),
         2 => Just(Step::Vote),
@@ -120,7 +124,7 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
 pub(crate) fn history(seed: u64, steps: usize) -> Vec<Step> {
     let mut random = Random(seed);
     (0..steps)
-        .map(|_| match random.below(20) {
+        .map(|_| match random.below(21) {
             0..=7 => {
                 let lengths = [0, 8, 90, 180, 600, 1500, 5000];
                 let length = lengths[usize::try_from(random.below(7)).unwrap()];
@@ -131,6 +135,7 @@ pub(crate) fn history(seed: u64, steps: usize) -> Vec<Step> {
             12..=13 => Step::Reopen,
             14..=16 => Step::Truncate { back: random.below(8) },
             17 => Step::TruncateAll,
+            18 => Step::RetireFiles,
             _ => Step::Vote,
         })
         .collect()
@@ -150,6 +155,7 @@ pub(crate) fn request(log: &Log, change: Change, number: usize, outcomes: &mpsc:
             done(Ok(()));
         }
         Change::Purge(purged) => log.purge(purged, done),
+        Change::RetireFiles => log.retire_files(done),
         Change::Truncate(keep) => log.truncate_after(keep, done),
         Change::Vote(vote) => log.save_vote(vote, done),
     }

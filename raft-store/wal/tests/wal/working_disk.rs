@@ -195,3 +195,34 @@ fn range_reads_and_durability_callbacks_work() {
     request(&other, Change::Append(vec![entry(11, 2, 1)]), 0, &sender);
     assert!(matches!(outcomes.recv().unwrap().1, Err(WriteError::Closed)));
 }
+
+#[test]
+fn purged_entries_stay_on_disk_unless_their_files_are_retired() {
+    const SECRET: &[u8] = b"a wrapped key";
+    // These lengths leave the purged secret in the open segment, in a spare, and in the part of a
+    // reused segment that is not overwritten yet.
+    for later_entries in 0..=5 {
+        let folder = tempfile::tempdir().unwrap();
+        let options = Options { segment_bytes: 4096, ..Options::new(IDENTITY) };
+        let log = Log::create(folder.path(), options).unwrap();
+        let is_on_disk = || {
+            let files = std::fs::read_dir(folder.path()).unwrap();
+            let mut contents = files.map(|file| std::fs::read(file.unwrap().path()).unwrap());
+            contents.any(|bytes| bytes.windows(SECRET.len()).any(|window| window == SECRET))
+        };
+        let purge = |index| Change::Purge(PurgePoint { index, term: 1, note: Vec::new() });
+        let secret = Entry { index: 1, term: 1, payload: [&[1; 3000], SECRET].concat() };
+        write_and_wait(&log, Change::Append(vec![secret]));
+        let last = 1 + later_entries;
+        for index in 2..=last {
+            write_and_wait(&log, Change::Append(vec![entry(index, 1, 2100)]));
+            write_and_wait(&log, purge(index - 1));
+        }
+        assert!(is_on_disk(), "{later_entries}");
+        write_and_wait(&log, Change::RetireFiles);
+        assert_eq!(log.stats().retired_upto, Some(last));
+        write_and_wait(&log, purge(last));
+        assert_eq!(log.stats().retired_upto, None);
+        assert!(!is_on_disk(), "{later_entries}");
+    }
+}
