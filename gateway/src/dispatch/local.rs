@@ -160,14 +160,34 @@ impl Dispatcher<Services> {
         .await
     }
 
-    /// Opens this node's copy of the audit log for a caller. First the leader authorizes and
-    /// records the access, and this node catches up with the leader.
+    /// Opens this node's copy of the audit log for a caller.
     pub async fn audit(
         &self,
         request: &AdmittedRequest,
         action: Action,
         target: RequestTarget,
     ) -> Result<audit_service::AuditReader, GatewayError> {
+        Ok(self.node().audit.reader(self.record_local_read(request, action, target).await?)?)
+    }
+
+    /// Lists who could perform an action on the key `target`, from this node's state and audit log.
+    pub async fn who_could(
+        &self,
+        request: &AdmittedRequest,
+        target: RequestTarget,
+        question: &values::access::WhoCould,
+    ) -> Result<values::access::PastAccess, GatewayError> {
+        let context = self.record_local_read(request, Action::WhoCould, target).await?;
+        Ok(self.node().audit.who_could(context, question).await?)
+    }
+
+    /// Has the leader authorize and record a read that this node serves, and catches up with the leader.
+    async fn record_local_read(
+        &self,
+        request: &AdmittedRequest,
+        action: Action,
+        target: RequestTarget,
+    ) -> Result<RequestContext, GatewayError> {
         request.check_action(action)?;
         let mut context = RequestContext {
             attributes: RequestAttributes::from(target),
@@ -176,7 +196,24 @@ impl Dispatcher<Services> {
         let index = self.record_served(request, &mut context).await;
         request.set_receipt(context.progress.leaf);
         self.node().local.wait_applied(index?, request.deadline).await?;
-        Ok(self.node().audit.reader(context)?)
+        Ok(context)
+    }
+
+    /// Looks up credentials by id or name. The leader only authenticates and audits the request, which
+    /// a leader of release 0.3 can do too.
+    pub async fn find_credentials(
+        &self,
+        request: &AdmittedRequest,
+        terms: &[String],
+    ) -> Result<ReadResponse<model::NamedCredentials>, GatewayError> {
+        let index =
+            self.dispatch(request, &ShowPrincipalNames { principals: Vec::new() }).await?.index;
+        self.node().local.wait_applied(index, request.deadline).await?;
+        let context = &mut request.context(Action::ShowPrincipalNames, self.node_id());
+        Ok(ReadResponse {
+            value: self.node().access.find_credentials(context, terms).await?,
+            index,
+        })
     }
 
     /// Checks whether the cluster is fit for production. The leader authorizes and audits this as a

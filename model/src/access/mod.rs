@@ -12,6 +12,7 @@ mod grants;
 mod init;
 mod issue;
 mod machines;
+mod names;
 mod principals;
 pub(crate) mod record_keys;
 mod restore;
@@ -28,6 +29,7 @@ pub use access_keys::{
 };
 pub use change::*;
 pub use grants::{Grant, GrantConstraints, GrantParty, Grantor, PutGrant, RevokeGrant};
+pub use names::{NamedCredential, NamedCredentials};
 pub use state::*;
 pub use suspended::{CredentialId, ResumeCredentials, SuspendedCredential, count_suspensions};
 pub use tombstones::AccessTombstones;

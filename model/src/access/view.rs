@@ -6,7 +6,8 @@ use model_types::{BindingId, MachineId, Minting, Name, Namespace, Scope, TokenId
 pub use super::access_keys::{
     access_key, access_key_use, access_keys, aws_region, is_active_kek_exposed,
 };
-pub use super::grants::{grants_naming, key_grant, key_grants};
+pub use super::grants::{grants_naming, key_grant, key_grants, removed_grant};
+pub use super::names::{named_principal, principal_name, search_credentials};
 use super::record_keys as at;
 use super::state::{
     AccessState, Account, Binding, BootstrapRecord, ClientCertificate, DeniedCredential,
@@ -95,6 +96,15 @@ pub fn binding(
     id: BindingId,
 ) -> Result<Option<Binding>, StateReadError> {
     read(records, &at::binding(scope, id))
+}
+
+/// Finds a deleted role binding in the access history.
+pub fn removed_binding(
+    records: &dyn Records,
+    scope: &Scope,
+    id: BindingId,
+) -> Result<Option<Binding>, StateReadError> {
+    crate::history::last_value(records, &at::binding(scope, id))
 }
 
 /// Returns a page of the role bindings of the cluster or of one namespace, ordered by id.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use model::{KekEpoch, Records, view};
+use model::{KekEpoch, Record, Records, StateReadError, view};
 use model_types::{Lineage, NodeId, NodeLabel, ServeOn, Time};
 use opaque_arc::OpaqueArc;
 use raft_store::{Replica, Subscriber, View};
@@ -63,6 +63,12 @@ impl LocalState {
     /// Runs `read` on one consistent view of the local state, which may lag behind the leader's.
     pub fn read<T>(&self, read: impl FnOnce(&View<'_>) -> T) -> T {
         self.0.replica.read(read)
+    }
+
+    /// Returns the state for a long scan. Each read opens a new view, so that the state machine can run
+    /// in between.
+    pub fn brief_reads(&self) -> impl Records + use<> {
+        BriefReads(self.clone())
     }
 
     /// Confirms with a quorum that this node leads, and returns a log index that covers every change
@@ -182,7 +188,7 @@ impl LocalState {
 }
 
 /// The version of the state format in `records`. Before bootstrap, this is the oldest format.
-pub fn state_format(records: &dyn Records) -> Result<u16, model::StateReadError> {
+pub fn state_format(records: &dyn Records) -> Result<u16, StateReadError> {
     Ok(view::cluster(records)?.map_or(model::FORMAT_OLDEST, |cluster| cluster.format))
 }
 
@@ -191,4 +197,21 @@ pub fn active_epoch(records: &dyn Records) -> Result<KekEpoch, Error> {
     let cluster = view::cluster(records)?.ok_or(Error::NotLeader { leader: None })?;
     view::epoch(records, cluster.active_epoch)?
         .ok_or_else(|| Error::Internal("the active epoch is missing".into()))
+}
+
+struct BriefReads(LocalState);
+
+impl Records for BriefReads {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StateReadError> {
+        self.0.read(|view| view.get(key))
+    }
+
+    fn scan(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<Record>, StateReadError> {
+        self.0.read(|view| view.scan(prefix, after, limit))
+    }
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod commit;
 mod guards;
+mod names;
 
 use std::net::IpAddr;
 use std::sync::Arc;

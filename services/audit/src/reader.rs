@@ -143,7 +143,15 @@ impl AuditReader {
     }
 
     /// Returns one page of the matching audit records that the caller may read.
-    pub async fn search(&self, search: AuditQuery) -> Result<SearchPage, Error> {
+    pub async fn search(&self, mut search: AuditQuery) -> Result<SearchPage, Error> {
+        if search.principal.is_some() {
+            let request = &mut self.request.clone();
+            search.credentials = self
+                .service
+                .requests
+                .find_credentials(request, search.principal.as_slice())
+                .await?;
+        }
         self.service.search(search, &self.scope).await
     }
 

@@ -5,6 +5,7 @@ use std::ops::{Range, RangeInclusive};
 use std::sync::Mutex;
 
 use merkle_log::{Leaf, LeafHeader};
+use model::NamedCredentials;
 use model_types::Namespace;
 use raft_store::{AuditFiles, LeafError};
 use values::AuditEntry;
@@ -29,7 +30,10 @@ pub struct AuditQuery {
     /// Restricts the search to one namespace. The service overwrites this according to the caller's
     /// permissions.
     pub namespace: Option<Namespace>,
+    /// A principal, or the name of credentials.
     pub principal: Option<String>,
+    /// The credentials that `principal` refers to. The service overwrites this.
+    pub credentials: NamedCredentials,
     pub action: Option<String>,
     pub outcome: Option<String>,
     pub operation: Option<String>,
@@ -57,6 +61,7 @@ impl AuditQuery {
             keys: Vec::new(),
             namespace: None,
             principal: None,
+            credentials: NamedCredentials::new(),
             action: None,
             outcome: None,
             operation: None,
@@ -126,11 +131,31 @@ impl AuditQuery {
     fn may_match(&self, summary: &SegmentSummary) -> bool {
         *self.times.start() <= summary.times.1
             && summary.times.0 <= *self.times.end()
-            && [&self.principal, &self.action, &self.outcome]
-                .into_iter()
-                .flatten()
-                .all(|term| summary.may_contain(term))
+            && self.principal.as_ref().is_none_or(|principal| {
+                let mut credentials = self.credentials.values();
+                summary.may_contain(principal)
+                    || credentials.any(|named| summary.may_contain(&named.principal.to_string()))
+            })
+            && self.action.as_ref().is_none_or(|action| summary.may_contain(action))
+            && self.outcome.as_ref().is_none_or(|outcome| summary.may_contain(outcome))
             && (self.keys.is_empty() || self.keys.iter().any(|key| summary.may_contain(key)))
+    }
+
+    fn matches_caller(&self, leaf: &Leaf) -> bool {
+        let Some(principal) = &self.principal else { return true };
+        let caller = leaf.who.to_string();
+        // The records of a certificate's registration and revocation also have its id as a detail, but
+        // their caller is an administrator.
+        let is_wanted_certificate = |id: &str| {
+            let certificate = self.credentials.get(&format!("certificate:{id}"));
+            certificate.is_some_and(|certificate| certificate.principal.to_string() == caller)
+        };
+        *principal == caller
+            || self.credentials.contains_key(&caller)
+            || leaf
+                .details
+                .iter()
+                .any(|(name, id)| name == "certificate" && is_wanted_certificate(id))
     }
 
     fn matches(&self, leaf: &Leaf) -> bool {
@@ -144,7 +169,7 @@ impl AuditQuery {
             && self.action.as_ref().is_none_or(|it| *it == leaf.action)
             && self.outcome.as_ref().is_none_or(|it| it == leaf.stamp.outcome.as_str())
             && self.request_id.as_ref().is_none_or(|it| *it == leaf.request_id)
-            && self.principal.as_ref().is_none_or(|it| *it == leaf.who.to_string())
+            && self.matches_caller(leaf)
             && self.operation.as_ref().is_none_or(|it| *it == hex::encode(leaf.stamp.operation))
             && (self.keys.is_empty()
                 || leaf.keys.iter().any(is_wanted)

@@ -4,6 +4,7 @@
 //! check that a step did nothing.
 
 mod checkpoints;
+mod names;
 mod retention;
 mod search;
 mod sinks;

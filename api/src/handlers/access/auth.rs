@@ -1,8 +1,7 @@
 //! `/v1/auth`: login, logout, and revocation of externally issued credentials.
 
 use gateway::requests::{
-    CreateSignInLink, Login, Logout, RefuseCredential, RevokePrincipal, ShowPermissions,
-    ShowPrincipalNames, ShowSelf,
+    CreateSignInLink, Login, Logout, RefuseCredential, RevokePrincipal, ShowPermissions, ShowSelf,
 };
 use gateway::{Credential, Dispatcher, LoginRequest, Recipient, Services};
 use wire::{Code, LoginMethod};
@@ -119,15 +118,18 @@ pub(crate) async fn permissions(
 
 pub(crate) async fn names(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let wire::Principals { principals } = call.json()?;
-    Reply::from_read(
-        dispatcher.dispatch(&call.request, &ShowPrincipalNames { principals }).await?,
-        |found| {
-            let mut reply = wire::PrincipalNames::default();
-            for (principal, (namespace, name)) in found {
-                reply.namespaces.insert(principal.clone(), namespace.to_string());
-                reply.names.insert(principal, name);
+    Reply::from_read(dispatcher.find_credentials(&call.request, &principals).await?, |found| {
+        let mut reply = wire::PrincipalNames::default();
+        for (id, credential) in found {
+            if credential.is_removed {
+                reply.removed.push(id.clone());
             }
-            Reply::json(&reply)
-        },
-    )
+            if id.starts_with("certificate:") {
+                reply.acts_as.insert(id.clone(), credential.principal.to_string());
+            }
+            reply.namespaces.insert(id.clone(), credential.namespace.to_string());
+            reply.names.insert(id, credential.name);
+        }
+        Reply::json(&reply)
+    })
 }

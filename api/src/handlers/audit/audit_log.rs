@@ -51,7 +51,8 @@ pub(crate) const SEARCH: &[Parameter] = &[
     text_parameter("key", "Only records for the key with this name or id"),
     text_parameter(
         "principal",
-        "A principal, such as `token:<id>`, `user:<issuer>/<subject>` or `cluster`",
+        "A principal, such as `token:<id>`, `user:<issuer>/<subject>` or `cluster`, or the name of \
+         current and removed tokens, machines and client certificates",
     ),
     text_parameter("action", "Only records of this action (an OpenAPI operation id)"),
     Parameter {
@@ -103,6 +104,7 @@ pub(crate) async fn search(dispatcher: Dispatcher<Services>, call: RestRequest) 
         keys: text("key").into_iter().collect(),
         namespace: None,
         principal: text("principal"),
+        credentials: model::NamedCredentials::new(),
         action: text("action"),
         outcome: text("outcome"),
         operation: text("operation"),

@@ -1,6 +1,6 @@
 //! `/v1/auth`: logins, the caller's identity, and revocation of externally issued credentials.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -68,7 +68,8 @@ pub struct Permissions {
     pub namespaces: BTreeMap<String, Vec<String>>,
 }
 
-/// Principals such as `token:<id>` or `machine:<id>`.
+/// Ids such as `token:<id>`, `machine:<id>` or `certificate:<id>`, or names to search for, such as `ci`
+/// or `token:ci`.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -76,12 +77,38 @@ pub struct Principals {
     pub principals: Vec<String>,
 }
 
-/// The names of tokens and machines, by principal. Those that were revoked, or that the caller may
-/// not see, are left out.
+/// The names of tokens, machines and client certificates, by id. Those that the caller may not see
+/// are left out.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PrincipalNames {
     pub names: BTreeMap<String, String>,
     /// The namespace of each principal in `names`.
     pub namespaces: BTreeMap<String, String>,
+    /// The ids in `names` that were revoked, or deleted after they expired.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub removed: Vec<String>,
+    /// The principal that each certificate in `names` acts as.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub acts_as: BTreeMap<String, String>,
+}
+
+impl PrincipalNames {
+    /// Adds the result of another lookup.
+    pub fn extend(&mut self, other: Self) {
+        self.names.extend(other.names);
+        self.namespaces.extend(other.namespaces);
+        self.removed.extend(other.removed);
+        self.acts_as.extend(other.acts_as);
+    }
+
+    /// Whether `id` was found and has not been removed.
+    pub fn exists(&self, id: &str) -> bool {
+        self.names.contains_key(id) && !self.removed.iter().any(|removed| removed == id)
+    }
+
+    /// The principals that the credentials act as.
+    pub fn principals(&self) -> BTreeSet<String> {
+        self.names.keys().map(|id| self.acts_as.get(id).unwrap_or(id).clone()).collect()
+    }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{Principal, view};
+use model::{NamedCredentials, view};
 use model_types::limits::PAGE_SIZE_MAX;
 use model_types::{KeyName, Namespace, Right, Scope};
 use pipeline::{
@@ -11,10 +11,6 @@ use pipeline::{
 
 use crate::messages;
 use crate::service::AccessService;
-
-/// A caller with one of these permissions in a namespace has something to see there.
-const READ_RIGHTS: [Right; 4] =
-    [Right::ListKeys, Right::ListTokens, Right::ListBindings, Right::ReadAudit];
 
 impl AccessService {
     /// Lists the caller's permissions in the cluster, in the request's namespace and on `key`.
@@ -38,11 +34,12 @@ impl AccessService {
                     Scope::Key(namespace.clone(), name.clone()),
                 )
             });
-            let namespaces =
-                authz.namespaces_with(&[&READ_RIGHTS[..], &[Right::CreateKey]].concat())?;
+            let namespaces = authz.namespaces_with(
+                &[&AuthorizationContext::READ_RIGHTS[..], &[Right::CreateKey]].concat(),
+            )?;
             Ok(messages::Permissions {
                 principal: principal.to_string(),
-                name: name_of(authz, principal)?.map(|(_, name)| name),
+                name: view::principal_name(authz, principal)?,
                 cluster: allowed(RequestTarget::Cluster, Scope::Cluster)?,
                 namespace: allowed(RequestTarget::Namespace, Scope::Namespace(namespace.clone()))?,
                 key: on_key.transpose()?.unwrap_or_default(),
@@ -55,33 +52,28 @@ impl AccessService {
         self.requests.read::<AuthenticatedOnly, _>(request, read).await
     }
 
-    /// Returns the namespaces and names of those tokens and machines that exist in a namespace that the caller may
-    /// read.
+    /// Returns the namespaces and names of principals, in the form that nodes of release 0.3 request.
     pub async fn principal_names(
         &self,
         request: &mut RequestContext,
         principals: &[String],
     ) -> Result<ReadResponse<BTreeMap<String, (Namespace, String)>>, Error> {
         let read = |authz: &AuthorizationContext<'_>| {
-            if principals.len() > PAGE_SIZE_MAX as usize {
-                return Err(Error::invalid_field(
-                    "principals",
-                    format!("`principals` must have at most {PAGE_SIZE_MAX} items"),
-                ));
-            }
-            let mut names = BTreeMap::new();
-            for principal in principals.iter().filter_map(|text| Principal::parse(text)) {
-                if let Some((namespace, name)) = name_of(authz, &principal)?
-                    && !authz
-                        .allowed_rights(&Scope::Namespace(namespace.clone()), READ_RIGHTS)?
-                        .is_empty()
-                {
-                    names.insert(principal.to_string(), (namespace, name));
-                }
-            }
-            Ok(names)
+            check_count(principals)?;
+            let found = authz.named_credentials(principals)?.into_iter();
+            Ok(found.map(|(id, named)| (id, (named.namespace, named.name))).collect())
         };
         self.requests.read::<AuthenticatedOnly, _>(request, read).await
+    }
+
+    /// Looks up credentials by id or name. Call this only after the node has caught up with the leader.
+    pub async fn find_credentials(
+        &self,
+        request: &mut RequestContext,
+        terms: &[String],
+    ) -> Result<NamedCredentials, Error> {
+        check_count(terms)?;
+        self.requests.find_credentials(request, terms).await
     }
 }
 
@@ -89,20 +81,10 @@ fn names(rights: &[Right]) -> Vec<String> {
     rights.iter().map(Right::to_string).collect()
 }
 
-fn name_of(
-    authz: &AuthorizationContext<'_>,
-    principal: &Principal,
-) -> Result<Option<(Namespace, String)>, Error> {
-    Ok(match principal {
-        Principal::Token(id) => view::token_details(authz, *id)?
-            .zip(view::token(authz, *id)?)
-            .map(|(details, token)| (details.namespace, token.name)),
-        Principal::Machine(id) => {
-            view::machine(authz, *id)?.map(|it| (it.namespace, it.name.to_string()))
-        }
-        Principal::User(..)
-        | Principal::Service(..)
-        | Principal::Cluster
-        | Principal::Unrecognized(_) => None,
-    })
+fn check_count(terms: &[String]) -> Result<(), Error> {
+    if terms.len() > PAGE_SIZE_MAX as usize {
+        let message = format!("`principals` must have at most {PAGE_SIZE_MAX} items");
+        return Err(Error::invalid_field("principals", message));
+    }
+    Ok(())
 }
