@@ -5,6 +5,7 @@ mod bad_messages;
 mod clients;
 mod durability;
 mod listener;
+mod names;
 mod objects;
 mod sequences;
 

@@ -83,7 +83,7 @@ pub struct Search {
     #[arg(long)]
     key: Option<String>,
     /// Filter by caller: `token:<id>`, `user:<issuer>/<subject>`, `machine:<name>`, `cluster`, or a
-    /// bare id or name
+    /// bare id or name. A name selects every token, machine and certificate that has or had it
     #[arg(long)]
     principal: Option<String>,
     /// Filter by action, such as `decrypt` or `disable_key`
@@ -181,7 +181,7 @@ async fn show_entry(client: &Client, leaf: u64, global: &GlobalOptions) -> Resul
 impl Search {
     async fn principal(&self, client: &Client) -> Result<Option<String>, CliError> {
         let Some(given) = &self.principal else { return Ok(None) };
-        filter::resolve_principal(client, given).await.map(Some)
+        Ok(Some(filter::PrincipalFilter::resolve(client, given).await?.into_parameter()))
     }
 
     async fn explain_empty_result(&self, client: &Client, principal: Option<&str>) {

@@ -91,7 +91,8 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
         Command::List { key, grantee, retiring } => {
             let grants =
                 client.grants(key.as_deref(), grantee.as_deref(), retiring.as_deref()).await?;
-            global.show(&Grants { grants, next_page_token: None }, |all| table(&all.grants))
+            let all = Grants { grants, next_page_token: None };
+            global.show_with_names(&client, &all, |all| table(&all.grants)).await
         }
         Command::Revoke(Target { key, id }) => {
             client.revoke_grant(&key, &id).await?;

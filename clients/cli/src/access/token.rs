@@ -86,9 +86,8 @@ async fn call(command: Command, global: &GlobalOptions) -> Result<(), CliError> 
             let tokens =
                 if sessions { client.sessions().await? } else { client.all_tokens().await? };
             let warnings = risk_warnings(&tokens, Time::now());
-            global.show(&Tokens { tokens, next_page_token: None }, |all| {
-                table(&all.tokens, sessions)
-            })?;
+            let all = Tokens { tokens, next_page_token: None };
+            global.show_with_names(&client, &all, |all| table(&all.tokens, sessions)).await?;
             warn(warnings);
             Ok(())
         }

@@ -7,7 +7,7 @@ use client::Client;
 use wire::{AccessRecord, ActionCount, Activity, ActivityQuery, Time};
 
 use super::failover::read_from_any_node;
-use super::filter;
+use super::filter::PrincipalFilter;
 use crate::admin::node::{NodeArgument, NodeScope};
 use crate::display::output::{count, facts, list, notice, or_dash, rows};
 use crate::display::page::Page;
@@ -17,7 +17,7 @@ use crate::{CliError, GlobalOptions, input::values};
 #[command(group = ArgGroup::new("subject").required(true).args(["principal", "node"]))]
 pub struct Options {
     /// A principal such as `token:<id>`, `user:<issuer>/<subject>` or `machine:<name>`, or a bare id or
-    /// name
+    /// name. A name selects every token, machine and certificate that has or had it
     principal: Option<String>,
     /// Summarize the requests that this node received instead; its name or id
     #[arg(long)]
@@ -37,14 +37,13 @@ impl Options {
         }
         let mut query = ActivityQuery { from: self.from, to: self.to, ..ActivityQuery::default() };
         if let Some(principal) = &self.principal {
-            let principal = filter::resolve_principal(client, principal).await?;
-            if !principal.contains(':') {
+            query.principals = PrincipalFilter::resolve(client, principal).await?.into_principals();
+            if query.principals.iter().any(|principal| !principal.contains(':')) {
                 return Err(CliError::local(
-                    "no principal with that name or id was found: add `--namespace`, or give it in full as \
+                    "no principal with that name or id was found: give it in full as \
                      `token:<id>`, `machine:<id>` or `user:<issuer>/<subject>`",
                 ));
             }
-            query.principals.push(principal);
         }
         if let Some(node) = &self.node {
             query.node = Some(node.resolve(client, NodeScope::MembersOrRemoved).await?.id.0);

@@ -5,7 +5,7 @@
 
 use client::Client;
 use model_types::{Action, TokenId};
-use wire::ListKeys;
+use wire::{ListKeys, PrincipalNames};
 
 use super::failover::read_from_any_node;
 use crate::CliError;
@@ -15,9 +15,64 @@ use crate::display::output::notice;
 /// The maximum number of keys fetched to suggest a correction for a mistyped name.
 const KEYS_MAX: u32 = 1_000;
 const EDIT_DISTANCE_MAX: usize = 2;
+/// How many credentials with the same name are listed.
+const MATCHES_SHOWN: usize = 10;
 
-/// Converts `given` to the principal string used in audit records. Also accepts a bare id, a name,
-/// or a token's secret.
+/// What the text of a `--principal` argument refers to.
+pub(super) enum PrincipalFilter {
+    /// A principal as audit records have it, or a text that matches nothing.
+    Exact(String),
+    /// A name, and the current and removed credentials that have it.
+    Named(String, PrincipalNames),
+}
+
+impl PrincipalFilter {
+    /// Accepts a principal, a bare id, a name or a token's secret.
+    pub(super) async fn resolve(client: &Client, given: &str) -> Result<Self, CliError> {
+        let given = given.trim();
+        // A pasted secret must not be sent to the cluster as a name, and a token named like
+        // `ISSUER/SUBJECT` must not hide that user.
+        let is_subject = given.split(':').next().is_some_and(|start| start.contains('/'));
+        if is_subject || PastedCredential::find(given).is_some() || TokenId::parse(given).is_some()
+        {
+            return resolve_principal(client, given).await.map(Self::Exact);
+        }
+        let found = client.principal_names(vec![given.to_owned()]).await.unwrap_or_default();
+        if found.names.is_empty() || found.principals().contains(given) {
+            return resolve_principal(client, given).await.map(Self::Exact);
+        }
+        Ok(Self::Named(given.to_owned(), found))
+    }
+
+    /// Returns the `principal` parameter of a search, in which the cluster resolves names itself.
+    pub(super) fn into_parameter(self) -> String {
+        self.announce();
+        let (Self::Exact(text) | Self::Named(text, _)) = self;
+        text
+    }
+
+    pub(super) fn into_principals(self) -> Vec<String> {
+        self.announce();
+        match self {
+            Self::Exact(principal) => vec![principal],
+            Self::Named(_, found) => found.principals().into_iter().collect(),
+        }
+    }
+
+    fn announce(&self) {
+        let Self::Named(name, found) = self else { return };
+        for (id, namespace) in found.namespaces.iter().take(MATCHES_SHOWN) {
+            let state = if found.exists(id) { "" } else { " (revoked or expired)" };
+            notice(format!("{name} is {id} in the namespace {namespace}{state}"));
+        }
+        if found.names.len() > MATCHES_SHOWN {
+            notice(format!("all {} credentials with this name are included", found.names.len()));
+        }
+    }
+}
+
+/// Converts `given` to one principal. A name must belong to one current token or machine in the
+/// client's namespace, which is all that a node of release 0.3 can find.
 pub(super) async fn resolve_principal(client: &Client, given: &str) -> Result<String, CliError> {
     if let Some(secret) = PastedCredential::find(given) {
         return Ok(format!("token:{}", secret.token_id()?));
@@ -31,7 +86,7 @@ pub(super) async fn resolve_principal(client: &Client, given: &str) -> Result<St
         ("token", None) => return choose(given, tokens_named(client, name).await),
         ("", Some(id)) => vec![format!("token:{id}"), format!("machine:{id}")],
         ("", None) if name.contains('/') => vec![format!("user:{name}"), format!("service:{name}")],
-        ("", None) if name != "cluster" && !has_record(client, "principal", name).await => {
+        ("", None) if !["cluster", "stranger"].contains(&name) => {
             let mut named = tokens_named(client, name).await;
             named.extend(client.machine(name).await.ok().map(|machine| machine.principal));
             return choose(given, named);
@@ -66,7 +121,8 @@ pub(super) async fn warn_if_unknown_principal(client: &Client, principal: &str) 
         notice(format!(
             "warning: no record at all has the principal {principal:?}; records have token:<id>, \
              machine:<id>, user:<issuer>/<subject>, service:<issuer>/<subject> or cluster, and \
-             never a group or a session"
+             never a group or a session; a credential that was removed before the upgrade from \
+             release 0.3 is found only by its id"
         ));
     }
 }

@@ -43,7 +43,7 @@ impl TestOptions {
         // contains it. The offending source line can therefore be shown only if a single policy was
         // submitted.
         let located = |error| if let [draft] = &drafts[..] { draft.locate(error) } else { error };
-        global.show(&tested.map_err(located)?, page)
+        global.show_with_names(client, &tested.map_err(located)?, page).await
     }
 }
 
