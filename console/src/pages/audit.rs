@@ -1,17 +1,20 @@
 //! Searching, following and exporting the audit log.
 
+use std::collections::BTreeSet;
+
 use axum::body::Body;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::IntoResponse;
 use futures_util::{StreamExt, stream};
 use maud::html;
-use model_types::Right;
+use model_types::{Action, Right, outcome_label};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use wire::{AuditEntries, Code, Span, Time};
 
+use super::principal::look_up;
 use crate::api::{Api, Result, problem};
-use crate::components::{any_or, audit_table, input, pager, select, verbatim};
+use crate::components::{action_options, any_or, audit_table, input, pager, select, verbatim};
 use crate::context::{Context, Output, PAGE_SIZE_MAX, needs};
 use crate::layout::Page;
 use crate::url::Url;
@@ -21,6 +24,21 @@ const FILTERS: [&str; 5] = ["key", "principal", "action", "outcome", "request_id
 const OPTIONS: [&str; 4] = ["namespace", "from", "to", "reads"];
 const OUTCOMES: [&str; 8] =
     ["released", "done", "denied", "failed", "rejected", "superseded", "replayed", "noted"];
+/// The cluster's own actions that the filter offers beside those of requests.
+const CLUSTER_ACTIONS: &[&str] = &[
+    "answers_lost",
+    "evict_session",
+    "rename_key",
+    "retire_version",
+    "destroy_key",
+    "destroy_version",
+    "expire_key",
+    "expire_material",
+    "pruned",
+    "strangers",
+    "succeeded",
+    "term_began",
+];
 
 /// The namespace through which the user reads the log, or an empty string for the whole cluster.
 pub(super) fn scope(context: &Context) -> Result<&str> {
@@ -37,14 +55,15 @@ pub(super) fn scope(context: &Context) -> Result<&str> {
 
 pub(crate) async fn search(context: &Context) -> Result<Output> {
     let (scope, is_live) = (scope(context)?, !context.parameter("live").is_empty());
-    let url =
-        context.with_parameters(search_url(context)?, &["page_token"]).query("page_size", "50");
+    let url = context
+        .with_parameters(search_url(context).await?, &["page_token"])
+        .query("page_size", "50");
     let AuditEntries { entries, next_page_token } = context.api.get(url).await?;
     let names = context.names(entries.iter().map(|it| it.principal.as_str()).collect()).await?;
     let link =
         |path| context.with_parameters(context.with_parameters(Url::new(path), &FILTERS), &OPTIONS);
-    let (namespaces, action) =
-        (context.namespaces_with(Right::ReadAudit), context.parameter("action"));
+    let namespaces = context.namespaces_with(Right::ReadAudit);
+    let action = context.parameter("action");
     let empty = if next_page_token.is_some() {
         "No record matches in this part of the log. The next page searches older records."
     } else {
@@ -70,16 +89,16 @@ pub(crate) async fn search(context: &Context) -> Result<Output> {
                 (select(context, "Namespace", "namespace", verbatim(namespaces)))
             }
             (input(context, "Key", "key", "name or id"))
-            (input(context, "Principal", "principal", "token:<id>"))
-            (input(context, "Action", "action", "decrypt"))
-            (select(context, "Outcome", "outcome", any_or(OUTCOMES)))
+            (input(context, "Principal", "principal", "name or token:<id>"))
+            (select(context, "Action", "action", any_or([]).chain(action_options(actions(context)))))
+            (select(context, "Outcome", "outcome", any_or([]).chain(OUTCOMES.map(outcome_option))))
             (input(context, "Request id", "request_id", ""))
             (input(context, "From (UTC)", "from", "2h or 2030-01-31"))
             (input(context, "To (UTC)", "to", "2030-01-31 14:00"))
             label.check { input type="checkbox" name="reads" checked[includes_reads(context)]; "Include reads" }
             button { "Search" }
         }
-        @if !action.is_empty() && action.parse::<model_types::Action>().is_err() && entries.is_empty() {
+        @if !action.is_empty() && action.parse::<Action>().is_err() && !CLUSTER_ACTIONS.contains(&action) && entries.is_empty() {
             p.notice.warn { "No request of the API is called " code { (action) } "." }
         }
         section #records.card data-live {
@@ -91,10 +110,29 @@ pub(crate) async fn search(context: &Context) -> Result<Output> {
     Ok(if is_live { page.refreshed_every(2) } else { page }.into())
 }
 
+/// The actions that the filter offers. A link may have selected any other action.
+fn actions(context: &Context) -> BTreeSet<&str> {
+    let audited = Action::ALL.iter().filter(|action| !action.is_public());
+    let mut names: BTreeSet<&str> =
+        audited.map(|action| action.audit_name()).chain(CLUSTER_ACTIONS.iter().copied()).collect();
+    names.extend(context.optional("action"));
+    names
+}
+
+fn outcome_option(name: &str) -> (&str, String) {
+    // These two outcomes have the same label.
+    let qualifier = match name {
+        "released" => " (use of a key)",
+        "done" => " (change)",
+        _ => "",
+    };
+    (name, format!("{}{qualifier}", outcome_label(name)))
+}
+
 /// Streams all matching records, oldest first. A later failure aborts the download, so that the
 /// browser does not keep a partial file.
 pub(crate) async fn export(context: &Context) -> Result<Output> {
-    let url = search_url(context)?.query("order", "oldest").query("page_size", PAGE_SIZE_MAX);
+    let url = search_url(context).await?.query("order", "oldest").query("page_size", PAGE_SIZE_MAX);
     let (first, next) = export_page(&context.api, url.clone()).await?;
     let rest = stream::try_unfold(
         (context.api.clone(), url, next),
@@ -130,16 +168,16 @@ fn includes_reads(context: &Context) -> bool {
         || !context.parameter("request_id").is_empty()
 }
 
-fn search_url(context: &Context) -> Result<Url> {
+async fn search_url(context: &Context) -> Result<Url> {
     // The API would answer these mistakes with an empty list, which looks like an all-clear.
     let principal = context.parameter("principal");
     let is_whole = match principal.split_once(':') {
         Some(("token" | "machine", id)) => model_types::TokenId::parse(id).is_some(),
-        Some(_) => true,
-        None => ["", "cluster", "stranger"].contains(&principal),
+        Some(("user" | "service", _)) => true,
+        _ => ["", "cluster", "stranger"].contains(&principal),
     };
-    if !is_whole {
-        let detail = "The principal must be given in full, such as `token:<id>` or `user:corp/ann`. The Access page finds one by its name.";
+    if !is_whole && look_up(context, principal).await?.names.is_empty() {
+        let detail = "No token, machine or certificate that you may see has this name. Give the principal in full, such as `token:<id>` or `user:corp/ann`.";
         return Err(problem(Code::InvalidArgument, detail));
     }
     if time_parameter(context, "from")?

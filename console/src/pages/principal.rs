@@ -5,19 +5,20 @@ use std::time::Duration;
 
 use axum::http::Method;
 use maud::{Markup, html};
-use model_types::{Right, TokenId};
+use model_types::{Right, TokenId, action_label};
 use serde_json::json;
 use tokio::time::Instant;
 use wire::{
     AccessRecord, ActionCount, Activity, ActivityQuery, Code, Machine, Machines, Permissions,
-    PrincipalNames, Tokens,
+    PrincipalNames,
 };
 
 use super::audit::{scope, time_parameter};
+use super::record::{credential_in, detail};
 use crate::api::{Result, problem};
 use crate::components::{Dialog, badge, hidden, input, key_link, principal, time};
 use crate::context::{Context, Output, PAGE_SIZE_MAX, contains, redirect};
-use crate::format::{count, number};
+use crate::format::{count, number, words};
 use crate::layout::Page;
 use crate::table::{columns, table};
 use crate::url::Url;
@@ -47,14 +48,25 @@ pub(crate) async fn find(context: &Context) -> Result<Output> {
         // The text is not repeated, because it may be a secret.
         [] => Err(problem(
             Code::NotFound,
-            "No token, machine or machine secret in this namespace matches. Try another namespace, or give a whole token or a principal such as user:corp/ann.",
+            "No token, machine or certificate that you may see matches. Give a whole token, or a principal such as user:corp/ann. For a machine secret, choose its namespace first.",
         )),
         [id] => Ok(redirect(&page_url(id))),
         several => {
             let names = context.names(several.iter().map(String::as_str).collect()).await?;
             let list = html! {
                 h1 { "Several principals match" }
-                section.card { ul { @for id in several { li { (principal(context, &names, id)) } } } }
+                section.card {
+                    ul {
+                        @for id in several.iter().take(ROWS_SHOWN) {
+                            li {
+                                (principal(context, &names, id))
+                                @if let Some(namespace) = names.namespaces.get(id) { " in the namespace " (namespace) }
+                                @if !names.exists(id) { " " (badge("revoked or expired")) }
+                            }
+                        }
+                    }
+                    (omitted(several.len()))
+                }
             };
             Ok(Page::new("Find a principal", list).into())
         }
@@ -68,7 +80,7 @@ fn credential_id(text: &str, prefix: &str) -> Option<TokenId> {
     words.find_map(|word| TokenId::parse(word.strip_prefix(prefix)?.split('.').next()?))
 }
 
-/// The principals that a text may stand for. None if the namespace must be searched for it.
+/// The principals that a text may stand for. None if it must be searched for.
 fn candidates(text: &str) -> Vec<String> {
     let (kind, id) = text.split_once(':').unwrap_or_default();
     if let Some(id) = credential_id(text, "sr.") {
@@ -84,43 +96,34 @@ fn candidates(text: &str) -> Vec<String> {
     }
 }
 
-/// Finds tokens and machines by their name, the start of their principal, or a machine's secret.
+/// Finds current and removed credentials by their name or the start of their id.
+pub(super) async fn look_up(context: &Context, text: &str) -> Result<PrincipalNames> {
+    context.api.post(Url::new("/v1/principals/names"), json!({"principals": [text]})).await
+}
+
+/// Finds principals by a name, the start of an id, or a machine's secret. Current ones come first.
 async fn search(context: &Context, text: &str) -> Result<Vec<String>> {
-    let list = |route, after: &str| {
-        Url::api(context.parameter("namespace"), route)
-            .query("page_size", PAGE_SIZE_MAX)
-            .query("page_token", after)
+    let Some(secret_id) = credential_id(text, "srm.").map(|id| id.to_string()) else {
+        let found = look_up(context, text).await?;
+        let mut principals = Vec::from_iter(found.principals());
+        principals.sort_by_cached_key(|id| !found.exists(id));
+        return Ok(principals);
     };
-    let matches = |name: &str, principal: &str| {
-        name == text || (text.contains(':') && principal.starts_with(text))
-    };
-    let (mut found, mut next) = (Vec::new(), Some(String::new()));
+    let url = Url::api(context.parameter("namespace"), "machines");
+    let mut next = context.may_in_namespace(Right::ListMachines).then(String::new);
     while let Some(after) = next {
-        let Tokens { tokens, next_page_token } = context.api.get(list("tokens", &after)).await?;
-        let principals = tokens.into_iter().map(|it| (it.name, format!("token:{}", it.id)));
-        found.extend(principals.filter(|(name, id)| matches(name, id)).map(|it| it.1));
-        next = next_page_token;
-    }
-    let secret = credential_id(text, "srm.").map(|it| it.to_string());
-    next = context.may_in_namespace(Right::ListMachines).then(String::new);
-    while let Some(after) = next {
-        let Machines { machines, next_page_token } =
-            context.api.get(list("machines", &after)).await?;
+        let page = url.clone().query("page_size", PAGE_SIZE_MAX).query("page_token", &after);
+        let Machines { machines, next_page_token } = context.api.get(page).await?;
         for machine in machines {
-            if let Some(id) = &secret {
-                // A list of machines omits their secrets.
-                let url = Url::api(context.parameter("namespace"), "machines").join(&machine.name);
-                let Machine { secrets, .. } = context.api.get(url).await?;
-                if secrets.iter().any(|it| it.id == *id) {
-                    return Ok(vec![machine.principal]);
-                }
-            } else if matches(&machine.name, &machine.principal) {
-                found.push(machine.principal);
+            // A list of machines omits their secrets.
+            let Machine { secrets, .. } = context.api.get(url.clone().join(&machine.name)).await?;
+            if secrets.iter().any(|secret| secret.id == secret_id) {
+                return Ok(vec![machine.principal]);
             }
         }
         next = next_page_token;
     }
-    Ok(found)
+    Ok(Vec::new())
 }
 
 pub(crate) async fn show(context: &Context) -> Result<Output> {
@@ -136,11 +139,18 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
         .map(String::as_str)
         .filter(|it| *it != id)
         .collect();
-    let names = context.names(created.iter().copied().chain([id]).collect()).await?;
+    let in_details: Vec<_> = activity
+        .iter()
+        .flat_map(|activity| activity.access_changes.iter().rev().take(ROWS_SHOWN))
+        .flat_map(|change| &change.details)
+        .filter_map(|(name, value)| credential_in(name, value))
+        .collect();
+    let mut wanted: BTreeSet<_> = created.iter().copied().chain([id]).collect();
+    wanted.extend(in_details.iter().map(String::as_str));
+    let names = context.names(wanted).await?;
     let title = names.names.get(id).map_or(id, String::as_str);
-    let is_gone = |id: &str| {
-        (id.starts_with("token:") || id.starts_with("machine:")) && !names.names.contains_key(id)
-    };
+    let is_gone =
+        |id: &str| (id.starts_with("token:") || id.starts_with("machine:")) && !names.exists(id);
     let remaining: Vec<_> =
         [id].into_iter().chain(created.iter().copied()).filter(|it| !is_gone(it)).collect();
     let may_revoke = match remaining.first() {
@@ -156,6 +166,8 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
         @if title != id { p { code { (id) } " in the namespace " (names.namespaces[id]) } }
         @if !context.parameter("done").is_empty() {
             p.notice.good role="status" { "Access was revoked." }
+        } @else if is_gone(id) && names.names.contains_key(id) {
+            p.notice.warn { "This principal was revoked or has expired." }
         } @else if is_gone(id) {
             p.notice.warn { "This principal was revoked, has expired, or is in a namespace that you may not read." }
         }
@@ -186,7 +198,7 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
                     (omitted(created.len()))
                 }
             }
-            (access_changes(context, scope(context)?, &activity.access_changes))
+            (access_changes(context, &names, scope(context)?, &activity.access_changes))
         } @else {
             p.card.empty { "Its activity is in the audit log, which needs the role auditor." }
         }
@@ -220,14 +232,14 @@ fn summary(context: &Context, activity: &Activity) -> Markup {
     let columns = columns! { |action: &ActionCount|
         "Key" => { @if let Some(key) = &action.key { (key_link(&action.namespace, key)) } }
         "Namespace" => { (action.namespace) }
-        "Action" => { (action.action) }
+        "Action" => { (action_label(&action.action)) }
         "Versions" => { (action.versions.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")) }
         "Succeeded" => { (number(action.succeeded)) }
         "Items" => { (number(action.items)) }
         "Failed" => { (number(action.failed)) }
         "First" => { (time(context, action.first_at)) }
         "Last" => { (time(context, action.last_at)) }
-        "Risk" => { @if let Some(risk) = action.risk { (badge(risk)) } }
+        "Risk", "pinned" => { @if let Some(risk) = action.risk { (badge(risk)) } }
     };
     let risks: BTreeSet<_> = activity.actions.iter().filter_map(|it| it.risk).collect();
     html! {
@@ -273,12 +285,17 @@ fn summary(context: &Context, activity: &Activity) -> Markup {
     }
 }
 
-fn access_changes(context: &Context, scope: &str, changes: &[AccessRecord]) -> Markup {
+fn access_changes(
+    context: &Context,
+    names: &PrincipalNames,
+    scope: &str,
+    changes: &[AccessRecord],
+) -> Markup {
     let columns = columns! { |change: &AccessRecord|
         "When" => { a href=(Url::new("/ui/audit").join(&change.leaf.to_string()).query("namespace", scope)) { (time(context, change.at)) } }
-        "Action" => { (change.action) }
+        "Action" => { (action_label(&change.action)) }
         "Namespace" => { (change.namespace) }
-        "Details" => { @for (name, value) in &change.details { span.muted { (name) "=" } (value) " " } }
+        "Details" => { @for (name, value) in &change.details { div { span.muted { (words(name)) ": " } (detail(context, names, name, value)) } } }
     };
     html! {
         @if !changes.is_empty() {

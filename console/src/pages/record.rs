@@ -5,14 +5,14 @@ use axum::http::Method;
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::IntoResponse;
 use maud::{Markup, html};
-use model_types::{NodeId, Right};
-use wire::{AuditEntry, Code};
+use model_types::{NodeId, Right, action_label};
+use wire::{AuditEntry, Code, PrincipalNames};
 
 use super::audit::scope;
 use crate::api::{Result, problem};
-use crate::components::{badge, key_link, principal};
+use crate::components::{key_link, outcome, principal};
 use crate::context::{Context, Output};
-use crate::format::count;
+use crate::format::{count, words};
 use crate::layout::Page;
 use crate::url::Url;
 
@@ -20,18 +20,20 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
     let scope = scope(context)?;
     let entry: AuditEntry =
         context.api.get(Url::api(scope, "audit/entries").join(context.parameter("leaf"))).await?;
-    let names = context.names([entry.principal.as_str()].into()).await?;
+    let mut ids = vec![entry.principal.clone()];
+    ids.extend(entry.details.iter().filter_map(|(name, value)| credential_in(name, value)));
+    let names = context.names(ids.iter().map(String::as_str).collect()).await?;
     let title = format!("Audit record {}", entry.leaf);
     let fact = |name: &str, value: Markup| html! { div { dt { (name) } dd { (value) } } };
     let text = |name: &str, value: &str| html! { @if !value.is_empty() { (fact(name, html! { (value) })) } };
     let node = |id| context.request.console.gateway.dispatcher().node_label(NodeId(id)).to_string();
     let content = html! {
         p.breadcrumb { a href=(Url::new("/ui/audit").query("namespace", scope)) { "Audit log" } }
-        h1 { (title) " " (badge(&entry.effective)) }
+        h1 { (title) " " (outcome(&entry.effective)) }
         section.card {
             h2 { "Request" }
             dl.facts {
-                (text("Action", &entry.action))
+                (text("Action", &action_label(&entry.action)))
                 (fact("Principal", principal(context, &names, &entry.principal)))
                 (text("Time", &entry.at.to_string()))
                 (text("Namespace", &entry.namespace))
@@ -42,7 +44,7 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
                         @if key.items > 0 { ", " (count(key.items.into(), "item")) }
                     }))
                 }
-                (text("Reason", entry.reason.as_deref().unwrap_or_default()))
+                (text("Reason", &words(entry.reason.as_deref().unwrap_or_default())))
                 (text("Roles", &entry.roles.join(", ")))
                 (text("Policies", &entry.policies.join(", ")))
                 (text("Source", &entry.source))
@@ -57,7 +59,11 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
                 h2 { "Details" }
                 dl.facts {
                     @for (name, value) in &entry.details {
-                        (text(name, &entry.node_in_detail(name).map_or_else(|| value.clone(), node)))
+                        @if let Some(id) = entry.node_in_detail(name) {
+                            (text(&words(name), &node(id)))
+                        } @else if !value.is_empty() {
+                            (fact(&words(name), detail(context, &names, name, value)))
+                        }
                     }
                 }
             }
@@ -66,6 +72,28 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
         section.card { h2 { "The record as it is hashed, in base64" } pre { (entry.bytes) } }
     };
     Ok(Page::new(title, content).into())
+}
+
+/// Returns the token, machine or certificate that a detail of an audit record refers to.
+pub(super) fn credential_in(name: &str, value: &str) -> Option<String> {
+    let (kind, id) = value.split_once(':').unwrap_or((name, value));
+    let id = model_types::TokenId::parse(id)?;
+    matches!(kind, "token" | "machine" | "certificate").then(|| format!("{kind}:{id}"))
+}
+
+/// The value of a detail of an audit record, with names for credentials and words for actions.
+pub(super) fn detail(context: &Context, names: &PrincipalNames, name: &str, value: &str) -> Markup {
+    if let Some(id) = credential_in(name, value).filter(|id| names.names.contains_key(id)) {
+        return principal(context, names, &id);
+    }
+    match name {
+        "action" | "actions" | "operations" | "effects" => {
+            let labels: Vec<_> =
+                value.split(',').map(|action| action_label(action.trim())).collect();
+            html! { (labels.join(", ")) }
+        }
+        _ => html! { code { (value) } },
+    }
 }
 
 async fn proof_section(context: &Context) -> Markup {
