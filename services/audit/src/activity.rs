@@ -119,9 +119,12 @@ impl ActivityScan {
                     );
                     leaves.start = index + 1;
                     records_left = records_left.saturating_sub(1);
+                    if records_left == 0 {
+                        break 'segments;
+                    }
                 }
                 let rows = self.counts.len() + self.sources.len() + self.access_changes.len();
-                if records_left == 0 || rows >= ROWS_MAX || started.elapsed() >= SCAN_TIME_MAX {
+                if rows >= ROWS_MAX || started.elapsed() >= SCAN_TIME_MAX {
                     break 'segments;
                 }
             }
