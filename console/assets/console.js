@@ -1,4 +1,4 @@
-// Adds the theme switch, a search shortcut and live updates. Every page also works without this script.
+// Adds the theme switch, a search shortcut, a copy button and live updates. Every page also works without this script.
 "use strict";
 
 const root = document.documentElement;
@@ -62,8 +62,14 @@ function enableButton(selector, action) {
   document.querySelector(selector)?.removeAttribute("hidden");
 }
 
+async function copySecret() {
+  const isCopied = await navigator.clipboard.writeText(document.getElementById("secret")?.textContent ?? "").then(() => true, () => false);
+  document.getElementById("copy")?.replaceChildren(isCopied ? "Copied" : "Copying failed");
+}
+
 addEventListener("DOMContentLoaded", () => {
   enableButton("#theme", switchTheme);
+  enableButton("#copy", copySecret);
   enableButton("[data-back]", () => history.back());
   const seconds = document.querySelector("main")?.dataset.refresh;
   if (seconds) keepRefreshing(Number(seconds));

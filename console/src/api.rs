@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use axum::Router;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE};
+use axum::http::request::Builder;
 use axum::http::{Method, Request};
 use gateway::http::AuthenticatedMarker;
 use gateway::listener::ClientInfo;
@@ -61,8 +62,15 @@ impl Api {
         url: Url,
         body: Option<Value>,
     ) -> Result<Bytes> {
-        let mut request =
-            Request::builder().method(method).uri(url.to_string()).extension(self.client.clone());
+        self.send_request(Request::builder().method(method).uri(url.to_string()), body).await
+    }
+
+    pub(crate) async fn send_request(
+        &self,
+        request: Builder,
+        body: Option<Value>,
+    ) -> Result<Bytes> {
+        let mut request = request.extension(self.client.clone());
         if let Some(session) = &self.session {
             request = request.header(AUTHORIZATION, format!("Bearer {}", session.expose()));
         }

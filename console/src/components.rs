@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use maud::{Markup, html};
-use model_types::{Namespace, Right};
+use model_types::{Namespace, Right, action_label, outcome_label};
 use wire::{AuditEntry, PrincipalNames, Time};
 
 use crate::context::Context;
@@ -38,6 +38,11 @@ pub(crate) fn badge(word: impl Display) -> Markup {
     html! { span.badge.(tone(&word)) { (words(&word)) } }
 }
 
+/// The outcome of an audit record, in words.
+pub(crate) fn outcome(name: &str) -> Markup {
+    html! { span.badge.(tone(name)) { (outcome_label(name)) } }
+}
+
 pub(crate) fn time(context: &Context, time: Time) -> Markup {
     html! { time datetime=(time) title={ (timestamp(time)) " UTC" } { (relative(time, context.now)) } }
 }
@@ -50,7 +55,11 @@ pub(crate) fn time_or_never(context: &Context, at: Option<Time>) -> Markup {
 pub(crate) fn principal(context: &Context, names: &PrincipalNames, id: &str) -> Markup {
     let (is_generated, name) =
         (id.starts_with("token:") || id.starts_with("machine:"), names.names.get(id));
-    let short = id.find(':').filter(|_| is_generated).and_then(|at| id.get(..at + 9)).unwrap_or(id);
+    let short = id
+        .find(':')
+        .filter(|_| is_generated || name.is_some())
+        .and_then(|at| id.get(..at + 9))
+        .unwrap_or(id);
     let has_page = (is_generated || id.starts_with("user:") || id.starts_with("service:"))
         && (context.may_somewhere(Right::ReadAudit) || context.may_somewhere(Right::ListTokens));
     let text = html! { bdi { (name.map_or(short, String::as_str)) } };
@@ -82,7 +91,7 @@ pub(crate) fn hidden(name: &str, value: &str) -> Markup {
 
 /// A text field that shows the request's parameter.
 pub(crate) fn input(context: &Context, label: &str, name: &str, example: &str) -> Markup {
-    html! { label { (label) input name=(name) value=(context.parameter(name)) placeholder=(example); } }
+    crate::form::text_field(label, name, context.parameter(name), example)
 }
 
 /// A list of values and their labels, in which the request's parameter is selected.
@@ -109,6 +118,16 @@ pub(crate) fn any_or<'a>(
     values: impl IntoIterator<Item = &'a str>,
 ) -> impl Iterator<Item = (&'a str, String)> {
     [("", "any".to_owned())].into_iter().chain(verbatim(values))
+}
+
+/// Options for actions or permissions, in the order of their labels.
+pub(crate) fn action_options<'a>(
+    names: impl IntoIterator<Item = &'a str>,
+) -> Vec<(&'a str, String)> {
+    let mut options: Vec<_> =
+        names.into_iter().map(|name| (name, action_label(name).into_owned())).collect();
+    options.sort_by(|(_, left), (_, right)| left.cmp(right));
+    options
 }
 
 pub(crate) fn verbatim<'a>(
@@ -166,24 +185,33 @@ pub(crate) fn audit_table(
     empty: &str,
 ) -> Markup {
     let columns = columns! { |entry: &AuditEntry|
-        "Time (UTC)", "nowrap" => {
+        "Time (UTC)", "date" => {
             a href=(Url::new("/ui/audit").join(&entry.leaf.to_string()).query("namespace", scope)) {
-                (timestamp(entry.at))
+                @for part in timestamp(entry.at).split(' ') { span { (part) } " " }
             }
         }
         "Principal" => { (principal(context, names, &entry.principal)) }
-        "Action" => { (entry.action) }
+        "Action" => { (action_label(&entry.action)) }
         "Key" => {
+            @if let Some(name) = key_in_details(entry).filter(|_| entry.keys.is_empty()) { (name) }
             @for key in &entry.keys {
                 @if let Some(name) = &key.name { (key_link(&entry.namespace, name)) } @else { code { (key.id) } }
                 " "
             }
         }
         "Namespace" => { (entry.namespace) }
-        "Outcome", "pinned" => { (badge(&entry.effective)) " " span.muted { (entry.reason.as_deref().unwrap_or_default()) } }
+        "Outcome", "pinned" => { (outcome(&entry.effective)) @if let Some(reason) = &entry.reason { .muted.small { (words(reason)) } } }
         "Source", "nowrap" => { (entry.source) }
     };
     table("Audit records", &columns, entries.iter(), empty)
+}
+
+/// The key of a grant or a policy.
+fn key_in_details(entry: &AuditEntry) -> Option<&str> {
+    match entry.details.get("scope") {
+        Some(scope) => Some(scope.strip_prefix("key:")?.split_once('/')?.1),
+        None => entry.details.get("grant").and(entry.details.get("key")).map(String::as_str),
+    }
 }
 
 /// Shows the parts of a message that are between backticks as code.

@@ -119,6 +119,16 @@ impl Context {
         self.request.parameter(name)
     }
 
+    /// Returns a parameter, unless it is missing or blank.
+    pub(crate) fn optional(&self, name: &str) -> Option<&str> {
+        Some(self.parameter(name)).filter(|value| !value.is_empty())
+    }
+
+    /// The value of a form's field: `initial` at first, and the user's input after a submission.
+    pub(crate) fn submitted_or<'a>(&'a self, name: &str, initial: &'a str) -> &'a str {
+        if self.request.is_post { self.request.raw(name) } else { initial }
+    }
+
     /// Copies these parameters of the request to `url`.
     pub(crate) fn with_parameters(&self, url: Url, names: &[&str]) -> Url {
         names.iter().fold(url, |url, name| url.query(name, self.parameter(name)))
@@ -160,18 +170,17 @@ impl Context {
 
     /// Looks up the names of the tokens and machines among `principals`.
     pub(crate) async fn names(&self, principals: BTreeSet<&str>) -> Result<PrincipalNames> {
-        let has_name = |it: &&str| it.starts_with("token:") || it.starts_with("machine:");
-        let (wanted, mut all) = (
-            principals.into_iter().filter(has_name).collect::<Vec<_>>(),
-            PrincipalNames::default(),
-        );
+        let has_name = |id: &&str| {
+            matches!(id.split_once(':'), Some(("token" | "machine" | "certificate", _)))
+        };
+        let wanted: Vec<_> = principals.into_iter().filter(has_name).collect();
+        let mut all = PrincipalNames::default();
         for part in wanted.chunks(wire::PAGE_SIZE_MAX as usize) {
             let found: PrincipalNames = self
                 .api
                 .post(Url::new("/v1/principals/names"), json!({"principals": part}))
                 .await?;
-            all.names.extend(found.names);
-            all.namespaces.extend(found.namespaces);
+            all.extend(found);
         }
         Ok(all)
     }
@@ -187,7 +196,8 @@ pub(crate) fn needs(right: Right) -> Box<wire::Problem> {
     problem(
         Code::Forbidden,
         format!(
-            "This page needs the permission {right}, which these roles have: {}.",
+            "This page needs the permission to {}, which these roles have: {}.",
+            model_types::action_label(right.as_str()),
             roles.join(", ")
         ),
     )

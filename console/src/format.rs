@@ -1,5 +1,6 @@
 //! Formats numbers, times and API words for people.
 
+use model_types::{Right, action_label};
 use wire::{Span, Time};
 
 pub(crate) const MINUTE: u64 = 60_000;
@@ -59,6 +60,20 @@ pub(crate) fn microseconds(value: u64) -> String {
 /// `rotation_overdue` becomes `rotation overdue`.
 pub(crate) fn words(word: impl std::fmt::Display) -> String {
     word.to_string().replace('_', " ")
+}
+
+/// Replaces the names of permissions in a message of the API, such as `rotate_key`, with words.
+pub(crate) fn permissions_in_words(message: &str) -> String {
+    let translate = |word: &str| {
+        let quoted = word.trim_end_matches([',', '.', ':', ';']);
+        let name = quoted.trim_matches('`');
+        if name.contains('_') && name.parse::<Right>().is_ok() {
+            word.replace(quoted, &format!("“{}”", action_label(name)))
+        } else {
+            word.to_owned()
+        }
+    };
+    message.split(' ').map(translate).collect::<Vec<_>>().join(" ")
 }
 
 /// Starts a message of the API with a capital letter, and ends it with a period.

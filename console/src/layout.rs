@@ -8,7 +8,7 @@ use wire::{Code, Problem};
 
 use crate::components::{csrf_field, with_code};
 use crate::context::{Context, Output};
-use crate::format::sentence;
+use crate::format::{permissions_in_words, sentence};
 use crate::url::Url;
 
 pub(crate) struct Page {
@@ -156,16 +156,21 @@ pub(crate) fn error_notice(problem: &Problem) -> Markup {
         (Code::OutcomeUnknown, "The change may have been made. Check before you repeat it."),
         (
             Code::RevisionMismatch,
-            "It was changed after you opened the page. Go back, reload and check it.",
+            "It was changed after you opened the page, so your change was not made. Check it, and try again.",
         ),
         (Code::RateLimited, "Wait a moment, and try again."),
         (Code::Internal, "The node's log has the details under the request id."),
     ];
     let advice =
         ADVICE.iter().find(|(code, _)| *code == problem.code && problem.request_id.is_some());
+    // The policy form lists the errors in a text itself, by line instead of by byte.
+    let detail =
+        problem.detail.as_ref().filter(|_| problem.errors.is_empty()).unwrap_or(&problem.title);
+    let detail =
+        if problem.code == Code::Forbidden { &permissions_in_words(detail) } else { detail };
     html! {
         .notice.bad role="alert" {
-            p { (with_code(&sentence(problem.detail.as_ref().unwrap_or(&problem.title)))) }
+            p { (with_code(&sentence(detail))) }
             @if let Some((_, advice)) = advice { p { (advice) } }
             @if let Some(id) = &problem.request_id { p.small { "Request id: " code { (id) } } }
         }

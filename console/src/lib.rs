@@ -8,6 +8,7 @@ mod api;
 mod charts;
 mod components;
 mod context;
+mod form;
 mod format;
 mod layout;
 mod loopback;

@@ -12,10 +12,11 @@ use wire::Code;
 
 use crate::api::problem;
 use crate::pages::{
-    access, approvals, audit, cluster, explain, key, key_actions, keys, new_key, oidc, overview,
-    principal, record, report, sign_in, try_key,
+    access, approvals, audit, cluster, edit_key, explain, grants, key, key_actions, keys,
+    new_binding, new_key, new_token, oidc, overview, past_access, policies, principal, record,
+    report, sign_in, try_key,
 };
-use crate::{Console, context, layout};
+use crate::{Console, context, form, layout};
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
@@ -27,14 +28,40 @@ macro_rules! page {
     };
 }
 
+/// Makes the handlers for a module with the functions `form` and `submit`. If a submission fails, the
+/// form appears again with the error.
+macro_rules! form {
+    ($module:ident) => {
+        get(|request| context::serve(request, |context| Box::pin($module::form(context, None))))
+            .post(submission!($module))
+    };
+}
+
+macro_rules! submission {
+    ($module:ident) => {{
+        async fn submit(context: &context::Context) -> crate::api::Result<context::Output> {
+            match $module::submit(context).await {
+                Err(error) if form::is_correctable(&error) => {
+                    // If the form cannot be shown, the first error matters more: the change may have been made.
+                    $module::form(context, Some(&error)).await.or(Err(error))
+                }
+                result => result,
+            }
+        }
+        page!(submit)
+    }};
+}
+
 #[rustfmt::skip]
 pub(crate) fn all() -> Router<Console> {
     Router::new()
         .route("/ui", get(async || Redirect::permanent("/ui/")))
         .route("/ui/", get(page!(overview::show)))
         .route("/ui/keys", get(page!(keys::list)))
-        .route("/ui/keys/new", get(page!(new_key::show)).post(page!(new_key::create)))
-        .route("/ui/keys/{namespace}/{key_name}", get(page!(key::show)).post(page!(key_actions::perform)))
+        .route("/ui/keys/new", form!(new_key))
+        .route("/ui/keys/{namespace}/{key_name}", get(page!(key::show)).post(submission!(key_actions)))
+        .route("/ui/keys/{namespace}/{key_name}/edit", form!(edit_key))
+        .route("/ui/keys/{namespace}/{key_name}/past-access", get(page!(past_access::show)))
         .route("/ui/keys/{namespace}/{key_name}/try", get(page!(try_key::show)).post(page!(try_key::show)))
         .route("/ui/audit", get(page!(audit::search)))
         .route("/ui/audit/export", get(page!(audit::export)))
@@ -42,6 +69,12 @@ pub(crate) fn all() -> Router<Console> {
         .route("/ui/audit/{leaf}/proof", get(page!(record::download_proof)))
         .route("/ui/report", get(page!(report::show)).post(page!(report::download)))
         .route("/ui/access", get(page!(access::list)).post(page!(access::revoke)))
+        .route("/ui/access/token", form!(new_token))
+        .route("/ui/access/binding", form!(new_binding))
+        .route("/ui/access/policy", form!(policies))
+        .route("/ui/access/policy/delete", post(page!(policies::delete)))
+        .route("/ui/access/grant", form!(grants))
+        .route("/ui/access/grant/revoke", post(page!(grants::revoke)))
         .route("/ui/access/find", post(page!(principal::find)))
         .route("/ui/access/principal", get(page!(principal::show)).post(page!(principal::revoke)))
         .route("/ui/access/explain", get(page!(explain::show)))

@@ -4,17 +4,19 @@ use axum::http::Method;
 use maud::{Markup, html};
 use model_types::Right;
 use wire::{
-    AccessKey, AccessKeys, Binding, Bindings, ClientCertificate, ClientCertificates, Code, Grant,
-    Grants, Machine, Machines, Policies, Token, Tokens,
+    AccessKey, AccessKeys, Binding, Bindings, ClientCertificate, ClientCertificates, Code, Grants,
+    Machine, Machines, Policies, Token, Tokens,
 };
 
 use super::attention::end_of;
+use super::{access_scope as scope, grants, policies};
 use crate::api::{Result, problem};
 use crate::components::{
-    Dialog, badge, csrf_field, hidden, pager, principal, select, time, time_or_never, verbatim,
+    Dialog, badge, csrf_field, hidden, input, pager, principal, select, time, time_or_never,
+    verbatim,
 };
 use crate::context::{Context, Output, needs, redirect};
-use crate::format::count;
+use crate::format::duration;
 use crate::layout::Page;
 use crate::table::{columns, table};
 use crate::url::Url;
@@ -25,6 +27,7 @@ struct View {
     label: &'static str,
     route: &'static str,
     list: Right,
+    /// Grants and policies have buttons of their own.
     revoke: Option<Right>,
 }
 
@@ -35,11 +38,11 @@ const VIEWS: [View; 10] = [
     View { name: "machines", label: "Machines", route: "machines", list: Right::ListMachines, revoke: Some(Right::RevokeMachine) },
     View { name: "certificates", label: "Client certificates", route: "client-certificates", list: Right::ListTokens, revoke: Some(Right::RevokeToken) },
     View { name: "access-keys", label: "Access keys", route: "access-keys", list: Right::ListTokens, revoke: Some(Right::RevokeToken) },
-    View { name: "grants", label: "Grants", route: "grants", list: Right::ListGrants, revoke: Some(Right::RevokeGrant) },
+    View { name: "grants", label: "Grants", route: "grants", list: Right::ListGrants, revoke: None },
     View { name: "bindings", label: "Bindings", route: "bindings", list: Right::ListBindings, revoke: Some(Right::DeleteBinding) },
     View { name: "policies", label: "Policies", route: "policies", list: Right::ListPolicies, revoke: None },
-    View { name: "cluster-bindings", label: "Cluster bindings", route: "cluster/bindings", list: Right::ListBindings, revoke: Some(Right::DeleteBinding) },
-    View { name: "cluster-policies", label: "Cluster policies", route: "cluster/policies", list: Right::ListPolicies, revoke: None },
+    View { name: "cluster-bindings", label: "Cluster bindings", route: "bindings", list: Right::ListBindings, revoke: Some(Right::DeleteBinding) },
+    View { name: "cluster-policies", label: "Cluster policies", route: "policies", list: Right::ListPolicies, revoke: None },
 ];
 
 /// A rendered list, and the token of its next page.
@@ -51,7 +54,7 @@ impl View {
     }
 
     fn is_for_cluster(&self) -> bool {
-        self.route.starts_with("cluster/")
+        self.name.starts_with("cluster-")
     }
 
     fn allows(&self, context: &Context, right: Right) -> bool {
@@ -60,13 +63,6 @@ impl View {
         } else {
             context.may_in_namespace(right)
         }
-    }
-
-    fn api_url(&self, context: &Context) -> Url {
-        Url::api(
-            if self.is_for_cluster() { "" } else { context.parameter("namespace") },
-            self.route,
-        )
     }
 
     fn page_url(&self, context: &Context) -> Url {
@@ -98,8 +94,9 @@ pub(crate) async fn list(context: &Context) -> Result<Output> {
         let first = namespaces.first().ok_or_else(|| needs(Right::ListTokens))?;
         return Ok(redirect(&view.page_url(context).query("namespace", first)));
     }
-    let url =
-        context.with_parameters(view.api_url(context), &["page_token"]).query("page_size", "50");
+    let url = context
+        .with_parameters(scope::api_url(context, view.route), &["page_token"])
+        .query("page_size", "50");
     let (items, next) = match view.name {
         "tokens" => tokens(context, view, context.api.get(url).await?).await?,
         "sessions" => {
@@ -108,26 +105,36 @@ pub(crate) async fn list(context: &Context) -> Result<Output> {
         "machines" => machines(context, view, context.api.get(url).await?).await?,
         "certificates" => certificates(context, view, context.api.get(url).await?).await?,
         "access-keys" => access_keys(context, view, context.api.get(url).await?).await?,
-        "grants" => grants(context, view, context.api.get(url).await?).await?,
+        "grants" => {
+            let listed: Grants = context.api.get(url).await?;
+            (grants::list(context, &listed.grants).await?, listed.next_page_token)
+        }
         "bindings" | "cluster-bindings" => {
             bindings(context, view, context.api.get(url).await?).await?
         }
-        _ => policies(context.api.get(url).await?),
+        _ => {
+            let listed: Policies = context.api.get(url).await?;
+            (policies::list(context, &listed.policies), listed.next_page_token)
+        }
     };
     let content = html! {
         .heading {
             h1 { "Access" }
-            @if context.may_in_namespace(Right::Explain) {
-                a.button href=(context.with_parameters(Url::new("/ui/access/explain"), &["namespace"])) {
-                    "Explain a decision"
+            .actions {
+                @if view.name != "sessions" { (scope::add_button(context, view.route)) }
+                @if context.may_in_namespace(Right::Explain) {
+                    a.button href=(context.with_parameters(Url::new("/ui/access/explain"), &["namespace"])) {
+                        "Explain a decision"
+                    }
                 }
             }
         }
-        @if !context.parameter("done").is_empty() { p.notice.good role="status" { "It was revoked." } }
+        (scope::confirmation(context))
         .toolbar {
             form.filters action="/ui/access" {
                 (hidden("view", view.name))
                 (select(context, "Namespace", "namespace", verbatim(namespaces)))
+                @if matches!(view.name, "policies" | "grants") { (input(context, "Key (optional)", "key_name", "name")) }
                 button { "Show" }
             }
             // This form is posted, so that a pasted token stays out of the browser's history.
@@ -147,7 +154,7 @@ pub(crate) async fn list(context: &Context) -> Result<Output> {
                 }
             }
             (items)
-            (pager(context, &view.page_url(context), next.as_deref()))
+            (pager(context, &scope::list_url(context), next.as_deref()))
         }
     };
     Ok(Page::new("Access", content).into())
@@ -157,14 +164,7 @@ pub(crate) async fn revoke(context: &Context) -> Result<Output> {
     let view = View::selected(context);
     view.revoke
         .ok_or_else(|| problem(Code::Malformed, "The form names nothing that can be revoked."))?;
-    let id = context.parameter("id");
-    // A grant's address includes its key, so its form sends `ID.KEY`.
-    let url = match id.split_once('.').filter(|_| view.name == "grants") {
-        Some((id, key)) => {
-            Url::api(context.parameter("namespace"), "keys").join(key).join("grants").join(id)
-        }
-        None => view.api_url(context).join(id),
-    };
+    let url = scope::api_url(context, view.route).join(context.parameter("id"));
     context.api.send(Method::DELETE, url, None).await?;
     Ok(redirect(&view.page_url(context).query("done", "revoke")))
 }
@@ -193,7 +193,7 @@ async fn tokens(
         "Created" => { (time(context, token.created_at)) }
         "Last used" => { (time_or_never(context, token.last_used_at)) }
         "Expires" => { (time_or_never(context, token.expires_at)) }
-        "Action" => {
+        "Action", "pinned" => {
             @if view.name == "sessions" {
                 (view.revoke_button(context, &token.id, "this session", "The session ends at once. Its user can sign in again."))
             } @else {
@@ -215,10 +215,10 @@ async fn machines(
     let names = context.names(machines.iter().map(|it| it.principal.as_str()).collect()).await?;
     let columns = columns! { |machine: &Machine|
         "Machine" => { (principal(context, &names, &machine.principal)) }
-        "Secrets" => { (count(machine.secrets.len() as u64, "secret")) }
+        "Sessions last" => { (duration(machine.session_ttl)) }
         "Networks" => { @if machine.source.is_empty() { "any" } @else { (machine.source.join(", ")) } }
         "Created" => { (time(context, machine.created_at)) }
-        "Action" => { (view.revoke_button(context, &machine.id, &format!("the machine {}", machine.name), "The machine loses its secrets, sessions and roles at once.")) }
+        "Action", "pinned" => { (view.revoke_button(context, &machine.id, &format!("the machine {}", machine.name), "The machine loses its secrets, sessions and roles at once.")) }
     };
     let empty = "This namespace has no machines. `strongroom machine create` adds one.";
     Ok((table(view.label, &columns, machines.iter(), empty), next_page_token))
@@ -233,25 +233,9 @@ async fn access_keys(context: &Context, view: &View, listed: AccessKeys) -> Resu
         "Roles" => { @for role in &key.roles { (badge(role)) " " } }
         "Last used" => { (time_or_never(context, key.last_used_at)) }
         "Expires" => { (time_or_never(context, key.expires_at)) }
-        "Action" => { (view.revoke_button(context, &key.id, &format!("the access key {}", key.name), "Its client loses access at once.")) }
+        "Action", "pinned" => { (view.revoke_button(context, &key.id, &format!("the access key {}", key.name), "Its client loses access at once.")) }
     };
     let empty = "This namespace has no AWS clients. `strongroom access-key create` adds one.";
-    Ok((table(view.label, &columns, all.iter(), empty), listed.next_page_token))
-}
-
-async fn grants(context: &Context, view: &View, listed: Grants) -> Result<List> {
-    let all = &listed.grants;
-    let principals = all.iter().flat_map(|it| [it.grantee.as_str(), &it.grantor]);
-    let names = context.names(principals.collect()).await?;
-    let columns = columns! { |grant: &Grant|
-        "Key" => { (grant.key) }
-        "Grantee" => { (principal(context, &names, &grant.grantee)) }
-        "May" => { @for operation in &grant.operations { (badge(operation)) " " } @if grant.constraints.is_some() { (badge("conditional")) } }
-        "Grantor" => { (principal(context, &names, &grant.grantor)) }
-        "Expires" => { (time_or_never(context, grant.expires_at)) }
-        "Action" => { (view.revoke_button(context, &format!("{}.{}", grant.id, grant.key), &format!("this grant on {}", grant.key), "The grants that were made under it end too.")) }
-    };
-    let empty = "This namespace has no grants. `strongroom grant create` adds one.";
     Ok((table(view.label, &columns, all.iter(), empty), listed.next_page_token))
 }
 
@@ -263,7 +247,7 @@ async fn certificates(context: &Context, view: &View, listed: ClientCertificates
         "Principal" => { (principal(context, &names, &certificate.principal)) }
         "Roles" => { @for role in &certificate.roles { (badge(role)) " " } }
         "Expires" => { (time(context, end_of(certificate))) }
-        "Action" => { (view.revoke_button(context, &certificate.id, &format!("the certificate {}", certificate.name), "Its client loses access at once, on open connections too.")) }
+        "Action", "pinned" => { (view.revoke_button(context, &certificate.id, &format!("the certificate {}", certificate.name), "Its client loses access at once, on open connections too.")) }
     };
     let empty =
         "This namespace has no KMIP clients. `strongroom client-certificate create` adds one.";
@@ -280,20 +264,8 @@ async fn bindings(
         "Principal or group" => { (principal(context, &names, &binding.subject)) }
         "Role" => { (badge(&binding.role)) }
         "Granted" => { (time(context, binding.created_at)) }
-        "Action" => { (view.revoke_button(context, &binding.id, &format!("the role {} from {}", binding.role, names.names.get(&binding.subject).unwrap_or(&binding.subject)), "The role ends at once.")) }
+        "Action", "pinned" => { (view.revoke_button(context, &binding.id, &format!("the role {} from {}", binding.role, names.names.get(&binding.subject).unwrap_or(&binding.subject)), "The role ends at once.")) }
     };
-    let empty = "No roles are granted here. `strongroom binding create` grants one.";
+    let empty = "No roles are granted here.";
     Ok((table(view.label, &columns, bindings.iter(), empty), next_page_token))
-}
-
-fn policies(Policies { policies, next_page_token }: Policies) -> List {
-    let list = html! {
-        @if policies.is_empty() { p.empty { "There are no policies here, so only roles grant access." } }
-        @for policy in &policies {
-            h2 { (policy.id) @if policy.is_unreadable { " " span.badge.bad { "unreadable" } } }
-            p.muted { (policy.description) }
-            pre { (policy.text) }
-        }
-    };
-    (list, next_page_token)
 }

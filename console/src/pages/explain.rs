@@ -6,9 +6,9 @@ use serde_json::json;
 use wire::{Explanation, Reason};
 
 use crate::api::Result;
-use crate::components::{badge, input, select, verbatim, with_code};
+use crate::components::{action_options, badge, input, select, verbatim, with_code};
 use crate::context::{Context, Output, needs};
-use crate::format::sentence;
+use crate::format::{permissions_in_words, sentence};
 use crate::layout::{Page, error_notice};
 use crate::table::{columns, table};
 use crate::url::Url;
@@ -18,11 +18,9 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
     if namespaces.is_empty() {
         return Err(needs(Right::Explain));
     }
-    let given = |name| Some(context.parameter(name)).filter(|it| !it.is_empty());
-    let result = match given("action") {
+    let result = match context.optional("action") {
         Some(action) => {
-            let body =
-                json!({"principal": given("principal"), "action": action, "key": given("key")});
+            let body = json!({"principal": context.optional("principal"), "action": action, "key": context.optional("key")});
             Some(
                 context
                     .api
@@ -42,7 +40,7 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
                 input name="principal" value=(context.parameter("principal"))
                     placeholder="token:<id> or user:<issuer>/<subject>";
             }
-            (select(context, "Action", "action", verbatim(Right::ALL.iter().map(|it| it.as_str()))))
+            (select(context, "Action", "action", action_options(Right::ALL.iter().map(|right| right.as_str()))))
             (input(context, "Key", "key", "name"))
             button.primary { "Explain" }
         }
@@ -66,7 +64,7 @@ fn decision(explanation: &Explanation) -> Markup {
     html! {
         section.card {
             h2 { "Decision: " (badge(&explanation.decision)) }
-            @if let Some(note) = &explanation.note { p { (with_code(&sentence(note))) } }
+            @if let Some(note) = &explanation.note { p { (with_code(&sentence(&permissions_in_words(note)))) } }
             (table("Rules that apply", &columns, explanation.by.iter().chain(others), "No role or policy permits this request."))
             @if !explanation.grants.is_empty() { p { "It would be granted by: " (explanation.grants.join(", ")) "." } }
             @if !explanation.missing_context.is_empty() {

@@ -3,19 +3,19 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::try_join_all;
-use futures_util::try_join;
+use futures_util::{FutureExt, try_join};
 use maud::{Markup, html};
-use model_types::{NodeId, Right};
+use model_types::{NodeId, Right, action_label};
 use serde_json::json;
 use wire::{
-    AuditEntries, Key, KeyState, Permitted, PermittedSubject, PrincipalNames, Purpose, Version,
-    Versions, Word,
+    AuditEntries, Grants, Key, KeyState, Permitted, PermittedSubject, Policies, PrincipalNames,
+    Purpose, Version, Versions, Word,
 };
 
-use super::{key_actions, try_key};
+use super::{access_scope, approvals, grants, key_actions, past_access, policies, try_key};
 use crate::api::Result;
 use crate::charts;
-use crate::components::{audit_table, badge, principal, time, time_or_never, tone};
+use crate::components::{audit_table, badge, pager, principal, time, time_or_never, tone};
 use crate::context::{Context, Output, PAGE_SIZE_MAX};
 use crate::format::{count, duration, number, timestamp, words};
 use crate::layout::Page;
@@ -28,7 +28,8 @@ const SUBJECTS_SHOWN: usize = 20;
 /// The subjects that may use a key, each with the actions that it may perform.
 #[derive(Default)]
 struct Users {
-    subjects: BTreeMap<String, (PermittedSubject, Vec<Right>)>,
+    /// By subject, by the binding, policy or grant that permits the actions, and by whether conditions apply.
+    subjects: BTreeMap<(String, String, bool), (PermittedSubject, Vec<Right>)>,
     is_incomplete: bool,
 }
 
@@ -37,20 +38,28 @@ pub(super) fn api_url(context: &Context) -> Url {
     Url::api(context.parameter("namespace"), "keys").join(context.parameter("key_name"))
 }
 
+pub(super) fn page_url(context: &Context) -> Url {
+    Url::key_page(context.parameter("namespace"), context.parameter("key_name"))
+}
+
 pub(crate) async fn show(context: &Context) -> Result<Output> {
     let namespace = context.parameter("namespace");
     let key: Key = context.api.get(api_url(context)).await?;
-    let search = Url::api(namespace, "audit/entries")
-        .query("key", &key.id)
+    let search = history_of(&key, Url::api(namespace, "audit/entries"))
         .query("reads", "false")
         .query("page_size", "10");
-    let (versions, users, activity) = try_join!(
+    let (requests, versions, users, access, activity) = try_join!(
+        approvals::open_for_key(context, namespace, &key.name).map(empty_during_upgrade),
         versions(context),
         users(context, &key),
+        policies_and_grants(context, &key).map(empty_during_upgrade),
         context.get_if::<AuditEntries>(context.may_in_namespace(Right::ReadAudit), search),
     )?;
     let actors = activity.iter().flat_map(|it| &it.entries).map(|it| &it.principal);
-    let subjects = users.iter().flat_map(|it| it.subjects.keys().take(SUBJECTS_SHOWN));
+    let subjects = users
+        .iter()
+        .flat_map(|users| users.subjects.keys().take(SUBJECTS_SHOWN))
+        .map(|(id, ..)| id);
     let names = context
         .names(actors.chain(subjects).chain(&key.owner).map(String::as_str).collect())
         .await?;
@@ -65,10 +74,13 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
                 @if !try_key::operations(context, &key).is_empty() {
                     a.button href=(Url::key_page(namespace, &key.name).join("try")) { "Try" }
                 }
+                @if key.state != KeyState::Destroyed && context.may_on_key(Right::UpdateKey) {
+                    a.button href=(page_url(context).join("edit")) { "Edit" }
+                }
                 (key_actions::buttons(context, &key))
             }
         }
-        (key_actions::confirmation(context))
+        (key_actions::confirmation(context)) (access_scope::confirmation(context))
         @if let Some(compromise) = &key.compromised {
             p.notice.bad { "Marked as compromised " (time(context, compromise.at)) ": " (compromise.reason) }
         }
@@ -77,22 +89,69 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
             p.notice.bad { "This key will be destroyed " (time(context, at)) ", on " (timestamp(at)) " UTC." }
         }
         @if key.state == KeyState::Destroyed { (destroyed_notice(context, &key)) }
+        (requests)
         section.card { h2 { "Details" } (details(context, &names, &key)) }
         @if !versions.is_empty() { section.card { h2 { "Versions" } (timeline(context, &key, &versions)) } }
         @if let Some(users) = &users {
             section.card { h2 { "Who can use it" } (users_table(context, &names, users)) }
         }
+        @if context.may_on_key(Right::WhoCan) {
+            section.card { h2 { "Who could use it in the past" } (past_access::form(context, &key)) }
+        }
+        (access)
         @if let Some(activity) = &activity {
             section.card {
                 .heading {
                     h2 { "Recent activity" }
-                    a href=(Url::new("/ui/audit").query("namespace", namespace).query("key", &key.id)) { "All records" }
+                    a href=(history_of(&key, Url::new("/ui/audit").query("namespace", namespace))) { "All records" }
                 }
                 (audit_table(context, &names, namespace, &activity.entries, "The recent audit log has no use or change of this key."))
             }
         }
     };
     Ok(Page::new(key.name, content).into())
+}
+
+/// Limits an audit search to one key. The records of grants and policies have only the key's name, so
+/// this searches by name, unless another key has taken it. The start time excludes earlier keys of that name.
+fn history_of(key: &Key, search: Url) -> Url {
+    match key.former_name {
+        Some(_) => search.query("key", &key.id),
+        None => search.query("key", &key.name).query("from", &key.created_at.to_string()),
+    }
+}
+
+/// During an upgrade from 0.2.0, the cluster has no grants and no approvals yet.
+fn empty_during_upgrade(section: Result<Markup>) -> Result<Markup> {
+    section.or_else(
+        |error| if error.code == wire::Code::WrongState { Ok(html! {}) } else { Err(error) },
+    )
+}
+
+async fn policies_and_grants(context: &Context, key: &Key) -> Result<Markup> {
+    let may = |right| key.state != KeyState::Destroyed && context.may_on_key(right);
+    let url = context.with_parameters(api_url(context).join("grants"), &["page_token"]);
+    let (attached, granted) = try_join!(
+        context.get_if::<Policies>(may(Right::ListPolicies), api_url(context).join("policies")),
+        context.get_if::<Grants>(may(Right::ListGrants), url.query("page_size", "20")),
+    )?;
+    let grants =
+        grants::list(context, granted.as_ref().map_or(&[], |listed| &listed.grants)).await?;
+    Ok(html! {
+        @if let Some(listed) = &attached {
+            section.card {
+                .heading { h2 { "Policies" } (access_scope::add_button(context, "policies")) }
+                (policies::list(context, &listed.policies))
+            }
+        }
+        @if let Some(listed) = &granted {
+            section.card {
+                .heading { h2 { "Grants" } (access_scope::add_button(context, "grants")) }
+                (grants)
+                (pager(context, &page_url(context), listed.next_page_token.as_deref()))
+            }
+        }
+    })
 }
 
 fn destroyed_notice(context: &Context, key: &Key) -> Markup {
@@ -105,10 +164,18 @@ fn destroyed_notice(context: &Context, key: &Key) -> Markup {
         p.notice.warn {
             "This key is destroyed, and cannot be used. "
             @if let Some(remains) = &key.remains {
-                @if !remains.kept_by.is_empty() { "Wrapped copies are still in the log and snapshots of " (list(&remains.kept_by)) ". " }
-                @if !remains.unknown.is_empty() { (list(&remains.unknown)) " did not respond, and may still have copies. " }
+                @let purging: Vec<_> = remains.kept_by.iter().copied().filter(|id| !remains.old_data.contains(id)).collect();
+                @let places = [
+                    (&purging, "Wrapped copies are still in the log and snapshots of ", ", and are purged within a day. "),
+                    (&remains.old_data, "An operator must delete the replica.before-* directories of ", ". "),
+                    (&remains.unknown, "", " did not respond, and may still have copies. "),
+                    (&remains.removed, "Wipe the disks of ", ", which left the cluster without confirming a purge. "),
+                ];
+                @for (nodes, before, after) in places { @if !nodes.is_empty() { (before) (list(nodes)) (after) } }
+                @if places.iter().all(|(nodes, ..)| nodes.is_empty()) { "Every member reports that its files hold no copy. " }
             }
-            "Backups that were made while it existed still contain it."
+            "Backups that were made while it existed still contain it. "
+            code { "strongroom key erasure" } " lists the known ones in a destruction certificate."
         }
     }
 }
@@ -148,8 +215,12 @@ async fn users(context: &Context, key: &Key) -> Result<Option<Users>> {
     for (right, permitted) in rights.iter().zip(try_join_all(calls).await?) {
         users.is_incomplete |= permitted.is_cut;
         for subject in permitted.subjects {
-            let (_, rights) =
-                users.subjects.entry(subject.subject.clone()).or_insert((subject, Vec::new()));
+            let row = (
+                subject.subject.clone(),
+                format!("{} {}", subject.scope, subject.by),
+                subject.conditional,
+            );
+            let (_, rights) = users.subjects.entry(row).or_insert((subject, Vec::new()));
             if !rights.contains(right) {
                 rights.push(*right);
             }
@@ -159,7 +230,7 @@ async fn users(context: &Context, key: &Key) -> Result<Option<Users>> {
 }
 
 /// The actions that matter most for a key of this purpose.
-fn main_rights(purpose: &Word<Purpose>) -> &'static [Right] {
+pub(super) fn main_rights(purpose: &Word<Purpose>) -> &'static [Right] {
     let Word::Known(purpose) = purpose else { return &[] };
     match purpose {
         Purpose::EncryptDecrypt | Purpose::Raw => {
@@ -189,6 +260,7 @@ fn details(context: &Context, names: &PrincipalNames, key: &Key) -> Markup {
                 dd {
                     @if let Some(rotation) = &key.rotation {
                         "every " (duration(rotation.period)) ", next " (time(context, rotation.next_at))
+                        @if let Some(after) = rotation.retire_after { "; a replaced version is disabled after " (duration(after)) }
                     } @else { "manual" }
                 }
             }
@@ -247,7 +319,7 @@ fn users_table(context: &Context, names: &PrincipalNames, users: &Users) -> Mark
     let columns = columns! { |(subject, rights): &(PermittedSubject, Vec<Right>)|
         "Principal or group" => { (principal(context, names, &subject.subject)) }
         "May" => {
-            (rights.iter().map(|it| it.as_str()).collect::<Vec<_>>().join(", "))
+            (rights.iter().map(|right| action_label(right.as_str())).collect::<Vec<_>>().join(", "))
             @if subject.conditional { " " (badge("conditional")) }
         }
         "Through" => {

@@ -4,13 +4,13 @@ use axum::http::Method;
 use maud::{Markup, html};
 use model_types::Right;
 use serde_json::json;
-use wire::{Code, Key, KeyState, Span};
+use wire::{Code, Key, KeyState, Problem};
 
-use super::key::api_url;
+use super::key::{api_url, page_url};
 use crate::api::{Result, problem};
 use crate::components::{Dialog, hidden, time};
 use crate::context::{Context, Output, redirect};
-use crate::url::Url;
+use crate::form::{self, Form, invalid, reason_field};
 
 struct KeyAction {
     /// The last segment of the API route.
@@ -106,25 +106,27 @@ pub(super) fn buttons(context: &Context, key: &Key) -> Markup {
     html! { @for action in ACTIONS.iter().filter(applies) { (dialog(context, key, action)) } }
 }
 
-fn dialog(context: &Context, key: &Key, action: &KeyAction) -> Markup {
-    let content = html! {
+fn fields(context: &Context, key: &Key, action: &KeyAction) -> Markup {
+    html! {
         (hidden("action", action.route))
         p { (action.effect) }
         @if let Some(at) = key.usage.last_used_at.filter(|_| action.is_destructive || action.right == Right::DisableKey) {
             p { "It was last used " (time(context, at)) "." }
         }
         @if action.right == Right::CompromiseKey {
-            label { "Reason" input name="reason" required; }
+            label { "Reason" input name="reason" value=(context.submitted_or("reason", "")) required; }
             @if context.may_on_key(Right::CompromiseVersion) {
                 label {
                     "Only this version (leave it empty for the whole key)"
-                    input type="number" name="version" min="1" max=(key.latest_version);
+                    input type="number" name="version" value=(context.submitted_or("version", "")) min="1" max=(key.latest_version);
                 }
             }
         }
         @if action.right == Right::ScheduleKeyDestruction {
-            label { "Waiting period" input name="after" value="30d" required; }
+            label { "Waiting period" input name="after" value=(context.submitted_or("after", "30d")) required; }
         }
+        // Revocations never wait for approval.
+        @if !action.right.revokes() { (reason_field(context)) }
         @if action.is_destructive {
             // A period is the only character of a key's name that is special in a pattern.
             label {
@@ -133,39 +135,48 @@ fn dialog(context: &Context, key: &Key, action: &KeyAction) -> Markup {
                     pattern=(key.name.replace('.', "\\."));
             }
         }
-    };
-    let (question, url) = (format!("{}: {}", action.label, key.name), page_url(context));
+    }
+}
+
+fn dialog(context: &Context, key: &Key, action: &KeyAction) -> Markup {
     Dialog {
         id: action.route,
         button: action.label,
-        question: &question,
-        action: &url,
+        question: &format!("{}: {}", action.label, key.name),
+        action: &page_url(context),
         is_dangerous: action.is_destructive,
     }
-    .render(context, &content)
+    .render(context, &fields(context, key, action))
 }
 
-fn page_url(context: &Context) -> Url {
-    Url::key_page(context.parameter("namespace"), context.parameter("key_name"))
+fn selected(context: &Context) -> Result<&'static KeyAction> {
+    let action = ACTIONS.iter().find(|action| action.route == context.parameter("action"));
+    action.ok_or_else(|| problem(Code::Malformed, "The form names an unknown action."))
 }
 
-pub(crate) async fn perform(context: &Context) -> Result<Output> {
-    let action = ACTIONS.iter().find(|it| it.route == context.parameter("action"));
-    let action =
-        action.ok_or_else(|| problem(Code::Malformed, "The form names an unknown action."))?;
+/// Shows the fields of a dialog again, on a page of their own, after its action has failed.
+pub(crate) async fn form(context: &Context, error: Option<&Problem>) -> Result<Output> {
+    let action = selected(context)?;
+    let key: Key = context.api.get(api_url(context)).await?;
+    let title = format!("{}: {}", action.label, key.name);
+    Form { title: &title, button: action.label, back: page_url(context), error }
+        .render(context, &fields(context, &key, action))
+}
+
+pub(crate) async fn submit(context: &Context) -> Result<Output> {
+    let action = selected(context)?;
     let name = context.parameter("key_name");
     if action.is_destructive && context.parameter("confirm") != name {
-        return Err(problem(
-            Code::InvalidArgument,
-            format!("Nothing was changed. To confirm, you must type the key's name: {name}"),
-        ));
+        return Err(invalid(format!(
+            "Nothing was changed. To confirm, you must type the key's name: {name}"
+        )));
     }
     let body = if action.right == Right::CompromiseKey {
         Some(json!({"reason": context.parameter("reason")}))
     } else if action.right == Right::ScheduleKeyDestruction {
-        let after = context.parameter("after").parse::<Span>();
+        let after = form::duration(context, "after", "waiting period")?;
         Some(
-            json!({"after": after.map_err(|reason| problem(Code::InvalidArgument, format!("The waiting period is {reason}")))?}),
+            json!({"after": after.ok_or_else(|| invalid("The waiting period must be a duration such as 30d."))?}),
         )
     } else {
         None
@@ -174,14 +185,16 @@ pub(crate) async fn perform(context: &Context) -> Result<Output> {
         "" => api_url(context),
         version => api_url(context).join("versions").join(version),
     };
-    context.api.send(Method::POST, url.join(action.route), body).await?;
+    form::submit(context, Method::POST, url.join(action.route), body).await?;
     Ok(redirect(&page_url(context).query("done", action.route)))
 }
 
 /// Confirms the action that redirected to the key page.
 pub(super) fn confirmation(context: &Context) -> Markup {
-    let texts =
-        ACTIONS.iter().map(|it| (it.route, it.done)).chain([("create", "The key was created.")]);
+    let texts = ACTIONS
+        .iter()
+        .map(|it| (it.route, it.done))
+        .chain([("create", "The key was created."), ("edit", "The changes were saved.")]);
     html! {
         @for (_, text) in texts.filter(|it| it.0 == context.parameter("done")) {
             p.notice.good role="status" { (text) }

@@ -9,7 +9,7 @@ use crate::components::{
     any_or, badge, input, key_link, pager, principal, select, time, time_or_never,
 };
 use crate::context::{Context, Output, needs};
-use crate::format::count;
+use crate::format::{count, words};
 use crate::layout::Page;
 use crate::table::{columns, table};
 use crate::url::Url;
@@ -55,6 +55,7 @@ pub(crate) async fn list(context: &Context) -> Result<Output> {
         "Findings" => { @for finding in &key.findings { (badge(finding)) " " } }
     };
     let states = KeyState::ALL.iter().filter(|it| **it != KeyState::Unknown).map(|it| it.as_str());
+    let in_words = |(value, text): (&'static str, String)| (value, words(text));
     let content = html! {
         .heading {
             h1 { "Keys" }
@@ -67,9 +68,9 @@ pub(crate) async fn list(context: &Context) -> Result<Output> {
         form.filters action="/ui/keys" {
             (input(context, "Name contains", "search", ""))
             (select(context, "Namespace", "namespace", any_or(context.namespaces_with(Right::ListKeys))))
-            (select(context, "State", "state", any_or(states)))
+            (select(context, "State", "state", any_or(states).map(in_words)))
             (select(context, "Algorithm", "algorithm", any_or(Algorithm::ALL.iter().map(|it| it.as_str()))))
-            (select(context, "Finding", "finding", any_or(KeyFinding::ALL.iter().map(|it| it.as_str()))))
+            (select(context, "Finding", "finding", any_or(KeyFinding::ALL.iter().map(|finding| finding.as_str())).map(in_words)))
             (input(context, "Label", "label", "name=value"))
             (select(context, "Sort by", "order_by", ORDERS.map(|(value, text)| (value, text.to_owned()))))
             button { "Apply" }
