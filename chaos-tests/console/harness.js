@@ -60,12 +60,16 @@ const press = (scope, name) => scope.getByRole("button", { name, exact: true }).
 const follow = (scope, name) => scope.getByRole("link", { name, exact: true }).first().click();
 const see = (page, text) => page.getByText(text).filter({ visible: true }).first().waitFor();
 
+/** Fills in the fields with these labels, and presses a button. */
+async function submit(scope, button, fields = {}) {
+  for (const [label, value] of Object.entries(fields)) await scope.getByLabel(label).fill(value);
+  await press(scope, button);
+}
+
 /** Opens the dialog of a button, fills in its fields and confirms it. */
-async function confirm(page, name, fields = {}) {
-  await press(page, name);
-  const dialog = page.getByRole("dialog");
-  for (const [label, value] of Object.entries(fields)) await dialog.getByLabel(label).fill(value);
-  await press(dialog, name);
+async function confirm(scope, name, fields = {}) {
+  await press(scope, name);
+  await submit(scope.getByRole("dialog"), name, fields);
 }
 
 async function accessibilityViolations(page) {
@@ -83,4 +87,4 @@ function readTable(page, name) {
   });
 }
 
-module.exports = { accessibilityViolations, api, cli, cluster, confirm, consoleUrl, follow, launch, newPage, press, readTable, see, send, signIn };
+module.exports = { accessibilityViolations, api, cli, cluster, confirm, consoleUrl, follow, launch, newPage, press, readTable, see, send, signIn, submit };

@@ -22,6 +22,8 @@ before(async () => {
   await api("POST /v1/bindings", { subject: `token:${token.id}`, role: "auditor" });
   const text = `// ${HTML}\npermit(principal == Token::"${token.id}", action == Action::"encrypt", resource);`;
   await api("PUT /v1/policies/escaping", { text, description: HTML });
+  await api("PUT /v1/keys/escaping/policies/own", { text, description: HTML });
+  await call("POST /v1/keys/escaping/grants", { grantee: `token:${token.id}`, operations: ["encrypt"], constraints: { aad_pairs_include: { note: HTML } } });
   const [{ leaf }] = (await api("GET /v1/audit/entries?key=escaping&action=encrypt")).entries;
   const quoted = encodeURIComponent(HTML);
   const access = (view) => `access?namespace=default&view=${view}`;
@@ -33,6 +35,10 @@ before(async () => {
     [`keys?label=note%3D${quoted}`, true],
     [`keys/new?name=${quoted}&labels=${quoted}`, false],
     ["keys/default/escaping", true],
+    ["keys/default/escaping/edit", false],
+    ["access/policy?namespace=default&id=escaping", false],
+    [`access/grant?namespace=default&key_name=escaping&aad=${quoted}`, false],
+    [`access/token?namespace=default&name=${quoted}`, false],
     ["keys/default/lost", true],
     [`keys/default/escaping/try?text=${quoted}`, false],
     [`keys/default/${quoted}`, false],
@@ -79,24 +85,6 @@ test("a narrow window shows each record's outcome", async (t) => {
   await page.goto(`${consoleUrl}audit`);
   const { x, width } = await page.locator("td .badge").first().boundingBox();
   assert.ok(x >= 0 && x + width <= 375, `${x} + ${width}`);
-});
-
-test("every link on these pages leads to a page", async (t) => {
-  const page = await signIn(await newPage(browser, t));
-  const links = new Set();
-  for (const path of [...pages.map(([path]) => path), "audit?action=create_key"]) {
-    await page.goto(consoleUrl + path);
-    for (const link of await page.evaluate(() => [...document.links].map((anchor) => anchor.href.split("#")[0]))) {
-      if (link.startsWith(consoleUrl) && link !== page.url()) links.add(link);
-    }
-  }
-  assert.match(await page.innerText("main"), /\(internal\)/);
-  assert.ok(links.has(`${consoleUrl}keys/default/escaping`));
-  const broken = [];
-  for (const link of links) {
-    if (!(await page.evaluate(async (url) => (await fetch(url)).ok, link))) broken.push(link);
-  }
-  assert.deepEqual(broken, []);
 });
 
 test("a destroyed key's page names its remaining copies, and no users", async (t) => {

@@ -4,7 +4,7 @@ const { execFileSync } = require("node:child_process");
 const { createHash } = require("node:crypto");
 const { readFileSync, writeFileSync } = require("node:fs");
 const { after, before, test } = require("node:test");
-const { accessibilityViolations, api, cluster, confirm, consoleUrl, follow, launch, newPage, press, readTable, see, send, signIn } = require("./harness");
+const { accessibilityViolations, api, cluster, confirm, consoleUrl, follow, launch, newPage, press, readTable, see, send, signIn, submit } = require("./harness");
 
 let browser;
 before(async () => (browser = await launch()));
@@ -42,7 +42,10 @@ test("create, rotate, try and destroy a key", async (t) => {
   assert.match(await (await page.request.post(page.url(), { form })).text(), /Nothing was changed/);
   assert.equal((await api("GET /v1/keys/cards")).state, "enabled");
   await page.goto(`${consoleUrl}keys/default/cards`);
-  await confirm(page, "Schedule destruction", { "Type the key's name": "cards", "Waiting period": "30d" });
+  await confirm(page, "Schedule destruction", { "Type the key's name": "cards", "Waiting period": "later", Reason: "unused" });
+  await see(page, "The waiting period is not a duration");
+  assert.equal(await page.getByLabel("Reason").inputValue(), "unused");
+  await submit(page, "Schedule destruction", { "Type the key's name": "cards", "Waiting period": "30d" });
   await see(page, "This key will be destroyed in 30 days");
   await confirm(page, "Cancel destruction");
   await see(page, "The destruction was canceled.");
@@ -106,6 +109,14 @@ test("find what a leaked token and its child did, and revoke both", async (t) =>
   await confirm(page, "Revoke");
   await see(page, "Access was revoked.");
   assert.deepEqual([(await sign(leaked)).status, (await sign(child)).status], [401, 401]);
+
+  await page.goto(`${consoleUrl}access?namespace=billing`);
+  await submit(page, "Find", { "Find a principal": "ci" });
+  await see(page, "was revoked or has expired");
+  assert.equal(await page.innerText("h1"), "ci");
+  assert.equal(await page.getByRole("button", { name: "Revoke" }).count(), 0);
+  await page.goto(`${consoleUrl}audit?principal=spare&action=sign&outcome=released`);
+  assert.deepEqual((await readTable(page, "Audit records")).map((cells) => cells.Principal.split(" ")[0]), ["spare", "spare", "spare"]);
 });
 
 test("follow the log, prove a record and export", async (t) => {
@@ -150,7 +161,7 @@ test("each role sees only what it may, and browsing causes no denial", async (t)
   await api("POST /v1/keys", { name: "roles" });
   const expectations = [
     ["user", "/v1", ["Overview", "Keys", "Approvals"], ["Try"]],
-    ["officer", "/v1", ["Overview", "Keys", "Approvals"], ["Rotate", "Disable", "Mark compromised", "Schedule destruction"]],
+    ["officer", "/v1", ["Overview", "Keys", "Approvals"], ["Edit", "Rotate", "Disable", "Mark compromised", "Schedule destruction"]],
     ["auditor", "/v1", ["Overview", "Keys", "Audit", "Access", "Approvals", "Cluster"], []],
     ["operator", "/v1", ["Overview", "Access", "Approvals", "Cluster"], null],
     ["admin", "/v1", ["Overview", "Access", "Approvals"], null],
@@ -186,14 +197,15 @@ test("one person requests a destruction, another approves, and the first execute
   const [ann, bob] = await Promise.all(["ann", "bob"].map((name) => api(`POST ${scope}/tokens`, { name, roles: ["officer"] })));
   await api(`PUT ${scope}/approval-rules/destroy`, { operations: ["schedule_key_destruction"], approvals: 1 });
   const requester = await signIn(await newPage(browser, t), ann.token, `${consoleUrl}keys/guarded/ledger`);
-  await confirm(requester, "Schedule destruction", { "Type the key's name": "ledger" });
+  await confirm(requester, "Schedule destruction", { "Type the key's name": "ledger", Reason: "the contract ended" });
   await see(requester, "Nothing has changed yet");
   assert.equal(await requester.getByRole("button", { name: "Approve" }).count(), 0);
 
   const approver = await signIn(await newPage(browser, t), bob.token);
   await follow(approver, "1 request waiting for your approval");
-  await follow(approver, "schedule_key_destruction");
+  await follow(approver, "Schedule a key's destruction");
   await see(approver, '"after": "30d"');
+  await see(approver, "the contract ended");
   await confirm(approver, "Approve", { Comment: "<b>ticket 7</b>" });
   await see(approver, "<b>ticket 7</b>");
   assert.deepEqual(await accessibilityViolations(approver), []);

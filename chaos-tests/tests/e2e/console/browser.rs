@@ -1,11 +1,13 @@
 //! Runs the browser tests in `chaos-tests/console`, each file against a new cluster.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
 use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
 use chaos_tests::joining_node::output_text;
 use chaos_tests::requirements::tool;
+use model_types::{Action, GrantOperation, Right, action_label};
 
 async fn run_in_chromium(file: &str, options: &ClusterOptions) {
     let cluster = DevCluster::start(options).await;
@@ -14,6 +16,7 @@ async fn run_in_chromium(file: &str, options: &ClusterOptions) {
     node.args(["--test", "--test-reporter=tap", file])
         .env("NODE_PATH", tool("STRONGROOM_CONSOLE_MODULES"));
     node.env("DEV_DIRECTORY", cluster.ca.parent().unwrap()).env("NODE_EXTRA_CA_CERTS", &cluster.ca);
+    node.env("ACTION_LABELS", action_labels());
     let output = node.env("STRONGROOM_BIN", binary()).output().unwrap();
     let printed = output_text(&output);
     println!("{printed}");
@@ -22,6 +25,15 @@ async fn run_in_chromium(file: &str, options: &ClusterOptions) {
         printed.contains("# skipped 0") && !printed.contains("# pass 0"),
         "a test was left out"
     );
+}
+
+/// The words for each internal name, as a JSON object.
+fn action_labels() -> String {
+    let names = (Action::ALL.iter().map(|action| action.as_str()))
+        .chain(Right::ALL.iter().map(|right| right.as_str()))
+        .chain(GrantOperation::ALL.iter().map(|operation| operation.as_str()));
+    let labels: BTreeMap<_, _> = names.map(|name| (name, action_label(name))).collect();
+    serde_json::to_string(&labels).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -37,4 +49,19 @@ async fn each_way_to_sign_in_works_and_other_sites_change_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_role_can_do_its_tasks() {
     run_in_chromium("tasks.test.js", &ClusterOptions::default()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_link_works_and_every_table_matches_the_api() {
+    let options = ClusterOptions { nodes: 1, zones: &["a"], ..ClusterOptions::default() };
+    run_in_chromium("crawl.test.js", &options).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn keys_and_access_can_be_administered() {
+    run_in_chromium(
+        "administration.test.js",
+        &ClusterOptions { nodes: 1, ..ClusterOptions::default() },
+    )
+    .await;
 }

@@ -1,0 +1,181 @@
+// Changes keys and access through the console's forms, with mistakes, concurrent edits and approvals.
+const assert = require("node:assert/strict");
+const { after, before, test } = require("node:test");
+const { api, confirm, consoleUrl, follow, launch, newPage, press, see, send, signIn, submit } = require("./harness");
+
+let browser;
+before(async () => (browser = await launch()));
+after(() => browser.close());
+
+/** Opens a page as a new token that has only this role. */
+async function openAs(t, role, path) {
+  const { token } = await api("POST /v1/tokens", { name: role, roles: [role] });
+  return signIn(await newPage(browser, t, { permissions: ["clipboard-read", "clipboard-write"] }), token, consoleUrl + path);
+}
+
+/** Submits a form that must fail with `message`, and checks that every field keeps its input. */
+async function submitMistake(page, button, fields, message) {
+  await submit(page, button, fields);
+  await see(page, message);
+  for (const [label, value] of Object.entries(fields)) assert.equal(await page.getByLabel(label).inputValue(), value, label);
+}
+
+test("an officer edits the schedule and the labels, and a concurrent edit survives", async (t) => {
+  await api("POST /v1/keys", { name: "cards", labels: { team: "shop", old: "yes" } });
+  const page = await openAs(t, "officer", "keys/default/cards");
+  await follow(page, "Edit");
+  await see(page, "Edit cards");
+  await api("PATCH /v1/keys/cards", { description: "theirs", labels: { tier: "gold" } });
+  await submitMistake(page, "Save", { "Rotation period": "soon", "Rotate early": "3d", Labels: "team=payments" }, "not a duration");
+  await submitMistake(page, "Save", { "Rotation period": "90d" }, "tier=gold");
+  assert.equal((await api("GET /v1/keys/cards")).labels.team, "shop");
+  await press(page, "Save");
+  await see(page, "The changes were saved.");
+  const { description, labels, rotation } = await api("GET /v1/keys/cards");
+  assert.deepEqual([description, labels, rotation.period, rotation.jitter], ["theirs", { team: "payments", tier: "gold" }, "90d", "3d"]);
+
+  for (const [fields, expected] of [[{ Labels: "" }, rotation], [{ "Rotation period": "" }, undefined]]) {
+    await follow(page, "Edit");
+    await submit(page, "Save", fields);
+    await see(page, "The changes were saved.");
+    assert.deepEqual((await api("GET /v1/keys/cards")).rotation, expected);
+  }
+});
+
+test("an admin, who may not see a key, manages its policies and overwrites nothing unseen", async (t) => {
+  await api("POST /v1/keys", { name: "ledger" });
+  const route = "/v1/keys/ledger/policies";
+  const forbid = (action) => `// Not here.\nforbid(principal, action in Action::"${action}", resource);`;
+  await api(`PUT ${route}/taken`, { text: forbid("any_sign") });
+  const page = await openAs(t, "admin", "access?namespace=default&view=policies");
+  await submit(page, "Show", { "Key (optional)": "ledger" });
+  await see(page, "taken");
+  await follow(page, "Add a policy");
+  await submitMistake(page, "Save", { Name: "taken", Statements: forbid("any_rotate") }, "A policy with this name exists");
+  await submitMistake(page, "Save", { Name: "fixed", Statements: forbid("spin") }, /Line 2: .*spin/);
+  await submit(page, "Save", { Statements: forbid("rotate_key") });
+  await see(page, /Line 2: .*set_primary/);
+  assert.equal((await api(`GET ${route}/fixed`)).text, forbid("rotate_key"));
+
+  await api(`PUT ${route}/fixed`, { text: forbid("any_import") });
+  await submitMistake(page, "Save", { Statements: forbid("any_rotate") }, "any_import");
+  await press(page, "Save");
+  await see(page, "The policy was saved.");
+  assert.equal((await send("POST /v1/keys/ledger/rotate")).status, 403);
+
+  await confirm(page.getByRole("article", { name: "Policy fixed" }), "Delete");
+  await see(page, "The policy was deleted.");
+  await api(`PUT ${route}/taken`, { text: forbid("any_destroy") });
+  await confirm(page, "Delete");
+  await see(page, "It was changed after you opened the page");
+  assert.deepEqual((await api(`GET ${route}`)).policies.map((policy) => policy.id), ["taken"]);
+});
+
+test("a user creates a grant with conditions, and ends it", async (t) => {
+  await api("POST /v1/keys", { name: "shared" });
+  const grantee = await api("POST /v1/tokens", { name: "grantee", roles: [] });
+  const encrypt = async (tenant) => (await send("POST /v1/keys/shared/encrypt", { plaintext: "aGk=", aad: btoa(JSON.stringify({ tenant })) }, grantee.token)).status;
+  const page = await openAs(t, "user", "keys/default/shared");
+  await follow(page, "Create a grant");
+  await page.getByLabel("encrypt", { exact: true }).check();
+  const fields = { Grantee: `token:${grantee.id}`, Expires: "soon", "Associated data": "tenant=7", networks: "127.0.0.0/8, 10.0.0.0/8" };
+  await submitMistake(page, "Create the grant", fields, "The expiry must be");
+  await submit(page, "Create the grant", { Expires: "7d" });
+  await see(page, "in 7 days");
+  await see(page, "10.0.0.0/8");
+  assert.deepEqual([await encrypt("7"), await encrypt("8")], [200, 403]);
+  await confirm(page, "Revoke");
+  await see(page, "It was revoked.");
+  assert.equal(await encrypt("7"), 403);
+
+  await api("POST /v1/keys/shared/grants", { grantee: `token:${grantee.id}`, operations: ["encrypt"] });
+  const officer = await openAs(t, "officer", "keys/default/shared");
+  await confirm(officer, "Revoke");
+  await see(officer, "It was revoked.");
+  assert.equal(await encrypt("7"), 403);
+});
+
+test("an admin creates a token once, grants it roles, and revokes them and the token", async (t) => {
+  const page = await openAs(t, "admin", "access");
+  await follow(page, "Create a token");
+  await page.getByLabel("auditor:").check();
+  await submitMistake(page, "Create the token", { Name: "review", Lifetime: "2h", networks: "nowhere" }, "Request id");
+  await submit(page, "Create the token", { networks: "127.0.0.0/8" });
+  await press(page, "Copy");
+  await see(page, "Copied");
+  const secret = await page.evaluate(() => navigator.clipboard.readText());
+  await page.reload();
+  await see(page, "This token was already created");
+  const find = async () => (await api("GET /v1/tokens")).tokens.filter((token) => token.name === "review");
+  const roles = async () => (await find())[0].bindings.map(({ role, scope }) => `${role} ${scope}`).sort();
+  const [token, ...duplicates] = await find();
+  assert.deepEqual([duplicates, token.source, Date.parse(token.expires_at) - Date.parse(token.created_at)], [[], ["127.0.0.0/8"], 7200000]);
+  await api("GET /v1/keys", undefined, secret);
+
+  for (const [view, scope] of [["bindings", "namespace:default"], ["cluster-bindings", "cluster"]]) {
+    await page.goto(`${consoleUrl}access?namespace=default&view=${view}`);
+    await follow(page, "Grant a role");
+    await page.getByLabel("Role").selectOption("officer");
+    await submitMistake(page, "Grant the role", { "Principal or group": "nobody" }, "Request id");
+    await submit(page, "Grant the role", { "Principal or group": await page.locator("datalist option", { hasText: "review" }).getAttribute("value") });
+    await see(page, "The role was granted.");
+    assert.deepEqual(await roles(), ["auditor namespace:default", `officer ${scope}`]);
+    await confirm(page.getByRole("row", { name: /^review .* officer/ }), "Revoke");
+    await see(page, "It was revoked.");
+    assert.deepEqual(await roles(), ["auditor namespace:default"]);
+  }
+  await follow(page, "Tokens");
+  await confirm(page.getByRole("row", { name: /^review / }), "Revoke");
+  await see(page, "It was revoked.");
+  assert.equal((await send("GET /v1/keys", undefined, secret)).status, 401);
+});
+
+test("every form needs the session's CSRF token and the user's own permission", async (t) => {
+  await api("POST /v1/keys", { name: "kept" });
+  const { id } = await api("POST /v1/tokens", { name: "other", roles: [] });
+  const grant = await api("POST /v1/keys/kept/grants", { grantee: `token:${id}`, operations: ["encrypt"] });
+  const page = await openAs(t, "auditor", "keys/default/kept");
+  const csrf = await page.locator("[name=csrf]").first().inputValue();
+  const forms = {
+    "keys/default/kept/edit": { before: JSON.stringify({ description: "", schedule: [null, null, null], labels: {} }), labels: "a=b" },
+    "access/token": { name: "mine", ttl: "1h" },
+    "access/binding": { principal: `token:${id}`, role: "user" },
+    "access/policy": { id: "all", text: "permit(principal, action, resource);" },
+    "access/policy/delete": { id: "all" },
+    "access/grant": { key_name: "kept", principal: `token:${id}`, encrypt: "on" },
+    "access/grant/revoke": { key: "kept", id: grant.id },
+  };
+  for (const [path, form] of Object.entries(forms)) {
+    assert.match(await (await page.request.post(consoleUrl + path, { form })).text(), /belongs to another session/, path);
+    const denied = await page.request.post(consoleUrl + path, { form: { ...form, csrf } });
+    assert.equal(denied.status(), 403, path);
+    assert.match(await denied.text(), /ask an administrator/, path);
+    assert.doesNotMatch((await denied.text()).split("<main")[1], /[a-z]_[a-z]/, path);
+  }
+});
+
+test("a token and a policy wait for approval, and are then finished in the console", async (t) => {
+  const approver = await api("POST /v1/tokens", { name: "approver", roles: ["admin"] });
+  const page = await openAs(t, "admin", "access/token?namespace=default");
+  await api("PUT /v1/cluster/approval-rules/access", { operations: ["create_token"], approvals: 1 });
+  const approveAndExecute = async (reason) => {
+    await see(page, "Nothing has changed yet");
+    const [request] = (await api("GET /v1/approvals?state=pending")).approvals;
+    assert.equal(request.reason, reason);
+    await api(`POST /v1/approvals/${request.id}/approve`, { hash: request.hash }, approver.token);
+    await page.reload();
+    await confirm(page, "Execute");
+  };
+  await page.getByLabel("operator:").check();
+  await page.getByLabel("cluster-wide").check();
+  await submit(page, "Create the token", { Name: "deploy", Lifetime: "never", Reason: "ticket 7 & 8" });
+  await approveAndExecute("ticket 7 & 8");
+  await api("GET /v1/cluster", undefined, await page.innerText("#secret"));
+
+  const text = 'forbid(principal, action in Action::"any_import", resource);';
+  await page.goto(`${consoleUrl}access/policy?view=cluster-policies`);
+  await submit(page, "Save", { Name: "no-imports", Statements: text, Reason: "ticket 9" });
+  await approveAndExecute("ticket 9");
+  await page.getByRole("heading", { name: "executed" }).waitFor();
+  assert.equal((await api("GET /v1/cluster/policies/no-imports")).text, text);
+});
