@@ -219,6 +219,7 @@ NATIVE = {
     "resume_credentials": [("plain", {"all": True}), ("plain", lambda w, _: {"namespace": w.name})],
     "explain": [("plain", {"action": "list_keys"})],
     "who_can": [("plain", {"action": "list_keys"})],
+    "who_could": [("plain", lambda _, k: {"action": "decrypt", "key": k.name})],
     "show_principal_names": [("plain", {"principals": []})],
     "create_namespace": [("plain", lambda *_: {"name": unique("new")})],
     "update_namespace": [("plain", {"labels": {"a": "b"}})],
@@ -241,7 +242,7 @@ UNAVAILABLE_NATIVE = """
     delete_issuer drop_former_ca drop_recovery_kit grant_joins make_backup make_report make_snapshot name_operators
     pin_recovery_kit prune_audit put_approval_rule put_issuer refresh_issuer reject remove_node revoke_join_token
     rotate_ca rotate_kek rotate_operators show_activity tag_text transfer_leader uncordon_node update_audit_sink
-    update_audit_witnesses update_settings promote_node demote_node record_drill
+    update_audit_witnesses update_settings promote_node demote_node record_drill purge_copies certify_destruction
 """.split()
 NATIVE |= AGAINST_APPROVALS | dict.fromkeys(UNAVAILABLE_NATIVE, ANY)
 

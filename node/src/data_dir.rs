@@ -79,6 +79,17 @@ impl DataDir {
         self.path.join(&local.replica)
     }
 
+    /// Lists the replicas of earlier memberships, and those of interrupted joins and restores.
+    pub(crate) fn old_replicas(&self, local: &LocalMembership) -> Vec<PathBuf> {
+        // A directory that cannot be listed may contain anything.
+        let Ok(entries) = fs::read_dir(&self.path) else { return vec![self.path.clone()] };
+        let is_replica = |entry: &fs::DirEntry| {
+            entry.file_name() == FORMER || entry.file_name().to_string_lossy().starts_with(REPLICA)
+        };
+        let replicas = entries.flatten().filter(is_replica).map(|entry| entry.path());
+        replicas.filter(|path| *path != self.replica(local)).collect()
+    }
+
     /// Returns whether the default directory for Raft data exists, even if `node.json` is missing
     /// or names another directory.
     pub(crate) fn has_replica(&self) -> bool {

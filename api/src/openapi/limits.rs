@@ -190,7 +190,9 @@ fn for_access_field(schema: &str, field: &str) -> Option<Value> {
         ("CreateMachine" | "CreateNamespace", "name")
         | ("Login", "issuer" | "machine")
         | ("DraftPolicy", "id")
-        | ("ResumeCredentials", "namespace") => json!({"pattern": Name::PATTERN}),
+        | ("ResumeCredentials" | "CertifyDestruction", "namespace") => {
+            json!({"pattern": Name::PATTERN})
+        }
         ("Login", "jwt" | "secret") => json!({"minLength": 1, "maxLength": JWT_MAX}),
         (
             "CreateToken" | "CreateMachine" | "CreateMachineSecret" | "GrantConstraints",
@@ -255,7 +257,8 @@ fn for_access_field(schema: &str, field: &str) -> Option<Value> {
         }
         ("TestPolicy", "last") => json!({"minimum": 1, "maximum": TESTED_CALLS_MAX}),
         ("Explain" | "WhoCan", "action") => json!({"enum": Right::ALL}),
-        ("Explain" | "WhoCan", "key") => key_name(),
+        ("WhoCould", "action") => json!({"enum": Right::on_keys().collect::<Vec<_>>()}),
+        ("Explain" | "WhoCan" | "WhoCould" | "CertifyDestruction", "key") => key_name(),
         ("Explain", "groups") => json!({"maxItems": GROUPS_MAX}),
         ("CallContext", "source") => json!({"pattern": "^[0-9A-Fa-f:.]+$"}),
         ("CallContext", "aad") | ("CheckCredential", _) | ("PutIssuer", "roots_pem" | "ca_pem") => {

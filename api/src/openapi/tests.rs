@@ -70,12 +70,12 @@ const CONTRACT: &str = "
     DELETE /v1/cluster/policies/{policy}  GET /v1/cluster/policies  POST /v1/cluster/policies/test
     PUT /v1/keys/{name}/policies/{policy}  GET /v1/keys/{name}/policies/{policy}
     DELETE /v1/keys/{name}/policies/{policy}  GET /v1/keys/{name}/policies
-    POST /v1/explain  POST /v1/who-can  GET /v1/permissions  POST /v1/principals/names  GET /v1/cluster/node-names
+    POST /v1/explain  POST /v1/who-can  POST /v1/who-could  GET /v1/permissions  POST /v1/principals/names  GET /v1/cluster/node-names
     GET /v1/inventory  GET /v1/cluster/statistics  POST /v1/audit/activity  POST /v1/auth/links
     GET /v1/approval-rules  PUT /v1/approval-rules/{rule}  GET /v1/approval-rules/{rule}
     DELETE /v1/approval-rules/{rule}  GET /v1/cluster/approval-rules  PUT /v1/cluster/approval-rules/{rule}
     GET /v1/cluster/approval-rules/{rule}  DELETE /v1/cluster/approval-rules/{rule}
-    POST /v1/cluster/operators/names  POST /v1/audit/report
+    POST /v1/cluster/operators/names  POST /v1/audit/report  POST /v1/audit/erasure  POST /v1/cluster/purge
     GET /v1/approvals  GET /v1/approvals/{id}  POST /v1/approvals/{id}/approve
     POST /v1/approvals/{id}/reject  POST /v1/approvals/{id}/cancel  POST /v1/approvals/{id}/execute
     POST /v1/client-certificates  GET /v1/client-certificates  DELETE /v1/client-certificates/{id}
@@ -90,7 +90,7 @@ const CONTRACT: &str = "
 
 /// The path prefixes that also exist under `/v1/namespaces/{ns}`. `SHARED` lists the exceptions.
 const NAMESPACED: &str = "keys decrypt random hash jwks backup-recipient audit/entries audit/tail
-    audit/activity tokens machines client-certificates bindings policies explain who-can permissions approval-rules
+    audit/activity tokens machines client-certificates bindings policies explain who-can who-could permissions approval-rules
     access-keys aliases grants";
 const SHARED: [&str; 2] = ["GET /v1/audit/entries/{leaf}/proof", "GET /v1/policies/schema"];
 

@@ -85,6 +85,8 @@ pub(crate) fn remains(remains: &model::ResidualCopies) -> wire::Remains {
         kept_by: ids(&remains.kept_by),
         unknown: ids(&remains.unknown),
         in_backup: remains.in_backup,
+        removed: ids(&remains.removed),
+        old_data: ids(&remains.old_data),
     }
 }
 

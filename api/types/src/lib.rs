@@ -34,7 +34,7 @@ pub use access::namespace::*;
 pub use access::policy::*;
 pub use access::token::*;
 pub use audit::log::*;
-pub use audit::report::{ReportFiles, ReportLine};
+pub use audit::report::{CertifyDestruction, ReportFiles, ReportLine};
 pub use audit::sink::*;
 pub use audit::witness::*;
 pub use cluster::backup::{

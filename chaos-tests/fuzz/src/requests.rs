@@ -76,6 +76,8 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     parse_single::<wire::Extended<wire::UpdateSink, wire::SinkTransport>>,
     parse_single::<wire::UpdateWitnesses>,
     parse_single::<wire::WhoCan>,
+    parse_single::<wire::WhoCould>,
+    parse_single::<wire::CertifyDestruction>,
     parse_single::<wire::Wrap>,
     parse_single::<wire::WithContext<wire::recipient::DataKeyRequest>>,
     parse_single::<wire::recipient::RandomRequest>,

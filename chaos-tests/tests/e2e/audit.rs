@@ -2,8 +2,10 @@
 
 pub(crate) mod copies;
 pub(crate) mod disks;
+mod erasure;
 pub(crate) mod history;
 pub(crate) mod log;
+mod past_access;
 pub(crate) mod receivers;
 mod report;
 mod signers;

@@ -145,6 +145,7 @@ def keys(walk: Walk, name: str, suffix: str, **place: str) -> None:
     ask("renew_token", {}, id=token["id"])
     ask("explain", {"principal": f"token:{token['id']}", "action": "encrypt", "key": name})
     ask("who_can", {"action": "encrypt", "key": name, "seen": True})
+    ask("who_could", {"action": "encrypt", "key": name})
     ask("show_permissions", query={"key": name})
     ask("show_activity", {"principals": [f"token:{token['id']}"]})
     walk.ask("show_principal_names", {"principals": [f"token:{token['id']}"]})
@@ -379,6 +380,19 @@ def audit(walk: Walk) -> None:
     walk.ask("prune_audit", {"before": 1})
 
 
+def destruction(walk: Walk) -> None:
+    walk.ask("update_settings", {"min_destruction_after": "1s"})
+    walk.ask("create_key", {"name": "destroyed"})
+    walk.ask("schedule_key_destruction", {"after": "1s"}, name="destroyed")
+    give_up = time.monotonic() + ROTATION_MAX_S
+    while walk.ask("show_key", name="destroyed")["state"] != "destroyed":
+        if time.monotonic() > give_up:
+            sys.exit("the key is not destroyed")
+        time.sleep(0.1)
+    walk.ask("purge_copies")
+    walk.ask("certify_destruction", {"key": "destroyed"})
+
+
 def authority(walk: Walk) -> None:
     """Another CA, which the callers after this walk have to trust as well."""
     walk.ask("rotate_ca", {"after": "2s"})
@@ -395,6 +409,7 @@ def main() -> None:
     walk = Walk()
     for name in ["live", "ready", "settled", "health", "openapi"]:
         walk.ask(name)
+    destruction(walk)
     tenants(walk)
     approvals(walk)
     audit(walk)

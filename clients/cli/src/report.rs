@@ -1,19 +1,17 @@
 //! `report`: saves an evidence report that the cluster writes.
 
+pub(crate) mod target;
 mod verify;
 
-use std::fs;
-use std::io::Write;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueHint};
-use indicatif::{ProgressBar, ProgressStyle};
+use client::Client;
 use serde_json::json;
-use wire::{ReportFiles, ReportPeriod, ReportProgress, Time};
+use wire::{ReportPeriod, Time};
 
+use self::target::{REPORT_NAMES, ReportTarget};
 use crate::audit_log::failover::read_from_any_node;
-use crate::display::target::OutputTarget;
 use crate::input::values;
 use crate::{CliError, GlobalOptions};
 
@@ -39,7 +37,7 @@ pub struct Report {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Check a report on this machine, without a cluster
+    /// Check a report or a destruction certificate on this machine, without a cluster
     Verify(verify::Verify),
 }
 
@@ -48,40 +46,13 @@ impl Report {
         if let Some(Command::Verify(verify)) = &self.command {
             return verify.run(global);
         }
-        let (directory, client) = (self.out.unwrap_or_default(), global.client()?);
-        let [json, html] =
-            [ReportFiles::JSON_NAME, ReportFiles::HTML_NAME].map(|name| directory.join(name));
-        if let Some(existing) = [&json, &html].into_iter().find(|it| it.exists() && !self.force) {
-            return Err(CliError::in_file(
-                existing,
-                "it exists: use another directory, or --force",
-            ));
-        }
-        let bar = ProgressBar::new_spinner().with_style(ProgressStyle::default_spinner());
-        let show = |ReportProgress { stage, done, total }| {
-            bar.set_message(if total == 0 {
-                format!("{stage}: {done}")
-            } else {
-                format!("{stage}: {done} of {total}")
-            });
-        };
+        let client = global.client()?;
         let period = ReportPeriod { from: self.from, to: self.to };
-        let files =
-            read_from_any_node(&client, async |node| node.report(&period, show).await).await;
-        bar.finish_and_clear();
-        let files = files?;
-        fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(&directory)
-            .map_err(|error| CliError::in_file(&directory, error))?;
-        for (path, text) in [(&json, &files.json), (&html, &files.html)] {
-            let mut target = OutputTarget::open(path, 0o600, self.force)?;
-            target
-                .write_all(text.as_bytes())
-                .and_then(|()| target.finish())
-                .map_err(CliError::local)?;
-        }
+        let target = ReportTarget::new(self.out.unwrap_or_default(), REPORT_NAMES, self.force)?;
+        let download =
+            async |node: &Client| node.report(&period, |progress| target.show(progress)).await;
+        let files = target.save(read_from_any_node(&client, download).await)?;
+        let ReportTarget { json, html, .. } = &target;
         global.show(&json!({"html": html.to_string_lossy(), "json": json.to_string_lossy(), "leaf": files.leaf}), |_| {
             format!("wrote {} and {}; audit record {} holds their hashes", html.display(), json.display(), files.leaf.unwrap_or_default())
         })

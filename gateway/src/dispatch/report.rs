@@ -1,6 +1,9 @@
-//! Streams an evidence report from this node, and has the leader record its hashes.
+//! Streams an evidence report or a destruction certificate from this node, and has the leader record its hashes.
 
-use audit_service::{AuditReader, ReportHashes, ReportPart};
+use std::time::Duration;
+
+use audit_service::{AuditReader, ReportHashes, ReportOutput, ReportPart};
+use model::Key;
 use model_types::Action;
 use pipeline::Error;
 use tokio::sync::mpsc;
@@ -13,8 +16,14 @@ use crate::erased::TypedRequest;
 use crate::error::GatewayError;
 use crate::metadata::{RequestMetadata, Routing};
 use crate::node::Node;
-use crate::requests::RecordReport;
+use crate::requests::{PurgeCopies, RecordReport};
 use crate::services::Services;
+
+/// How long a certificate waits for members that are purging their files.
+const PURGE_WAIT: Duration = Duration::from_mins(10);
+/// A certificate stops waiting for a member that has missed this many polls in a row.
+const MISSED_POLLS_MAX: u32 = 6;
+const PURGE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Dispatcher<Services> {
     /// Starts a report for the caller of `request`, who has opened `reader`.
@@ -41,6 +50,56 @@ impl Dispatcher<Services> {
             output.end(result).await;
         });
         Ok(parts)
+    }
+
+    /// Starts a certificate for a destroyed key. If `purge` is set, the members first purge their files.
+    pub async fn certificate(
+        &self,
+        request: &AdmittedRequest,
+        reader: AuditReader,
+        key: Key,
+        purge: bool,
+    ) -> Result<mpsc::Receiver<ReportPart>, GatewayError> {
+        request.check_action(Action::RecordReport)?;
+        if purge {
+            self.dispatch(request, &PurgeCopies {}).await?;
+        }
+        let (output, parts) = reader.begin_report(ReportPeriod::default())?;
+        let dispatcher = self.clone();
+        let request = RequestMetadata::clone(request);
+        tokio::spawn(async move {
+            let recorded = async {
+                if purge {
+                    dispatcher.wait_for_purge(&key, &output).await?;
+                }
+                let _lock = reader.lock_reports(&output).await?;
+                let certificate = reader.write_certificate(key, &output).await?;
+                let leaf = dispatcher.record_report(request, certificate.hashes).await?;
+                reader.prove_report(certificate, leaf, &output).await.map(|()| leaf)
+            };
+            let result = recorded.await;
+            output.end(result).await;
+        });
+        Ok(parts)
+    }
+
+    /// Waits until every member that responds has purged its copies of `key`. A timeout is no error,
+    /// because the certificate lists the members that have not confirmed.
+    async fn wait_for_purge(&self, key: &Key, output: &ReportOutput) -> Result<(), Error> {
+        let started = Instant::now();
+        let mut missed_polls = 0;
+        while started.elapsed() < PURGE_WAIT && missed_polls < MISSED_POLLS_MAX {
+            let copies =
+                self.node().cluster.overview.residual_copies(key).await.unwrap_or_default();
+            let is_purging = copies.kept_by != copies.old_data;
+            if !is_purging && copies.unknown.is_empty() {
+                break;
+            }
+            missed_polls = if is_purging { 0 } else { missed_polls + 1 };
+            output.waiting("seconds of purging", started.elapsed().as_secs())?;
+            tokio::time::sleep(PURGE_POLL_INTERVAL).await;
+        }
+        Ok(())
     }
 
     /// Returns the index of the audit record that holds the hashes.

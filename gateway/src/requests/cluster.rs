@@ -17,6 +17,10 @@ requests! {
     RecordDrill { result: values::DrillResult } -> ChangeResponse<values::Drill>,
         on RequestTarget::Cluster, services.cluster.backups.record_drill(context, &request.result);
 
+    /// Asks every member to purge its copies of destroyed keys now.
+    PurgeCopies {} -> ChangeResponse<()>,
+        on RequestTarget::Cluster, services.cluster.purges.request(context);
+
     /// Starts a rotation of the key-encryption key (KEK).
     RotateKek {} -> ChangeResponse<KekEpoch>,
         on RequestTarget::Cluster, services.cluster.kek.rotate(context);

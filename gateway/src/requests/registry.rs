@@ -39,7 +39,7 @@ registry! {
     local: [
         MakeBackup, ShowAudit, SearchAudit, ShowAuditEntry, ProveAuditEntry, TailAudit,
         ShowCheckpoint, ShowTile, ProveConsistency, ShowAuditSigners, TagText, ShowActivity,
-        RequestApproval, MakeReport,
+        RequestApproval, MakeReport, CertifyDestruction, WhoCould,
     ]
     leader: [
         Authenticate, CreateKey, ListKeys, ShowKey, UpdateKey, RotateKey, SetPrimary, ActivateKey,
@@ -59,7 +59,7 @@ registry! {
         ShowNamespace, UpdateNamespace, FreezeNamespace, ThawNamespace, DeleteNamespace,
         ShowCluster, CreateJoinToken, ListJoinTokens, RevokeJoinToken, GrantJoins, ListJoins,
         ApproveJoin, RemoveNode, ListExposedVersions, CordonNode, UncordonNode, TransferLeader,
-        PromoteNode, DemoteNode, RecordDrill,
+        PromoteNode, DemoteNode, RecordDrill, PurgeCopies,
         ListSuspendedCredentials, ResumeCredentials, ListAccessTombstones,
         RotateKek, ShowCa, RotateCa, DropFormerCa, ShowOperators, RotateOperators, ListRecoveryKits,
         PinRecoveryKit, DropRecoveryKit, MakeSnapshot, ListTombstones, ShowSettings, UpdateSettings,

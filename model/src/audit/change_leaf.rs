@@ -183,6 +183,11 @@ fn change_details(change: &Change) -> Details {
         Change::Approval(change) => change.details(),
         Change::Backup(change) => change.details(),
         Change::Member(crate::MemberChange::SetRole(it)) => vec![("role", text(it.role))],
+        Change::Member(crate::MemberChange::RecordPurge(purge)) => vec![
+            ("node", text(purge.node)),
+            ("through", text(purge.through.0)),
+            ("has_old_data", text(purge.has_old_data)),
+        ],
         Change::Join(JoinChange::RevokeJoinToken(it)) => vec![("join_token", text(it.id))],
         Change::Join(JoinChange::GrantJoins(it)) => vec![("join_token", text(it.token))],
         Change::Member(crate::MemberChange::NameOperators(it)) => {

@@ -64,7 +64,8 @@ impl BackupRecord {
 }
 
 impl BackupKind {
-    pub(super) fn audit_name(self) -> &'static str {
+    /// The kind's name in audit records and destruction certificates.
+    pub fn audit_name(self) -> &'static str {
         match self {
             Self::Scheduled => "scheduled",
             Self::StartedDownload => "started_download",

@@ -156,7 +156,10 @@ impl ApplyContext<'_> {
             }
             let record = crate::at::version(*key, *version);
             let Some(mut stored) = read::<KeyVersion>(&self.draft, &record)? else { continue };
-            let Some(outgoing) = &mut stored.wrapped else { continue };
+            let Some(outgoing) = &mut stored.wrapped else {
+                self.record_late_copy(*key)?;
+                continue;
+            };
             if outgoing.epoch != from {
                 continue;
             }

@@ -3,6 +3,8 @@
 use model_types::{NodeId, Revision, Time};
 use serde::{Deserialize, Serialize};
 
+use crate::{Member, MembershipState, PurgeState};
+
 /// When wrapped key material was last deleted from the state.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Deletion {
@@ -13,48 +15,37 @@ pub struct Deletion {
 /// Where copies of deleted, wrapped key material still exist.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct ResidualCopies {
-    /// The members whose Raft log or snapshots still contain the deleted material.
+    /// The responding members whose files may still contain the deleted material.
     pub kept_by: Vec<NodeId>,
-    /// The members that did not report how much of their log they retain.
+    /// The members that have not confirmed a purge and do not respond.
     pub unknown: Vec<NodeId>,
-    /// Whether the last scheduled backup contains the deleted material.
+    /// Whether the last scheduled backup is older than the deletion.
     pub in_backup: bool,
+    /// The members that were removed before they confirmed a purge.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub removed: Vec<NodeId>,
+    /// Those of `kept_by` whose only copies are in a replica from before they joined.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub old_data: Vec<NodeId>,
 }
 
 impl ResidualCopies {
-    /// Determines which members' Raft logs, and whether the last backup, still contain key material
-    /// that was deleted at Raft index `deleted_at`. `keeps` lists the first log index that each
-    /// member retains.
-    pub fn locate(
-        Revision(deleted_at): Revision,
-        keeps: impl IntoIterator<Item = (NodeId, Option<u64>)>,
-        last_backup: Option<u64>,
-    ) -> Self {
-        let in_backup = last_backup.is_some_and(|index| index < deleted_at);
-        let mut copies = Self { in_backup, ..Self::default() };
-        for (node, from) in keeps {
-            match from {
-                Some(from) if from < deleted_at => copies.kept_by.push(node),
-                Some(_) => {}
-                None => copies.unknown.push(node),
+    /// Sorts the members by what they have confirmed. A compacted log does not count as purged,
+    /// because its files keep their bytes until they are overwritten.
+    pub fn locate(members: &[(Member, PurgeState)], responds: &dyn Fn(NodeId) -> bool) -> Self {
+        let mut copies = Self::default();
+        for (Member { node, standing, .. }, state) in members {
+            match state {
+                PurgeState::Clean(_) => {}
+                _ if *standing == MembershipState::Removed => copies.removed.push(*node),
+                PurgeState::HasOldData(_) => {
+                    copies.kept_by.push(*node);
+                    copies.old_data.push(*node);
+                }
+                PurgeState::Unconfirmed if responds(*node) => copies.kept_by.push(*node),
+                PurgeState::Unconfirmed => copies.unknown.push(*node),
             }
         }
         copies
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn log_starting_at_the_deletion_holds_no_copy() {
-        let keeps = [(NodeId(1), Some(6)), (NodeId(2), Some(7)), (NodeId(3), None)];
-        let (kept_by, unknown) = (vec![NodeId(1)], vec![NodeId(3)]);
-        assert_eq!(
-            ResidualCopies::locate(Revision(7), keeps, Some(6)),
-            ResidualCopies { kept_by, unknown, in_backup: true }
-        );
-        assert_eq!(ResidualCopies::locate(Revision(7), [], Some(7)), ResidualCopies::default());
     }
 }

@@ -197,4 +197,6 @@ stored! {
     Backup::BackupChange::RecordBackup,
     Backup::BackupChange::RecordDrill,
     Access::AccessChange::ResumeCredentials,
+    Member::MemberChange::PurgeCopies,
+    Member::MemberChange::RecordPurge,
 }

@@ -66,7 +66,9 @@ impl Change {
                 }
                 MemberChange::MoveMember(it) => Some(label(it.node).to_string()),
                 MemberChange::SetRole(it) => Some(format!("{}, {}", label(it.node), it.role)),
-                MemberChange::RecordStandbyProgress(_)
+                MemberChange::RecordPurge(purge) => Some(label(purge.node).to_string()),
+                MemberChange::PurgeCopies(_)
+                | MemberChange::RecordStandbyProgress(_)
                 | MemberChange::RotateOperators(_)
                 | MemberChange::NameOperators(_) => None,
             },

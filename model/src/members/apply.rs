@@ -20,6 +20,8 @@ impl ApplyContext<'_> {
             MemberChange::RotateOperators(it) => self.rotate_operators(&it.link),
             MemberChange::NameOperators(it) => self.name_operators(&it.names),
             MemberChange::SetRole(change) => self.set_role(change.node, change.role),
+            MemberChange::PurgeCopies(_) => self.request_purge(),
+            MemberChange::RecordPurge(change) => self.record_purge(change),
             MemberChange::RecordStandbyProgress(progress) => {
                 self.draft.put(at::standby_progress(), &progress.0);
                 Ok(Receipt::Done)
@@ -65,7 +67,7 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    fn present_member(&self, node: NodeId) -> Result<Member, ApplyError> {
+    pub(super) fn present_member(&self, node: NodeId) -> Result<Member, ApplyError> {
         let member = self.member(node)?;
         if member.standing == MembershipState::Removed {
             return Err(Reject::WrongState(format!("node {node} was removed")).into());
@@ -99,6 +101,7 @@ impl ApplyContext<'_> {
         cluster.revision = self.revision;
         self.draft.put(crate::at::cluster(), &cluster);
         self.draft.put(at::member(member.node), member);
+        self.record_removal_time(member)?;
         Ok(Receipt::Member(Box::new(member.clone())))
     }
 

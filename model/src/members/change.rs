@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model_types::{MemberRole, Name, NodeId, Time};
+use model_types::{MemberRole, Name, NodeId, Revision, Time};
 use serde::{Deserialize, Serialize};
 use trust::OperatorsLink;
 
@@ -18,6 +18,8 @@ changes! {
         NameOperators -> (), since 5, reserve false, text true, sensitive [];
         SetRole -> Member, since 6, reserve true, text false, sensitive [];
         RecordStandbyProgress -> (), since 6, reserve true, text false, sensitive [];
+        PurgeCopies -> (), since 6, reserve true, text false, sensitive [];
+        RecordPurge -> (), since 6, reserve true, text true, sensitive [];
     }
 }
 
@@ -59,4 +61,19 @@ pub struct RotateOperators {
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct NameOperators {
     pub names: BTreeMap<[u8; 32], Name>,
+}
+
+/// Asks every member to purge its copies of the key material destroyed so far, without delay.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct PurgeCopies;
+
+/// Records that a member has purged its files. A command that reports nothing new is rejected.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct RecordPurge {
+    pub node: NodeId,
+    /// The member's replica holds no key material that was deleted up to this revision.
+    pub through: Revision,
+    /// Whether the data directory also has a replica from before the member joined. Only an operator
+    /// deletes that.
+    pub has_old_data: bool,
 }

@@ -5,6 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use model_types::{Name, NodeId, NodeLabel, Time};
 use trust::OperatorsLink;
 
+pub use super::purges::{
+    destruction_revision, key_purges, last_purge, purge_state, requested_purge,
+};
 use super::record_keys as at;
 use super::state::{Member, MembershipState};
 use crate::machine::records::{read, table};

@@ -121,6 +121,9 @@ pub struct Tombstone {
     /// and apply the stricter state in `forbidden`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub still_processes: bool,
+    /// When the key or version was destroyed. Release 0.3 does not list this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destroyed_at: Option<Time>,
 }
 
 /// The state that a key or key version must have after a restore, because it was disabled or

@@ -31,6 +31,9 @@ impl ApplyContext<'_> {
             // Skip a key that is not in the restored state: it was created after the backup was
             // taken.
             let Some(restored_key) = view::key_by_id(&self.draft, *key)? else { continue };
+            // Repeat a destruction at its original time, which a destruction certificate states.
+            let restored_at = self.now;
+            self.now = tombstone.destroyed_at.unwrap_or(restored_at);
             match version {
                 None => self.apply_key_tombstone(restored_key, *forbidden, is_authoritative)?,
                 Some(version) => {
@@ -45,6 +48,7 @@ impl ApplyContext<'_> {
                     }
                 }
             }
+            self.now = restored_at;
         }
         if is_authoritative {
             let listed = tombstones

@@ -67,5 +67,12 @@ fn tombstone(
         }
         KeyState::Destroyed { .. } => (TombstoneState::Destroyed, false),
     };
-    Some(Tombstone { key, version, forbidden, final_phase, still_processes })
+    Some(Tombstone {
+        key,
+        version,
+        forbidden,
+        final_phase,
+        still_processes,
+        destroyed_at: state.destroyed_at(),
+    })
 }

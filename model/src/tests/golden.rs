@@ -168,6 +168,12 @@ record_types! {
     109 | 110 => crate::BackupRecord,
     111 => crate::Drill,
     112 => crate::SuspendedCredential,
+    113 => crate::history::HistoryEntry,
+    114 => Time,
+    115 => crate::HistoryStart,
+    116 => crate::Purge,
+    117 | 118 => Revision,
+    119 => Time,
 }
 
 fn records(replica: super::replica::Replica) -> Vec<Sample> {
@@ -415,6 +421,12 @@ fn suspended_credentials_match_golden_files() {
 fn site_changes_match_golden_files() {
     let files = ["commands-sites.txt", "leaves-sites.txt", "records-sites.txt"];
     compare_audited(super::sites::history(), files);
+}
+
+#[test]
+fn purge_records_match_golden_files() {
+    let files = ["commands-purges.txt", "leaves-purges.txt", "records-purges.txt"];
+    compare_audited(super::purges::history(), files);
 }
 
 #[test]

@@ -321,6 +321,8 @@ fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
             | MemberChange::MoveMember(_)
             | MemberChange::SetRole(_)
             | MemberChange::RecordStandbyProgress(_)
+            | MemberChange::PurgeCopies(_)
+            | MemberChange::RecordPurge(_)
             | MemberChange::NameOperators(_)
             | MemberChange::RotateOperators(_) => Vec::new(),
         },

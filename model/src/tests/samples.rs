@@ -422,6 +422,7 @@ fn samples_cover_every_change() {
         super::sites::history().1,
         super::backups::history().1,
         super::suspended::history().1,
+        super::purges::history().1,
     ];
     for (command, outcome) in commands.iter().flatten().zip(&outcomes) {
         assert!(outcome.is_ok(), "{outcome:?}: {command:?}");

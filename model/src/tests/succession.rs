@@ -25,6 +25,7 @@ fn tombstone(name: &str, version: Option<Version>, forbidden: TombstoneState) ->
         forbidden,
         final_phase: None,
         still_processes: false,
+        destroyed_at: None,
     }
 }
 

@@ -48,7 +48,15 @@ fn tombstones_list_exactly_the_unusable_keys() {
     let at = replica.now.plus(DAY);
     let tombstone = |name: &str, version, forbidden| {
         let key = replica.key(name).id;
-        Tombstone { key, version, forbidden, final_phase: None, still_processes: false }
+        let destroyed_at = replica.key(name).state.destroyed_at();
+        Tombstone {
+            key,
+            version,
+            forbidden,
+            final_phase: None,
+            still_processes: false,
+            destroyed_at,
+        }
     };
     let expected = [
         tombstone("disabled", None, TombstoneState::Disabled),

@@ -59,7 +59,8 @@ pub(super) fn read_tombstones(file: &Path, cluster: &Cluster) -> Result<Tombston
         };
         let (version, still_processes) =
             (tombstone.version.map(Version), tombstone.still_processes);
-        Some(Tombstone { key, version, forbidden, final_phase, still_processes })
+        let destroyed_at = tombstone.destroyed_at.map(|at| Time(at.0));
+        Some(Tombstone { key, version, forbidden, final_phase, still_processes, destroyed_at })
     });
     let keys = Tombstones {
         cluster: model_types::ClusterId::parse(&list.cluster_id),

@@ -63,7 +63,7 @@ pub(super) fn serve(
     // Listen first, because the leader probes this port when a task below requests a certificate.
     let api = api.map(|port| port.listen()).transpose()?;
     let (cluster_tasks_stop, stop_receiver) = watch::channel(false);
-    let cluster_tasks = cluster.run(&options(node), &stop_receiver);
+    let cluster_tasks = cluster.run(&options(node, node.dir.old_replicas(local)), &stop_receiver);
 
     let (mut tasks, tasks_stop) = (JoinSet::new(), CancellationToken::new());
     // Tasks are boxed, so that Tokio's task code is compiled once for all of them.
@@ -139,7 +139,7 @@ pub(super) fn serve(
     Ok(RunningTasks { listeners, tasks, tasks_stop, cluster_tasks, cluster_tasks_stop })
 }
 
-fn options(node: &NodeContext) -> cluster_service::TaskOptions {
+fn options(node: &NodeContext, old_data: Vec<std::path::PathBuf>) -> cluster_service::TaskOptions {
     let certificate = node
         .config
         .tls
@@ -151,6 +151,7 @@ fn options(node: &NodeContext) -> cluster_service::TaskOptions {
     });
     cluster_service::TaskOptions {
         schedule,
+        old_data,
         election_max: node.config.raft.election_max,
         certificate,
     }

@@ -64,6 +64,8 @@ system_changes! {
     CreateAdministrator,
     // The record of a backup, which a node writes after the request has been authorized.
     RecordBackup,
+    // A member's report that it has purged destroyed keys from its files.
+    RecordPurge,
     // Maintenance of the audit log.
     AddAuditKey, SealHead, Cosign, KeepCosignature, MoveSinks, PruneAudit, Tally,
 }

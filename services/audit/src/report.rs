@@ -5,6 +5,7 @@
 
 mod access;
 mod collect;
+mod erasure;
 mod html;
 mod keys;
 mod output;
@@ -71,6 +72,16 @@ impl ReportHashes {
 }
 
 impl AuditService {
+    pub(crate) fn check_period(&self, period: ReportPeriod) -> Result<(), Error> {
+        if period.from.zip(period.to).is_some_and(|(from, to)| from > to) {
+            return Err(Error::invalid_field("from", "`from` must not be later than `to`"));
+        }
+        if period.from.is_some_and(|from| from.0 > self.local.now().plus(CLOCK_SKEW).0) {
+            return Err(Error::invalid_field("from", "`from` must not be in the future"));
+        }
+        Ok(())
+    }
+
     /// On the leader, adds a report's hashes to the audit record that this request will get.
     pub async fn record_report(
         &self,
@@ -89,12 +100,7 @@ impl AuditReader {
         &self,
         period: ReportPeriod,
     ) -> Result<(ReportOutput, tokio::sync::mpsc::Receiver<ReportPart>), Error> {
-        if period.from.zip(period.to).is_some_and(|(from, to)| from > to) {
-            return Err(Error::invalid_field("from", "`from` must not be later than `to`"));
-        }
-        if period.from.is_some_and(|from| from.0 > self.service.local.now().plus(CLOCK_SKEW).0) {
-            return Err(Error::invalid_field("from", "`from` must not be in the future"));
-        }
+        self.service.check_period(period)?;
         Ok(ReportOutput::new())
     }
 
@@ -106,7 +112,7 @@ impl AuditReader {
                 return Ok(guard);
             }
             seconds += 1;
-            output.waiting(seconds)?;
+            output.waiting("seconds behind another report", seconds)?;
         }
     }
 

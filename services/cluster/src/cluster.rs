@@ -1,5 +1,6 @@
 //! Constructs a node's cluster services and starts their background tasks.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,6 +38,7 @@ use crate::peer::handler::PeerHandler;
 use crate::peer::introduction::Introducer;
 use crate::peer::reporter::MemberReporter;
 use crate::peer::round_trips::RoundTripMonitor;
+use crate::purge::PurgeService;
 use crate::recovery_kits::RecoveryKits;
 use crate::settings::SettingsService;
 use crate::state::StateService;
@@ -60,11 +62,18 @@ pub struct TaskOptions {
     pub certificate: Option<CertificateOptions>,
     /// This node's backup schedule, if any.
     pub schedule: Option<BackupSchedule>,
+    /// The replicas that this node had before it joined, which may hold destroyed keys.
+    pub old_data: Vec<PathBuf>,
 }
 
 impl Default for TaskOptions {
     fn default() -> Self {
-        Self { election_max: Duration::from_millis(400), certificate: None, schedule: None }
+        Self {
+            election_max: Duration::from_millis(400),
+            certificate: None,
+            schedule: None,
+            old_data: Vec::new(),
+        }
     }
 }
 
@@ -87,6 +96,7 @@ pub struct ClusterServices {
     pub certificates: CertificateManager,
     pub backups: BackupService,
     pub doctor: Arc<Doctor>,
+    pub purges: Arc<PurgeService>,
     pub settings: SettingsService,
     pub state: StateService,
     pub auto_admission: AutoAdmission,
@@ -265,7 +275,10 @@ impl ClusterServices {
             scheduled: scheduled.clone(),
             expiries: ExpiryScanner::new(handles.clone()),
         });
+        let purges =
+            Arc::new(PurgeService { handles: handles.clone(), peer_client: peer_client.clone() });
         let peer_handler = PeerHandler {
+            purges: purges.clone(),
             backup_recorder: backups.recorder.clone(),
             doctor: doctor.clone(),
             preferred_zone: PreferredZone {
@@ -301,6 +314,7 @@ impl ClusterServices {
             certificates,
             backups,
             doctor,
+            purges,
             settings: SettingsService::new(handles.clone(), roster.clone(), name_validator.clone()),
             state: StateService::new(handles.clone()),
             auto_admission,
@@ -380,6 +394,7 @@ impl ClusterServices {
             tokio::spawn(until_stopped(stop, self.condition.clone().warn_while_fenced())),
             tokio::spawn(until_stopped(stop, introducer.run())),
             tokio::spawn(until_stopped(stop, outages.run())),
+            tokio::spawn(until_stopped(stop, self.purges.clone().run(options.old_data.clone()))),
         ];
         let is_arbiter = handles.local.node().is_arbiter();
         ARBITER.set(is_arbiter);

@@ -21,6 +21,7 @@ mod membership;
 mod metrics;
 mod peer;
 mod protocol;
+mod purge;
 mod recovery_kits;
 mod settings;
 mod state;
@@ -73,6 +74,7 @@ pub use protocol::{
     DrainBlockers, MESSAGE_PREFIX, NodeRecovery, NodeStatus, Phase, RPC_PREFIX, Role,
     VerifiedBackup,
 };
+pub use purge::PurgeService;
 pub use recovery_kits::{EscrowedKek, KitView, RecoveryKits};
 pub use settings::{ClusterSettings, ClusterSettingsPatch, SettingsService};
 pub use state::{StateService, TombstonePage};

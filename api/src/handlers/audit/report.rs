@@ -1,11 +1,12 @@
-//! The handler for `POST /v1/audit/report`.
+//! The handlers for `POST /v1/audit/report` and `POST /v1/audit/erasure`.
 
 use axum::body::Body;
 use futures_util::stream;
 use gateway::requests::ShowCluster;
 use gateway::{Dispatcher, GatewayError, ReportPart, Services};
-use model_types::Action;
+use model_types::{Action, KeyName, Namespace};
 use pipeline::{Error, RequestTarget};
+use tokio::sync::mpsc;
 use values::report::{ReportCluster, ReportHsm};
 use wire::{Code, ReportLine};
 
@@ -29,18 +30,43 @@ pub(crate) async fn create(
         status => status::to_response(status?.value),
     };
     let parts = dispatcher.report(&call.request, reader, period, cluster(status))?;
+    Ok(stream_parts(parts, &call))
+}
+
+pub(crate) async fn certify_destruction(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> Result<StreamedReply, ApiError> {
+    let wire::CertifyDestruction { namespace, key, purge } = call.json()?;
+    let namespace = namespace.map(Namespace::new).transpose();
+    let namespace =
+        namespace.map_err(|error| ApiError::invalid(format!("`namespace`: {error}")))?;
+    let name = KeyName::new(key).map_err(|error| ApiError::invalid(format!("`key`: {error}")))?;
+    let reader =
+        dispatcher.audit(&call.request, Action::CertifyDestruction, RequestTarget::Cluster).await?;
+    let key = reader.destroyed_key(&namespace.unwrap_or_default(), &name)?;
+    match dispatcher.certificate(&call.request, reader, key, purge).await {
+        Err(GatewayError::Service(Error::Forbidden)) => {
+            let detail = "a purge also needs `make_snapshot`: ask an operator to run `strongroom cluster purge`";
+            Err(Problem::with_detail(Code::Forbidden, detail).into())
+        }
+        parts => Ok(stream_parts(parts?, &call)),
+    }
+}
+
+fn stream_parts(parts: mpsc::Receiver<ReportPart>, call: &RestRequest) -> StreamedReply {
     let lines =
         stream::unfold((parts, call.request.id.clone()), |(mut parts, request_id)| async move {
             let line =
                 serde_json::to_string(&line(parts.recv().await?, &request_id)).map(|it| it + "\n");
             Some((line, (parts, request_id)))
         });
-    Ok(StreamedReply {
+    StreamedReply {
         index: None,
         media_type: wire::JSON_LINES,
         bytes: None,
         body: Body::from_stream(lines),
-    })
+    }
 }
 
 fn line(part: ReportPart, request_id: &str) -> ReportLine {

@@ -84,6 +84,7 @@ fn to_response(tombstone: &Tombstone) -> wire::Tombstone {
         version,
         state,
         destroy_at,
+        destroyed_at: tombstone.destroyed_at.map(render::time),
         compromised: tombstone.final_phase.as_ref().and_then(render::compromise),
         deactivated: tombstone.final_phase == Some(Phase::Deactivated),
         still_processes: tombstone.still_processes,

@@ -1,8 +1,8 @@
 //! Handlers for KEK rotation, the cluster CA, operator keys and Raft snapshots.
 
 use gateway::requests::{
-    DropFormerCa, MakeSnapshot, RotateCa, RotateKek, RotateOperators, ShowCa, ShowCluster,
-    ShowOperators,
+    DropFormerCa, MakeSnapshot, PurgeCopies, RotateCa, RotateKek, RotateOperators, ShowCa,
+    ShowCluster, ShowOperators,
 };
 use gateway::{Dispatcher, Services};
 
@@ -111,4 +111,10 @@ pub(crate) async fn snapshot(dispatcher: Dispatcher<Services>, call: RestRequest
     call.no_body()?;
     let response = dispatcher.dispatch(&call.request, &MakeSnapshot {}).await?;
     Reply::from_read(response, |index| Reply::json(&wire::Snapshot { index }))
+}
+
+pub(crate) async fn purge(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    call.no_body()?;
+    let requested = dispatcher.dispatch(&call.request, &PurgeCopies {}).await?;
+    Reply::from_change(requested, |()| Ok(Reply::no_content()))
 }

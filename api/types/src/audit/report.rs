@@ -1,8 +1,25 @@
-//! `/v1/audit/report`: an evidence report, streamed as JSON lines.
+//! `/v1/audit/report` and `/v1/audit/erasure`: an evidence report or a destruction certificate,
+//! streamed as JSON lines.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{Problem, ReportProgress};
+
+/// Asks for the destruction certificate of a destroyed key.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct CertifyDestruction {
+    /// The key's namespace, which may have been deleted. Defaults to `default`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// The key's name or id.
+    pub key: String,
+    /// Has the members purge their copies first, and waits up to 10 minutes for those that respond.
+    /// This also requires `make_snapshot`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub purge: bool,
+}
 
 /// One line of the response.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]

@@ -85,6 +85,9 @@ pub struct Tombstone {
     pub state: TombstoneState,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destroy_at: Option<Time>,
+    /// When the key or key version was destroyed. A restore keeps this time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destroyed_at: Option<Time>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compromised: Option<Compromise>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

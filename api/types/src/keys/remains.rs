@@ -9,12 +9,18 @@ use crate::{NodeId, Time};
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Remains {
-    /// The members whose Raft log or snapshots still contain the destroyed key material.
+    /// The members that have not yet purged the destroyed key material from their files.
     pub kept_by: Vec<NodeId>,
-    /// The members that did not respond, and so may still have the key material.
+    /// The members that have not confirmed a purge and do not respond. They may still have the key material.
     pub unknown: Vec<NodeId>,
     /// Whether the latest scheduled backup contains the destroyed key material.
     pub in_backup: bool,
+    /// For a key, the members that were removed before they confirmed a purge. Wipe their disks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub removed: Vec<NodeId>,
+    /// Those of `kept_by` whose only copies are in a `replica.before-*` directory. Delete it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub old_data: Vec<NodeId>,
 }
 
 /// The most recent destruction of key material, and where wrapped copies of that material remain.

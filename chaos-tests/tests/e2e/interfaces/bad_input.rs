@@ -134,6 +134,12 @@ fn requests() -> Vec<Row> {
     };
     let backup = post("/v1/cluster/backup", &json!({"recipients": [STANDARD.encode([9; 32])]}));
     vec![
+        row(
+            "a certificate for an internal key",
+            post("/v1/audit/erasure", &json!({"namespace": "_system", "key": "ca"})),
+            &["invalid_argument"],
+            "namespace",
+        ),
         row("a drill with a short digest", drill("00"), &["invalid_argument"], "state_digest"),
         row("another lineage's drill", drill(&"0".repeat(64)), &["wrong_state"], "lineage"),
         row(

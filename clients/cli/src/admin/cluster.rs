@@ -82,6 +82,8 @@ pub enum Command {
     RotateCa(RotateCa),
     /// Write a Raft snapshot on the leader now, and wait until it is complete
     Snapshot,
+    /// Have every member purge its copies of destroyed keys now, instead of within a day
+    Purge,
     /// Show the settings, or change those that are given
     Settings(SetSettings),
 }
@@ -191,6 +193,12 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
             }
             None => report_success("the leader is writing a snapshot"),
         },
+        Command::Purge => {
+            client()?.purge_copies().await?;
+            report_success(
+                "requested a purge: `strongroom cluster status` shows which members still have copies",
+            )
+        }
         Command::Settings(settings) => settings.run(&client()?, global).await,
     }
 }

@@ -6,15 +6,22 @@ use wire::Remains;
 use crate::admin::node::NodeDirectory;
 
 pub(crate) fn describe(
-    Remains { kept_by, unknown, in_backup }: &Remains,
+    Remains { kept_by, unknown, in_backup, removed, old_data }: &Remains,
     nodes: &NodeDirectory,
 ) -> String {
     let mut parts = Vec::new();
+    let kept_by: Vec<_> = kept_by.iter().copied().filter(|node| !old_data.contains(node)).collect();
     if !kept_by.is_empty() {
-        parts.push(format!("still in the log and snapshots of {}", nodes.list(kept_by)));
+        parts.push(format!("still in the log and snapshots of {}", nodes.list(&kept_by)));
     }
     if !unknown.is_empty() {
         parts.push(format!("no answer from {}", nodes.list(unknown)));
+    }
+    if !old_data.is_empty() {
+        parts.push(format!("possibly in replica.before-* on {}", nodes.list(old_data)));
+    }
+    if !removed.is_empty() {
+        parts.push(format!("possibly on the disks of the removed {}", nodes.list(removed)));
     }
     if parts.is_empty() {
         parts.push("gone from all logs and snapshots".to_owned());
@@ -40,7 +47,9 @@ mod tests {
             (vec![], vec![3, 9], false, "no answer from kms-2 (id 3), node 9; in any older backup"),
             (vec![], vec![], false, "gone from all logs and snapshots; in any older backup"),
         ] {
-            assert_eq!(describe(&Remains { kept_by, unknown, in_backup }, &nodes), expected);
+            let remains =
+                Remains { kept_by, unknown, in_backup, removed: vec![], old_data: vec![] };
+            assert_eq!(describe(&remains, &nodes), expected);
         }
     }
 }

@@ -122,6 +122,12 @@ fn details(key: &Key, nodes: &NodeDirectory) -> Vec<(&'static str, Option<String
         ("uses", text(used.and(Some(key.usage.uses)))),
         ("bytes", text(used.and(Some(key.usage.bytes)))),
         ("last used", text(used)),
+        (
+            "certificate",
+            key.remains
+                .as_ref()
+                .map(|_| "`strongroom key erasure` lists each node and backup".into()),
+        ),
         ("wrapped material", key.remains.as_ref().map(|copies| remains::describe(copies, nodes))),
         ("policy only", text(key.policy_only.then_some(true))),
         ("former name", key.former_name.clone()),

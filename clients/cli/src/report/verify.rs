@@ -1,4 +1,5 @@
-//! `report verify`: checks a report offline. Only the operators' keys that the user supplies are trusted.
+//! `report verify`: checks a report or a destruction certificate offline.
+//! Only the operators' keys that the user supplies are trusted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,8 +11,9 @@ use merkle_log::{Checkpoint, Leaf, Outcome, leaf_hash};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use trust::Operators;
-use wire::{AuditEntry, AuditSigners, Bytes64, ReportFiles, Time};
+use wire::{AuditEntry, AuditSigners, Bytes64, Time};
 
+use super::target::{CERTIFICATE_NAMES, FileNames, REPORT_NAMES};
 use crate::admin::operators_pem;
 use crate::audit_log::{cosigners, hashes};
 use crate::display::output::facts;
@@ -19,7 +21,7 @@ use crate::{CliError, GlobalOptions};
 
 #[derive(Args, Debug)]
 pub(super) struct Verify {
-    /// The directory with report.html and report.json
+    /// The directory with report.html and report.json, or with erasure.html and erasure.json
     #[arg(value_name = "DIR", value_hint = ValueHint::DirPath)]
     directory: PathBuf,
     /// The operators' public keys, as `cluster operators` prints them. Get them from the operators, not from
@@ -54,6 +56,7 @@ struct Content {
 
 #[derive(Debug, Serialize)]
 struct VerifiedReport {
+    files: FileNames,
     origin: String,
     created_at: Time,
     /// The audit record with the report's hashes.
@@ -62,6 +65,9 @@ struct VerifiedReport {
     signed_by: Vec<String>,
     /// The trusted public keys, in hexadecimal.
     operators: Vec<String>,
+    /// Set if the directory has a destruction certificate besides a report.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    certificate: Option<Box<Self>>,
 }
 
 impl Verify {
@@ -76,19 +82,34 @@ impl Verify {
                 "give the directory that holds both files of the report",
             ));
         }
-        let (json, html) = (
-            read(&self.directory.join(ReportFiles::JSON_NAME))?,
-            read(&self.directory.join(ReportFiles::HTML_NAME))?,
-        );
-        global.show(&verify(&json, &html, &operators)?, |it| {
+        let has_any =
+            |names: FileNames| names.iter().any(|name| self.directory.join(name).exists());
+        let verified = match (has_any(REPORT_NAMES), has_any(CERTIFICATE_NAMES)) {
+            (_, false) => verify(&self.directory, REPORT_NAMES, &operators)?,
+            (false, true) => verify(&self.directory, CERTIFICATE_NAMES, &operators)?,
+            (true, true) => {
+                let mut report = verify(&self.directory, REPORT_NAMES, &operators)?;
+                report.certificate =
+                    Some(Box::new(verify(&self.directory, CERTIFICATE_NAMES, &operators)?));
+                report
+            }
+        };
+        let describe = |verified: &VerifiedReport| {
             facts([
-                ("verified", format!("report.json and report.html of {}", it.created_at)),
-                ("origin", it.origin.clone()),
-                ("hashes in audit record", it.leaf.to_string()),
-                ("quoted records in the log", it.quoted_records.to_string()),
-                ("signed by", it.signed_by.join(", ")),
-                ("trusted operators", it.operators.join("\n")),
+                (
+                    "verified",
+                    format!("{} of {}", verified.files.join(" and "), verified.created_at),
+                ),
+                ("origin", verified.origin.clone()),
+                ("hashes in audit record", verified.leaf.to_string()),
+                ("quoted records in the log", verified.quoted_records.to_string()),
+                ("signed by", verified.signed_by.join(", ")),
+                ("trusted operators", verified.operators.join("\n")),
             ])
+        };
+        global.show(&verified, |verified| match &verified.certificate {
+            Some(certificate) => describe(verified).and(describe(certificate)),
+            None => describe(verified),
         })
     }
 }
@@ -99,11 +120,19 @@ fn read(file: &Path) -> Result<String, CliError> {
     Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n"))
 }
 
-fn verify(json: &str, html: &str, operators: &Operators) -> Result<VerifiedReport, CliError> {
+fn verify(
+    directory: &Path,
+    files: FileNames,
+    operators: &Operators,
+) -> Result<VerifiedReport, CliError> {
+    let [json_name, html_name] = files;
+    let command = if files == REPORT_NAMES { "report" } else { "key erasure" };
+    let json = read(&directory.join(json_name))?;
+    let html = read(&directory.join(html_name))?;
     let malformed = |error: serde_json::Error| {
-        CliError::local(format_args!("report.json is not as `report` wrote it: {error}"))
+        CliError::local(format_args!("{json_name} is not as `{command}` wrote it: {error}"))
     };
-    let ReportFile { report, proof } = serde_json::from_str(json).map_err(malformed)?;
+    let ReportFile { report, proof } = serde_json::from_str(&json).map_err(malformed)?;
     let checkpoint = Checkpoint::parse(&proof.checkpoint)
         .ok_or_else(|| CliError::local("the report's checkpoint is malformed"))?;
     let signed_by = cosigners(
@@ -121,8 +150,8 @@ fn verify(json: &str, html: &str, operators: &Operators) -> Result<VerifiedRepor
         )));
     }
     for (name, detail, bytes) in [
-        (ReportFiles::JSON_NAME, "json_sha256", &minify(report.get())[..]),
-        (ReportFiles::HTML_NAME, "html_sha256", html.as_bytes()),
+        (json_name, "json_sha256", &minify(report.get())[..]),
+        (html_name, "html_sha256", html.as_bytes()),
     ] {
         if record.detail(detail) != Some(&hex::encode(crypto::sha256(bytes))) {
             return Err(CliError::local(format_args!(
@@ -152,6 +181,8 @@ fn verify(json: &str, html: &str, operators: &Operators) -> Result<VerifiedRepor
         ));
     }
     Ok(VerifiedReport {
+        files,
+        certificate: None,
         origin: checkpoint.origin,
         created_at: content.created_at,
         leaf: proof.record.leaf,

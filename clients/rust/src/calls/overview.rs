@@ -58,9 +58,31 @@ impl Client {
     pub async fn report(
         &self,
         period: &ReportPeriod,
+        on_progress: impl FnMut(ReportProgress),
+    ) -> Result<ReportFiles, Error> {
+        self.download_report(Request::usage("/v1/audit/report").json(period)?, on_progress).await
+    }
+
+    /// Has the cluster write the destruction certificate of a destroyed key.
+    pub async fn certify_destruction(
+        &self,
+        body: &wire::CertifyDestruction,
+        on_progress: impl FnMut(ReportProgress),
+    ) -> Result<ReportFiles, Error> {
+        self.download_report(Request::usage("/v1/audit/erasure").json(body)?, on_progress).await
+    }
+
+    /// Asks every member to purge its copies of destroyed keys now, and does not wait for them.
+    pub async fn purge_copies(&self) -> Result<(), Error> {
+        self.change_without_result::<()>("/v1/cluster/purge", None).await
+    }
+
+    async fn download_report(
+        &self,
+        request: Request,
         mut on_progress: impl FnMut(ReportProgress),
     ) -> Result<ReportFiles, Error> {
-        let mut download = self.download(Request::usage("/v1/audit/report").json(period)?).await?;
+        let mut download = self.download(request).await?;
         let (mut files, mut line) = (ReportFiles::default(), Vec::new());
         while let Some(chunk) = download.next().await? {
             for piece in chunk.split_inclusive(|byte| *byte == b'\n') {

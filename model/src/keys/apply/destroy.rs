@@ -70,6 +70,10 @@ impl ApplyContext<'_> {
         for version in 1..=key.latest().0 {
             self.destroy_version(&key, Version(version))?;
         }
+        // The members also confirm the destruction of a key whose material was deleted earlier.
+        if self.has_format_6()? {
+            self.record_deletion(id)?;
+        }
         let key = self.save_key(key)?;
         self.unindex_attributes(&key)?;
         self.drop_aliases(&key)?;

@@ -8,7 +8,6 @@ use crate::kek::{EpochIndexUpdate, WrapCounts};
 use crate::keys::lifecycle::{LIFECYCLE_FORMAT, Phase, Staging, Transition};
 use crate::keys::names::NameStatus;
 use crate::keys::record_keys::{self as at, ScheduledAction, WHOLE_KEY};
-use crate::keys::residual_copies::Deletion;
 use crate::keys::state::{Key, KeyVersion, WrappedMaterial};
 use crate::keys::view;
 use crate::machine::records::read;
@@ -88,7 +87,7 @@ impl ApplyContext<'_> {
             self.update_epoch_index(wrapped.epoch, id, stored.version, EpochIndexUpdate::Remove)?;
             self.unmark_exposed(id, stored.version)?;
             if self.supports_lifecycle()? {
-                self.draft.put(at::deletion(), &Deletion { at: self.now, revision: self.revision });
+                self.record_deletion(id)?;
             }
         }
         Ok(())

@@ -263,4 +263,7 @@ actions! {
     ListSuspendedCredentials = "list_suspended_credentials", since 6, Read, needs [ListBindings], as [], also [], secret false;
     ResumeCredentials = "resume_credentials", since 6, Change, needs [ResumeCredentials], as [], also [ReleaseMaterial], secret false;
     ListAccessTombstones = "list_access_tombstones", since 6, Read, needs [ListTombstones], as [], also [], secret false;
+    PurgeCopies = "purge_copies", since 6, Change, needs [MakeSnapshot], as [], also [], secret false;
+    CertifyDestruction = "certify_destruction", since 6, Local, needs [MakeReport], as [], also [], secret false;
+    WhoCould = "who_could", since 6, Local, needs [WhoCan], as [], also [], secret false;
 }

@@ -8,7 +8,7 @@ use serde::Serialize;
 use sha2::{Digest, Sha256};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
-use values::report::{Report, ReportProgress};
+use values::report::ReportProgress;
 
 const PART_BYTES: usize = 64 << 10;
 const QUEUED_PARTS_MAX: usize = 8;
@@ -43,10 +43,9 @@ impl ReportOutput {
     }
 
     /// Tells the caller that the report has not begun, without blocking. Fails if the caller has gone.
-    pub(super) fn waiting(&self, seconds: u64) -> Result<(), Error> {
-        let stage = "seconds behind another report".into();
+    pub fn waiting(&self, stage: &str, seconds: u64) -> Result<(), Error> {
         let sent = self.sender.try_send(ReportPart::Progress(ReportProgress {
-            stage,
+            stage: stage.into(),
             done: seconds,
             total: 0,
         }));
@@ -64,7 +63,7 @@ impl ReportOutput {
         self.send(ReportPart::Html(html)).map(|()| hash)
     }
 
-    pub(super) fn send_report(&self, report: &Report) -> Result<[u8; 32], Error> {
+    pub(super) fn send_report(&self, report: &impl Serialize) -> Result<[u8; 32], Error> {
         self.send(ReportPart::Json(r#"{"report":"#.into()))?;
         self.send_json(report)
     }

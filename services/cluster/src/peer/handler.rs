@@ -20,6 +20,7 @@ use crate::protocol::{
     ConditionRpc, MESSAGE_PREFIX, MemberRequest, MemberResponse, PeerRpc, RPC_PREFIX, ScalingRpc,
     encode_response,
 };
+use crate::purge::PurgeService;
 use crate::status::condition::NodeCondition;
 
 /// The server side of the cluster's peer RPCs.
@@ -34,6 +35,7 @@ pub struct PeerHandler {
     pub(crate) backups: ScheduledBackups,
     pub(crate) backup_recorder: Arc<BackupRecorder>,
     pub(crate) doctor: Arc<Doctor>,
+    pub(crate) purges: Arc<PurgeService>,
     pub(crate) drain: DrainCoordinator,
     pub(crate) takeover: OperatorTakeover,
     pub(crate) auto_admission: AutoAdmission,
@@ -148,6 +150,9 @@ impl PeerHandler {
             }
             PeerRpc::RecordBackup(backup) => {
                 encode_response(self.backup_recorder.commit(from, *backup).await)
+            }
+            PeerRpc::RecordPurge { through, has_old_data } => {
+                encode_response(self.purges.commit(from, through, has_old_data).await)
             }
             PeerRpc::Facts => encode_response(Ok(self.doctor.node_facts())),
             PeerRpc::TakeOver(rpc) => encode_response(self.takeover.handle(rpc).await),

@@ -3,7 +3,7 @@
 //! They use a separate prefix byte on the forward channel, so older releases reject them cleanly
 //! and [`MemberRequest`](super::MemberRequest) stays unchanged.
 
-use model_types::{NodeId, TokenId};
+use model_types::{NodeId, Revision, TokenId};
 use pipeline::Error;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -27,6 +27,11 @@ pub(crate) enum PeerRpc {
     RecordBackup(Box<model::BackupRecord>),
     /// Requests the receiver's [`NodeFacts`]. Release 0.3 rejects this request.
     Facts,
+    /// Asks the leader to record that the sender has purged its files. Used from state format 6 on.
+    RecordPurge {
+        through: Revision,
+        has_old_data: bool,
+    },
 }
 
 /// What `doctor` needs to know about a member besides its status.

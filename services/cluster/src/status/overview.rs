@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::{
     Cluster, Deletion, EpochState, KekEpoch, KekPolicy, Key, Kit, Member, MembershipState,
-    ResidualCopies, Succession, ToleratedFailures, view,
+    PurgeState, ResidualCopies, Succession, ToleratedFailures, view,
 };
 use model_types::{
     ClusterId, Epoch, KeyId, KitId, Lineage, Namespace, NodeId, Revision, Span, Time, Version,
@@ -150,6 +150,8 @@ struct StoredStatus {
     now: Time,
     policy: KekPolicy,
     deletion: Option<Deletion>,
+    /// What each present member has confirmed about the last deletion.
+    purges: Vec<(Member, PurgeState)>,
     pending: Option<PendingEpoch>,
     preferred_zone: Option<String>,
 }
@@ -206,7 +208,7 @@ impl StatusService {
             snapshot_index: Some(status.snapshot_index),
             snapshot_progress: status.snapshot_progress,
             destroyed: stored.deletion.map(|last| {
-                (last.at, self.locate_residual_copies(last.revision, &log_starts, last_backup))
+                (last.at, locate_copies(last.revision, &stored.purges, &log_starts, last_backup))
             }),
             succession: stored.succession.clone(),
             exposures: stored.exposures.clone(),
@@ -216,28 +218,29 @@ impl StatusService {
     }
 
     /// Returns the logs and backups that still contain a destroyed key's material, or `None` if the
-    /// key is not destroyed.
+    /// key is not destroyed or the state is unreadable.
     pub async fn residual_copies(&self, key: &Key) -> Option<ResidualCopies> {
         key.state.destroyed_at()?;
         let polls =
             async { tokio::join!(self.status_poller.log_start_indexes(), self.backups.view()) };
         let (log_starts, backups) = Box::pin(polls).await;
         let last_backup = backups.and_then(|backups| backups.last).map(|(_, last)| last.index);
-        Some(self.locate_residual_copies(key.revision, &log_starts, last_backup))
+        let (revision, purges) = self.handles.local.read(|view| {
+            view::destruction_revision(view, key).ok().zip(view::key_purges(view, key).ok())
+        })?;
+        Some(locate_copies(revision, &purges, &log_starts, last_backup))
     }
+}
 
-    fn locate_residual_copies(
-        &self,
-        destroyed_at: Revision,
-        log_starts: &BTreeMap<NodeId, u64>,
-        last_backup: Option<u64>,
-    ) -> ResidualCopies {
-        let members = self.roster.peers().into_keys();
-        ResidualCopies::locate(
-            destroyed_at,
-            members.map(|node| (node, log_starts.get(&node).copied())),
-            last_backup,
-        )
+fn locate_copies(
+    deleted: Revision,
+    purges: &[(Member, PurgeState)],
+    responses: &BTreeMap<NodeId, u64>,
+    last_backup: Option<u64>,
+) -> ResidualCopies {
+    ResidualCopies {
+        in_backup: last_backup.is_some_and(|index| index < deleted.0),
+        ..ResidualCopies::locate(purges, &|node| responses.contains_key(&node))
     }
 }
 
@@ -261,6 +264,14 @@ fn read_state(
         let versions = view::count_exposed(view, &exposure)?;
         exposures.push(ExposureView { exposure, versions });
     }
+    let deletion = view::last_deletion(view)?;
+    let mut purges = Vec::new();
+    if let Some(deletion) = deletion {
+        for member in view::present_members(view)? {
+            let state = view::purge_state(view, member.node, deletion.revision)?;
+            purges.push((member, state));
+        }
+    }
     Ok(StoredStatus {
         members,
         pending,
@@ -276,7 +287,8 @@ fn read_state(
         wraps: view::wraps(view, cluster.active_epoch)?.all,
         now: view::now(view)?,
         policy: view::kek_policy(view)?,
-        deletion: view::last_deletion(view)?,
+        deletion,
+        purges,
         cluster,
     })
 }

@@ -144,7 +144,7 @@ pub(super) async fn assemble(
     let options = TaskOptions {
         election_max,
         certificate: Some(CertificateOptions::default()),
-        schedule: None,
+        ..TaskOptions::default()
     };
     services.run(&options, &stopped);
     tokio::spawn(until_stopped(&stopped, keys.clone().run_maintenance()));

@@ -67,6 +67,10 @@ class Remains:
     """Members that do not answer."""
     in_backup: bool
     """Whether the last scheduled backup has it."""
+    removed: list[int] = field(default_factory=list)
+    """Members that were removed before they confirmed a purge."""
+    old_data: list[int] = field(default_factory=list)
+    """Those of `kept_by` that have it only in a `replica.before-*` directory."""
 
 
 @dataclass(frozen=True, slots=True)

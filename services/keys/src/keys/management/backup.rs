@@ -195,6 +195,7 @@ impl KeyService {
             self.requests.decide::<ChangeKeys, _>(request, |authz| active_epoch(authz)).await?;
         let lineage = self.lineage_key(request.deadline).await?;
         let (mut change, attributes) = self.decrypt_backup(&lineage, backup, &epoch.value).await?;
+        self.local.read(|view| omit_destroyed_material(view, &mut change))?;
         change.key.namespace = request.namespace.clone();
         if let Some(name) = name {
             change.key.name = name.clone();
@@ -270,6 +271,22 @@ impl KeyService {
         }
         Ok((RestoreKey { key, usage, versions, is_of_lineage }, attributes))
     }
+}
+
+/// Removes material that this cluster has destroyed. It would never be restored, but even a rejected
+/// command stays in the Raft log of every member, after they have confirmed that they have no copy.
+fn omit_destroyed_material(
+    records: &dyn model::Records,
+    change: &mut RestoreKey,
+) -> Result<(), model::StateReadError> {
+    let Some(key) = view::key_by_id(records, change.key.id)? else { return Ok(()) };
+    for (version, _) in &mut change.versions {
+        let stored = view::version(records, key.id, version.version)?;
+        if stored.map_or(key.state, |stored| stored.state).destroyed_at().is_some() {
+            version.wrapped = None;
+        }
+    }
+    Ok(())
 }
 
 /// Parses a decrypted key backup. Anyone can encrypt a backup to this cluster's public key, so the

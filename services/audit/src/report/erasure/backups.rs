@@ -1,0 +1,130 @@
+//! Decides which recorded backups contain a key. The cluster cannot decrypt its backups, so it
+//! compares log indexes, and lists a backup whenever they leave a doubt.
+
+use std::collections::BTreeMap;
+
+use model::{BackupKind, BackupRecord};
+use model_types::{ClusterId, Span, Time};
+use serde::Serialize;
+
+/// How much newer a backup's state may be than its time, which is from one node's clock.
+const TIME_MARGIN: Span = Span::from_hours(24);
+
+/// When a key was part of the state.
+pub(super) struct KeyLifetime {
+    pub(super) created_at: Time,
+    /// `None` if the audit log has no record of the key's creation.
+    pub(super) created_index: Option<u64>,
+    pub(super) destroyed_index: u64,
+    pub(super) cluster: ClusterId,
+    /// For each earlier cluster, the last log index that this cluster has inherited from it.
+    pub(super) predecessors: BTreeMap<ClusterId, u64>,
+}
+
+/// A backup that contains the key, or may contain it.
+#[derive(Serialize)]
+pub(super) struct KnownBackup {
+    pub(super) id: String,
+    pub(super) kind: &'static str,
+    pub(super) cluster: String,
+    pub(super) index: u64,
+    /// `None` for a backup that is known only because a cluster was restored from it.
+    pub(super) made_at: Option<values::Time>,
+    pub(super) restored_at: Option<values::Time>,
+    pub(super) node: String,
+    pub(super) file: Option<String>,
+    pub(super) state_digest: Option<String>,
+    pub(super) certain: bool,
+}
+
+impl KeyLifetime {
+    /// Returns `None` if the backup cannot contain the key.
+    pub(super) fn describe(&self, backup: BackupRecord) -> Option<KnownBackup> {
+        // An earlier cluster may have gone on after the state that was restored, and its later
+        // indexes say nothing about this cluster's history.
+        let inherited = self.predecessors.get(&backup.cluster).copied();
+        let shared_index = backup.index.min(inherited.unwrap_or(u64::MAX));
+        let is_related = inherited.is_some() || backup.cluster == self.cluster;
+        let is_older = match self.created_index {
+            Some(created) => shared_index < created,
+            None => backup.at.plus(TIME_MARGIN) < self.created_at,
+        };
+        if is_related && (is_older || shared_index >= self.destroyed_index) {
+            return None;
+        }
+        let is_restored = backup.kind == BackupKind::Restored;
+        // The key existed just before its destruction, also if a restore repeated that.
+        let is_newer = self.created_index.is_some()
+            || backup.index == self.destroyed_index.saturating_sub(1)
+            || (!is_restored && self.created_at.plus(TIME_MARGIN) < backup.at);
+        let at = values::Time(backup.at.0);
+        Some(KnownBackup {
+            certain: is_related && is_newer && shared_index == backup.index && backup.is_complete(),
+            id: hex::encode(backup.id),
+            kind: backup.kind.audit_name(),
+            cluster: backup.cluster.to_string(),
+            index: backup.index,
+            made_at: (!is_restored).then_some(at),
+            restored_at: is_restored.then_some(at),
+            node: backup.node_name,
+            file: backup.file,
+            state_digest: backup.contents.map(|contents| contents.state_digest),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::BackupKind::{Download, Restored, StartedDownload};
+
+    use super::*;
+
+    #[test]
+    fn a_backup_is_left_out_only_if_it_cannot_contain_the_key() {
+        let [old, own, other] = [1, 2, 3].map(|number| ClusterId([number; 16]));
+        let day = |number: u64| Time(Span::from_hours(24 * number).0);
+        // The key was created on day 10, and the cluster was restored at index 50.
+        let cases = [
+            (Some(60), 80, own, 59, 10, Download, None),
+            (Some(60), 80, own, 60, 10, Download, Some(true)),
+            (Some(60), 80, own, 79, 10, Download, Some(true)),
+            (Some(60), 80, own, 79, 10, StartedDownload, Some(false)),
+            (Some(60), 80, own, 80, 10, Download, None),
+            (Some(60), 80, old, 70, 10, Download, None),
+            (Some(60), 80, other, 90, 10, Download, Some(false)),
+            (Some(20), 51, old, 50, 30, Restored, Some(true)),
+            (Some(20), 51, old, 90, 20, Download, Some(false)),
+            (Some(20), 40, old, 90, 20, Download, None),
+            (None, 80, own, 55, 8, Download, None),
+            (None, 80, own, 55, 9, Download, Some(false)),
+            (None, 80, own, 70, 12, Download, Some(true)),
+            (None, 80, old, 50, 30, Restored, Some(false)),
+        ];
+        for case in cases {
+            let (created_index, destroyed_index, cluster, index, made, kind, expected) = case;
+            let lifetime = KeyLifetime {
+                created_at: day(10),
+                created_index,
+                destroyed_index,
+                cluster: own,
+                predecessors: [(old, 50)].into(),
+            };
+            let backup = BackupRecord {
+                id: [0; 16],
+                kind,
+                cluster,
+                index,
+                at: day(made),
+                node: model_types::NodeId(1),
+                node_name: "n1".into(),
+                file: None,
+                contents: None,
+            };
+            assert_eq!(
+                lifetime.describe(backup).map(|backup| backup.certain),
+                expected,
+                "{case:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! Puts a destruction certificate into words, and renders it as one printable page.
+
+use maud::{Markup, html};
+use model_types::action_label;
+
+use super::{Certificate, NodeState};
+use crate::report::page::{document, list, name, optional_time, principal, table, time, words};
+
+pub(super) const LIMITS: &[&str] = &[
+    "This certificate states what the cluster recorded. It cannot show that no other copy exists.",
+    "Each node reports on its own files. It deletes them without overwriting them, so the disk, and \
+     any snapshot or copy of it, may still hold the wrapped key.",
+    "The cluster does not learn when a backup is copied or deleted. A backup contains the KEK, so \
+     rotating the KEK does not remove the key from it.",
+    "Backups from before state format 6 are known only if a node found them in its backup folder. \
+     A restore loses the records of later backups, and a crash can lose the record of a download.",
+    "Imported material, exports, backups of this key alone, and the data keys and derived keys \
+     that applications received are outside the cluster's control.",
+];
+
+/// Returns the findings as sentences, most important first.
+pub(super) fn summary(certificate: &Certificate) -> Vec<String> {
+    let Certificate { key, nodes, backups, exports, .. } = certificate;
+    let key_name = key.former_name.as_ref().unwrap_or(&key.name);
+    let mut sentences = vec![format!(
+        "The key {}/{key_name} was destroyed at {}.",
+        key.namespace, key.destroyed_at
+    )];
+    if certificate.nodes_clean {
+        sentences.push(
+            "The nodes are clean: every member has confirmed that its files hold no copy.".into(),
+        );
+    }
+    for node in nodes.iter().filter(|node| node.state != NodeState::Clean) {
+        let finding = if node.removed {
+            "was removed and never confirmed. Its disk may hold copies until you wipe it"
+        } else if node.state == NodeState::OldData {
+            "may hold copies until you delete the old replica (replica.before-*) in its data directory"
+        } else {
+            "has never confirmed, and may hold copies. A running member purges them within a day"
+        };
+        sentences.push(format!("{} (id {}) {finding}.", node.name, node.id));
+    }
+    for cluster in &certificate.earlier_clusters {
+        sentences.push(format!(
+            "This cluster replaced the cluster {} at {}. That cluster's disks may hold copies.",
+            cluster.id, cluster.replaced_at
+        ));
+    }
+    let certain = backups.iter().filter(|backup| backup.certain).count();
+    let count = match backups.len() - certain {
+        0 => certain.to_string(),
+        possible => format!("{certain} for certain, and possibly {possible} more"),
+    };
+    sentences.push(format!("Known backups that still contain the key: {count}."));
+    sentences.push(format!("Recorded exports, and backups of this key alone: {exports}."));
+    if !certificate.log_covers_key {
+        sentences.push(
+            "The audit log does not cover the key's whole life, so exports may be missing.".into(),
+        );
+    }
+    if !key.namesakes.is_empty() {
+        sentences.push(format!(
+            "Earlier keys of this name need their own certificates: {}.",
+            list(&key.namesakes)
+        ));
+    }
+    sentences
+}
+
+pub(super) fn render(certificate: &Certificate) -> String {
+    let Certificate { key, names, records, .. } = certificate;
+    let mut quoted: Vec<_> = records.all().collect();
+    quoted.sort_by_key(|entry| entry.leaf);
+    quoted.dedup_by_key(|entry| entry.leaf);
+    let body = html! {
+        ul { @for sentence in &certificate.summary { li { (sentence) } } }
+        p.note {
+            "The cluster " (certificate.cluster) " wrote this page at " (time(certificate.created_at)) " for "
+            (name(names, &certificate.created_by)) ". Times are in UTC. To check it, run "
+            code { "strongroom report verify DIR --operators FILE" } "."
+        }
+        "\n" h2 { "Destruction" }
+        dl {
+            dt { "Key" } dd { (key.namespace) "/" (key.former_name.as_ref().unwrap_or(&key.name)) small { (key.id) } }
+            dt { "Material" } dd { (key.algorithm) ", " (words(&key.origin)) }
+            dt { "Versions" } dd { (key.versions) }
+            dt { "Created" } dd { (time(key.created_at)) }
+            (request(certificate))
+            dt { "Destroyed" } dd {
+                (time(key.destroyed_at))
+                @if key.destroyed_by_restore {
+                    ". A restore repeated the destruction from the operators' tombstone list. If that list had no times, this is the time of the restore."
+                }
+            }
+        }
+        "\n" h2 { "Copies" }
+        (table!("Nodes", &certificate.nodes, |node|
+            "Node" => { (node.name) " (id " (node.id) ")" }
+            "Role" => { (node.role) @if node.removed { ", removed" } }
+            "State" => { @match node.state {
+                NodeState::Clean => { "clean" }
+                NodeState::OldData => { b { "keeps an old replica" } }
+                NodeState::NeverConfirmed => { b { "never confirmed" } }
+            } }
+            "Finished" => { (optional_time(node.finished_at)) }
+        ))
+        (table!("Known backups that still contain the key", &certificate.backups, |backup|
+            "File" => { (backup.file.as_deref().unwrap_or("not known")) small { (backup.id) } }
+            "Kind" => { (words(backup.kind)) }
+            "Made" => { @if let Some(at) = backup.restored_at { "before " (time(at)) } @else { (optional_time(backup.made_at)) } }
+            "Recorded by" => { (backup.node) }
+            "Log index" => { (backup.index) }
+            "Contains the key" => { @if backup.certain { "yes" } @else { "possibly" } }
+        ))
+        "\n" h2 { "What this certificate does not show" }
+        ul { @for limit in certificate.limits { li { (limit) } } }
+        "\n" h2 { "Evidence" }
+        (table!("Audit records, including exports", quoted, |entry|
+            "Time" => { (time(entry.at)) }
+            "Who" => {
+                @if let Some(node) = certificate.nodes.iter().find(|node| entry.node_in_detail("node") == Some(node.id)) {
+                    (node.name)
+                } @else { (principal(names, &entry.principal)) }
+            }
+            "Action" => { (action_label(&entry.action)) }
+            "Record" => { (entry.leaf) }
+        ))
+    };
+    document("Strongroom destruction certificate", certificate.created_at, &body)
+}
+
+fn request(Certificate { request, names, .. }: &Certificate) -> Markup {
+    let Some(request) = request else {
+        return html! { dt { "Requested by" } dd { "Not known: this cluster has no record of the request." } };
+    };
+    html! {
+        dt { "Requested by" } dd { (principal(names, &request.by)) }
+        dt { "Requested" } dd { (time(request.at)) @if request.by_expiry { ", through the key's expiry date" } }
+        @if let Some(reason) = &request.reason { dt { "Reason given" } dd { (reason) } }
+        dt { "Approved by" } dd {
+            @match request.approvers.as_deref() {
+                None => { "Not known: the audit log no longer has the request." }
+                Some([]) => { "No approval was required." }
+                Some(approvers) => { @for approver in approvers { div { (principal(names, approver)) } } }
+            }
+        }
+    }
+}
