@@ -208,6 +208,16 @@ pub fn key_grant(
     read(records, &record(namespace, key, id))
 }
 
+/// Finds a deleted grant in the access history.
+pub fn removed_grant(
+    records: &dyn Records,
+    namespace: &Namespace,
+    key: &KeyName,
+    id: GrantId,
+) -> Result<Option<Grant>, StateReadError> {
+    crate::history::last_value(records, &record(namespace, key, id))
+}
+
 /// Returns a page of the grants in a namespace or on one key, optionally only those that name a
 /// principal. `after` is a [`Grant::sort_key`], or just the id if `key` is given.
 pub fn key_grants(

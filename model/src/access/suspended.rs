@@ -66,7 +66,7 @@ impl CredentialId {
         }
     }
 
-    pub(super) fn record(&self) -> Vec<u8> {
+    pub(crate) fn record(&self) -> Vec<u8> {
         record_key(tables::SUSPENDED_CREDENTIAL, &[self.to_string().as_bytes()])
     }
 }

@@ -53,7 +53,7 @@ impl ApplyContext<'_> {
             self.free_files(&mut log)?;
         }
         self.draft.put(at::audit_log(), &log);
-        Ok(())
+        self.prune_history()
     }
 
     pub(super) fn free_files(&self, log: &mut AuditLog) -> Result<(), ApplyError> {

@@ -20,7 +20,10 @@ impl ApplyContext<'_> {
     pub(crate) fn change_cluster(&mut self, change: &ClusterChange) -> Result<Receipt, ApplyError> {
         match change {
             ClusterChange::Initialise(initial) => self.initialise(initial),
-            ClusterChange::Tick(_) => self.run_scheduled_transitions(),
+            ClusterChange::Tick(_) => {
+                self.prune_history()?;
+                self.run_scheduled_transitions()
+            }
             ClusterChange::PatchSettings(patch) => self.patch_settings(&patch.0),
             ClusterChange::PatchKekPolicy(it) => self.patch_kek_policy(&it.settings, &it.kek),
             ClusterChange::SwitchFormat(it) => self.switch_format(it.to),

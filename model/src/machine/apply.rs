@@ -134,6 +134,8 @@ impl ApplyContext<'_> {
         if let Some(id) = command.read_set().and_then(crate::ReadSet::approval) {
             self.execute_approval(id, &command.by, command.operation)?;
         }
+        self.track_requesters(command)?;
+        self.record_history()?;
         Ok((CommandResponse { receipt, replayed: false }, recorded))
     }
 

@@ -32,6 +32,15 @@ impl<'a> Draft<'a> {
         self.changes.iter().filter_map(|(key, value)| Some((key[0], value.as_ref()?.len())))
     }
 
+    /// The state without the buffered writes.
+    pub(crate) fn base(&self) -> &'a dyn Records {
+        self.base
+    }
+
+    pub(crate) fn changes(&self) -> &Changes {
+        &self.changes
+    }
+
     /// Returns the buffered writes, for the caller to store.
     pub(crate) fn into_changes(self) -> Changes {
         self.changes

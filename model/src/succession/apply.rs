@@ -47,6 +47,7 @@ pub fn create_successor(
     let now = cluster::view::now(records)?.max(plan.at);
     let mut context = ApplyContext::new(records, plan.revision, now);
     context.create_successor(records, cluster, plan)?;
+    context.continue_history()?;
     Ok(context.draft.into_changes())
 }
 

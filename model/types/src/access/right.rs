@@ -177,6 +177,12 @@ rights! {
 }
 
 impl Right {
+    /// The permissions for an action on one key.
+    pub fn on_keys() -> impl Iterator<Item = Self> {
+        let own = Self::ALL.iter().copied().filter(|right| right.levels() == [ScopeLevel::Key]);
+        own.chain([Self::PutPolicy, Self::DeletePolicy])
+    }
+
     pub fn is_in(self, groups: &[RightGroup]) -> bool {
         self.groups().iter().any(|group| groups.contains(group))
     }
