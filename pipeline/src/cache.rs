@@ -122,7 +122,7 @@ impl AuthorizationCache {
 }
 
 /// Loads a key's AWS policy. If this release cannot read it, its stored translation stays in force.
-fn key_policy(
+pub fn key_policy(
     records: &dyn Records,
     scope: &Scope,
     key: &Key,

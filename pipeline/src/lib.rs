@@ -36,7 +36,9 @@ pub use audit::plan::AuditKind;
 pub use audit::remote::{REMOTE_COMMIT_TIMEOUT, RemoteCommitter, RemoteVerdict};
 pub use audit::tagger::Tagger;
 pub use authn::authenticator::verify_jwt;
-pub use authn::caller::{Caller, MACHINE_ISSUER, VerifiedCredential, parse_policy_principal};
+pub use authn::caller::{
+    Caller, MACHINE_ISSUER, VerifiedCredential, parse_policy_principal, policy_principal,
+};
 pub use authn::credential::{Credential, digests, key_fingerprint};
 pub use authn::mint::{MintedToken, mint};
 pub use authn::observed_groups::ObservedGroups;
@@ -45,12 +47,13 @@ pub use authz::consent::OperatorConsent;
 pub use authz::context::{ApprovalTally, AuthorizationContext, approval_not_found};
 pub use authz::permit::Permit;
 pub use authz::permit_kinds::*;
-pub use authz::resource::ProtectedResource;
+pub use authz::resource::{ProtectedResource, key_facts};
 #[cfg(feature = "testing")]
 pub use authz::system_change::UncheckedChange;
 pub use authz::system_change::{
     CreateExpiringSystemKey, CreateSystemKey, ScheduledRotation, SystemChange,
 };
+pub use cache::key_policy;
 pub use environment::{Clock, Entropy, EntropyError, Environment};
 pub use error::Error;
 pub use error::detail::{ErrorDetail, ErrorMessage};

@@ -15,7 +15,7 @@ use crate::resource::{LEVELS, Resource};
 use crate::rights::Rights;
 
 /// The principal constraint of a Cedar statement. The strings are Cedar entity ids.
-#[derive(Clone, Debug, Eq, PartialEq)]
+#[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub enum PrincipalMatcher {
     Any,
     All(PrincipalKind),
@@ -131,6 +131,10 @@ impl ResourceMatcher {
     /// Whether the constraint can match a resource at this level (cluster, namespace or key).
     pub(crate) fn can_match(&self, level: ScopeLevel) -> bool {
         self.levels[level as usize] && !matches!(self.within, ResourceScope::Unsatisfiable)
+    }
+
+    pub(crate) fn names_key(&self) -> bool {
+        self.can_match(ScopeLevel::Key) && matches!(self.within, ResourceScope::Key(_))
     }
 
     pub(crate) fn matches(&self, resource: &Resource<'_>) -> bool {

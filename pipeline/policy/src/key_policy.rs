@@ -22,6 +22,7 @@ use self::document::{DocumentStatement, Subject, has_context};
 use crate::attributes::AttributeSet;
 use crate::entities::RequestEntities;
 use crate::head::PrincipalMatcher;
+use crate::partial::Case;
 use crate::policy::Policy;
 use crate::query::AccessQuery;
 use crate::rules::PolicyMatch;
@@ -148,7 +149,24 @@ impl KeyPolicy {
             || self.statements.iter().any(|statement| !statement.caller_tests.is_empty())
     }
 
+    /// The principals that the statements or their conditions name.
+    pub fn principals(&self) -> impl Iterator<Item = &PrincipalMatcher> {
+        self.statements.iter().flat_map(|statement| {
+            statement.caller_tests.iter().flat_map(|(named, _)| named).chain(&statement.principals)
+        })
+    }
+
     pub fn decide(&self, query: &AccessQuery<'_>) -> KeyPolicyDecision {
+        self.decide_assuming(query, None)
+    }
+
+    /// With a `case`, the conditions on the request are not evaluated. They are assumed to turn out in
+    /// the caller's favour, or against them.
+    pub(crate) fn decide_assuming(
+        &self,
+        query: &AccessQuery<'_>,
+        case: Option<Case>,
+    ) -> KeyPolicyDecision {
         let mut decision = KeyPolicyDecision {
             ruling: KeyPolicyRuling::Deferred,
             mentions: AttributeSet::default(),
@@ -174,7 +192,7 @@ impl KeyPolicy {
                 continue;
             }
             let is_named = statement.principals.iter().any(|named| named.matches(query.caller));
-            if !(is_named || statement.names_root) || !statement.holds(query, &mut decision) {
+            if !(is_named || statement.names_root) || !statement.holds(query, case, &mut decision) {
                 continue;
             }
             if !statement.allows {
@@ -252,7 +270,12 @@ impl KeyStatement {
     }
 
     /// Evaluates the condition. If that fails, a `Deny` applies and an `Allow` does not.
-    fn holds(&self, query: &AccessQuery<'_>, decision: &mut KeyPolicyDecision) -> bool {
+    fn holds(
+        &self,
+        query: &AccessQuery<'_>,
+        case: Option<Case>,
+        decision: &mut KeyPolicyDecision,
+    ) -> bool {
         let passes = |(named, is_negated): &(Vec<PrincipalMatcher>, bool)| {
             named.iter().any(|principal| principal.matches(query.caller)) != *is_negated
         };
@@ -261,6 +284,7 @@ impl KeyStatement {
         }
         match if has_context(query.right) { &self.with_context } else { &self.without_context } {
             Test::Known(holds) => *holds,
+            Test::Cedar(_) if case.is_some() => self.allows == (case == Some(Case::Best)),
             Test::Cedar(condition) => {
                 let (test, entities) = &**condition;
                 let entities = entities.get_or_init(|| query.entities(test.needs));

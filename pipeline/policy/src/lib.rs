@@ -20,6 +20,7 @@ mod groups;
 mod head;
 mod key_policy;
 mod lint;
+mod partial;
 mod policy;
 mod query;
 mod reference;
@@ -45,6 +46,7 @@ pub use key_policy::{
     stored_document_problem,
 };
 pub use lint::{LintReport, Reference, Referent, lint};
+pub use partial::{Certainty, PartialCaller, PartialQuery};
 pub use policy::Policy;
 pub use query::{AccessQuery, Ownership};
 pub use reference::ROLES;

@@ -131,7 +131,7 @@ pub(crate) fn heads_match(statement: &Statement, query: &AccessQuery<'_>) -> boo
         && statement.matches_principal(query.caller)
 }
 
-fn match_kind(statement: &Statement) -> MatchKind {
+pub(crate) fn match_kind(statement: &Statement) -> MatchKind {
     match statement.effect() {
         Effect::Permit => MatchKind::Permits,
         Effect::Forbid => MatchKind::Forbids,

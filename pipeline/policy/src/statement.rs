@@ -27,7 +27,7 @@ pub struct Statement {
     effect: Effect,
     principals: PrincipalMatcher,
     rights: Rights,
-    resources: ResourceMatcher,
+    pub(crate) resources: ResourceMatcher,
     /// The principals and groups that appear as literals in the statement's conditions.
     literals: Vec<PrincipalMatcher>,
     /// The groups of effects that the statement names, in its action constraint or its conditions.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model_types::{Roles, ScopeLevel, TokenRole};
 
 use crate::attributes::AttributeSet;
-use crate::key_policy::{KeyPolicy, KeyPolicyRuling};
+use crate::key_policy::{KeyPolicy, KeyPolicyDecision, KeyPolicyRuling};
 use crate::query::AccessQuery;
 use crate::resource::LEVELS;
 use crate::rules::{MatchKind, Matches, PolicyMatch, Rules};
@@ -136,11 +136,18 @@ impl Verdict {
     }
 
     /// Adds the ruling of the key's AWS policy, if it has one.
-    pub(crate) fn with_key_policy(mut self, query: &AccessQuery<'_>) -> Self {
+    pub(crate) fn with_key_policy(self, query: &AccessQuery<'_>) -> Self {
         let Some(key_policy) = query.rules_at(ScopeLevel::Key).and_then(Rules::key_policy) else {
             return self;
         };
-        let decision = key_policy.decide(query);
+        self.with_ruling(key_policy, key_policy.decide(query))
+    }
+
+    pub(crate) fn with_ruling(
+        mut self,
+        key_policy: &Arc<KeyPolicy>,
+        decision: KeyPolicyDecision,
+    ) -> Self {
         let is_unforbidden = !self.is_mismatch && !self.forbids.contains(&true);
         match decision.ruling {
             KeyPolicyRuling::Denied => self.is_allowed = false,

@@ -106,7 +106,15 @@ pub(crate) fn subject(
     method: AuthMethod,
     mfa: bool,
 ) -> Arc<policy::Caller> {
-    let (kind, id) = match principal {
+    let (kind, id) = policy_principal(principal);
+    let qualify = |issuer| groups.iter().map(move |group| format!("{issuer}/{group}"));
+    let groups = principal.issuer().into_iter().flat_map(qualify).collect();
+    Arc::new(policy::Caller::new(kind, id, name.to_owned(), groups, method, mfa))
+}
+
+/// Returns the kind and id of a principal's Cedar entity.
+pub fn policy_principal(principal: &Principal) -> (PrincipalKind, String) {
+    match principal {
         Principal::Token(id) => (PrincipalKind::Token, id.to_string()),
         Principal::User(issuer, subject) => (PrincipalKind::User, format!("{issuer}/{subject}")),
         Principal::Service(issuer, subject) => {
@@ -114,10 +122,7 @@ pub(crate) fn subject(
         }
         Principal::Machine(id) => (PrincipalKind::Service, format!("{MACHINE_ISSUER}/{id}")),
         Principal::Cluster | Principal::Unrecognized(_) => (PrincipalKind::Token, String::new()),
-    };
-    let qualify = |issuer| groups.iter().map(move |group| format!("{issuer}/{group}"));
-    let groups = principal.issuer().into_iter().flat_map(qualify).collect();
-    Arc::new(policy::Caller::new(kind, id, name.to_owned(), groups, method, mfa))
+    }
 }
 
 /// Converts a Cedar entity kind and id back to a principal.

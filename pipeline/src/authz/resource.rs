@@ -132,7 +132,7 @@ impl ProtectedResource {
         let labels = self.namespace.as_ref().map_or(&NO_LABELS, |it| &it.labels);
         let namespace = NamespaceFacts { name, is_frozen: self.is_frozen(), labels };
         match (&self.scope, self.key.as_deref()) {
-            (Scope::Key(..), Some(key)) => Resource::Key(namespace, facts(key)),
+            (Scope::Key(..), Some(key)) => Resource::Key(namespace, key_facts(key)),
             (Scope::Key(_, name), None) => Resource::AbsentKey(namespace, name),
             (Scope::Cluster | Scope::Namespace(_), _) => Resource::Namespace(namespace),
         }
@@ -185,7 +185,8 @@ fn key_rules(
     rules.map(|rules| cache.rules(&view.untracked(), scope, rules.revision, key)).transpose()
 }
 
-fn facts(key: &Key) -> KeyFacts<'_> {
+/// The attributes of a key that policies can read.
+pub fn key_facts(key: &Key) -> KeyFacts<'_> {
     KeyFacts {
         id: key.id,
         name: &key.name,
