@@ -69,6 +69,14 @@ fn access_scale_reports_its_figures() {
 }
 
 #[test]
+fn past_access_reports_its_figures() {
+    assert_reports(
+        &mut Command::new(env!("CARGO_BIN_EXE_past_access")),
+        &["who could use one key: s"],
+    );
+}
+
+#[test]
 fn console_reports_its_figures() {
     let figures =
         ["overview: ms", "evidence report: s", "Encrypt/s with three live pages open, ratio"];

@@ -30,7 +30,7 @@ class AsyncApi(AsyncRoutes):
     Keyword arguments are query parameters. A change also takes `idempotency_key` and `revision`.
     """
 '''
-STREAMED = {"make_backup", "make_report", "tail_audit"}
+STREAMED = {"make_backup", "make_report", "certify_destruction", "tail_audit"}
 """These responses have no size limit."""
 NOT_REPEATED = {"execute_approval", "login", "make_snapshot", "transfer_leader"}
 """The cluster would do these twice, or reject the second attempt."""

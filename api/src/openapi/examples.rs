@@ -83,7 +83,7 @@ fn for_access_field(schema: &str, field: &str) -> Option<Value> {
         ("PutPolicy" | "Policy" | "DraftPolicy", "text") => json!(POLICY),
         ("PutPolicy" | "Policy", "description") => json!("Billing reads card numbers"),
         ("TestPolicy", "put") => json!([{"id": "billing-decrypts", "text": POLICY}]),
-        ("Explain" | "WhoCan" | "ChangedCall", "action") => json!("decrypt"),
+        ("Explain" | "WhoCan" | "WhoCould" | "ChangedCall", "action") => json!("decrypt"),
         ("Explanation", "decision") | ("ChangedCall", "after") => json!("allow"),
         ("Explanation", "forbids" | "grants" | "missing_context") => json!([]),
         ("ChangedCall", "before") => json!("deny"),

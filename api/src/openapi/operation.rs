@@ -121,6 +121,7 @@ fn tag(path: &str) -> &'static str {
             | "access-keys"
             | "explain"
             | "who-can"
+            | "who-could"
             | "namespaces",
         ) => "access",
         _ => "keys",

@@ -147,6 +147,8 @@ pub(super) fn access_routes(table: RouteTable<Services>) -> RouteTable<Services>
             .takes::<wire::Explain>().returns::<wire::Explanation>(), policies::explain)
         .on(post("/v1/who-can", Action::WhoCan, "List the principals that may perform an action")
             .takes::<wire::WhoCan>().returns::<wire::Permitted>(), policies::who_can)
+        .on(post("/v1/who-could", Action::WhoCould, "List the principals that could perform an action on a key in a past period")
+            .takes::<wire::WhoCould>().returns::<wire::PastAccess>(), policies::who_could)
         // Routes that make operations wait for approval, and decide about them.
         .on(put("/v1/approval-rules/{rule}", Action::PutApprovalRule, "Create or replace an approval rule of a namespace")
             .takes::<wire::PutApprovalRule>().returns::<wire::ApprovalRule>(), approvals::put_rule)

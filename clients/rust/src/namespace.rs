@@ -36,7 +36,7 @@ fn is_namespaced(rest: &str) -> bool {
         ]
         | [
             "decrypt" | "random" | "hash" | "jwks" | "backup-recipient" | "explain" | "who-can"
-            | "permissions",
+            | "who-could" | "permissions",
         ] => true,
         _ => false,
     }

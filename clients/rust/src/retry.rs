@@ -26,7 +26,7 @@ use crate::{Client, Error, Repeat, Request, Response, namespace};
 pub(crate) const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 pub(crate) const MAX_BACKOFF: Duration = Duration::from_secs(1);
 /// The response size limit, well above the largest response that the API sends.
-const RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
+const RESPONSE_BYTES_MAX: usize = 128 * 1024 * 1024;
 
 /// The results of trying each node once.
 #[derive(Default)]

@@ -12,6 +12,7 @@ mod background;
 mod checkpoints;
 mod keys;
 mod metrics;
+mod past_access;
 mod peer_protocol;
 mod proofs;
 mod prune;

@@ -99,6 +99,8 @@ pub(crate) struct AuditTaskState {
     pub(crate) recent_requests: Mutex<RecentRequests>,
     /// Held while this node writes a report.
     pub(crate) report_lock: tokio::sync::Mutex<()>,
+    /// Held while this node answers a question about past access, which copies the history to memory.
+    pub(crate) past_access_lock: Arc<tokio::sync::Mutex<()>>,
     pub(crate) failures: Mutex<DeliveryFailures>,
     /// The members' latest audit log reports. Only the leader collects them.
     pub(crate) reports: Mutex<MemberReports>,

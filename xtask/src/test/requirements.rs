@@ -275,6 +275,7 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
             "e2e::access::revocation::",
             "e2e::approvals::execution::each_request_executes_once",
             "e2e::audit::copies::a_long_log_is_searched",
+            "e2e::audit::erasure::clean_nodes_have_no_wrapped_copy",
             "e2e::audit::history::every_acknowledged_operation_has_one_record",
             "e2e::audit::log::a_node_fetches_the_leaves_that_it_lost",
             "e2e::audit::sinks::a_sink_gets_leaves_that_its_node_dropped",

@@ -73,6 +73,15 @@ pub(crate) async fn who_can(dispatcher: Dispatcher<Services>, call: RestRequest)
     })
 }
 
+pub(crate) async fn who_could(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let question = call.json::<wire::WhoCould>()?;
+    let target = target_scope(Some(&question.key))?;
+    Reply::json(&dispatcher.who_could(&call.request, target, &question).await?)
+}
+
 fn target_scope(key: Option<&str>) -> Result<RequestTarget, ApiError> {
     let name = key
         .map(KeyName::new)

@@ -35,6 +35,12 @@ pub struct WhoCan {
     /// For each permitted group, also list the principals seen as its members in the last 90 days
     #[arg(long)]
     seen: bool,
+    /// List who could at any time since this date, RFC 3339 time or duration before now
+    #[arg(long, value_name = "TIME", value_parser = values::period_start, requires = "key", conflicts_with_all = ["seen", "ContextOptions"])]
+    from: Option<Time>,
+    /// The end of that period; a date includes the whole day (UTC); default: now
+    #[arg(long, value_name = "TIME", value_parser = values::period_end, requires = "key", conflicts_with_all = ["seen", "ContextOptions"])]
+    to: Option<Time>,
     #[command(flatten)]
     call: CallOptions,
 }
@@ -129,7 +135,17 @@ impl Explain {
 
 impl WhoCan {
     pub(crate) async fn run(self, global: &GlobalOptions) -> Result<(), CliError> {
-        let Self { seen, call: CallOptions { action, key, context } } = self;
+        let Self { seen, from, to, call: CallOptions { action, key, context } } = self;
+        if from.or(to).is_some() {
+            let question = wire::WhoCould { action, key: key.unwrap_or_default(), from, to };
+            let answer = global.client()?.who_could(&question).await?;
+            global.show(&answer, periods)?;
+            for warning in &answer.warnings {
+                notice(format!("warning: {warning}"));
+            }
+            print_action_note(&question.action);
+            return Ok(());
+        }
         let body = wire::WhoCan { action, key, context: context.into_context(), seen };
         let permitted = global.client()?.who_can(&body).await?;
         global.show_with_names(&global.client()?, &permitted, subjects).await?;
@@ -190,6 +206,25 @@ fn subjects(permitted: &Permitted) -> Page {
     let texts = permitted.subjects.iter().map(|it| quoted(&it.by, &it.scope, it.text.as_deref()));
     let texts: std::collections::BTreeSet<_> = texts.collect();
     texts.into_iter().fold(table.droppable(["BY"]).into(), Page::and_detail)
+}
+
+fn periods(answer: &wire::PastAccess) -> Page {
+    let row = |period: &wire::AccessPeriod| {
+        [
+            period.name.as_ref().unwrap_or(&period.principal).clone(),
+            period.from.to_string(),
+            period.to.to_string(),
+            format!("{}{}", period.through, if period.conditional { " (conditional)" } else { "" }),
+            or_dash(period.given_by_name.as_ref().or(period.given_by.as_ref())),
+            period.used_in_words().to_owned(),
+            period.principal.clone(),
+        ]
+    };
+    let header = ["NAME", "FROM", "TO", "THROUGH", "GIVEN BY", "USED", "PRINCIPAL"];
+    let table = rows(header, answer.periods.iter().map(row))
+        .when_empty("no access was found in this period");
+    Page::from(table.droppable(["PRINCIPAL"]))
+        .and(facts([("history complete from", answer.complete_from.to_string())]))
 }
 
 fn quoted(id: &str, scope: &str, text: Option<&str>) -> String {

@@ -21,7 +21,7 @@ UNAUTHENTICATED, TOO_MANY = 401, 429
 LOGIN = "/v1/auth/login"
 OF_A_NAMESPACE = re.compile(
     r"/v1/(?!policies/schema$)((keys|tokens|bindings|policies|machines|client-certificates)(/.*)?"
-    r"|decrypt|random|hash|jwks|backup-recipient|explain|who-can|permissions|approval-rules(/.*)?"
+    r"|decrypt|random|hash|jwks|backup-recipient|explain|who-can|who-could|permissions|approval-rules(/.*)?"
     r"|(access-keys|aliases|grants)(/.*)?|audit/activity|audit/tail|audit/entries(/[^/]*)?)"
 )
 

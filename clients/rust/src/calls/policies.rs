@@ -83,6 +83,14 @@ impl Client {
         self.value(Request::usage("/v1/who-can").json(body))
     }
 
+    /// Lists who could perform an action on a key at any time in a period.
+    pub fn who_could(&self, body: &wire::WhoCould) -> Call<'_, wire::PastAccess> {
+        let request = Request::usage("/v1/who-could").json(body);
+        // The node may search its audit log for some seconds.
+        let attempt_timeout = self.attempt_timeout.max(std::time::Duration::from_secs(25));
+        Box::pin(async move { Self { attempt_timeout, ..self.clone() }.value(request).await })
+    }
+
     fn policy_path(&self, scope: &Place, id: &str) -> String {
         // For a policy named `schema`, put the namespace in the URL explicitly, because the usual
         // URL, `/v1/policies/schema`, is the endpoint for the Cedar schema.

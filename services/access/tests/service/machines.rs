@@ -11,7 +11,7 @@ use crate::support::{AccessRequests, parse, text_of};
 
 const MINUTE: u64 = 60_000;
 
-fn log_in<'n>(caller: &Caller<'n>, secret: &str) -> Result<Caller<'n>, Error> {
+pub(crate) fn log_in<'n>(caller: &Caller<'n>, secret: &str) -> Result<Caller<'n>, Error> {
     log_in_with(caller, secret, None, None)
 }
 

@@ -8,6 +8,8 @@ mod issuer;
 mod issuer_checks;
 mod machines;
 mod namespaces;
+mod past_access;
+mod past_access_property;
 mod policies;
 mod support;
 mod tokens;

@@ -133,7 +133,7 @@ pub(crate) fn forbid(subject: &str, action: &str) -> String {
     statement("forbid", subject, action, "")
 }
 
-fn statement(effect: &str, subject: &str, action: &str, condition: &str) -> String {
+pub(crate) fn statement(effect: &str, subject: &str, action: &str, condition: &str) -> String {
     let entity = match subject.split_once(':').unwrap() {
         ("token", id) => format!(r#"Token::"{id}""#),
         ("user", name) => format!(r#"User::"{name}""#),

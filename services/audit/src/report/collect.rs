@@ -74,8 +74,8 @@ impl AuditReader {
             cluster,
             log: ReportLog { minimum, oldest_record_at, covers_period, size, checkpoint },
             access,
-            past_access: service.past_access_of_all_keys(period, &|done, total| {
-                output.progress("past access", done, total)
+            past_access: service.past_access_of_all_keys(period, &|stage, done, total| {
+                output.progress(stage, done, total)
             })?,
             records,
             request_outcomes,

@@ -114,6 +114,10 @@ class Api(Routes):
         """Prove that a record is in the log (c2sp.org/tlog-proof)."""
         return self._download(f"/v1/audit/entries/{int(leaf)}/proof", options)
 
+    def certify_destruction(self, body: Body, **options: Option) -> Iterator[bytes]:
+        """Write a key's destruction certificate as JSON and HTML, and record its hashes in the audit log."""
+        return self._stream("/v1/audit/erasure", body or {}, options)
+
     def prune_audit(self, body: Body, **options: Option) -> Any:
         """Delete the oldest audit records."""
         return self._change("POST", "/v1/audit/prune", body, options)
@@ -353,6 +357,10 @@ class Api(Routes):
     def put_policy_at_cluster(self, policy: str, body: Body, **options: Option) -> Any:
         """Create or replace a policy of the cluster."""
         return self._change("PUT", f"/v1/cluster/policies/{segment(policy)}", body, options)
+
+    def purge_copies(self, **options: Option) -> Any:
+        """Have every member purge its copies of destroyed keys now."""
+        return self._change("POST", "/v1/cluster/purge", None, options)
 
     def list_recovery_kits(self, **options: Option) -> Any:
         """List the recovery kits and the KEK epochs that each can recover."""
@@ -857,3 +865,7 @@ class Api(Routes):
     def who_can(self, body: Body, **options: Option) -> Any:
         """List the principals that may perform an action."""
         return self._use("/v1/who-can", body, options)
+
+    def who_could(self, body: Body, **options: Option) -> Any:
+        """List the principals that could perform an action on a key in a past period."""
+        return self._use("/v1/who-could", body, options)

@@ -27,7 +27,7 @@ T = TypeVar("T")
 
 CONNECT_SECONDS = 1.0
 DEADLINE_MIN = 0.001
-ANSWER_BYTES_MAX = 16 * 1024 * 1024
+ANSWER_BYTES_MAX = 128 * 1024 * 1024
 """Far above the longest answer of the API."""
 PAGE_SIZE = 1000
 

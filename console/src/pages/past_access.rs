@@ -1,0 +1,110 @@
+//! Who could perform an action on a key during a past period.
+
+use maud::{Markup, html};
+use model_types::{Right, action_label};
+use serde_json::json;
+use wire::{AccessPeriod, Key, PastAccess, PrincipalNames, Time, WhoCould};
+
+use super::audit::time_parameter;
+use super::key::{api_url, main_rights, page_url};
+use crate::api::Result;
+use crate::charts;
+use crate::components::{action_options, badge, input, principal, select, with_code};
+use crate::context::{Context, Output, needs};
+use crate::format::{number, timestamp};
+use crate::layout::{Page, error_notice};
+use crate::table::{columns, table};
+use crate::url::Url;
+
+const PERIODS_SHOWN: usize = 1_000;
+
+pub(crate) async fn show(context: &Context) -> Result<Output> {
+    if !context.may_on_key(Right::WhoCan) {
+        return Err(needs(Right::WhoCan));
+    }
+    let key: Key = context.api.get(api_url(context)).await?;
+    let answer = ask(context, &key).await;
+    let title = format!("Who could use {}", key.name);
+    let content = html! {
+        p.breadcrumb { a href="/ui/keys" { "Keys" } " / " a href=(page_url(context)) { (key.name) } }
+        h1 { (title) }
+        (form(context, &key))
+        @match &answer {
+            Ok(answer) => (periods(context, answer)),
+            Err(error) => (error_notice(error)),
+        }
+    };
+    Ok(Page::new(title, content).into())
+}
+
+pub(super) fn form(context: &Context, key: &Key) -> Markup {
+    let usual = usual_action(key);
+    let others =
+        action_options(Right::on_keys().map(Right::as_str).filter(|action| *action != usual));
+    let actions = [(usual, action_label(usual).into_owned())].into_iter().chain(others);
+    html! {
+        form.filters action=(page_url(context).join("past-access")) {
+            (select(context, "Action", "action", actions))
+            (input(context, "From (UTC)", "from", "30d or 2030-01-01"))
+            (input(context, "To (UTC)", "to", "now"))
+            button { "Show who could" }
+        }
+    }
+}
+
+/// Auditors ask who could read data more often than who could protect it.
+fn usual_action(key: &Key) -> &'static str {
+    let mut rights = main_rights(&key.purpose).iter();
+    rights
+        .find(|right| ![Right::Encrypt, Right::Wrap].contains(right))
+        .unwrap_or(&Right::ExportKey)
+        .as_str()
+}
+
+async fn ask(context: &Context, key: &Key) -> Result<PastAccess> {
+    let action = Some(context.parameter("action")).filter(|action| !action.is_empty());
+    let question = WhoCould {
+        action: action.unwrap_or(usual_action(key)).into(),
+        key: key.name.clone(),
+        from: time_parameter(context, "from")?,
+        to: time_parameter(context, "to")?,
+    };
+    context.api.post(Url::api(context.parameter("namespace"), "who-could"), json!(question)).await
+}
+
+fn periods(context: &Context, answer: &PastAccess) -> Markup {
+    let shown = &answer.periods[..answer.periods.len().min(PERIODS_SHOWN)];
+    let mut names = PrincipalNames::default();
+    let mut whole = (context.now, Time(0));
+    for period in shown {
+        names.names.extend(period.name.clone().map(|name| (period.principal.clone(), name)));
+        names.names.extend(period.given_by.clone().zip(period.given_by_name.clone()));
+        whole = (whole.0.min(period.from), whole.1.max(period.to));
+    }
+    let columns = columns! { |period: &AccessPeriod|
+        "Principal or group" => { (principal(context, &names, &period.principal)) }
+        "From (UTC)", "nowrap" => { time datetime=(period.from) { (timestamp(period.from)) } }
+        "To (UTC)", "nowrap" => { time datetime=(period.to) { (timestamp(period.to)) } }
+        "Timeline" => { (charts::interval((period.from, period.to), whole, "neutral")) }
+        "Through" => { (period.through) @if period.conditional { " " (badge("conditional")) } }
+        "Given by" => { @if let Some(id) = &period.given_by { (principal(context, &names, id)) } @else { span.muted { "not recorded" } } }
+        "Used", "pinned" => { (period.used_in_words()) }
+    };
+    html! {
+        @for warning in &answer.warnings { p.notice { (with_code(warning)) } }
+        section.card {
+            (table("Who could use the key", &columns, shown, "No access was found in this period."))
+            @if shown.len() < answer.periods.len() {
+                p.notice.bad {
+                    "These are the first " (number(shown.len() as u64)) " of " (number(answer.periods.len() as u64)) " periods. "
+                    code { "strongroom who-can --from" } " lists all."
+                }
+            }
+            p.muted {
+                "The history is complete from " (timestamp(answer.complete_from)) " UTC. "
+                "Conditional access also depended on something that is not recorded, such as the request's context. "
+                "Only the identity provider knows a group's members."
+            }
+        }
+    }
+}

@@ -1,0 +1,307 @@
+//! Answers who could use a key in a past period, and whether they did (ADR 54).
+
+mod evaluate;
+mod principals;
+mod resource;
+mod rows;
+mod rules;
+mod timeline;
+mod usage;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use model::{HistoryStart, Interval, Key, Moment, PastRecords, StateReadError, view};
+use model_types::{Action, Namespace, Right, RightGroup, Scope};
+use pipeline::{EntityKind, Error, ReadAccess, RequestContext};
+use values::Time;
+use values::access::{AccessPeriod, PastAccess, WhoCould};
+use values::report::{ReportAccessPeriod, ReportPastAccess, ReportPeriod};
+
+use self::resource::PastResource;
+use self::rows::{Progress, Row};
+use self::rules::PastRules;
+use self::usage::UsageScan;
+use crate::service::AuditService;
+
+/// Keeps the response within the size that the clients accept.
+const PERIODS_MAX: usize = 200_000;
+/// How long one request searches the audit log for uses. A report has no such limit.
+const SEARCH_TIME_MAX: Duration = Duration::from_secs(2);
+/// The most names that are looked up at once, because reading blocks the state machine.
+const NAMES_PER_READ: usize = 500;
+
+/// The access history, and the part of the requested period that it covers.
+struct History {
+    records: PastRecords,
+    start: HistoryStart,
+    period: Interval,
+}
+
+impl AuditService {
+    /// Lists who could perform an action on the request's key. Call this only after the node has
+    /// caught up with the leader.
+    pub async fn who_could(
+        &self,
+        request: RequestContext,
+        question: &WhoCould,
+    ) -> Result<PastAccess, Error> {
+        let WhoCould { action, from, to, .. } = question;
+        let right = action.parse().ok().or_else(|| action.parse().ok().and_then(Action::right));
+        let right = Right::on_keys().find(|listed| Some(*listed) == right).ok_or_else(|| {
+            Error::invalid_field(
+                "action",
+                "`action` must be one action on a key, such as `decrypt`, `sign` or `export_key`",
+            )
+        })?;
+        let period = ReportPeriod { from: *from, to: *to };
+        self.check_period(period)?;
+        let lock = Arc::clone(&self.shared.past_access_lock).lock_owned().await;
+        let service = self.clone();
+        let answer = tokio::task::spawn_blocking(move || {
+            let _lock = lock;
+            service.answer(request, right, period)
+        });
+        answer.await.map_err(|error| Error::Internal(error.to_string()))?
+    }
+
+    fn answer(
+        &self,
+        mut request: RequestContext,
+        right: Right,
+        period: ReportPeriod,
+    ) -> Result<PastAccess, Error> {
+        self.requests.authorize_locally::<ReadAccess>(&request)?.spend();
+        let namespace = Scope::Namespace(request.namespace.clone());
+        let name = request.attributes.key().cloned().ok_or(Error::Forbidden)?;
+        let (key, may_read_log) =
+            self.requests.read_authenticated_locally(&mut request, |authz| {
+                Ok((authz.key(&name)?, authz.is_allowed(Right::ReadAudit, &namespace)?))
+            })?;
+        let key =
+            key.ok_or_else(|| Error::not_found(EntityKind::Key, format!("the key {name}")))?;
+        let history = self.load_history(Some(&key), period)?.ok_or_else(|| {
+            Error::WrongState(
+                "the access history has not started: the cluster must finish its upgrade".into(),
+            )
+        })?;
+        let mut rows = history.rows_of_key(&key, right)?;
+        if rows.len() > PERIODS_MAX {
+            let message = format!(
+                "the answer has {} periods, but the limit is {PERIODS_MAX}: ask for a shorter time",
+                rows.len()
+            );
+            return Err(Error::invalid_field("from", message));
+        }
+        let mut warnings = history.warnings(&key, period)?;
+        if may_read_log {
+            let started = Instant::now();
+            let known_after = self.mark_uses(&history, &mut rows, Some(&key), &[right], &|_| {
+                started.elapsed() < SEARCH_TIME_MAX
+            })?;
+            warnings.extend(known_after.map(|at| format!(
+                "Uses before {at} were not checked, because their audit records are no longer on this node or are too many. Ask again for a period that ends at that time."
+            )));
+        } else {
+            warnings.push("Uses were not checked, because you may not read the audit log.".into());
+        }
+        let mut periods: Vec<_> = rows.into_iter().map(|row| row.period).collect();
+        add_names(&mut periods.iter_mut().collect::<Vec<_>>(), &mut |ids| {
+            let found = self
+                .requests
+                .read_authenticated_locally(&mut request, |authz| authz.named_credentials(ids))?;
+            Ok(found.into_iter().map(|(id, credential)| (id, credential.name)).collect())
+        })?;
+        periods.sort_by(|one, other| order(one).cmp(&order(other)));
+        Ok(PastAccess { complete_from: Time(history.start.complete_from.0), periods, warnings })
+    }
+
+    /// Lists who could use or export any key, for a report.
+    pub(crate) fn past_access_of_all_keys(
+        &self,
+        period: ReportPeriod,
+        progress: Progress<'_>,
+    ) -> Result<Option<ReportPastAccess>, Error> {
+        let Some(history) = self.load_history(None, period)? else { return Ok(None) };
+        let rights: Vec<_> = Right::on_keys()
+            .filter(|right| right.is_in(&[RightGroup::UseKeys, RightGroup::ExportKeys]))
+            .collect();
+        let mut rows = history.rows_of_all_keys(&rights, progress)?;
+        let size = self.log()?.1.tree.size();
+        self.mark_uses(&history, &mut rows, None, &rights, &|left| {
+            progress("records of use", size.saturating_sub(left), size).is_ok()
+        })?;
+        add_names(
+            &mut rows.iter_mut().map(|row| &mut row.period).collect::<Vec<_>>(),
+            &mut |ids| {
+                let mut names = Vec::new();
+                for principal in ids.iter().filter_map(|id| model::Principal::parse(id)) {
+                    let name = self.read(|view| view::principal_name(view, &principal))?;
+                    names.extend(name.map(|name| (principal.to_string(), name)));
+                }
+                Ok(names)
+            },
+        )?;
+        let mut periods = Vec::new();
+        for Row { namespace, key, rights, period, .. } in rows {
+            let names =
+                key.map(|id| history.records.key_names(id)).transpose()?.unwrap_or_default();
+            periods.push(ReportAccessPeriod {
+                namespace: namespace.to_string(),
+                key: names.last().map(|name| name.value.1.to_string()),
+                actions: rights.iter().map(|right| right.as_str()).collect(),
+                period,
+            });
+        }
+        periods.sort_by(|one, other| {
+            (&one.namespace, &one.key, order(&one.period)).cmp(&(
+                &other.namespace,
+                &other.key,
+                order(&other.period),
+            ))
+        });
+        Ok(Some(ReportPastAccess { complete_from: Time(history.start.complete_from.0), periods }))
+    }
+
+    fn load_history(
+        &self,
+        key: Option<&Key>,
+        period: ReportPeriod,
+    ) -> Result<Option<History>, Error> {
+        let (index, head) = self.read(|view| Ok((view.index(), view::audit_head(view)?)))?;
+        let now = head.map(|head| head.end.at).unwrap_or_default().max(self.local.now());
+        let records = PastRecords::load(&self.local.brief_reads(), index, key)?;
+        // Read the start last, in case the history was pruned while it was copied.
+        let Some(start) = self.read(|view| view::history_start(view))? else { return Ok(None) };
+        let from = model_types::Time(period.from.map_or(0, |from| from.0)).max(start.kept_from);
+        let to = period.to.map_or(now, |to| model_types::Time(to.0).min(now));
+        Ok(Some(History { records, start, period: Moment::start_of(from)..Moment::end_of(to) }))
+    }
+
+    /// Sets `used` in the rows. Returns a time if the audit records before it were needed but not read.
+    fn mark_uses(
+        &self,
+        history: &History,
+        rows: &mut Vec<Row>,
+        key: Option<&Key>,
+        rights: &[Right],
+        may_continue: &dyn Fn(u64) -> bool,
+    ) -> Result<Option<Time>, Error> {
+        let Some(from) = rows.iter().map(|row| row.period.from).min() else { return Ok(None) };
+        let (log, head) = self.log()?;
+        let mut scan = UsageScan::new(rows, key, rights, from..=Time(history.period.end.time.0));
+        let leaves = log.minimum..head.tree.size();
+        let read_from = self.read_files(|files| {
+            scan.read(files, &self.shared.newest_summary, leaves, may_continue)
+        })?;
+        // A restore also loses the audit records that were written after the backup.
+        let lost_until = Time(history.start.complete_from.0.saturating_sub(1));
+        scan.finish(read_from.max(Some(lost_until)));
+        Ok(read_from.filter(|at| *at > from))
+    }
+}
+
+impl History {
+    fn rows_of_key(&self, key: &Key, right: Right) -> Result<Vec<Row>, Error> {
+        let Self { records, period, .. } = self;
+        let resource = PastResource::load(records, &key.namespace, Some(key.id), period)?;
+        let rules = [
+            &PastRules::of_scope(records, &Scope::Cluster, period)?,
+            &PastRules::of_scope(records, &Scope::Namespace(key.namespace.clone()), period)?,
+            &PastRules::of_key(records, &resource, period)?,
+        ];
+        rows::collect(records, (&key.namespace, &resource), &rules, &rules, &[right], &|_, _, _| {
+            Ok(())
+        })
+    }
+
+    /// Roles and wider policies are listed once for a namespace, instead of once for each of its keys.
+    fn rows_of_all_keys(
+        &self,
+        rights: &[Right],
+        progress: Progress<'_>,
+    ) -> Result<Vec<Row>, Error> {
+        let Self { records, period, .. } = self;
+        let cluster = PastRules::of_scope(records, &Scope::Cluster, period)?;
+        let mut keys = records.key_ids()?;
+        keys.remove(&Namespace::system());
+        let total = keys.values().map(|ids| ids.len() as u64).sum();
+        let mut done = 0;
+        let mut all = Vec::new();
+        for (namespace, ids) in &keys {
+            let wider = [
+                &cluster,
+                &PastRules::of_scope(records, &Scope::Namespace(namespace.clone()), period)?,
+            ];
+            let any_key = PastResource::load(records, namespace, None, period)?;
+            all.extend(rows::collect(
+                records,
+                (namespace, &any_key),
+                &wider,
+                &wider,
+                rights,
+                progress,
+            )?);
+            for batch in ids.chunks(1_000) {
+                progress("rules of keys", done, total)?;
+                done += batch.len() as u64;
+                for id in batch {
+                    let key = PastResource::load(records, namespace, Some(*id), period)?;
+                    let own = PastRules::of_key(records, &key, period)?;
+                    all.extend(rows::collect(
+                        records,
+                        (namespace, &key),
+                        &[wider[0], wider[1], &own],
+                        &[&own],
+                        rights,
+                        progress,
+                    )?);
+                }
+            }
+        }
+        Ok(all)
+    }
+
+    fn warnings(&self, key: &Key, period: ReportPeriod) -> Result<Vec<String>, StateReadError> {
+        let mut warnings = Vec::new();
+        let complete_from = Time(self.start.complete_from.0);
+        if period.from.max(Some(Time(key.created_at.0))) < Some(complete_from) {
+            warnings.push(format!("The history is complete only from {complete_from}, so earlier access may be missing."));
+        }
+        let holders = self.records.keys_named(&key.namespace, &key.name)?.into_iter();
+        let others = holders.filter(|other| {
+            other.value.id != key.id
+                && !timeline::intersection(&other.interval, &self.period).is_empty()
+        });
+        for name in others.map(|other| other.value.generated_name()).collect::<BTreeSet<_>>() {
+            warnings
+                .push(format!("Another key had this name in the period. Ask for it as `{name}`."));
+        }
+        Ok(warnings)
+    }
+}
+
+fn order(period: &AccessPeriod) -> impl Ord {
+    (period.name.as_ref().unwrap_or(&period.principal), period)
+}
+
+/// Returns the names of some token and machine ids.
+type NameLookup<'a> = &'a mut dyn FnMut(&[String]) -> Result<Vec<(String, String)>, Error>;
+
+fn add_names(periods: &mut [&mut AccessPeriod], look_up: NameLookup<'_>) -> Result<(), Error> {
+    let ids = periods.iter().flat_map(|period| period.given_by.iter().chain([&period.principal]));
+    let has_name = |id: &&String| {
+        (id.starts_with("token:") || id.starts_with("machine:")) && !id.ends_with('*')
+    };
+    let ids: Vec<_> = ids.filter(has_name).collect::<BTreeSet<_>>().into_iter().cloned().collect();
+    let mut names = BTreeMap::new();
+    for batch in ids.chunks(NAMES_PER_READ) {
+        names.extend(look_up(batch)?);
+    }
+    for period in periods {
+        period.name = names.get(&period.principal).cloned();
+        period.given_by_name = period.given_by.as_ref().and_then(|id| names.get(id)).cloned();
+    }
+    Ok(())
+}

@@ -1,0 +1,247 @@
+//! Finds out from the audit log which periods of access were used.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::{Range, RangeInclusive};
+use std::sync::Mutex;
+
+use merkle_log::{LeafHeader, LeafOf, Outcome};
+use model::{Key, Principal};
+use model_types::{Action, KeyId, Namespace, Right};
+use policy::{Certainty, PartialCaller, PrincipalMatcher};
+use raft_store::{AuditFiles, LeafError};
+use values::Time;
+use values::access::AccessPeriod;
+
+use super::principals::matcher;
+use super::rows::Row;
+use crate::summary::SegmentSummary;
+
+/// A principal and a namespace.
+type User = (String, String);
+
+/// The first and the last of several requests, and the permissions that they used.
+struct Uses {
+    first: Time,
+    last: Time,
+    rights: BTreeSet<Right>,
+}
+
+pub(super) struct UsageScan<'a> {
+    rows: &'a mut Vec<Row>,
+    /// The key in question, or `None` for all keys.
+    key: Option<&'a Key>,
+    times: RangeInclusive<Time>,
+    /// The permissions in question that a request may have used, by its action in the audit log.
+    actions: HashMap<&'static str, Vec<Right>>,
+    /// The positions in `rows` of the rows for single principals.
+    individual: HashMap<User, HashMap<Option<KeyId>, Vec<usize>>>,
+    /// The positions of the rows for groups and for all principals.
+    collective: Vec<usize>,
+    /// Each principal's requests. The flag marks those that none of its own rows accounts for.
+    uses: BTreeMap<(User, bool), Uses>,
+}
+
+impl<'a> UsageScan<'a> {
+    pub(super) fn new(
+        rows: &'a mut Vec<Row>,
+        key: Option<&'a Key>,
+        rights: &[Right],
+        times: RangeInclusive<Time>,
+    ) -> Self {
+        let mut actions = HashMap::new();
+        for action in Action::ALL.iter().filter(|action| action.audit_name() == action.as_str()) {
+            let used = action.right().into_iter().chain(second_right(*action));
+            let used: Vec<_> = used.filter(|right| rights.contains(right)).collect();
+            actions.extend((!used.is_empty()).then_some((action.as_str(), used)));
+        }
+        let mut individual = HashMap::<_, HashMap<_, Vec<_>>>::new();
+        let mut collective = Vec::new();
+        for (position, row) in rows.iter_mut().enumerate() {
+            // A cluster may only count reads, so a missing record of one shows nothing.
+            row.period.used = (!row.rights.iter().any(|right| right.reads())).then_some(false);
+            if matches!(row.principals, PrincipalMatcher::One(..)) {
+                let user = (row.period.principal.clone(), row.namespace.to_string());
+                individual.entry(user).or_default().entry(row.key).or_default().push(position);
+            } else {
+                collective.push(position);
+            }
+        }
+        Self { rows, key, times, actions, individual, collective, uses: BTreeMap::new() }
+    }
+
+    /// Reads `leaves`, newest first, until `may_continue` returns false for the number that remain.
+    /// Returns the time since which every record was considered, if that is not the whole log.
+    pub(super) fn read(
+        &mut self,
+        files: &AuditFiles,
+        newest: &Mutex<SegmentSummary>,
+        mut leaves: Range<u64>,
+        may_continue: &dyn Fn(u64) -> bool,
+    ) -> Result<Option<Time>, LeafError> {
+        let end = leaves.end;
+        let holes = files.holes(leaves.clone());
+        leaves.start = holes
+            .iter()
+            .map(|hole| hole.end)
+            .fold(leaves.start, u64::max)
+            .max(files.retained_range().start);
+        while !leaves.is_empty() && may_continue(leaves.end - leaves.start) {
+            let part = files.segment_of(leaves.end - 1).start.max(leaves.start)..leaves.end;
+            leaves.end = part.start;
+            match SegmentSummary::load(files, part.start, newest) {
+                Ok(summary) if summary.times.1 < self.times.start().0 => return Ok(None),
+                Ok(summary) if !self.may_match(&summary) => continue,
+                Ok(_) | Err(_) => {}
+            }
+            for batch in files.batches(part) {
+                for (index, encoded) in batch?.leaves() {
+                    self.add(&LeafOf::parse(encoded).map_err(|_| LeafError::HashMismatch(index))?);
+                }
+            }
+        }
+        if leaves.end == 0 || leaves.end == end {
+            return Ok((leaves.end > 0).then_some(*self.times.end()));
+        }
+        let oldest = LeafHeader::parse(&files.leaf(leaves.end)?)
+            .map_err(|_| LeafError::HashMismatch(leaves.end))?;
+        Ok(Some(Time(oldest.at)))
+    }
+
+    fn may_match(&self, summary: &SegmentSummary) -> bool {
+        let (first, last) = summary.times;
+        // Most segments of a busy key contain only principals that are already known to have used it.
+        let may_learn_about = |Row { period, principals, .. }: &Row| {
+            period.from.0 <= last
+                && first <= period.to.0
+                && (!matches!(principals, PrincipalMatcher::One(..))
+                    || (period.used != Some(true) && summary.may_contain(&period.principal)))
+        };
+        self.actions.keys().any(|action| summary.may_contain(action))
+            && self.key.is_none_or(|key| {
+                summary.may_contain(&key.id.to_string())
+                    || names(key).any(|name| summary.may_contain(name))
+            })
+            && self.rows.iter().any(may_learn_about)
+    }
+
+    fn add(&mut self, leaf: &LeafOf<&str>) {
+        let at = Time(leaf.stamp.at);
+        let has_succeeded = matches!(leaf.stamp.outcome, Outcome::Released | Outcome::Done)
+            || (leaf.stamp.outcome == Outcome::Noted && leaf.reason.is_empty());
+        let Some(rights) =
+            self.actions.get(leaf.action).filter(|_| has_succeeded && self.times.contains(&at))
+        else {
+            return;
+        };
+        let has_several_keys = leaf.keys.iter().any(|key| key.id != leaf.keys[0].id);
+        // A dry run is recorded like a read, and wrapping only exports if there is a second key.
+        let rights: Vec<_> = rights
+            .iter()
+            .copied()
+            .filter(|right| leaf.stamp.outcome != Outcome::Noted || right.reads())
+            .filter(|right| {
+                (leaf.action, *right) != (Action::Wrap.as_str(), Right::ExportKey)
+                    || has_several_keys
+            })
+            .collect();
+        // The record of a re-encryption or a wrapped export does not say which key had which role.
+        let is_ambiguous = has_several_keys && leaf.action != Action::Decrypt.as_str();
+        let used = leaf.keys.iter().filter(|key| key.failed == 0 || key.items > key.failed);
+        let named = self.key.filter(|key| {
+            key.namespace == leaf.namespace
+                && leaf.keys_in_details().any(|name| names(key).any(|own| own == name))
+        });
+        let ids = used.filter_map(|key| key.id.map(KeyId)).chain(named.map(|key| key.id));
+        for id in ids.filter(|id| !rights.is_empty() && self.key.is_none_or(|key| key.id == *id)) {
+            let user = (leaf.who.to_string(), leaf.namespace.to_owned());
+            let own = self.individual.get(&user);
+            let mut is_unexplained = !is_ambiguous;
+            for position in [None, Some(id)].iter().filter_map(|key| own?.get(key)).flatten() {
+                let Row { period, rights: given, .. } = &mut self.rows[*position];
+                if (period.from..=period.to).contains(&at)
+                    && rights.iter().any(|right| given.contains(right))
+                {
+                    mark(period, !is_ambiguous);
+                    is_unexplained = false;
+                }
+            }
+            if !self.collective.is_empty() {
+                let uses = self.uses.entry((user, is_unexplained)).or_insert(Uses {
+                    first: at,
+                    last: at,
+                    rights: BTreeSet::new(),
+                });
+                uses.first = uses.first.min(at);
+                uses.last = uses.last.max(at);
+                uses.rights.extend(&rights);
+            }
+        }
+    }
+
+    /// Completes the rows for groups, and adds a row for each member that used the access. Requests
+    /// up to `known_after` may have been missed.
+    pub(super) fn finish(self, known_after: Option<Time>) {
+        for (((principal, namespace), is_unexplained), uses) in self.uses {
+            let Some(parsed) = Principal::parse(&principal) else { continue };
+            let caller = PartialCaller::any_of(matcher(&parsed));
+            let may_explain = |position: &&usize| {
+                let row = &self.rows[**position];
+                row.namespace == namespace.as_str()
+                    && row.period.from <= uses.last
+                    && uses.first <= row.period.to
+                    && row.rights.iter().any(|right| uses.rights.contains(right))
+                    && caller.matches(&row.principals) != Certainty::Never
+            };
+            let candidates: Vec<_> = self.collective.iter().filter(may_explain).copied().collect();
+            for position in &candidates {
+                mark(&mut self.rows[*position].period, is_unexplained && candidates.len() == 1);
+            }
+            let Some(first) =
+                candidates.first().filter(|_| is_unexplained).map(|position| &self.rows[*position])
+            else {
+                continue;
+            };
+            let only = Some(&first.period).filter(|_| candidates.len() == 1);
+            let period = AccessPeriod {
+                principal,
+                name: None,
+                from: uses.first,
+                to: uses.last,
+                through: only.map_or("one of the listed groups or policies".into(), |only| {
+                    format!("{}, for {}", only.through, only.principal)
+                }),
+                given_by: only.and_then(|only| only.given_by.clone()),
+                given_by_name: None,
+                conditional: true,
+                used: Some(true),
+            };
+            let namespace: Namespace = first.namespace.clone();
+            let key = first.key.filter(|_| only.is_some());
+            self.rows.push(Row {
+                namespace,
+                key,
+                principals: caller.principals,
+                rights: uses.rights.into_iter().collect(),
+                period,
+            });
+        }
+        for row in self.rows.iter_mut().filter(|row| Some(row.period.from) <= known_after) {
+            mark(&mut row.period, false);
+        }
+    }
+}
+
+/// Notes a request that used this access, or that may have.
+fn mark(period: &mut AccessPeriod, is_certain: bool) {
+    period.used = (is_certain || period.used == Some(true)).then_some(true);
+}
+
+/// The permission that an action needs on its second key.
+fn second_right(action: Action) -> Option<Right> {
+    let all = [(Action::Reencrypt, Right::ReencryptTo), (Action::Wrap, Right::ExportKey)];
+    all.into_iter().find(|(listed, _)| *listed == action).map(|(_, right)| right)
+}
+
+fn names(key: &Key) -> impl Iterator<Item = &str> {
+    key.former_name().into_iter().chain([&key.name]).map(model_types::KeyName::as_str)
+}
