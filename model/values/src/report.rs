@@ -79,6 +79,8 @@ pub struct ReportAccessPeriod {
     /// `None` for a role, or for a policy of the namespace or the cluster.
     pub key: Option<String>,
     pub actions: Vec<&'static str>,
+    /// The actions that a single principal is known to have performed.
+    pub used_actions: Vec<&'static str>,
     #[serde(flatten)]
     pub period: crate::access::AccessPeriod,
 }

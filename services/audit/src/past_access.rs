@@ -144,13 +144,14 @@ impl AuditService {
             },
         )?;
         let mut periods = Vec::new();
-        for Row { namespace, key, rights, period, .. } in rows {
+        for Row { namespace, key, rights, used_rights, period, .. } in rows {
             let names =
                 key.map(|id| history.records.key_names(id)).transpose()?.unwrap_or_default();
             periods.push(ReportAccessPeriod {
                 namespace: namespace.to_string(),
                 key: names.last().map(|name| name.value.1.to_string()),
                 actions: rights.iter().map(|right| right.as_str()).collect(),
+                used_actions: used_rights.into_iter().map(Right::as_str).collect(),
                 period,
             });
         }

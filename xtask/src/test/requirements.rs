@@ -166,6 +166,11 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
     },
     Requirement {
         tier: Tier::Full,
+        tests: &["keys_and_access_can_be_administered"],
+        provide: |_| Ok(Vec::new()),
+    },
+    Requirement {
+        tier: Tier::Full,
         tests: &["e2e::deployment::containers::"],
         provide: |engine| Ok(variables(engine.insert(Engine::start()?).environment())),
     },

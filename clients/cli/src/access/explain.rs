@@ -139,7 +139,7 @@ impl WhoCan {
         if from.or(to).is_some() {
             let question = wire::WhoCould { action, key: key.unwrap_or_default(), from, to };
             let answer = global.client()?.who_could(&question).await?;
-            global.show(&answer, periods)?;
+            global.show(&answer, |answer| periods(&question, answer))?;
             for warning in &answer.warnings {
                 notice(format!("warning: {warning}"));
             }
@@ -208,7 +208,7 @@ fn subjects(permitted: &Permitted) -> Page {
     texts.into_iter().fold(table.droppable(["BY"]).into(), Page::and_detail)
 }
 
-fn periods(answer: &wire::PastAccess) -> Page {
+fn periods(question: &wire::WhoCould, answer: &wire::PastAccess) -> Page {
     let row = |period: &wire::AccessPeriod| {
         [
             period.name.as_ref().unwrap_or(&period.principal).clone(),
@@ -223,8 +223,14 @@ fn periods(answer: &wire::PastAccess) -> Page {
     let header = ["NAME", "FROM", "TO", "THROUGH", "GIVEN BY", "USED", "PRINCIPAL"];
     let table = rows(header, answer.periods.iter().map(row))
         .when_empty("no access was found in this period");
-    Page::from(table.droppable(["PRINCIPAL"]))
-        .and(facts([("history complete from", answer.complete_from.to_string())]))
+    let bound =
+        |time: Option<Time>, absent: &str| time.map_or(absent.to_owned(), |time| time.to_string());
+    let period =
+        format!("from {} until {}", bound(question.from, "the start"), bound(question.to, "now"));
+    Page::from(table.droppable(["PRINCIPAL"])).and(facts([
+        ("period", period),
+        ("history complete from", answer.complete_from.to_string()),
+    ]))
 }
 
 fn quoted(id: &str, scope: &str, text: Option<&str>) -> String {

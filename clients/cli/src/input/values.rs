@@ -14,12 +14,19 @@ pub(crate) fn ago(text: &str) -> Result<Time, String> {
 
 /// Like [`ago`], but also parses a date, as the start of that day in UTC.
 pub(crate) fn period_start(text: &str) -> Result<Time, String> {
-    ago(text).or_else(|error| Time::parse_bound(text, false).ok_or(error))
+    period_bound(text, false)
 }
 
 /// Like [`ago`], but also parses a date, as the end of that day in UTC.
 pub(crate) fn period_end(text: &str) -> Result<Time, String> {
-    ago(text).or_else(|error| Time::parse_bound(text, true).ok_or(error))
+    period_bound(text, true)
+}
+
+fn period_bound(text: &str, is_end: bool) -> Result<Time, String> {
+    ago(text).or_else(|error| {
+        Time::parse_bound(text, is_end)
+            .ok_or(format!("{error}; a date must exist, and be written like \"2030-01-31\""))
+    })
 }
 
 pub(crate) fn ahead_or_none(text: &str) -> Result<Patch<Time>, String> {

@@ -129,7 +129,7 @@ fn request_label(name: &str) -> Option<&'static str> {
         "explain" => "explain an access decision",
         "who_can" => "list who has access",
         "who_could" => "list who had access",
-        "purge_copies" => "purge the copies of destroyed keys",
+        "purge_copies" => "request a purge of destroyed keys",
         "certify_destruction" => "write a destruction certificate",
         "request_approval" => "request approval",
         "approve" => "approve a request",

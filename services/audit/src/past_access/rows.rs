@@ -1,6 +1,6 @@
 //! Turns timelines into the rows of an answer.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::{Interval, PastRecords, RecordVersion};
 use model_types::{KeyId, Namespace, Right};
@@ -28,6 +28,8 @@ pub(super) struct Row {
     pub(super) key: Option<KeyId>,
     pub(super) principals: PrincipalMatcher,
     pub(super) rights: Vec<Right>,
+    /// The permissions among `rights` that a single principal is known to have used.
+    pub(super) used_rights: BTreeSet<Right>,
     pub(super) period: AccessPeriod,
 }
 
@@ -69,6 +71,7 @@ pub(super) fn collect(
             key: resource.key,
             principals: principals.clone(),
             rights,
+            used_rights: BTreeSet::new(),
             period,
         }));
     }

@@ -109,14 +109,19 @@ impl<'a> UsageScan<'a> {
 
     fn may_match(&self, summary: &SegmentSummary) -> bool {
         let (first, last) = summary.times;
+        let actions = self.actions.iter().filter(|(action, _)| summary.may_contain(action));
+        let occurring: Vec<_> = actions.flat_map(|(_, rights)| rights).collect();
         // Most segments of a busy key contain only principals that are already known to have used it.
-        let may_learn_about = |Row { period, principals, .. }: &Row| {
+        let may_learn_about = |Row { period, principals, rights, used_rights, .. }: &Row| {
             period.from.0 <= last
                 && first <= period.to.0
                 && (!matches!(principals, PrincipalMatcher::One(..))
-                    || (period.used != Some(true) && summary.may_contain(&period.principal)))
+                    || (rights
+                        .iter()
+                        .any(|right| occurring.contains(&right) && !used_rights.contains(right))
+                        && summary.may_contain(&period.principal)))
         };
-        self.actions.keys().any(|action| summary.may_contain(action))
+        !occurring.is_empty()
             && self.key.is_none_or(|key| {
                 summary.may_contain(&key.id.to_string())
                     || names(key).any(|name| summary.may_contain(name))
@@ -157,11 +162,14 @@ impl<'a> UsageScan<'a> {
             let own = self.individual.get(&user);
             let mut is_unexplained = !is_ambiguous;
             for position in [None, Some(id)].iter().filter_map(|key| own?.get(key)).flatten() {
-                let Row { period, rights: given, .. } = &mut self.rows[*position];
+                let Row { period, rights: given, used_rights, .. } = &mut self.rows[*position];
                 if (period.from..=period.to).contains(&at)
                     && rights.iter().any(|right| given.contains(right))
                 {
                     mark(period, !is_ambiguous);
+                    used_rights.extend(
+                        rights.iter().filter(|right| !is_ambiguous && given.contains(right)),
+                    );
                     is_unexplained = false;
                 }
             }
@@ -221,7 +229,8 @@ impl<'a> UsageScan<'a> {
                 namespace,
                 key,
                 principals: caller.principals,
-                rights: uses.rights.into_iter().collect(),
+                rights: uses.rights.iter().copied().collect(),
+                used_rights: uses.rights,
                 period,
             });
         }

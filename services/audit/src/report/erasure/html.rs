@@ -8,6 +8,8 @@ use crate::report::page::{document, list, name, optional_time, principal, table,
 
 pub(super) const LIMITS: &[&str] = &[
     "This certificate states what the cluster recorded. It cannot show that no other copy exists.",
+    "Requesters and approvers are principals. The evidence report shows whether one person could \
+     act as several.",
     "Each node reports on its own files. It deletes them without overwriting them, so the disk, and \
      any snapshot or copy of it, may still hold the wrapped key.",
     "The cluster does not learn when a backup is copied or deleted. A backup contains the KEK, so \
@@ -53,6 +55,9 @@ pub(super) fn summary(certificate: &Certificate) -> Vec<String> {
         possible => format!("{certain} for certain, and possibly {possible} more"),
     };
     sentences.push(format!("Known backups that still contain the key: {count}."));
+    if !backups.is_empty() {
+        sentences.push("The certificate lists them. Delete every copy of each.".into());
+    }
     sentences.push(format!("Recorded exports, and backups of this key alone: {exports}."));
     if !certificate.log_covers_key {
         sentences.push(

@@ -36,7 +36,7 @@ fn periods(title: &str, rows: &[&ReportAccessPeriod]) -> Markup {
         "To" => { (time(row.period.to)) }
         "Through" => { span.long { (row.period.through) } }
         "Given by" => { (row.period.given_by_name.as_deref().or(row.period.given_by.as_deref()).unwrap_or("not recorded")) }
-        "Used" => { (row.period.used_in_words()) }
+        "Used" => { (row.period.used_in_words()) @if !row.used_actions.is_empty() { ", to " (actions(&row.used_actions)) } }
     )
 }
 
