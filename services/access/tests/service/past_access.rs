@@ -121,6 +121,23 @@ fn the_answer_warns_about_an_earlier_key_of_the_same_name() {
 }
 
 #[test]
+fn a_key_that_awaits_destruction_cannot_be_used_and_limits_changes() {
+    let node = TestNode::start();
+    let root = node.root().namespace_with_key("a");
+    root.send(&requests::ScheduleKeyDestruction { name: key_name("k"), after: None, force: true })
+        .unwrap();
+    node.advance(Span(1));
+    for (action, expected) in
+        [("decrypt", None), ("rotate_key", Some(true)), ("show_key", Some(false))]
+    {
+        let answer = root
+            .who_could(&WhoCould { from: Some(Time(node.now().0)), ..question(action) })
+            .unwrap();
+        assert_eq!(answer.periods.first().map(|period| period.conditional), expected, "{action}");
+    }
+}
+
+#[test]
 fn after_pruning_a_missing_record_does_not_count_as_no_use() {
     let node = TestNode::start();
     let root = node.root().namespace_with_key("a");

@@ -81,9 +81,10 @@ impl ResourceState {
         }
         let is_use = right.is_in(&[RightGroup::UseKeys]);
         let needs_material = is_use || right.is_in(&[RightGroup::ExportKeys]);
-        match self.key.as_ref().filter(|_| needs_material).map(|key| key.state.kind()) {
+        let depends_on_state = !right.reads() && !right.is_access_control();
+        match self.key.as_ref().filter(|_| depends_on_state).map(|key| key.state.kind()) {
             None | Some(State::Enabled) => Certainty::Always,
-            Some(State::Destroyed) => Certainty::Never,
+            Some(State::Destroyed) if needs_material => Certainty::Never,
             Some(State::Disabled | State::DestructionScheduled) if is_use => Certainty::Never,
             // In the other states, it depends on the operation and on the key version.
             Some(_) => Certainty::Conditional,
