@@ -40,5 +40,5 @@ async fn every_node_and_the_report_list_a_revoked_grant() {
     row["actions"] = json!(["encrypt"]);
     row["used_actions"] = json!(["encrypt"]);
     assert_eq!(row_in(&report["report"]["past_access"]), row);
-    assert!(files.html.contains(&format!("<td>{}</td>", text(&row["through"]))));
+    assert!(files.html.contains(&format!(">{}</span></td>", text(&row["through"]))));
 }

@@ -61,7 +61,7 @@ async fn the_pages_are_typed_word_for_word() {
         failed,
         [
             "strongroom decrypt plan.sealed",
-            "strongroom --token-file ann.token key destroy ledger --yes"
+            "strongroom --token-file ann.token key destroy ledger --reason \"the ledger was migrated\" --yes"
         ]
     );
     for expected in [
