@@ -23,7 +23,10 @@ const USES_PER_TOKEN: usize = 20;
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    // A node answers from its own state. More nodes would only slow down the changes, which are
+    // committed one at a time.
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let client = &cluster.client_with(Duration::from_mins(2));
     let count = env_or("HISTORY_PRINCIPALS", 50);
     send(client, Method::POST, "/v1/keys", json!({"name": "cards"})).await;
@@ -84,7 +87,7 @@ async fn main() -> ExitCode {
     let mut times = Vec::new();
     for round in 0..9 {
         let start = Instant::now();
-        let answer = client.pinned(round % 3).who_could(&question).await.expect("an answer");
+        let answer = client.who_could(&question).await.expect("an answer");
         times.push(start.elapsed().as_secs_f64());
         let used = answer.periods.iter().filter(|period| period.used == Some(true)).count();
         assert_eq!(used, count, "{:?}", answer.warnings);
