@@ -200,7 +200,7 @@ async fn search_url(context: &Context) -> Result<Url> {
 }
 
 pub(super) fn time_parameter(context: &Context, name: &str) -> Result<Option<Time>> {
-    let Some(text) = Some(context.parameter(name)).filter(|it| !it.is_empty()) else {
+    let Some(text) = context.optional(name) else {
         return Ok(None);
     };
     parse_time(text, name == "to", context.now).map(Some).ok_or_else(|| {

@@ -62,9 +62,8 @@ fn usual_action(key: &Key) -> &'static str {
 }
 
 async fn ask(context: &Context, key: &Key) -> Result<PastAccess> {
-    let action = Some(context.parameter("action")).filter(|action| !action.is_empty());
     let question = WhoCould {
-        action: action.unwrap_or(usual_action(key)).into(),
+        action: context.optional("action").unwrap_or(usual_action(key)).into(),
         key: key.name.clone(),
         from: time_parameter(context, "from")?,
         to: time_parameter(context, "to")?,

@@ -39,13 +39,19 @@ impl Dispatcher<Services> {
         &self,
         request: &AdmittedRequest,
     ) -> Result<ReadResponse<Vec<model::Member>>, GatewayError> {
-        // The leader authenticates and audits this as a lookup of names, which older leaders know too.
+        let index = self.record_name_lookup(request).await?;
+        let value =
+            self.node().local.read(|view| model::view::members(view)).map_err(Error::from)?;
+        Ok(ReadResponse { value, index })
+    }
+
+    /// Has the leader authenticate and audit the request as an empty lookup of names, which older
+    /// leaders support too. Returns the log index up to which this node has then caught up.
+    async fn record_name_lookup(&self, request: &AdmittedRequest) -> Result<u64, GatewayError> {
         let index =
             self.dispatch(request, &ShowPrincipalNames { principals: Vec::new() }).await?.index;
-        let local = &self.node().local;
-        local.wait_applied(index, request.deadline).await?;
-        let value = local.read(|view| model::view::members(view)).map_err(Error::from)?;
-        Ok(ReadResponse { value, index })
+        self.node().local.wait_applied(index, request.deadline).await?;
+        Ok(index)
     }
 
     /// The local node's health, as reported to unauthenticated probes.
@@ -199,16 +205,13 @@ impl Dispatcher<Services> {
         Ok(context)
     }
 
-    /// Looks up credentials by id or name. The leader only authenticates and audits the request, which
-    /// a leader of release 0.3 can do too.
+    /// Looks up credentials by id or name.
     pub async fn find_credentials(
         &self,
         request: &AdmittedRequest,
         terms: &[String],
     ) -> Result<ReadResponse<model::NamedCredentials>, GatewayError> {
-        let index =
-            self.dispatch(request, &ShowPrincipalNames { principals: Vec::new() }).await?.index;
-        self.node().local.wait_applied(index, request.deadline).await?;
+        let index = self.record_name_lookup(request).await?;
         let context = &mut request.context(Action::ShowPrincipalNames, self.node_id());
         Ok(ReadResponse {
             value: self.node().access.find_credentials(context, terms).await?,

@@ -119,13 +119,13 @@ pub(crate) const BACKUP: u8 = 109;
 pub(crate) const NEWEST_BACKUP: u8 = 110;
 pub(crate) const LAST_DRILL: u8 = 111;
 pub(crate) const SUSPENDED_CREDENTIAL: u8 = 112;
+pub(crate) const HISTORY: u8 = 113;
+pub(crate) const HISTORY_QUEUE: u8 = 114;
+pub(crate) const HISTORY_START: u8 = 115;
 pub(crate) const PURGE: u8 = 116;
 pub(crate) const PURGE_REQUEST: u8 = 117;
 pub(crate) const LATE_COPY: u8 = 118;
 pub(crate) const REMOVAL_TIME: u8 = 119;
-pub(crate) const HISTORY: u8 = 113;
-pub(crate) const HISTORY_QUEUE: u8 = 114;
-pub(crate) const HISTORY_START: u8 = 115;
 
 /// Builds a storage key from a table number and parts. Variable-length parts must be delimited or
 /// come last.

@@ -134,14 +134,7 @@ impl AuditService {
         })?;
         add_names(
             &mut rows.iter_mut().map(|row| &mut row.period).collect::<Vec<_>>(),
-            &mut |ids| {
-                let mut names = Vec::new();
-                for principal in ids.iter().filter_map(|id| model::Principal::parse(id)) {
-                    let name = self.read(|view| view::principal_name(view, &principal))?;
-                    names.extend(name.map(|name| (principal.to_string(), name)));
-                }
-                Ok(names)
-            },
+            &mut |ids| self.principal_names(ids),
         )?;
         let mut periods = Vec::new();
         for Row { namespace, key, rights, used_rights, period, .. } in rows {
@@ -288,7 +281,7 @@ fn order(period: &AccessPeriod) -> impl Ord {
 }
 
 /// Returns the names of some token and machine ids.
-type NameLookup<'a> = &'a mut dyn FnMut(&[String]) -> Result<Vec<(String, String)>, Error>;
+type NameLookup<'a> = &'a mut dyn FnMut(&[String]) -> Result<BTreeMap<String, String>, Error>;
 
 fn add_names(periods: &mut [&mut AccessPeriod], look_up: NameLookup<'_>) -> Result<(), Error> {
     let ids = periods.iter().flat_map(|period| period.given_by.iter().chain([&period.principal]));

@@ -141,6 +141,22 @@ impl AuditService {
         Ok(stored.ok_or_else(Reject::no_audit_log)?)
     }
 
+    /// Returns the names of the tokens and machines among `ids`, without checking any permission.
+    pub(crate) fn principal_names<'a>(
+        &self,
+        ids: impl IntoIterator<Item = &'a String>,
+    ) -> Result<BTreeMap<String, String>, Error> {
+        let mut names = BTreeMap::new();
+        for id in ids {
+            if let Some(principal) = model::Principal::parse(id)
+                && let Some(name) = self.read(|view| view::principal_name(view, &principal))?
+            {
+                names.insert(id.clone(), name);
+            }
+        }
+        Ok(names)
+    }
+
     /// Runs `work` on the audit log files, on a thread that may block.
     pub(crate) async fn with_files<T: Send + 'static>(
         &self,

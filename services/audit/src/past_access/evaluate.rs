@@ -152,9 +152,11 @@ impl<'a> Evaluation<'a> {
         let timeline = self.decide(&cache_key.0, &ALL_TIME, None, &|mut partial| {
             partial.query.direct_roles[0] = Roles::from_iter([role]);
             let permitted = partial.is_permitted(&caller.principals);
+            if !may_own {
+                return permitted;
+            }
             // The owner of a KMIP object has more rights on it, but only with a certificate.
-            partial.query.ownership =
-                if may_own { Ownership::Owner } else { Ownership::Irrelevant };
+            partial.query.ownership = Ownership::Owner;
             permitted.max(partial.is_permitted(&caller.principals).min(Certainty::Conditional))
         });
         Rc::clone(self.roles.entry(cache_key).or_insert(timeline.into()))

@@ -108,7 +108,7 @@ fn current_grants(
     let mut all = Vec::new();
     for namespace in scopes.iter().filter_map(Scope::namespace) {
         let stored = read_all(service, |view, last: Option<&Grant>| {
-            let after = last.map(|grant| format!("{}\0{}", grant.key, grant.id));
+            let after = last.map(Grant::sort_key);
             view::key_grants(view, (namespace, None), None, after.as_deref(), PAGE_SIZE)
         })?;
         let current = stored.into_iter().filter(|grant| !grant.has_expired(now));

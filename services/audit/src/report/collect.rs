@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Principal, Records, StateReadError, view};
+use model::{Records, StateReadError, view};
 use model_types::{ApprovalId, ApprovalState, BindingId, GrantId, KeyName, Namespace, Scope};
 use pipeline::Error;
 use values::report::{
@@ -126,15 +126,8 @@ fn names(service: &AuditService, report: &Report) -> Result<BTreeMap<String, Str
     ids.extend(access.grants.iter().flat_map(|grant| [&grant.grantee, &grant.grantor]));
     ids.extend(exemptions.map(|exemption| &exemption.principal));
     ids.extend(statements.map(|statement| &statement.principals));
-    let mut names = BTreeMap::new();
-    for id in ids {
-        if let Some(principal) = Principal::parse(id)
-            && let Some(name) = service.read(|view| view::principal_name(view, &principal))?
-            && !name.is_empty()
-        {
-            names.insert(id.clone(), name);
-        }
-    }
+    let mut names = service.principal_names(ids)?;
+    names.retain(|_, name| !name.is_empty());
     Ok(names)
 }
 

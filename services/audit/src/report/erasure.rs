@@ -230,12 +230,7 @@ impl AuditReader {
         if let Some(request) = &certificate.request {
             ids.extend(request.approvers.iter().flatten().chain([&request.by]));
         }
-        let mut names = BTreeMap::new();
-        for principal in ids.into_iter().filter_map(|id| Principal::parse(id)) {
-            let name = self.service.read(|view| view::principal_name(view, &principal))?;
-            names.extend(name.map(|name| (principal.to_string(), name)));
-        }
-        Ok(names)
+        self.service.principal_names(ids)
     }
 
     /// Returns the present names of the keys that once had this key's name.
