@@ -27,7 +27,8 @@ struct View {
     label: &'static str,
     route: &'static str,
     list: Right,
-    /// Grants and policies have buttons of their own.
+    /// The permission for the Revoke button. `None` for grants and policies, whose modules render
+    /// their own buttons.
     revoke: Option<Right>,
 }
 

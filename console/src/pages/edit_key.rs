@@ -62,7 +62,8 @@ pub(crate) async fn form(context: &Context, error: Option<&Problem>) -> Result<O
                 (lines)
             }
         }
-        // The form moves to a newer revision only when it shows that revision to the user.
+        // Keep the submitted revision unless the page shows the newer content. Otherwise the user
+        // could overwrite a change that they have not seen.
         (hidden("revision", if is_conflict { &revision } else { context.submitted_or("revision", &revision) }))
         (hidden("before", context.submitted_or("before", &json!(current).to_string())))
         (text_field("Description", "description", context.submitted_or("description", &current.description), ""))

@@ -28,7 +28,8 @@ const SUBJECTS_SHOWN: usize = 20;
 /// The subjects that may use a key, each with the actions that it may perform.
 #[derive(Default)]
 struct Users {
-    /// By subject, by the binding, policy or grant that permits the actions, and by whether conditions apply.
+    /// The map key is the subject, the binding, policy or grant that gives it access, and whether
+    /// that access is conditional.
     subjects: BTreeMap<(String, String, bool), (PermittedSubject, Vec<Right>)>,
     is_incomplete: bool,
 }
@@ -112,8 +113,9 @@ pub(crate) async fn show(context: &Context) -> Result<Output> {
     Ok(Page::new(key.name, content).into())
 }
 
-/// Limits an audit search to one key. The records of grants and policies have only the key's name, so
-/// this searches by name, unless another key has taken it. The start time excludes earlier keys of that name.
+/// Adds filters for `key` to an audit search. Records about grants and policies have the key's name
+/// but not its id, so the search uses the name, starting at the key's creation. If a newer key has
+/// taken the name, the search uses the id instead.
 fn history_of(key: &Key, search: Url) -> Url {
     match key.former_name {
         Some(_) => search.query("key", &key.id),

@@ -52,7 +52,7 @@ pub(super) fn form(context: &Context, key: &Key) -> Markup {
     }
 }
 
-/// Auditors ask who could read data more often than who could protect it.
+/// The action that the form selects first. Auditors usually ask about decryption, not encryption.
 fn usual_action(key: &Key) -> &'static str {
     let mut rights = main_rights(&key.purpose).iter();
     rights

@@ -66,7 +66,8 @@ pub(crate) async fn form(context: &Context, error: Option<&Problem>) -> Result<O
     let id = context.parameter("id");
     let was_new = context.submitted_or("revision", id).is_empty();
     let is_conflict = error.is_some_and(|error| error.code == Code::RevisionMismatch);
-    // The form moves to a newer revision only when it shows that revision to the user.
+    // Keep the submitted revision unless the page shows the newer content. Otherwise the user could
+    // overwrite a change that they have not seen.
     let shows_stored = !was_new && (is_conflict || error.is_none());
     let url = scope::api_url(context, "policies").join(id);
     let stored = match context.get_if::<Policy>(shows_stored, url).await {

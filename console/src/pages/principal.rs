@@ -80,7 +80,7 @@ fn credential_id(text: &str, prefix: &str) -> Option<TokenId> {
     words.find_map(|word| TokenId::parse(word.strip_prefix(prefix)?.split('.').next()?))
 }
 
-/// The principals that a text may stand for. None if it must be searched for.
+/// Returns the principals that `text` may identify, or an empty list if a search by name is needed.
 fn candidates(text: &str) -> Vec<String> {
     let (kind, id) = text.split_once(':').unwrap_or_default();
     if let Some(id) = credential_id(text, "sr.") {

@@ -28,7 +28,8 @@ struct Write<'a> {
 /// Decides whether a write needs an entry in the history.
 type Filter = fn(&Write<'_>) -> Result<bool, StateReadError>;
 
-/// Returns `None` for the tables that have no history.
+/// Returns the function that selects which writes to `table` are recorded, or `None` to ignore the
+/// table.
 fn filter(table: u8) -> Option<Filter> {
     Some(match table {
         tables::BINDING
@@ -55,14 +56,17 @@ fn filter(table: u8) -> Option<Filter> {
         tables::KEY_NAME => |write| Ok(write.before.is_some() && write.before != write.after),
         tables::KEY => |write| {
             Ok(match write.values::<Key>()? {
-                // A key from a backup is older than its presence in this cluster.
+                // A new key needs no entry, because `created_at` says when it appeared. A key that
+                // was restored from a key backup keeps its earlier `created_at`, so it needs one.
                 [None, Some(new)] => new.created_at != write.now,
                 [before, after] => {
                     before.as_ref().map(key_inputs) != after.as_ref().map(key_inputs)
                 }
             })
         },
-        // A write to one of these can start the history.
+        // These tables have no history. They are listed so that `record_history` runs when the
+        // cluster switches to format 6 or enables access control, and can store the start of the
+        // history.
         tables::CLUSTER | tables::ACCESS => |_| Ok(false),
         _ => return None,
     })

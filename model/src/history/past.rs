@@ -100,7 +100,8 @@ impl PastRecords {
     }
 
     fn copy(&mut self, state: &dyn Records, prefix: &[u8]) -> Result<(), StateReadError> {
-        // Read the current values first, so that the history has every change that they contain.
+        // Read the current values before the history. If a record changes in between, the history
+        // then has the entry that is needed to undo that change.
         let mut current = BTreeMap::from_iter(scan_all(state, prefix)?);
         let stored = scan_all(state, &entry_prefix(prefix))?;
         let entries = stored.iter().map(|(key, bytes)| Ok((parse_entry_key(key)?, bytes)));
@@ -215,7 +216,8 @@ impl PastRecords {
         parts.max_by_key(|part| part.interval.start)?.by.clone()
     }
 
-    /// Returns `None` for a login session, because sessions have no history.
+    /// Returns a token's last value and its details. Login sessions have no history, and give
+    /// `None`.
     pub fn token(
         &self,
         id: model_types::TokenId,

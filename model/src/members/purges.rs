@@ -50,7 +50,9 @@ pub fn key_purges(
     key: &Key,
 ) -> Result<Vec<(Member, PurgeState)>, StateReadError> {
     let late_copy = read(records, &late_copy_record(key.id))?;
-    // An old key has no transitions, and its revision can be higher than any purge has to reach.
+    // For a key from an early state format, only its last revision is known, which can be later
+    // than its destruction. Limit it to the revision that purges cover, or no purge would ever
+    // count.
     let deleted =
         late_copy.unwrap_or(destruction_revision(records, key)?.min(purge_target(records)?));
     let mut all = Vec::new();

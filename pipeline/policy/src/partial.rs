@@ -60,7 +60,8 @@ pub(crate) enum Case {
     Worst,
 }
 
-/// One principal, or any one of several.
+/// The caller of a hypothetical request: one principal, or an unspecified member of a set such as a
+/// group.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub struct PartialCaller {
     pub principals: PrincipalMatcher,
@@ -77,8 +78,8 @@ impl PartialCaller {
         Self { principals, groups: None, mfa: None, name: None }
     }
 
-    /// A caller of the same kind and issuer that no policy names. Most callers are treated like it,
-    /// so its results can be shared.
+    /// Returns a copy whose id matches no policy statement. Its results can be cached for all
+    /// callers of the same kind and issuer that no statement names.
     #[must_use]
     pub fn anonymous(&self) -> Self {
         let mut principals = self.principals.clone();
@@ -172,15 +173,17 @@ impl PartialQuery<'_> {
         self.unless_exempt(under_name(self.query).max(former))
     }
 
-    /// Whether the key's AWS policy has this ruling. If the caller is one of several, this is about
-    /// those that the policy does not name, but is only conditional if it treats others differently.
+    /// Whether the key's AWS policy gives the caller this ruling. For a set of principals, the
+    /// result describes the members that the policy does not name. It is at most `Conditional` if a
+    /// named member gets a different ruling.
     pub fn has_ruling(&self, ruling: KeyPolicyRuling) -> Certainty {
         let has_ruling = |decision: KeyPolicyDecision| decision.ruling == ruling;
         self.by_key_policy(false, &has_ruling).min(self.by_key_policy(true, &has_ruling))
     }
 
-    /// Some admins and recovery tokens may manage access despite a denial, so that a policy cannot
-    /// lock everyone out. That depends on roles that the query does not have.
+    /// Lowers the denial of an access control action to `Conditional`. Some admins and recovery
+    /// tokens are exempt from such denials, and the query does not say whether the caller is one of
+    /// them.
     fn unless_exempt(&self, denied: Certainty) -> Certainty {
         if self.query.right.is_access_control() {
             denied.min(Certainty::Conditional)
@@ -215,8 +218,8 @@ impl PartialQuery<'_> {
         results.into_iter().collect()
     }
 
-    /// Returns the verdict if all selected statements match that may, and the verdict if only those
-    /// match that must.
+    /// Returns two verdicts from the selected statements. The first counts every statement that may
+    /// match the request, and the second only those that certainly match.
     fn verdicts(&self, is_selected: &dyn Fn(&Statement) -> bool) -> [Verdict; 2] {
         let mut matches = Vec::new();
         for (level, rules) in self.query.scopes() {

@@ -94,7 +94,8 @@ impl Replica {
         Ok(self.snapshot(deadline).await?)
     }
 
-    /// Looks at the directories themselves, because housekeeping ignores a failed deletion.
+    /// Describes a file that the purge has not deleted yet, if there is one. This lists the
+    /// directories on disk, because the background task that deletes old files ignores failures.
     fn find_old_file(&self, index: u64, generation: u64) -> io::Result<Option<String>> {
         if self.0.log.stats().retired_upto.is_some() {
             return Ok(Some("log files that a slow member may still need".into()));

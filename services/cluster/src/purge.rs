@@ -19,8 +19,8 @@ use crate::protocol::PeerRpc;
 
 /// A purge costs two snapshots, so it waits this long for further destructions.
 const QUIET_PERIOD: Span = Span::from_hours(1);
-/// A member does not wait for further destructions if its last purge is this old. The rest of the
-/// promised day is left for retries.
+/// A member does not wait for further destructions if its last purge is this old. Copies must be
+/// gone within 24 hours, so this leaves time for retries.
 const PURGE_INTERVAL: Span = Span::from_hours(12);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const PURGE_TIMEOUT: Duration = Duration::from_mins(30);
@@ -85,7 +85,8 @@ impl PurgeService {
         let deadline = Instant::now() + PURGE_TIMEOUT;
         // A member that is behind would otherwise purge once for each destruction that it missed.
         self.peer_client.catch_up(deadline).await?;
-        // An empty report takes a log index, and is rejected without a change or an audit record.
+        // A new snapshot needs a new log entry. A report for revision 0 provides one: the state
+        // machine rejects it, so it changes nothing and leaves no audit record.
         let append_entry = || self.send(Revision(0), false).map(drop).boxed();
         let purged = self.handles.replica.purge_old_files(&append_entry, deadline).await;
         let through = purged.map_err(|error| Error::Internal(error.to_string()))?;

@@ -34,7 +34,8 @@ enum Requirement {
     AnyAccess,
     /// The creator of a grant needs access through a role or a policy.
     OwnAccess,
-    /// A grantee that passes a grant on must only not be forbidden.
+    /// A grantee that delegates its grant needs no role or policy, but no policy may deny it the
+    /// action.
     NoDenial,
 }
 
@@ -113,7 +114,8 @@ impl<'a> Evaluation<'a> {
         Ok(given.iter().map(|timeline| timeline.and(&self.usable).and(&unrestricted)).collect())
     }
 
-    /// When a source for `grantee` permitted the action, before any `forbid` is considered.
+    /// Returns the times at which a role binding, policy or grant permitted the action to `caller`,
+    /// ignoring `forbid` policies. `grantee` is the principal or group that the source names.
     fn gives(
         &mut self,
         source: &RecordVersion<Source>,
@@ -162,7 +164,8 @@ impl<'a> Evaluation<'a> {
         Rc::clone(self.roles.entry(cache_key).or_insert(timeline.into()))
     }
 
-    /// When a grant covered the action, and the chain of its grantors still had the permission.
+    /// Returns the times at which a grant covered the action and its grantors could still delegate
+    /// it.
     fn grant(
         &mut self,
         grant: &Grant,
@@ -205,7 +208,8 @@ impl<'a> Evaluation<'a> {
             .and(&Timeline::any(inherited)))
     }
 
-    /// When one principal with known groups, and all its parents, met a requirement.
+    /// Returns the times at which a principal and all its parent tokens met `requirement`. The
+    /// principal's groups must be known.
     fn meets(
         &mut self,
         principal: &PastCaller,
@@ -238,8 +242,8 @@ impl<'a> Evaluation<'a> {
         Ok(Rc::clone(self.requirements.entry(cache_key).or_insert(timeline.into())))
     }
 
-    /// When the caller could authenticate, no policy forbade the action, and its parent met
-    /// `for_parent`.
+    /// Returns the times at which the caller could authenticate, no policy forbade the action, and
+    /// any parent token met the requirement `for_parent`.
     fn unrestricted(
         &mut self,
         PastCaller { caller, valid, parent }: &PastCaller,

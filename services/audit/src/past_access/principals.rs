@@ -61,8 +61,9 @@ impl PastCaller {
             }
             Principal::Cluster | Principal::Unrecognized(_) => {}
         }
-        // A revoked principal can get new credentials, unless the revocation reaches into the future.
-        // Even then, an issuer can date a credential ahead.
+        // `principal revoke` rejects the credentials issued before `not_before`. If that time is in
+        // the future, access until then is conditional, because an identity provider can still
+        // issue a credential with a later issue time.
         for account in past.account(principal)? {
             if account.value.not_before > account.interval.start.time.plus(Span(1)) {
                 let blocked = Moment::MIN..Moment::start_of(account.value.not_before);

@@ -37,7 +37,8 @@ pub(super) struct UsageScan<'a> {
     individual: HashMap<User, HashMap<Option<KeyId>, Vec<usize>>>,
     /// The positions of the rows for groups and for all principals.
     collective: Vec<usize>,
-    /// Each principal's requests. The flag marks those that none of its own rows accounts for.
+    /// Each principal's requests. The flag is true for requests that no row of that principal
+    /// covers, which must therefore have used the access of a group or of all principals.
     uses: BTreeMap<(User, bool), Uses>,
 }
 
@@ -57,7 +58,8 @@ impl<'a> UsageScan<'a> {
         let mut individual = HashMap::<_, HashMap<_, Vec<_>>>::new();
         let mut collective = Vec::new();
         for (position, row) in rows.iter_mut().enumerate() {
-            // A cluster may only count reads, so a missing record of one shows nothing.
+            // A cluster can be configured to count read requests instead of recording each one, so
+            // the absence of a record does not show that a read permission was unused.
             row.period.used = (!row.rights.iter().any(|right| right.reads())).then_some(false);
             if matches!(row.principals, PrincipalMatcher::One(..)) {
                 let user = (row.period.principal.clone(), row.namespace.to_string());
@@ -69,8 +71,9 @@ impl<'a> UsageScan<'a> {
         Self { rows, key, times, actions, individual, collective, uses: BTreeMap::new() }
     }
 
-    /// Reads `leaves`, newest first, until `may_continue` returns false for the number that remain.
-    /// Returns the time since which every record was considered, if that is not the whole log.
+    /// Reads the audit records in `leaves`, newest first, while `may_continue` returns true for the
+    /// number of unread records. If older records were missing or left unread, returns the time
+    /// back to which the search reached.
     pub(super) fn read(
         &mut self,
         files: &AuditFiles,

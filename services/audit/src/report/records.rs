@@ -24,7 +24,8 @@ const APPROVALS: [&str; 6] = [
 ];
 const DESTRUCTIONS: [&str; 3] = ["destroy_key", "destroy_version", "expire_material"];
 const GAPS: [&str; 2] = ["pruned", "succeeded"];
-/// Besides a change of minting, these can change dual control. A restore brings back older rules.
+/// The actions that change approval rules. `succeeded` records a restore or recovery, which can
+/// bring back older rules.
 const RULE_CHANGES: [&str; 3] = ["put_approval_rule", "delete_approval_rule", "succeeded"];
 /// Operator actions that have no permission of their own.
 const SIGNED_ACTIONS: [&str; 3] = ["recover_access", "admit_granted", "succeeded"];

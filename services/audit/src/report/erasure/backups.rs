@@ -7,7 +7,8 @@ use model::{BackupKind, BackupRecord};
 use model_types::{ClusterId, Span, Time};
 use serde::Serialize;
 
-/// How much newer a backup's state may be than its time, which is from one node's clock.
+/// The tolerance when a backup's time, which comes from one node's clock, is compared with the
+/// key's creation time.
 const TIME_MARGIN: Span = Span::from_hours(24);
 
 /// When a key was part of the state.

@@ -52,7 +52,8 @@ const TEMPLATES: &[(&str, &str)] = &[
     ("pruned", "deleted the audit records before record {before}"),
 ];
 
-/// Says who did what, followed by the details that the sentence does not mention.
+/// Renders an audit record as a sentence, followed by the fields that the sentence does not
+/// mention.
 pub(super) fn describe(report: &Report, record: &AuditEntry) -> Markup {
     let (template, predicate) = (TEMPLATES.iter())
         .filter(|(action, _)| *action == record.action)
