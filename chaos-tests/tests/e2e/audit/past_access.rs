@@ -41,4 +41,22 @@ async fn every_node_and_the_report_list_a_revoked_grant() {
     row["used_actions"] = json!(["encrypt"]);
     assert_eq!(row_in(&report["report"]["past_access"]), row);
     assert!(files.html.contains(&format!(">{}</span></td>", text(&row["through"]))));
+
+    a_wrapped_export_may_have_used_the_wrapping_key(&root).await;
+}
+
+async fn a_wrapped_export_may_have_used_the_wrapping_key(root: &TestCaller) {
+    root.send("POST /v1/keys", json!({"name": "outer", "algorithm": "aes-128-kwp"})).await.ok();
+    root.send("POST /v1/keys", json!({"name": "inner", "export": "plaintext"})).await.ok();
+    let policy = r#"permit(principal, action == Action::"export_key", resource);"#;
+    root.send("PUT /v1/policies/export", json!({"text": policy})).await.ok();
+    let used = async || {
+        let answer =
+            root.send("POST /v1/who-could", json!({"action": "wrap", "key": "outer"})).await.ok();
+        let mut rows = answer["periods"].as_array().unwrap().iter();
+        rows.find(|row| row["name"] == "bootstrap").unwrap()["used"].as_bool()
+    };
+    assert_eq!(used().await, Some(false));
+    root.send("POST /v1/keys/outer/wrap", json!({"key": "inner"})).await.ok();
+    assert_eq!(used().await, None);
 }

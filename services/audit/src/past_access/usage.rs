@@ -142,13 +142,14 @@ impl<'a> UsageScan<'a> {
             return;
         };
         let has_several_keys = leaf.keys.iter().any(|key| key.id != leaf.keys[0].id);
-        // A dry run is recorded like a read, and wrapping only exports if there is a second key.
+        // A dry run is recorded like a read, so it counts only for read permissions. Wrapping one
+        // key under another is recorded as an export with two keys.
         let rights: Vec<_> = rights
             .iter()
             .copied()
             .filter(|right| leaf.stamp.outcome != Outcome::Noted || right.reads())
             .filter(|right| {
-                (leaf.action, *right) != (Action::Wrap.as_str(), Right::ExportKey)
+                (leaf.action, *right) != (Action::ExportKey.as_str(), Right::Wrap)
                     || has_several_keys
             })
             .collect();
@@ -250,7 +251,7 @@ fn mark(period: &mut AccessPeriod, is_certain: bool) {
 
 /// The permission that an action needs on its second key.
 fn second_right(action: Action) -> Option<Right> {
-    let all = [(Action::Reencrypt, Right::ReencryptTo), (Action::Wrap, Right::ExportKey)];
+    let all = [(Action::Reencrypt, Right::ReencryptTo), (Action::ExportKey, Right::Wrap)];
     all.into_iter().find(|(listed, _)| *listed == action).map(|(_, right)| right)
 }
 
