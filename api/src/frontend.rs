@@ -14,10 +14,10 @@ use gateway::http::{AuthenticatedMarker, HttpBody};
 use gateway::listener::ClientInfo;
 use gateway::requests::Authenticate;
 use gateway::{
-    AuditTarget, BodySource, CompletedRequest, Dispatcher, Gateway, IncomingRequest, Node, Receipt,
-    RequestIds, RequestKind, ScreenedRequest, TypedRequest,
+    AdmittedRequest, AuditTarget, BodySource, CompletedRequest, Dispatcher, Gateway,
+    IncomingRequest, Node, Receipt, RequestIds, RequestKind, ScreenedRequest, TypedRequest,
 };
-use model_types::{Action, KeyName};
+use model_types::{Action, KeyId, KeyName};
 use pipeline::{OriginalRequest, RequestTarget};
 use tokio::time::Instant;
 use tracing::debug;
@@ -312,7 +312,27 @@ where
         if wants_redirect(&parts.headers) {
             request.prefer_redirect();
         }
-        RestRequest::new(route, request, headers, path, parts.uri.query(), body)
+        let mut call = RestRequest::new(route, request, headers, path, parts.uri.query(), body)?;
+        if let Some(id) = call.key_id()? {
+            call.set_key_name(Box::pin(self.name_of_key(route, &call.request, id)).await?);
+        }
+        Ok(call)
+    }
+
+    /// Resolves `id:` in a path. An unknown id gives a name of its own, so that the leader checks the
+    /// caller's permission before it reports that the key does not exist.
+    async fn name_of_key(
+        &self,
+        route: &Route,
+        request: &AdmittedRequest,
+        id: KeyId,
+    ) -> Result<String, ApiError> {
+        let dispatcher = self.gateway.dispatcher();
+        if route.changes() {
+            dispatcher.wait_until_current(request).await?;
+        }
+        let name = dispatcher.find_key_name(request, id).await?;
+        Ok(name.map_or_else(|| format!("unknown-id-{id}"), String::from))
     }
 
     /// Serves an HTTP request that another node forwarded with the protocol of release 0.1. The

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::time::Duration;
 
-use model_types::{Action, NodeId, RequestKind};
+use model_types::{Action, KeyId, NodeId, RequestKind};
 use pipeline::{
     AuditKind, Environment, Error, FollowerRecords, RemoteOutcome, RemoteVerdict,
     RequestAttributes, RequestContext,
@@ -84,6 +84,11 @@ pub trait Node: Clone + Send + Sync + 'static {
     /// The name of a joining, current or removed node.
     fn node_name(&self, _node: NodeId) -> Option<String> {
         None
+    }
+
+    /// Looks up a key in this node's possibly stale state.
+    fn key_by_id(&self, _id: KeyId) -> Result<Option<model::Key>, Error> {
+        Ok(None)
     }
 
     /// Whether this node has not yet caught up with a leader since its process started.

@@ -7,7 +7,7 @@ use access_service::AccessService;
 use audit_service::AuditService;
 use cluster_service::ClusterServices;
 use key_service::KeyService;
-use model_types::{Action, NodeId};
+use model_types::{Action, KeyId, NodeId};
 use opaque_arc::OpaqueArc;
 use pipeline::{
     AuditRecorder, CallerRequests, Credential, Environment, Error, FollowerRecords, LocalState,
@@ -105,6 +105,10 @@ impl Node for Services {
         } else {
             self.local.node_label(node).name
         }
+    }
+
+    fn key_by_id(&self, id: KeyId) -> Result<Option<model::Key>, Error> {
+        Ok(self.local.read(|view| model::view::key_by_id(view, id))?)
     }
 
     fn is_starting(&self) -> bool {

@@ -44,6 +44,7 @@ pub(super) fn for_schema(name: &str) -> Option<Value> {
         "Bytes64" | "SecretBase64" => json!({"pattern": BASE64, "format": "byte"}),
         "Time" => json!({"pattern": TIME, "format": "date-time"}),
         "Span" => json!({"pattern": SPAN}),
+        "RawVersion" => json!({"minimum": 1, "maximum": u32::MAX}),
         "PssSalt" => json!({"pattern": "^(hash|auto|[0-9]{1,3})$"}),
         "Sign" | "Verify" => one_of("message", "digest"),
         "CheckCredential" => one_of("jwt", "certificate_pem"),
@@ -287,7 +288,10 @@ fn for_access_field(schema: &str, field: &str) -> Option<Value> {
 /// The schema of a parameter in a path or a query string.
 pub(super) fn for_parameter(path: &str, name: &str) -> Value {
     let schema = match name {
-        "name" => key_name(),
+        "name" => json!({
+            "pattern": format!("{}|^id:[0-9a-fA-F]{{32}}$", KeyName::PATTERN),
+            "maxLength": KeyName::MAX,
+        }),
         "key" if path.ends_with("/aliases") => key_name(),
         "alias" => {
             json!({"pattern": format!("^[a-zA-Z0-9/_-]{{1,{ALIAS_NAME_MAX}}}$"), "not": {"pattern": "^aws/"}})

@@ -159,7 +159,7 @@ fn headers(route: &Route) -> &'static [(&'static str, &'static str)] {
 
 fn in_path(path: &str, name: &str) -> Value {
     let (description, example) = match name {
-        "name" => ("The name of the key", json!("payments")),
+        "name" => ("The name of the key, or `id:` followed by its id", json!("payments")),
         "alias" => ("The name of the alias", json!("current")),
         "ns" => ("The namespace", json!("default")),
         "policy" => ("The id of the policy", json!("billing-decrypts")),

@@ -10,7 +10,7 @@ use axum::http::Uri;
 use bytes::Bytes;
 use gateway::{AdmittedRequest, RequestOptions};
 use model_types::limits::check_reason;
-use model_types::{Action, KeyName, KitId, Name, Namespace, NodeId, TokenId, Version};
+use model_types::{Action, KeyId, KeyName, KitId, Name, Namespace, NodeId, TokenId, Version};
 use pipeline::{IdempotencyKey, Precondition, RequestTarget};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -77,6 +77,19 @@ impl RestRequest {
 
     pub(crate) fn key_name(&self) -> Result<KeyName, ApiError> {
         key_name(self.segment("name"))
+    }
+
+    /// Returns the id if the path has `id:` and an id in place of the key's name.
+    pub(crate) fn key_id(&self) -> Result<Option<KeyId>, ApiError> {
+        let malformed =
+            || ApiError::invalid("`name`: `id:` must be followed by 32 hexadecimal digits");
+        let digits = self.segment("name").strip_prefix("id:");
+        digits.map(|digits| KeyId::parse(digits).ok_or_else(malformed)).transpose()
+    }
+
+    pub(crate) fn set_key_name(&mut self, name: String) {
+        self.path.retain(|(parameter, _)| parameter != "name");
+        self.path.push(("name".into(), name));
     }
 
     /// Parses a path parameter as the name of an issuer, a machine or a policy.

@@ -12,6 +12,7 @@ use super::catch_up::CatchUpOutcome;
 use crate::admission::AdmittedRequest;
 use crate::dispatch::Dispatcher;
 use crate::error::GatewayError;
+use crate::node::Node;
 use crate::services::Services;
 
 /// The immutable properties of a key that decide which request to send for it.
@@ -23,6 +24,36 @@ pub struct KeyReference {
     pub purpose: Purpose,
     /// How a KMIP client described the key. Set only if its material has several encodings.
     pub description: Option<model::KmipDescription>,
+}
+
+impl<N: Node> Dispatcher<N> {
+    /// Returns the present name of the key with this id in the request's namespace.
+    pub async fn find_key_name(
+        &self,
+        request: &AdmittedRequest,
+        id: KeyId,
+    ) -> Result<Option<KeyName>, GatewayError> {
+        let find = || {
+            let key = self.node().key_by_id(id)?;
+            Ok::<_, Error>(key.filter(|key| key.id == id && key.namespace == request.namespace))
+        };
+        // Another key may have taken a released name without this node knowing yet.
+        if let Some(key) = find()?.filter(|key| !key.is_name_released()) {
+            return Ok(Some(key.name));
+        }
+        self.wait_until_current(request).await?;
+        Ok(find()?.map(|key| key.name))
+    }
+
+    /// Waits until this node has every change that was acknowledged before now.
+    pub async fn wait_until_current(&self, request: &AdmittedRequest) -> Result<(), GatewayError> {
+        let outcome = Box::pin(self.catch_up(Instant::now(), request.deadline)).await?;
+        if outcome == CatchUpOutcome::Current {
+            Ok(())
+        } else {
+            Err(super::retry::NO_LEADER.into())
+        }
+    }
 }
 
 impl Dispatcher<Services> {
@@ -77,16 +108,6 @@ impl Dispatcher<Services> {
     ) -> Result<Option<Time>, GatewayError> {
         self.find(request, |view| Ok(view::version(view, key, version)?.map(|it| it.created_at)))
             .await
-    }
-
-    /// Waits until this node has every change that was acknowledged before now.
-    pub async fn wait_until_current(&self, request: &AdmittedRequest) -> Result<(), GatewayError> {
-        let outcome = Box::pin(self.catch_up(Instant::now(), request.deadline)).await?;
-        if outcome == CatchUpOutcome::Current {
-            Ok(())
-        } else {
-            Err(super::retry::NO_LEADER.into())
-        }
     }
 
     /// Reads this node's state. A record is reported as missing only after this node has caught up
