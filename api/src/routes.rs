@@ -240,7 +240,7 @@ fn key_routes(table: RouteTable<Services>) -> RouteTable<Services> {
         .on(post("/v1/keys/{name}/reencrypt", Action::Reencrypt, "Re-encrypt a ciphertext; the plaintext never leaves the cluster")
             .takes_ciphertexts::<wire::Extended<wire::WithContext<wire::Reencrypt>, wire::TargetContext>>().returns_batch::<wire::Ciphertext>(), encryption::reencrypt)
         .on(post("/v1/keys/{name}/raw-encrypt", Action::RawEncrypt, "Encrypt with a raw AES key, in a block cipher mode of your choice")
-            .takes::<wire::RawEncrypt>().returns::<wire::RawCiphertext>(), raw::encrypt)
+            .takes::<wire::Extended<wire::RawEncrypt, wire::RawVersion>>().returns::<wire::RawCiphertext>(), raw::encrypt)
         .on(post("/v1/keys/{name}/raw-decrypt", Action::RawDecrypt, "Decrypt with a raw AES key")
             .takes::<wire::RawDecrypt>().returns::<wire::RawPlaintext>(), raw::decrypt)
         .on(post("/v1/keys/{name}/data-key", Action::MakeDataKey, "Create a data key")

@@ -122,6 +122,7 @@ NATIVE = {
     "raw_encrypt": each(
         ["kmip"],
         {"mode": "gcm", "plaintext": DATA},
+        lambda _, k: {"mode": "ctr", "iv": b64(IV), "plaintext": k.ciphertext, "version": 1},
         lambda _, k: {"mode": "ctr", "iv": b64(IV), "plaintext": k.ciphertext},
     ),
     "raw_decrypt": [("kmip", lambda _, k: {"mode": "ctr", "iv": b64(IV), "ciphertext": k.ciphertext})],

@@ -49,7 +49,7 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     parse_single::<wire::Extended<wire::PutIssuer, wire::IssuerOptions>>,
     parse_single::<wire::PutPolicy>,
     parse_single::<wire::RawDecrypt>,
-    parse_single::<wire::RawEncrypt>,
+    parse_single::<wire::Extended<wire::RawEncrypt, wire::RawVersion>>,
     parse_single::<wire::RegisterCertificate>,
     parse_single::<wire::SetAttributes>,
     parse_single::<wire::RefuseCredential>,

@@ -3,7 +3,7 @@
 use crypto::SecretBytes;
 use crypto::raw_aes::Cipher;
 use key_service::{RawCiphertext, RawDecryptItem};
-use model_types::{Action, KeyName, KeyUse};
+use model_types::{Action, KeyName, KeyUse, Version};
 use pipeline::{Error, RequestAttributes, RequestContext};
 use serde::{Deserialize, Serialize};
 
@@ -21,10 +21,12 @@ requests! {
         #[serde(with = "crypto::between_members")]
         plaintext: SecretBytes,
         cipher: Cipher,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        version: Option<Version>,
     } -> RawCiphertext,
         on &request.name,
         services.keys.raw_encrypt(context, &request.name, &request.plaintext,
-            request.cipher.clone());
+            request.cipher.clone(), request.version);
 }
 
 /// Decrypts a raw ciphertext.

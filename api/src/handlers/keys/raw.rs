@@ -14,10 +14,16 @@ use crate::response::json::HandlerResult;
 use crate::response::reply::Reply;
 
 pub(crate) async fn encrypt(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let (name, wire::RawEncrypt { plaintext, mode, padding, iv, aad }) =
-        (call.key_name()?, call.json()?);
+    let name = call.key_name()?;
+    let wire::Extended { base, extension: wire::RawVersion(version) } = call.json()?;
+    let wire::RawEncrypt { plaintext, mode, padding, iv, aad } = base;
     let plaintext = SecretBytes::from_zeroizing(plaintext.into_zeroizing());
-    let request = RawEncrypt { name, plaintext, cipher: cipher(mode, padding, iv, aad) };
+    let request = RawEncrypt {
+        name,
+        plaintext,
+        cipher: cipher(mode, padding, iv, aad),
+        version: version.map(Version),
+    };
     let RawCiphertext { ciphertext, iv, version } =
         dispatcher.dispatch(&call.request, &request).await?;
     Reply::json(&wire::RawCiphertext {

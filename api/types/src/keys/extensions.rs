@@ -56,3 +56,13 @@ impl Extension for PssSalt {
 
 /// A request with the field `salt_length`.
 pub type WithSalt<T> = Extended<T, PssSalt>;
+
+/// The key version to encrypt with, which must be allowed to encrypt. Defaults to the primary version.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(transparent)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RawVersion(pub Option<u32>);
+
+impl Extension for RawVersion {
+    const FIELD: &'static str = "version";
+}

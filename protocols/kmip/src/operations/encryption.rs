@@ -107,7 +107,7 @@ pub(super) async fn encrypt(session: &mut Session<'_>, payload: &Item) -> Respon
     // Before KMIP 1.4, there is no field for the tag, so it stays at the end of the data.
     let tag_bytes = if is_gcm && session.version >= V1_4 { cipher.tag_bytes } else { 0 };
     let RawCiphertext { ciphertext, iv, .. } =
-        session.call(&RawEncrypt { name, plaintext, cipher }).await?;
+        session.call(&RawEncrypt { name, plaintext, cipher, version: None }).await?;
     let (data, tag) = ciphertext.split_at(ciphertext.len().saturating_sub(tag_bytes));
     let mut fields = vec![id, tag::DATA.bytes(data)];
     fields.extend(is_iv_new.then(|| tag::IV_COUNTER_NONCE.bytes(&iv)));

@@ -42,8 +42,12 @@ pub(crate) fn protect(caller: &Caller<'_>, key: &model::Key) -> Result<Operation
             caller.send(&requests::Derive { name, item, recipient: None })
         }
         Purpose::Raw => {
-            let request =
-                requests::RawEncrypt { name, plaintext: secret(PLAINTEXT), cipher: cipher() };
+            let request = requests::RawEncrypt {
+                name,
+                plaintext: secret(PLAINTEXT),
+                cipher: cipher(),
+                version: None,
+            };
             caller.send(&request).map(|raw| OperationResult {
                 secret: None,
                 bytes: raw.ciphertext,

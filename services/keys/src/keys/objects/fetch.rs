@@ -106,7 +106,8 @@ impl KeyService {
                 Some((under, KeyWrapping { mut cipher, is_ttlv, .. })) => {
                     cipher.ensure_iv().map_err(|error| internal(error.into()))?;
                     let plaintext = if is_ttlv { key_value_structure(&plain) } else { plain };
-                    let item = RawEncryption { plaintext: &plaintext, cipher: &cipher };
+                    let item =
+                        RawEncryption { plaintext: &plaintext, cipher: &cipher, version: None };
                     item.check(&under.key)?;
                     let ciphertext = item.run(under, &*key_access.material(under).await?)?.bytes;
                     FetchedMaterial::Wrapped { ciphertext, iv: cipher.iv }
@@ -217,7 +218,7 @@ fn find_wrapping_key(
         VersionSelector::default(),
         permission,
     )?;
-    check_encryption(authz, Right::Wrap, &key, &wrapping.cipher).map(|()| candidates)
+    check_encryption(authz, Right::Wrap, &key, key.primary, &wrapping.cipher).map(|()| candidates)
 }
 
 /// Encodes a Key Value structure that holds `material` as its Key Material. This cannot be left to

@@ -43,24 +43,26 @@ pub struct RawDecryptItem {
 pub(crate) struct RawEncryption<'a> {
     pub(crate) plaintext: &'a SecretBytes,
     pub(crate) cipher: &'a Cipher,
+    pub(crate) version: Option<Version>,
 }
 
 struct RawDecryption<'a>(&'a RawDecryptItem, KeyUse);
 
 impl KeyService {
-    /// Encrypts with the key's primary version. Generates a random IV if `cipher` has none.
+    /// Encrypts with `version`, or else with the primary one. Generates a random IV if `cipher` has none.
     pub async fn raw_encrypt(
         &self,
         request: &mut RequestContext,
         name: &KeyName,
         plaintext: &SecretBytes,
         mut cipher: Cipher,
+        version: Option<Version>,
     ) -> Result<RawCiphertext, Error> {
         let requested = cipher.clone();
         cipher.ensure_iv().map_err(|error| internal(error.into()))?;
-        let item = RawEncryption { plaintext, cipher: &cipher };
+        let item = RawEncryption { plaintext, cipher: &cipher, version };
         let condition = |authz: &AuthorizationContext<'_>, key: &model::Key| {
-            check_encryption(authz, Right::Encrypt, key, &requested)
+            check_encryption(authz, Right::Encrypt, key, version.unwrap_or(key.primary), &requested)
         };
         let done = self.perform_if(request, name, &[&item], &condition).await?.remove(0)?;
         Ok(RawCiphertext { ciphertext: done.output.bytes, iv: cipher.iv, version: done.version })
@@ -104,6 +106,7 @@ pub(crate) fn check_encryption(
     authz: &AuthorizationContext<'_>,
     right: Right,
     key: &model::Key,
+    version: Version,
     cipher: &Cipher,
 ) -> Result<(), Error> {
     check_mode(authz, cipher.mode)?;
@@ -112,7 +115,7 @@ pub(crate) fn check_encryption(
     }
     let scope = Scope::Key(key.namespace.clone(), key.name.clone());
     // The key stream does not depend on the AAD, so a permission for one AAD is not enough.
-    let context = Context { version: key.primary.0, ..authz.policy_context() };
+    let context = Context { version: version.0, ..authz.policy_context() };
     match cipher.mode {
         // Encrypting a ciphertext again with its IV is the same operation as decrypting it.
         CipherMode::Ctr | CipherMode::Gcm => authz.require(Right::Decrypt, &scope, context),
@@ -152,7 +155,7 @@ impl OperationItem for RawEncryption<'_> {
     }
 
     fn version_selector(&self) -> VersionSelector {
-        VersionSelector::default()
+        VersionSelector::exact_or_primary(self.version)
     }
 
     fn bytes(&self) -> usize {
