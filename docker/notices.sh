@@ -5,7 +5,7 @@ set -eu
 out=$1
 sources=${CARGO_HOME:-$HOME/.cargo}/registry/src
 
-cargo tree --locked --offline --package strongroom --edges normal --prefix none --format '{p}|{l}' \
+cargo tree --locked --offline --package strongroom --package strongroom-pkcs11 --edges normal --prefix none --format '{p}|{l}' \
     | sed 's/ (\*)$//' | grep --invert-match -e '(proc-macro)' -e ' (/' | sort --unique > "$out/DEPENDENCIES"
 
 while IFS='|' read -r crate _; do

@@ -1,5 +1,6 @@
 #!/bin/bash
-# Packages a `strongroom` binary that cargo-auditable built. `cargo xtask dist` runs this with its tools on the path.
+# Packages a `strongroom` binary that cargo-auditable built, and the PKCS#11 library in the same folder.
+# `cargo xtask dist` runs this with its tools on the path.
 set -euo pipefail
 binary=$(realpath "$1")
 out=$(realpath "$2")
@@ -15,6 +16,8 @@ trap 'rm -rf "$work"' EXIT
 usr=$work/debian/strongroom/usr
 doc=$usr/share/doc/strongroom
 install -D --strip "$binary" "$usr/bin/strongroom"
+library=lib/pkcs11/libstrongroom_pkcs11.so
+install -D --strip -m 644 "$(dirname "$binary")/${library##*/}" "$usr/$library"
 install -D -m 644 -t "$usr/lib/systemd/system" packaging/systemd/*
 install -D -m 644 -t "$usr/share/strongroom/kubernetes" packaging/kubernetes/*
 install -D -m 644 -t "$usr/share/strongroom/monitoring" helm/strongroom/alerts.yaml helm/dashboard.json
@@ -31,12 +34,17 @@ completions zsh zsh/vendor-completions/_strongroom
 completions fish fish/vendor_completions.d/strongroom.fish
 auditable2cdx "$usr/bin/strongroom" >"$out/strongroom-$version.cdx.json"
 install -m 644 "$out/strongroom-$version.cdx.json" "$doc/sbom.cdx.json"
+register_library() {
+    sed "s,@PREFIX@,$1," packaging/strongroom.module | install -D -m 644 /dev/stdin "$usr/share/p11-kit/modules/strongroom.module"
+}
+register_library /usr/local
 chmod -R u=rwX,go=rX "$usr"
 
 name=strongroom-$version-linux-$(uname -m)
 tar --create --gzip --file "$out/$name.tar.gz" --directory "$usr" --transform "s,^\.,$name," \
     --sort name --owner 0 --group 0 --numeric-owner --mtime "@$SOURCE_DATE_EPOCH" .
 
+register_library /usr
 install -D -t "$work/debian/strongroom/DEBIAN" packaging/debian/{postinst,prerm}
 cp packaging/debian/control "$work/debian"
 (
@@ -44,7 +52,7 @@ cp packaging/debian/control "$work/debian"
     # Debian's tools take the version from a changelog.
     printf 'strongroom (%s) stable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- %s  %s\n' "$version" \
         "$(sed -n 's/^Maintainer: //p' debian/control)" "$(date --rfc-email --date "@$SOURCE_DATE_EPOCH")" >debian/changelog
-    dpkg-shlibdeps "$usr/bin/strongroom"
+    dpkg-shlibdeps "$usr/bin/strongroom" "$usr/$library"
     dpkg-gencontrol -Pdebian/strongroom
     dpkg-deb --root-owner-group --build debian/strongroom "$out"
 )

@@ -21,6 +21,12 @@ fn kmip_reports_its_figures() {
 }
 
 #[test]
+fn pkcs11_reports_its_figures() {
+    let figures = ["ecdsa-p256: library over API", "stripped library: bytes"];
+    assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_pkcs11")), &figures);
+}
+
+#[test]
 fn protocol_cost_reports_its_figures() {
     assert_reports(
         &mut Command::new(env!("CARGO_BIN_EXE_protocol-cost")),

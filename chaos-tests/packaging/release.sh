@@ -31,6 +31,8 @@ for method in deb tarball; do
         share/strongroom/monitoring/{alerts.yaml,dashboard.json}; do
         [ -s "$root$prefix/$file" ] || fail "the $method lacks $file"
     done
+    library=$(sed -n 's/^module: //p' "$root$prefix/share/p11-kit/modules/strongroom.module")
+    in_root ldd "$library" | grep libc.so || fail "the $method lacks the PKCS#11 library"
     start_cluster in_root
     cluster=$!
     check_tour in_root

@@ -21,6 +21,7 @@ mod e2e {
     mod keys;
     mod kmip;
     mod operations;
+    mod pkcs11;
     mod security;
     mod support;
     mod vault;

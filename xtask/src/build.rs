@@ -20,6 +20,18 @@ pub(crate) fn build_release_server(profile: &str) -> Outcome<PathBuf> {
     Ok(target_directory()?.join(profile).join("strongroom"))
 }
 
+/// Builds the PKCS#11 library with a Cargo profile, and returns the variable that names it.
+pub(crate) fn build_pkcs11_library(profile: &str) -> Outcome<(&'static str, PathBuf)> {
+    let (selection, folder): (&[&str], _) = match profile {
+        // Selecting the server too gives the dependencies the features that they already have.
+        "dev" => (&["--package=strongroom", "--package=strongroom-pkcs11", DEV_FEATURES], "debug"),
+        _ => (&["--package=strongroom-pkcs11"], profile),
+    };
+    run(cargo(&["build", "--lib", "--profile", profile]).args(selection))?;
+    let library = target_directory()?.join(folder).join("libstrongroom_pkcs11.so");
+    Ok(("STRONGROOM_PKCS11_MODULE", library))
+}
+
 /// Builds a benchmark binary and returns its path. This is used instead of `cargo run`, which would
 /// enable different dependency features than the server build and so recompile everything.
 pub(crate) fn build_bench(name: &str) -> Outcome<PathBuf> {

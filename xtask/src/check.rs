@@ -46,6 +46,7 @@ const CHECKS: [Step; 11] = [
             "chaos-tests/kmip",
             "chaos-tests/aws",
             "chaos-tests/guards",
+            "chaos-tests/pkcs11",
             "chaos-tests/vault",
             "clients/rust/tests/released_api",
             "docs/using",

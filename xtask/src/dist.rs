@@ -17,8 +17,10 @@ pub(crate) fn dist() -> Outcome<PathBuf> {
 
     println!("The last step, link-time optimization, prints nothing for up to 20 minutes.");
     // cargo-auditable embeds the list of crates in the binary, for the SBOM and for scanners.
-    let build = ["auditable", "build", "--profile=lto", "--locked", "--package", "strongroom"];
-    run(cargo(&build).env("PATH", &path))?;
+    for package in ["strongroom-pkcs11", "strongroom"] {
+        let build = ["auditable", "build", "--profile=lto", "--locked", "--package", package];
+        run(cargo(&build).env("PATH", &path))?;
+    }
 
     let target = target_directory()?;
     let out = target.join("dist");

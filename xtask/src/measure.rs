@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use serde::Deserialize;
 use toml::Spanned;
 
-use crate::build::{build_bench, build_release_server, target_directory};
+use crate::build::{build_bench, build_pkcs11_library, build_release_server, target_directory};
 use crate::chaos::{self, ChaosReport};
 use crate::engine::Engine;
 use crate::shell::{Failure, Outcome, cargo, program, read, root, run, run_and_inspect};
@@ -66,6 +66,8 @@ enum Need {
     Vault,
     /// PyKMIP, for its server.
     Pykmip,
+    /// The PKCS#11 library, passed as `STRONGROOM_PKCS11_MODULE`.
+    Pkcs11,
     /// Valgrind, for callgrind.
     Valgrind,
 }
@@ -196,6 +198,7 @@ fn run_command(name: &str, measurement: &Measurement, out: &Path) -> Outcome<Run
             Need::AuditReaders => command.envs(tools::audit_readers()?),
             Need::IdentityProviders => command.envs([tools::identity_providers()?]),
             Need::Pykmip => command.envs([tools::kmip_python()?]),
+            Need::Pkcs11 => command.envs([build_pkcs11_library("release")?]),
             Need::Valgrind => {
                 tools::system_packages(&[("valgrind", "valgrind")])?;
                 continue;

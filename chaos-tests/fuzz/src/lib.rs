@@ -28,6 +28,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("command", records::command),
     ("der", keys::der),
     ("forwarded-request", gateway::is_valid_forwarded_request),
+    ("http-response", strongroom_pkcs11::is_valid_response),
     ("import-blob", messages::import_blob),
     ("jwks", credentials::jwks),
     ("jwt", credentials::jwt),

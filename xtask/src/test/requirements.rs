@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 
+use crate::build::build_pkcs11_library;
 use crate::engine::{self, Engine};
 use crate::released::{self, V0_1, V0_2, V0_3};
 use crate::shell::{Failure, Outcome, cargo, is_root, program, run};
@@ -81,6 +82,7 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
             "e2e::deployment::packaging::",
             "e2e::faults::scenarios::as_root::",
             "e2e::deployment::three_hosts::",
+            "a_setgid_program_ignores_the_environment",
             "accepted_sockets_leave_the_low_descriptors_free",
             "device_is_written_but_not_replaced",
         ],
@@ -394,6 +396,44 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
         tier: Tier::Slow,
         tests: &["e2e::kmip::clients::", "kmip_reports_its_figures"],
         provide: |_| Ok(variables([tools::kmip_python()?])),
+    },
+    Requirement {
+        tier: Tier::Slow,
+        tests: &["e2e::pkcs11::", "pkcs11_reports_its_figures"],
+        provide: |_| {
+            tools::system_packages(&[
+                tools::SOFTHSM,
+                ("binutils", "nm"),
+                ("libp11-kit-dev", "/usr/include/p11-kit-1/p11-kit/pkcs11.h"),
+                ("opensc", "pkcs11-tool"),
+            ])?;
+            let python = tools::venv_of("venv-pkcs11", &["chaos-tests/pkcs11/requirements.txt"])?;
+            Ok(variables([("STRONGROOM_PKCS11_PYTHON", python), build_pkcs11_library("dev")?]))
+        },
+    },
+    Requirement {
+        tier: Tier::Full,
+        tests: &["e2e::pkcs11::programs_follow_the_recipes"],
+        provide: |_| {
+            let engine =
+                format!("/usr/lib/{}-linux-gnu/engines-3/pkcs11.so", std::env::consts::ARCH);
+            tools::system_packages(&[
+                ("default-jdk-headless", "jarsigner"),
+                ("gnutls-bin", "p11tool"),
+                ("jq", "jq"),
+                ("libengine-pkcs11-openssl", &engine),
+                (
+                    "libwrap0",
+                    &format!("/usr/lib/{}-linux-gnu/libwrap.so.0", std::env::consts::ARCH),
+                ),
+                ("osslsigncode", "osslsigncode"),
+            ])?;
+            // Installing these two packages would also start their services.
+            Ok(variables([
+                ("NGINX_BIN", tools::unpack("nginx", "usr/sbin/nginx")?),
+                ("SSHD_BIN", tools::unpack("openssh-server", "usr/sbin/sshd")?),
+            ]))
+        },
     },
     Requirement {
         tier: Tier::Slow,

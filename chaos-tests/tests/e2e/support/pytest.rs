@@ -13,9 +13,19 @@ pub(crate) async fn pytest(protocol: &str, file: &str, nodes: usize) {
 }
 
 pub(crate) async fn pytest_with(protocol: &str, file: &str, options: &ClusterOptions) {
+    pytest_in("STRONGROOM_PROTOCOL_PYTHON", protocol, file, options).await;
+}
+
+/// `interpreter` is the variable that names the Python interpreter.
+pub(crate) async fn pytest_in(
+    interpreter: &str,
+    protocol: &str,
+    file: &str,
+    options: &ClusterOptions,
+) {
     let cluster = DevCluster::start(options).await;
     let script = r#". "$0/env" && . "$0/vault.env" && . "$0/aws.env" && exec "$1" -B -m pytest -p no:cacheprovider -q --tb=short "$2""#;
-    let python = tool("STRONGROOM_PROTOCOL_PYTHON");
+    let python = tool(interpreter);
     let mut tests = Command::new("sh");
     tests.args(["-c", script]).arg(cluster.ca.parent().unwrap()).arg(python).arg(file);
     tests.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(protocol));
