@@ -39,6 +39,7 @@ pub struct AccessPeriod {
     /// principals of one type.
     pub principal: String,
     /// The name of a token or machine, if the caller may see it.
+    #[cfg_attr(feature = "openapi", schema(required = true))]
     pub name: Option<String>,
     /// When the access began, or the start of the requested period if that is later.
     pub from: Time,
@@ -47,12 +48,15 @@ pub struct AccessPeriod {
     /// The role, policy or grant, such as `role user in namespace default`.
     pub through: String,
     /// Who created the role binding, policy or grant. Null if that was before the history starts.
+    #[cfg_attr(feature = "openapi", schema(required = true))]
     pub given_by: Option<String>,
+    #[cfg_attr(feature = "openapi", schema(required = true))]
     pub given_by_name: Option<String>,
     /// Whether access also depended on something that is not recorded, such as the request's
     /// context or a user's groups.
     pub conditional: bool,
     /// Whether the audit log has a successful request between `from` and `to`. Null if unknown.
+    #[cfg_attr(feature = "openapi", schema(required = true))]
     pub used: Option<bool>,
 }
 
