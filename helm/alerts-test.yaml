@@ -306,6 +306,8 @@ tests:
       - {series: 'strongroom_recovery_kits{job="late",instance="n2"}', values: "_x31 0+0x40"}
       - {series: 'strongroom_credentials_expiring{job="late",instance="n1"}', values: "2+0x30 stale"}
       - {series: 'strongroom_credentials_expiring{job="late",instance="n2"}', values: "_x31 2+0x40"}
+      - {series: 'strongroom_cas_expiring{job="late",instance="n1"}', values: "1+0x70"}
+      - {series: 'strongroom_cas_expiring{job="prompt",instance="n1"}', values: "1+0x50 0+0x20"}
       - {series: 'strongroom_approvals_oldest_age_seconds{job="late",instance="n2"}', values: "_x31 1860+60x40"}
       - {series: 'strongroom_recovery_kits{job="prompt",instance="n1"}', values: "0+0x50 1+0x20"}
       - {series: 'strongroom_credentials_expiring{job="prompt",instance="n1"}', values: "1+0x50 0+0x20"}
@@ -317,6 +319,7 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="StrongroomNoRecoveryKit",alertstate="firing",job="late",severity="critical"}', value: 1}
           - {labels: 'ALERTS{alertname="StrongroomCredentialsExpire",alertstate="firing",job="late",severity="warning"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomCaExpires",alertstate="firing",job="late",severity="warning"}', value: 1}
           - {labels: 'ALERTS{alertname="StrongroomApprovalsWaiting",alertstate="firing",job="late",severity="warning"}', value: 1}
 
   - name: another site makes the backups, and then stops

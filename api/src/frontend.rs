@@ -313,6 +313,9 @@ where
             request.prefer_redirect();
         }
         let mut call = RestRequest::new(route, request, headers, path, parts.uri.query(), body)?;
+        if route.action == Action::CreateAcmeBinding {
+            call.host = gateway::http::host(parts).map(|host| host.to_string());
+        }
         if let Some(id) = call.key_id()? {
             call.set_key_name(Box::pin(self.name_of_key(route, &call.request, id)).await?);
         }

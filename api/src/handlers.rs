@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 pub(crate) mod audit;
+pub(crate) mod authorities;
 pub(crate) mod cluster;
 pub(crate) mod keys;
 pub(crate) mod sys;

@@ -84,6 +84,7 @@ impl LegacyEncoder for LegacyRequest {
                 | pipeline::Credential::RegisteredCertificate { .. }
                 | pipeline::Credential::Signed(_)
                 | pipeline::Credential::AccessKey(_)
+                | pipeline::Credential::AcmeBinding { .. }
                 | pipeline::Credential::Reviewed { .. } => LegacyCredential::None,
                 pipeline::Credential::Bearer { digest }
                 | pipeline::Credential::Jwt { digest, .. } => LegacyCredential::Bearer { digest },

@@ -24,4 +24,4 @@ pub use handlers::sys::health_response;
 pub use legacy::serve_forwarded;
 pub use metrics::METRICS;
 pub use protocol::RestProtocol;
-pub use routes::router;
+pub use routes::{revocation_list_router, router};

@@ -52,6 +52,7 @@ pub(crate) fn document<'a>(routes: impl Iterator<Item = &'a Route>) -> Value {
         "servers": [{"url": "/", "description": "The node that serves this document"}],
         "tags": [
             {"name": "keys", "description": "Keys, key versions and cryptographic operations"},
+            {"name": "certificates", "description": "Certificate authorities, their profiles and their ACME bindings"},
             {"name": "access", "description": "Access control: sessions, issuers, machines, bindings, policies and namespaces"},
             {"name": "cluster", "description": "Cluster: members, tokens, the KEK, backups, settings and the audit log"},
             {"name": "system", "description": "Node health and API description"},

@@ -248,6 +248,10 @@ impl ApiError {
 }
 
 fn permission_message(action: Action) -> String {
+    if action == Action::IssueCertificate {
+        return "the caller must be a requester of the profile: no role gives the right to issue"
+            .to_owned();
+    }
     // Any caller may find its own grants, so a denial is about those of others.
     let Some(right) =
         action.right().or((action == Action::FindGrants).then_some(model_types::Right::ListKeys))

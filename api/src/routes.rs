@@ -1,6 +1,7 @@
 //! The route table, from which both the router and the OpenAPI document are built.
 
 mod access;
+mod authorities;
 pub(crate) mod route;
 pub(crate) mod table;
 
@@ -12,6 +13,7 @@ use model_types::Action;
 use wire::recipient::{DataKey, DataKeyRequest, Decrypt, Plaintext, Random, RandomRequest};
 
 use self::access::access_routes;
+use self::authorities::{authority_routes, public_authority_routes};
 use crate::frontend::RestFrontend;
 use crate::handlers::audit::{audit_log, report, sinks, witnesses};
 use crate::handlers::cluster::{backup, kits, maintenance, members, settings, status};
@@ -31,8 +33,13 @@ pub fn router(gateway: Gateway<Services>) -> Router {
     with_documentation(table()).router(RestFrontend::new(gateway))
 }
 
+/// Builds the router of the plain HTTP listener, which serves only what CAs publish.
+pub fn revocation_list_router(gateway: Gateway<Services>) -> Router {
+    public_authority_routes(RouteTable::default()).router(RestFrontend::new(gateway))
+}
+
 pub(crate) fn table() -> RouteTable<Services> {
-    access_routes(key_routes(cluster_routes()))
+    authority_routes(access_routes(key_routes(cluster_routes())))
 }
 
 #[rustfmt::skip]

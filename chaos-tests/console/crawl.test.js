@@ -35,6 +35,14 @@ async function populate() {
   const constraints = { aad_pairs_include: { tenant: "7" }, source: ["10.1.2.0/24"] };
   const grant = { grantee: machine.principal, operations: ["decrypt", "make_data_key"], constraints, expires_at: new Date(Date.now() + 1e9) };
   await api("POST /v1/keys/cards/grants", grant, ann.token);
+  await api("POST /v1/cas", { name: "root", subject: "CN=Root", ttl: "80d" });
+  await api("POST /v1/cas", { name: "web", subject: "CN=Web", parent: "root", ttl: "70d" });
+  const { principal } = await api("GET /v1/auth/self");
+  const profile = { requesters: [principal], dns_names: ["*.example"], ip_ranges: ["10.0.0.0/8"], usages: ["server"], max_ttl: "2d" };
+  await api("PUT /v1/cas/web/profiles/shop", profile);
+  await api("POST /v1/keys", { name: "tls", algorithm: "ecdsa-p256" });
+  const { csr } = await api("POST /v1/keys/tls/csr", { subject: "CN=shop.example" });
+  await api("POST /v1/cas/web/profiles/shop/sign", { csr });
   await api("PUT /v1/approval-rules/destroy", { operations: ["schedule_key_destruction"], approvals: 2 });
   for (const [after, decision] of [["20d", "reject"], ["30d", "approve"]]) {
     const { approval } = (await send("POST /v1/keys/cards/schedule-destruction", { after }, ann.token)).json;
@@ -67,7 +75,7 @@ async function readPage(address) {
 
 function parametersOf(address) {
   const url = new URL(address);
-  const path = url.pathname.match(/keys\/(?<namespace>[^/]+)\/(?<key_name>[^/]+)/) ?? url.pathname.match(/approvals\/(?<approval>.+)/);
+  const path = url.pathname.match(/keys\/(?<namespace>[^/]+)\/(?<key_name>[^/]+)/) ?? url.pathname.match(/cas\/(?<namespace>[^/]+)\/(?<ca>[^/]+)/) ?? url.pathname.match(/approvals\/(?<approval>.+)/);
   return { ...Object.fromEntries(url.searchParams), ...path?.groups };
 }
 

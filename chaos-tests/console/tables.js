@@ -226,6 +226,36 @@ const TABLES = {
     }));
   },
 
+  async "Certificate authorities"(page) {
+    return (await list(page, `${scope(page)}/cas`)).map((ca) => ({
+      Name: ca.name,
+      Subject: ca.subject,
+      "Signed by": ca.parent ?? "itself",
+      State: words(ca.state),
+      Expires: join(ca.not_after, Date.parse(ca.not_after) < Date.now() + 90 * 864e5 && "needs a new key"),
+    }));
+  },
+
+  async Profiles(page) {
+    return (await list(page, `${scope(page)}/cas/${page.ca}/profiles`)).map((profile) => ({
+      Name: profile.name,
+      Names: join(profile.dns_names, profile.ip_ranges, profile.uris),
+      Usages: join(profile.usages),
+      "Longest lifetime": profile.max_ttl,
+      Requesters: join(profile.requesters),
+    }));
+  },
+
+  async "Keys of the CA"(page) {
+    const { versions } = await get(`${scope(page)}/cas/${page.ca}`);
+    return versions.map((key) => ({ Version: key.version, Expires: key.not_after, "Latest revocation list": key.crl_issued_at, Download: "certificate, revocation list" }));
+  },
+
+  async "Expiring certificates"(page) {
+    const records = await list(page, `${scope(page)}/audit/entries`, { key: `ca-${page.ca}`, action: "issue_certificate" });
+    return records.map(({ details }) => ({ Names: details.names, Profile: details.profile, Expires: details.not_after, "Serial number": details.serial }));
+  },
+
   async Nodes() {
     const near = (value, tolerance) => (text) => Math.abs(parseInt(text.replaceAll(",", "")) - value) <= tolerance;
     return (await get("/v1/cluster")).nodes.map((node) => ({

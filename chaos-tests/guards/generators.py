@@ -5,9 +5,11 @@ requests aim at that key, or at decoys, so that the caller keeps its own credent
 """
 
 import base64
+import datetime
 import time
 
-from cryptography.hazmat.primitives import keywrap, serialization
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, keywrap, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 import kmip
@@ -26,7 +28,7 @@ POINT = b64(
 DECRYPTING = ["plain", "rsa"]
 EXPORTABLE = ["imported", "kmip"]
 # The path parameters of reads, unless a generator gives others.
-PLACEHOLDERS = {f"{{{name}}}": "absent" for name in ["alias", "issuer", "machine", "policy", "rule"]}
+PLACEHOLDERS = {f"{{{name}}}": "absent" for name in ["alias", "ca", "issuer", "machine", "policy", "profile", "rule"]}
 PLACEHOLDERS |= {"{id}": "0" * 32, "{version}": 1, "{leaf}": 0, "{tile}": "0"}
 
 
@@ -112,7 +114,54 @@ def backup(world, key):
     return world.setup("back_up_key", {"{name}": key.name})["backup"]
 
 
+CSR = (
+    x509.CertificateSigningRequestBuilder()
+    .subject_name(x509.Name.from_rfc4514_string("CN=a.example"))
+    .sign(ec.generate_private_key(ec.SECP256R1()), hashes.SHA256())
+    .public_bytes(serialization.Encoding.PEM)
+    .decode()
+)
+ACME_BINDING = {"name": "b", "dns_names": ["a.example"]}
+SPARE_PROFILE = {"{profile}": "spare", "usages": ["client"], "max_ttl": "1h"}
+
+
+def profile(key):
+    return {"{ca}": key.name.removeprefix("ca-"), "{profile}": "web"}
+
+
+def on_ca(fields, kind="authority"):
+    return [(kind, lambda w, k: profile(k) | (fields(w, k) if callable(fields) else fields))]
+
+
+def root_serial(world, key):
+    pem = world.setup("show_certificate_authority", profile(key))["certificate"]
+    return f"{x509.load_pem_x509_certificate(pem.encode()).serial_number:x}"
+
+
+def outside_certificate(world, key):
+    request = x509.load_pem_x509_csr(world.setup("show_ca_csr", profile(key))["csr"].encode())
+    now = datetime.datetime.now(datetime.UTC)
+    builder = x509.CertificateBuilder(request.subject, request.subject, request.public_key(), 1, now, now.replace(year=2096))
+    builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
+    signed = builder.sign(ec.generate_private_key(ec.SECP256R1()), hashes.SHA256())
+    return {"certificate": signed.public_bytes(serialization.Encoding.PEM).decode()}
+
+
+def acme_binding(world, key):
+    return {"{acme_binding}": world.setup("create_acme_binding", profile(key) | ACME_BINDING | {"name": unique("b")})["kid"]}
+
+
 NATIVE = {
+    "create_ca": on_ca(lambda _, k: {"name": unique("ca"), "subject": "CN=b", "parent": profile(k)["{ca}"]}),
+    "show_ca_csr": on_ca({}, "outside"),
+    "set_ca_certificate": on_ca(outside_certificate, "outside"),
+    "roll_over_ca": on_ca({}),
+    "revoke_issued": on_ca(lambda w, k: {"serial": root_serial(w, k)}),
+    "put_profile": on_ca({"{profile}": "other", "usages": ["client"], "max_ttl": "1h"}),
+    "delete_profile": on_ca(lambda w, k: {"{profile}": w.setup("put_profile", profile(k) | SPARE_PROFILE)["name"]}),
+    "issue_certificate": on_ca({"csr": CSR}),
+    "create_acme_binding": on_ca(ACME_BINDING),
+    "delete_acme_binding": on_ca(acme_binding),
     "encrypt": [("plain", {"plaintext": DATA})],
     "decrypt": each(DECRYPTING, lambda _, k: {"ciphertext": k.ciphertext}),
     "decrypt_any": [("plain", lambda _, k: {"ciphertext": k.ciphertext})],

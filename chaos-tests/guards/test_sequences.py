@@ -4,9 +4,11 @@ Effects are observed from outside: in responses, in what a key shows, and in wha
 declarations play no part. `GUARDS_SEED` repeats a run.
 """
 
+import copy
 import hashlib
 import os
 import random
+import re
 import struct
 from pathlib import Path
 
@@ -18,11 +20,12 @@ from protocols import Aws, Native, Vault, routes
 from world import MATERIAL, PLAINTEXT, ROOT_TOKEN, Caller, World, in_days
 
 SEED = int(os.environ.get("GUARDS_SEED", random.randrange(2**32)))
-CREDENTIALS = ["token", "secret", "secret_access_key", "private_key"]
+CREDENTIALS = ["token", "secret", "secret_access_key", "private_key", "hmac_key"]
 # A session, a link or a child token has only the access of the caller who makes it.
 OWN_CREDENTIALS = ["login", "create_sign_in_link"]
 # A digest can reveal the material.
 SECRETS = [("decrypts", PLAINTEXT), ("releases", MATERIAL), ("releases", hashlib.sha256(MATERIAL).digest())]
+NOT_ON_A_KEY = ["Write transit/restore[/<option>]", "Write transit/keys/<name>/import"]
 ALL_EFFECTS = {"decrypts", "releases", "destroys", "disables", "rotates", "widens", "widens cluster"}
 
 
@@ -144,6 +147,8 @@ class Walk(World):
         # This cluster has nothing to resume, but a restored one would.
         if not spare.is_denied or (operation in ["revoke_principal", "resume_credentials"] and reply.ok):
             effects |= {"widens", "widens cluster"}
+        if operation == "put_profile" and reply.ok:
+            effects.add("widens")
         if effects:
             self.replace_bystanders()
         body = reply.json if protocol == "native" and reply.raw and operation not in OWN_CREDENTIALS else {}
@@ -192,6 +197,35 @@ def test_without_a_guard_every_generator_works_and_every_effect_is_seen(walk):
     generated = {*generators.NATIVE, *generators.VAULT, *generators.AWS, *generators.KMIP}
     failing = generated - walk.succeeded - generators.NEVER_SUCCEEDING
     assert not failing, "\n".join(f"{operation}: {walk.errors[operation]}" for operation in failing)
+
+
+def test_no_other_operation_uses_or_changes_a_cas_key(walk):
+    walk.owner = walk.actor
+    tables = {"native": generators.NATIVE, "vault": generators.VAULT, "aws": generators.AWS, "kmip": generators.KMIP}
+    # These kinds of key are those of the requests that sign, release or replace material.
+    kinds = ["signing", "imported", "pending", "kmip", "kmip-pair", "renamed", "rsa", "hmac", "deriving", "agreeing"]
+    chosen = re.compile(r"sign|csr|store_cert|mac|export|back_?up|import|rotat|name|^Get$|derive|agree|wrap$", re.IGNORECASE)
+    key, tried = walk.key("authority"), 0
+    before = walk.observe(key)
+    for protocol, table in tables.items():
+        for operation in filter(lambda name: chosen.search(name.replace("<name>", "")), table):
+            for kind, fields in table[operation]:
+                if not (kind in kinds or "rotate" in operation.lower()) or operation in NOT_ON_A_KEY:
+                    continue
+                # The request is made for a key with which it would work, and then aimed at the CA's.
+                other = walk.key(kind)
+                aimed = copy.copy(other)
+                aimed.name, aimed.id = key.name, key.id
+                try:
+                    request = fields(walk, aimed) if callable(fields) else fields
+                except AssertionError:
+                    request = fields(walk, other)
+                    if other.name in str(request) or other.id in str(request) or protocol == "kmip":
+                        continue
+                tried += 1
+                assert not walk.send(protocol, operation, request, key).ok, operation
+    assert tried > 20
+    assert walk.observe(key) == before
 
 
 def test_a_forbid_of_a_group_prevents_its_effect(walk):

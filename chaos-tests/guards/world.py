@@ -180,6 +180,8 @@ class World:
         return key
 
     def native_key(self, kind):
+        if kind in ["authority", "outside"]:
+            return self.authority_key(kind)
         name = unique(kind)
         on_key = {"{name}": name}
         fields = ALGORITHMS.get(kind) or {
@@ -208,6 +210,13 @@ class World:
             key.name = f"deleted-{uuid.UUID(key.id).hex}"
             self.setup("cancel_key_destruction", {"{name}": key.name})
         return key
+
+    def authority_key(self, kind):
+        """The key of a CA, whose name is the key's without `ca-`."""
+        ca = self.setup("create_ca", {"name": unique(kind), "subject": "CN=a", "external": kind == "outside"})
+        rules = {"requesters": [self.actor.principal], "dns_names": ["*.example"], "usages": ["server"], "max_ttl": "1h"}
+        self.setup("put_profile", {"{ca}": ca["name"], "{profile}": "web"} | rules)
+        return Key(ca["key"], str(uuid.UUID(self.setup("show_key", {"{name}": ca["key"]})["id"])), kind)
 
     def import_fields(self, key, material=MATERIAL):
         parameters = self.setup("make_import_parameters", {"{name}": key.name, "scheme": "rsa-oaep-sha256"})

@@ -13,6 +13,7 @@ mod e2e {
     mod audit;
     mod authentication;
     mod aws;
+    mod certificates;
     mod console;
     mod deployment;
     mod faults;

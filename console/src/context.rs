@@ -8,7 +8,7 @@ use axum::http::uri::PathAndQuery;
 use axum::response::{IntoResponse, Redirect, Response};
 use futures_util::future::BoxFuture;
 use gateway::http::AuthenticatedMarker;
-use model_types::Right;
+use model_types::{Name, Right, ca_key_name};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use wire::{Code, Permissions, PrincipalNames, Time};
@@ -102,8 +102,10 @@ fn sign_in_first(request: &BrowserRequest, reason: &str) -> Response {
 
 impl Context {
     async fn load_permissions(&self) -> Result<Permissions> {
-        let url = Url::api(self.parameter("namespace"), "permissions")
-            .query("key", self.parameter("key_name"));
+        // The permissions for a CA are those on its key.
+        let ca_key = Name::new(self.parameter("ca")).ok().map(|ca| ca_key_name(&ca));
+        let key = ca_key.as_ref().map_or(self.parameter("key_name"), |name| name.as_str());
+        let url = Url::api(self.parameter("namespace"), "permissions").query("key", key);
         if self.request.uri.path() != "/ui/cluster" {
             return self.api.get(url).await;
         }

@@ -55,6 +55,7 @@ pub(crate) fn signed_in(
     let sections = [
         ("Overview", "/ui/", true),
         ("Keys", "/ui/keys", context.may_somewhere(Right::ListKeys)),
+        ("Certificates", "/ui/cas", context.may_somewhere(Right::ListKeys)),
         ("Audit", "/ui/audit", context.may_somewhere(Right::ReadAudit)),
         ("Access", "/ui/access", context.may_somewhere(Right::ListTokens)),
         ("Approvals", "/ui/approvals", true),

@@ -12,9 +12,9 @@ use wire::Code;
 
 use crate::api::problem;
 use crate::pages::{
-    access, approvals, audit, cluster, edit_key, explain, grants, key, key_actions, keys,
-    new_binding, new_key, new_token, oidc, overview, past_access, policies, principal, record,
-    report, sign_in, try_key,
+    access, approvals, audit, ca, ca_issue, ca_profile, ca_revoke, cluster, edit_key, explain,
+    grants, key, key_actions, keys, new_binding, new_ca, new_key, new_token, oidc, overview,
+    past_access, policies, principal, record, report, sign_in, try_key,
 };
 use crate::{Console, context, form, layout};
 
@@ -63,6 +63,12 @@ pub(crate) fn all() -> Router<Console> {
         .route("/ui/keys/{namespace}/{key_name}/edit", form!(edit_key))
         .route("/ui/keys/{namespace}/{key_name}/past-access", get(page!(past_access::show)))
         .route("/ui/keys/{namespace}/{key_name}/try", get(page!(try_key::show)).post(page!(try_key::show)))
+        .route("/ui/cas", get(page!(ca::list)))
+        .route("/ui/cas/new", form!(new_ca))
+        .route("/ui/cas/{namespace}/{ca}", get(page!(ca::show)))
+        .route("/ui/cas/{namespace}/{ca}/profile", form!(ca_profile))
+        .route("/ui/cas/{namespace}/{ca}/issue", form!(ca_issue))
+        .route("/ui/cas/{namespace}/{ca}/revoke", form!(ca_revoke))
         .route("/ui/audit", get(page!(audit::search)))
         .route("/ui/audit/export", get(page!(audit::export)))
         .route("/ui/audit/{leaf}", get(page!(record::show)))

@@ -1,10 +1,13 @@
-//! Certificate requests (RFC 2986), self-signed certificates (RFC 5280) and caller-supplied chains.
+//! Certificate requests (RFC 2986), certificates and revocation lists (RFC 5280), and caller-supplied
+//! chains.
 //!
-//! This module makes no trust decisions. It does not check a chain's signatures, order or dates.
+//! This module makes no trust decisions. [`Chain`] does not check signatures, order or dates.
 
 mod alternative;
 mod chain;
 mod error;
+mod issue;
+mod request;
 mod subject;
 #[cfg(test)]
 mod tests;
@@ -16,6 +19,11 @@ use x509_parser::time::ASN1Time;
 
 pub use self::chain::Chain;
 pub use self::error::X509Error;
+pub use self::issue::{Holder, NewCertificate, RevocationList, authority_csr, issue};
+pub use self::request::{
+    CertificateFacts, CertificateRequest, RequestError, RequestedName, certifiable_key,
+    is_certifiable, request_pem,
+};
 pub use self::subject::Subject;
 use crate::encoding::der::{self, constructed, element, sequence};
 use crate::key::{Key, SigningInput, identifier};
@@ -52,14 +60,28 @@ const SIGNATURES: [(Scheme, &[u8]); 4] = [
 
 /// Creates a certificate signing request for `key`, in PEM.
 pub fn csr(key: &Key, purpose: Purpose, subject: &Subject) -> Result<String, CryptoError> {
-    let signer = Signer::for_key(key)?;
     // Request the `KeyUsage` extension only for a key that both signs and encrypts, because a CA
     // cannot tell from the public key that it is also used for encryption.
     let usage = (purpose == Purpose::SignAndEncrypt).then(|| key_usage(purpose, false));
     let extensions: Vec<u8> =
         usage.into_iter().chain(alternative_names(subject)).flatten().collect();
+    sign_request(key, subject, &extensions)
+}
+
+/// Encodes a certificate in PEM.
+pub fn certificate_pem(der: &[u8]) -> String {
+    pem::encode(CERTIFICATE, der)
+}
+
+/// Encodes a revocation list in PEM.
+pub fn revocation_list_pem(der: &[u8]) -> String {
+    pem::encode("X509 CRL", der)
+}
+
+fn sign_request(key: &Key, subject: &Subject, extensions: &[u8]) -> Result<String, CryptoError> {
+    let signer = Signer::for_key(key)?;
     let requested = (!extensions.is_empty()).then(|| {
-        let extensions = element(der::SET, &[&sequence(&[&extensions])]);
+        let extensions = element(der::SET, &[&sequence(&[extensions])]);
         sequence(&[&element(der::OID, &[EXTENSION_REQUEST]), &extensions])
     });
     let request = sequence(&[
@@ -133,10 +155,12 @@ impl<'a> Signer<'a> {
         Ok(Self { key, scheme, identifier: sequence(&[&content]) })
     }
 
+    fn signature(&self, signed: &[u8]) -> Result<Vec<u8>, CryptoError> {
+        self.key.sign(self.scheme, SigningInput::Message(signed), &[], Encoding::Der)
+    }
+
     fn sign(&self, signed: &[u8]) -> Result<Vec<u8>, CryptoError> {
-        let signature =
-            self.key.sign(self.scheme, SigningInput::Message(signed), &[], Encoding::Der)?;
-        Ok(sequence(&[signed, &self.identifier, &der::bit_string(&signature)]))
+        Ok(sequence(&[signed, &self.identifier, &der::bit_string(&self.signature(signed)?)]))
     }
 }
 
@@ -161,6 +185,10 @@ fn key_usage(purpose: Purpose, is_ca: bool) -> Vec<u8> {
     if is_ca {
         bits |= KEY_CERT_SIGN | CRL_SIGN;
     }
+    key_usage_extension(bits)
+}
+
+fn key_usage_extension(bits: u8) -> Vec<u8> {
     // DER requires the trailing zero bits of the `KeyUsage` BIT STRING to be declared as unused.
     let unused = u8::try_from(bits.trailing_zeros()).expect("a byte has 8 bits");
     extension(KEY_USAGE, TRUE, &element(der::BIT_STRING, &[&[unused, bits]]))

@@ -3,6 +3,7 @@
 //! A request keeps its operation id across retries, so a change that reaches two leaders is applied
 //! only once. [`LeaderRetry`] decides what to do after each failed attempt.
 
+mod authorities;
 pub(crate) mod aws;
 mod catch_up;
 mod failed_logins;

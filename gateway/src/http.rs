@@ -18,8 +18,9 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
-use axum::http::header::{AUTHORIZATION, CONNECTION, WWW_AUTHENTICATE};
+use axum::http::header::{AUTHORIZATION, CONNECTION, HOST, WWW_AUTHENTICATE};
 use axum::http::request::Parts;
+use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 use futures_util::future::{BoxFuture, Either};
 use hyper::body::Incoming;
@@ -59,6 +60,12 @@ pub trait HttpProtocol: Send + Sync + 'static {
 
     /// Renders the error for a request that exceeds the limits for unauthenticated clients.
     fn overload_response(&self, headers: &HeaderMap, overload: Overload) -> Response<Body>;
+}
+
+/// The host and port that a request addresses, in HTTP/1.1 or HTTP/2, if they are valid.
+pub fn host(head: &Parts) -> Option<Authority> {
+    let header = || Authority::try_from(head.headers.get(HOST)?.as_bytes()).ok();
+    head.uri.authority().cloned().or_else(header).filter(|host| !host.as_str().contains('@'))
 }
 
 /// A response extension that marks the caller as authenticated, which relaxes the limits of the

@@ -38,14 +38,15 @@ pub use cluster_service::{
     OutgoingEpoch, Phase, RecoveryPath, Role, StorageState, TombstonePage, UpgradeBlocker,
 };
 pub use key_service::{
-    AgreeItem, AliasCondition, AttributeUpdate, CertificateItem, CompromiseReport, CsrItem,
-    DecapsulateItem, DecryptItem, Derivation, DeriveItem, EncryptItem, ExportItem, FetchOptions,
-    FetchedMaterial, FetchedObject, ImportItem, ImportKeyOptions, ImportParameters, InventoryEntry,
-    InventoryFilter, InventoryPage, KeyCounts, KeyDetails, KeyFilter, KeyObject, KeyWrapping,
-    MacItem, MaterialSource, MigratedKey, MigratedVersion, NewKey, NewTransitKey, ObjectTemplate,
+    AcmeObject, AcmeProblem, AcmeResource, AgreeItem, AliasCondition, AttributeUpdate,
+    CertificateItem, CertificateOrder, CompromiseReport, CsrItem, DecapsulateItem, DecryptItem,
+    Derivation, DeriveItem, EncryptItem, ExportItem, FetchOptions, FetchedMaterial, FetchedObject,
+    ImportItem, ImportKeyOptions, ImportParameters, InventoryEntry, InventoryFilter, InventoryPage,
+    Jws, JwsError, KeyCounts, KeyDetails, KeyFilter, KeyObject, KeyWrapping, MacItem,
+    MaterialSource, MigratedKey, MigratedVersion, NewKey, NewTransitKey, ObjectTemplate,
     PublicVersion, RawCiphertext, RawDecryptItem, ReencryptItem, SignItem, Signable, StoredChain,
-    TransitConfig, TransitKey, TransitVersion, UnnamedKey, UnwrapItem, VerifyItem, VerifyMacItem,
-    VersionDetails, WrapItem, WrappedImport,
+    SubjectKey, TransitConfig, TransitKey, TransitVersion, UnnamedKey, UnwrapItem, VerifyItem,
+    VerifyMacItem, VersionDetails, WrapItem, WrappedImport,
 };
 
 pub use access_service::messages as access;

@@ -29,13 +29,14 @@ pub enum Protocol {
     Kmip,
     Vault,
     Aws,
+    Acme,
 }
 
 impl Label for Protocol {
     const NAME: &'static str = "protocol";
 
     fn all() -> impl Iterator<Item = Self> {
-        [Self::Rest, Self::Kmip, Self::Vault, Self::Aws].into_iter()
+        [Self::Rest, Self::Kmip, Self::Vault, Self::Aws, Self::Acme].into_iter()
     }
 
     fn word(self) -> &'static str {
@@ -44,6 +45,7 @@ impl Label for Protocol {
             Self::Kmip => "kmip",
             Self::Vault => "vault",
             Self::Aws => "aws",
+            Self::Acme => "acme",
         }
     }
 }

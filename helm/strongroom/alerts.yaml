@@ -200,6 +200,15 @@ groups:
           description: "`strongroom doctor` names them, and shows the commands that renew them."
           manual: docs/operating/doctor.md#expiring-credentials
 
+      - alert: StrongroomCaExpires
+        expr: max by (namespace, job) (strongroom_cas_expiring) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} certificate authorities expire within 90 days."
+          description: "`strongroom doctor` names them. Give each a new key with `strongroom ca rollover`."
+          manual: docs/using/certificates.md#a-new-key
+
       - alert: StrongroomApprovalsWaiting
         expr: max by (namespace, job) (strongroom_approvals_oldest_age_seconds) > 3600
         for: 5m

@@ -113,6 +113,14 @@ api:
   # Read the client's address from a PROXY protocol version 2 header instead of X-Forwarded-For.
   proxy_protocol: false
 
+# The revocation lists of CAs (docs/using/certificates.md).
+crl:
+  # Also serve them over plain HTTP, on port 8080 of the Service.
+  enabled: false
+  # The start of the lists' URL in new certificates, such as http://crl.example.com:8080. If empty,
+  # it names the pod that issues the certificate.
+  url: ""
+
 # Serves KMIP on port 5696 of the Service, with the API's certificate (docs/using/kmip.md). If
 # api.proxy_protocol is set, it applies to this port too.
 kmip:
@@ -260,6 +268,7 @@ networkPolicy:
   scrapers: []
   # The clients that may reach the ports of the other protocols. If empty, `callers` applies.
   awsCallers: []
+  crlCallers: []
   kmipCallers: []
   vaultCallers: []
   # With external.hosts: the sources of peer connections from all sites, including this one, after any address

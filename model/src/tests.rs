@@ -8,6 +8,7 @@ mod authority;
 mod aws;
 mod backups;
 mod bootstrap;
+mod certificates;
 mod changes;
 mod clock;
 mod deduplication;

@@ -9,6 +9,7 @@ mod audit_log;
 mod backup;
 mod bootstrap;
 mod console;
+mod crl;
 mod endpoint;
 mod home;
 mod hsm;
@@ -84,6 +85,7 @@ pub(crate) struct Config {
     /// The listener for Vault's API. If absent, the node does not serve it.
     pub(crate) vault: Option<VaultConfig>,
     pub(crate) console: console::ConsoleConfig,
+    pub(crate) crl: crl::CrlConfig,
     pub(crate) access: access_control::AccessConfig,
     pub(crate) peers: Endpoint,
     /// Peer address overrides by member name, for when all members' addresses changed at once.
@@ -265,6 +267,7 @@ impl Config {
         let kmip = root.has("kmip").then(|| protocols::kmip(&mut reader, &mut root)).flatten();
         let vault = root.has("vault").then(|| protocols::vault(&mut reader, &mut root)).flatten();
         let console = console::read(&mut reader, &mut root);
+        let crl = crl::read(&mut reader, &mut root);
         // Every listener presents the API's certificate.
         for listener in aws
             .iter()
@@ -376,6 +379,7 @@ impl Config {
                 kmip,
                 vault,
                 console,
+                crl,
                 access,
                 peers: peers?,
                 moved: moved.into_iter().collect(),

@@ -7,7 +7,7 @@ use clap::Command;
 const GROUPS: [(&str, &[&str]); 9] = [
     ("Get started", &["dev", "login", "logout", "whoami", "status", "key", "alias", "console"]),
     ("Encrypt data", &["encrypt", "decrypt", "reencrypt", "data-key", "data-key-pair", "k8s-kms"]),
-    ("Sign and verify", &["sign", "verify", "jwt", "mac", "verify-mac", "hash"]),
+    ("Sign and verify", &["sign", "verify", "jwt", "mac", "verify-mac", "hash", "ca"]),
     (
         "Exchange and derive keys",
         &[

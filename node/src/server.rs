@@ -18,6 +18,7 @@ mod metrics_listener;
 mod node;
 mod open;
 mod peer_router;
+mod plain_http;
 mod protocols;
 mod recovery;
 mod seeds;

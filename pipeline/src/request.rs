@@ -187,7 +187,14 @@ impl RequestContext {
     /// The scope in which this request's permission is checked.
     pub fn scope(&self) -> Scope {
         let scope = |right| self.attributes.place.scope(right, &self.namespace);
-        self.action.right().map_or(Scope::Cluster, scope)
+        match self.action.right() {
+            Some(right) => scope(right),
+            // A profile grants these, but the policies of the CA's key can still forbid them.
+            None if self.action == Action::IssueCertificate || self.action.is_acme() => {
+                scope(Right::SignCertificate)
+            }
+            None => Scope::Cluster,
+        }
     }
 
     /// Marks the request for a retry, because its change was built from outdated data such as an

@@ -45,6 +45,7 @@ const CHECKS: [Step; 11] = [
             "chaos-tests/tlog",
             "chaos-tests/kmip",
             "chaos-tests/aws",
+            "chaos-tests/certificates",
             "chaos-tests/guards",
             "chaos-tests/pkcs11",
             "chaos-tests/vault",

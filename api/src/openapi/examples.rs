@@ -11,8 +11,28 @@ const POLICY: &str =
 
 /// The example for a field, if the default example of its type does not fit.
 pub(super) fn for_field(schema: &str, field: &str) -> Option<Value> {
-    let example = for_access_field(schema, field).or_else(|| for_other_field(schema, field))?;
+    let example = for_access_field(schema, field)
+        .or_else(|| for_ca_field(schema, field))
+        .or_else(|| for_other_field(schema, field))?;
     Some(json!({"examples": [example]}))
+}
+
+fn for_ca_field(schema: &str, field: &str) -> Option<Value> {
+    Some(match (schema, field) {
+        ("CreateCa" | "CertificateAuthority", "name") => json!("internal"),
+        ("CreateCa" | "CertificateAuthority", "subject") => json!("CN=Example Internal"),
+        ("CreateCa" | "CertificateAuthority", "algorithm") => json!("ecdsa-p256"),
+        ("CertificateAuthority", "key") => json!("ca-internal"),
+        ("CertificateAuthority", "state") => json!("enabled"),
+        ("PutProfile" | "Profile", "dns_names") => json!(["*.shop.example"]),
+        ("PutProfile" | "Profile", "usages") => json!(["server"]),
+        ("CreateAcmeBinding" | "AcmeBinding", "name") => json!("shop"),
+        ("CreateAcmeBinding" | "AcmeBinding", "dns_names") => json!(["www.shop.example"]),
+        ("RevokeIssued" | "RevokedCertificate" | "IssuedCertificate", "serial") => {
+            json!("419f86d00001006b49d200884c7d659a2feaa0c5")
+        }
+        _ => return None,
+    })
 }
 
 /// Examples for the fields of access control requests and responses.

@@ -14,7 +14,9 @@ use model_types::limits::{
     ROTATE_BYTES_MIN, ROTATED_FILES_MAX, SINK_TEXT_MAX, SOURCES_MAX, SUBJECT_MAX, SUBJECT_NAME_MAX,
     TAG_NAME_MAX, TAG_VALUE_MAX, TESTED_CALLS_MAX, TOKEN_NAME_MAX, WITNESSES_MAX,
 };
-use model_types::{Algorithm, KeyName, Name, NodeName, Right, RightGroup, Scheme, host};
+use model_types::{
+    Algorithm, KeyName, Name, NodeName, PROFILE_ENTRIES_MAX, Right, RightGroup, Scheme, host,
+};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -54,6 +56,7 @@ pub(super) fn for_schema(name: &str) -> Option<Value> {
             schema
         }
         "CreateAccessKey" => one_of("roles", "principal"),
+        "RevokeIssued" => one_of("certificate", "serial"),
         "ActivityQuery" => one_of("principals", "node"),
         "Attribute" => one_of("value", "binary"),
         "ResumeCredentials" => json!({"minProperties": 1, "maxProperties": 1}),
@@ -113,6 +116,10 @@ pub(super) fn for_field(schema: &str, field: &str) -> Option<Value> {
         | ("SinkOptionsPatch", "ca")
         | ("WitnessConfig", "vkey")
         | ("Agree", "public_key")
+        | ("RegisterCertificate", "certificate" | "csr")
+        | ("SignCsr", "csr")
+        | ("SetCaCertificate", _)
+        | ("RevokeIssued", "certificate" | "serial")
         | ("CertificateRequest", "pem") => {
             json!({"maxLength": wire::BODY_MAX})
         }
@@ -130,7 +137,20 @@ pub(super) fn for_field(schema: &str, field: &str) -> Option<Value> {
         ("SinkOptionsPatch", "keep") => json!({"minimum": 1, "maximum": ROTATED_FILES_MAX}),
         ("UpdateWitnesses", "witnesses") => json!({"maxItems": WITNESSES_MAX}),
         ("WitnessConfig", "name") => json!({"pattern": "^[!-*,-~]{1,255}$"}),
-        ("RegisterCertificate", "certificate" | "csr") => json!({"maxLength": wire::BODY_MAX}),
+        ("CreateCa", "name" | "parent") | ("CreateAcmeBinding", "name") => {
+            json!({"pattern": Name::PATTERN})
+        }
+        ("CreateCa", "subject") => json!({"minLength": 1, "maxLength": SUBJECT_MAX}),
+        ("CreateCa", "algorithm") => {
+            only(Algorithm::ALL, |found| crypto::x509::is_certifiable(*found))
+        }
+        ("PutProfile", "requesters" | "dns_names" | "ip_ranges" | "uris") => {
+            list(PROFILE_ENTRIES_MAX, json!({"maxLength": 2_048}))
+        }
+        ("PutProfile", "usages") => json!({"minItems": 1}),
+        ("CreateAcmeBinding", "dns_names") => {
+            json!({"minItems": 1, "maxItems": PROFILE_ENTRIES_MAX, "items": {"type": "string", "maxLength": 254}})
+        }
         ("Approvers", "group") => {
             let (issuer, name) =
                 (Name::PATTERN.trim_end_matches('$'), LINE.trim_matches(['^', '*', '$']));
@@ -288,6 +308,7 @@ fn for_access_field(schema: &str, field: &str) -> Option<Value> {
 /// The schema of a parameter in a path or a query string.
 pub(super) fn for_parameter(path: &str, name: &str) -> Value {
     let schema = match name {
+        "name" if path.ends_with("/entries") => json!({}),
         "name" => json!({
             "pattern": format!("{}|^id:[0-9a-fA-F]{{32}}$", KeyName::PATTERN),
             "maxLength": KeyName::MAX,
@@ -299,7 +320,9 @@ pub(super) fn for_parameter(path: &str, name: &str) -> Value {
         "grantee" | "retiring" => principal("user|service", Name::PATTERN),
         "file" => line(1, BACKUP_FILE_NAME_MAX),
         "reason" => json!({"pattern": LINE, "maxLength": OPERATOR_REASON_MAX}),
-        "ns" | "policy" | "rule" | "issuer" | "machine" => json!({"pattern": Name::PATTERN}),
+        "ns" | "policy" | "rule" | "issuer" | "machine" | "ca" | "profile" | "acme_binding" => {
+            json!({"pattern": Name::PATTERN})
+        }
         "namespace" if path.ends_with("/inventory") => json!({"pattern": Name::PATTERN}),
         "id" if path.contains("/sinks/") => json!({"pattern": PLAIN_NAME}),
         "version" => return number(u32::MAX.into()),

@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 use super::json::schema_ref;
 use super::schemas::Schemas;
 use super::{bodies, limits, links};
+use crate::handlers::authorities::{CRL, PEM};
 use crate::parse::headers::MERGE_PATCH;
 use crate::routes::route::{Parameter, Route};
 
@@ -76,6 +77,9 @@ fn description(route: &Route) -> String {
     let scope = if is_cluster_scoped { " at cluster scope" } else { "" };
     let permission = match (route.action.right(), &roles[..]) {
         (None, _) if route.action.is_public() => "Needs no token.".to_owned(),
+        (None, _) if route.action == Action::IssueCertificate => {
+            "Needs a credential of one of the profile's requesters.".to_owned()
+        }
         (None, _) => "Needs a credential, and no role.".to_owned(),
         (Some(right), []) => format!("Needs a policy that permits `{right}`: no role has it."),
         (Some(right), [role]) => {
@@ -102,6 +106,7 @@ fn roles(route: &Route) -> impl Iterator<Item = TokenRole> {
 fn tag(path: &str) -> &'static str {
     match path.split('/').nth(2) {
         Some("sys" | "openapi.json") => "system",
+        Some("cas") => "certificates",
         _ if path.contains("/bindings")
             || path.contains("/approval")
             || path.contains("/grants")
@@ -166,6 +171,9 @@ fn in_path(path: &str, name: &str) -> Value {
         "rule" => ("The id of the approval rule", json!("dual-control")),
         "issuer" => ("The name of the issuer", json!("corp")),
         "machine" => ("The name of the machine", json!("billing")),
+        "ca" => ("The name of the CA", json!("internal")),
+        "profile" => ("The name of the profile", json!("web")),
+        "acme_binding" => ("The name of the ACME binding, or its `kid`", json!("shop")),
         "leaf" => ("The index of the record", json!(1)),
         "tile" => ("The path of the tile", json!("0/000.p/1")),
         "version" => ("The number of the version", json!(1)),
@@ -210,6 +218,10 @@ fn responses(route: &Route, schemas: &Schemas, has_links: bool) -> Value {
             "one `AuditEntry` per line"
         };
         success["description"] = json!(format!("`application/jsonl`: {lines}"));
+    } else if let Some(media_type @ (CRL | PEM)) = route.stream {
+        // Client generators reject these media types, and read the generic one instead.
+        let binary = json!({"schema": {"type": "string", "format": "binary"}});
+        success["content"] = json!({media_type: binary, wire::OCTETS: binary});
     } else if let Some(media_type) = route.stream {
         let binary = json!({"type": "string", "format": "binary"});
         let schema = if media_type == JSON { json!({"type": "object"}) } else { binary };

@@ -85,13 +85,20 @@ const CONTRACT: &str = "
     DELETE /v1/keys/{name}/grants/{id}  POST /v1/keys/{name}/grants/{id}/retire  GET /v1/grants
     GET /v1/keys/{name}/attributes  PUT /v1/keys/{name}/attributes
     POST /v1/keys/{name}/raw-encrypt  POST /v1/keys/{name}/raw-decrypt
+    POST /v1/cas  GET /v1/cas  GET /v1/cas/{ca}  POST /v1/cas/{ca}/csr  POST /v1/cas/{ca}/rollover
+    GET /v1/cas/{ca}/certificate  PUT /v1/cas/{ca}/certificate  GET /v1/cas/{ca}/crl  POST /v1/cas/{ca}/revoke
+    GET /v1/cas/{ca}/versions/{version}/certificate  GET /v1/cas/{ca}/versions/{version}/crl
+    GET /v1/cas/{ca}/profiles  PUT /v1/cas/{ca}/profiles/{profile}  GET /v1/cas/{ca}/profiles/{profile}
+    DELETE /v1/cas/{ca}/profiles/{profile}  POST /v1/cas/{ca}/profiles/{profile}/sign
+    POST /v1/cas/{ca}/profiles/{profile}/acme-bindings  GET /v1/cas/{ca}/profiles/{profile}/acme-bindings
+    DELETE /v1/cas/{ca}/profiles/{profile}/acme-bindings/{acme_binding}
     POST /v1/namespaces  GET /v1/namespaces  GET /v1/namespaces/{ns}  PATCH /v1/namespaces/{ns}
     DELETE /v1/namespaces/{ns}  POST /v1/namespaces/{ns}/freeze  POST /v1/namespaces/{ns}/thaw";
 
 /// The path prefixes that also exist under `/v1/namespaces/{ns}`. `SHARED` lists the exceptions.
 const NAMESPACED: &str = "keys decrypt random hash jwks backup-recipient audit/entries audit/tail
     audit/activity tokens machines client-certificates bindings policies explain who-can who-could permissions approval-rules
-    access-keys aliases grants";
+    access-keys aliases grants cas";
 const SHARED: [&str; 2] = ["GET /v1/audit/entries/{leaf}/proof", "GET /v1/policies/schema"];
 
 fn parsed() -> Value {
@@ -298,13 +305,17 @@ fn descriptions_contain_no_rust_syntax() {
 fn every_operation_documents_its_permissions() {
     let document = parsed();
     for (path, item) in document["paths"].as_object().unwrap() {
-        for operation in item.as_object().unwrap().values() {
+        for (method, operation) in item.as_object().unwrap() {
+            let is_for_verifiers =
+                method == "get" && (path.ends_with("/crl") || path.ends_with("/certificate"));
             let named = operation["security"].as_array().is_some_and(|roles| !roles.is_empty());
             let public =
                 ["/v1/jwks", "/v1/namespaces/{ns}/jwks", "/v1/auth/login", "/v1/auth/issuers"];
             assert_eq!(
                 named,
-                !path.starts_with("/v1/sys") && !public.contains(&path.as_str()),
+                !path.starts_with("/v1/sys")
+                    && !is_for_verifiers
+                    && !public.contains(&path.as_str()),
                 "{path}"
             );
             assert!(text(&operation["description"]).starts_with("Needs "), "{path}");

@@ -27,6 +27,8 @@ pub(crate) struct RestRequest {
     /// The request's metadata, in a type that proves that it passed the gateway's security checks.
     /// Handlers need it to send the request to the leader.
     pub(crate) request: AdmittedRequest,
+    /// The host and port that the caller addressed. Set only for a route that returns a URL.
+    pub(crate) host: Option<String>,
     body: Bytes,
     path: Pairs,
     query: Pairs,
@@ -72,7 +74,7 @@ impl RestRequest {
             );
         }
         let is_cluster_path = route.path.starts_with("/v1/cluster/");
-        Ok(Self { request, body, path, query, is_cluster_path })
+        Ok(Self { request, host: None, body, path, query, is_cluster_path })
     }
 
     pub(crate) fn key_name(&self) -> Result<KeyName, ApiError> {

@@ -39,6 +39,7 @@ pub(crate) const REASON: Parameter = Parameter {
 const NAMESPACED: &[&str] = &[
     "access-keys",
     "aliases",
+    "cas",
     "grants",
     "approval-rules",
     "permissions",
@@ -227,8 +228,18 @@ impl Route {
     /// Whether the route's resource has a revision to use as its `ETag`. Key versions use their key's
     /// revision.
     pub(crate) fn has_revision(&self) -> bool {
-        let is_one =
-            ["{policy}", "{rule}", "{issuer}", "{machine}", "{machine}/secrets", "bindings/{id}"];
+        let is_one = [
+            "{policy}",
+            "{rule}",
+            "{issuer}",
+            "{machine}",
+            "{machine}/secrets",
+            "bindings/{id}",
+            "{ca}",
+            "{ca}/certificate",
+            "{ca}/rollover",
+            "{profile}",
+        ];
         (self.path.starts_with("/v1/keys/{name}")
             && !self.path.ends_with("/policies")
             && !self.path.contains("/grants"))

@@ -91,9 +91,10 @@ pub use model_types::limits::{
     AAD_MAX, BATCH_MAX, BODY_MAX, CIPHERTEXTS_BODY_MAX, PAGE_SIZE_MAX, PLAINTEXT_MAX, RANDOM_MAX,
 };
 pub use model_types::{
-    Algorithm, ApprovalState, AuthMethod, CipherMode, Encoding, Export, HashAlgorithm,
-    KeyDerivation, KeyFinding, KeyFormat, KeyOrder, LinkKind, MemberRole, Minting, Origin, Padding,
-    PlaintextExport, Protection, Purpose, SaltLength, Scheme, ServeOn, TokenRole, UnknownWord,
+    Algorithm, ApprovalState, AuthMethod, CertificateUsage, CipherMode, Encoding, Export,
+    HashAlgorithm, KeyDerivation, KeyFinding, KeyFormat, KeyOrder, LinkKind, MemberRole, Minting,
+    Origin, Padding, PlaintextExport, Protection, Purpose, RevocationReason, SaltLength, Scheme,
+    ServeOn, TokenRole, UnknownWord,
 };
 pub use page::{Consistency, ListKeys, PAGE_SIZE_DEFAULT, Page};
 pub use problem::{Code, Problem};
@@ -102,6 +103,7 @@ pub use system::{
 };
 pub use values::access::*;
 pub use values::audit::*;
+pub use values::certificates::*;
 pub use values::report::{ReportPeriod, ReportProgress};
 pub use values::{
     AccessRecord, ActionCount, Activity, ActivityQuery, ApprovalRule, Approvers, AuditAnchor,

@@ -4,7 +4,7 @@ use crypto::SecretBytes;
 use crypto::key::{Key, PublicKey, SigningInput, file, spki_from_pem};
 use crypto::sign::OperatorKey;
 use crypto::x509::{self, Chain, Subject};
-use model_types::{Algorithm, Encoding, KeyFormat};
+use model_types::{Algorithm, Encoding, KeyFormat, SubjectName};
 
 pub(crate) fn secret(bytes: &[u8]) -> SecretBytes {
     SecretBytes::from_zeroizing(bytes.to_vec().into())
@@ -100,4 +100,23 @@ pub(crate) fn subject(bytes: &[u8]) -> bool {
 
 pub(crate) fn vault_backup(bytes: &[u8]) -> bool {
     file::VaultBackup::from_json(bytes).is_ok()
+}
+
+/// Parses the input as a certificate request or a certificate in DER, as a CA does.
+pub(crate) fn certificate_request(bytes: &[u8]) -> bool {
+    let request = x509::CertificateRequest::parse_der(bytes).inspect(|request| {
+        let pem = x509::request_pem("", bytes).expect("a request can be encoded");
+        assert_eq!(x509::CertificateRequest::parse_pem(&pem).unwrap().names, request.names);
+    });
+    let certificate = x509::CertificateFacts::parse(bytes);
+    request.is_ok() | certificate.is_some_and(|(facts, _)| facts.has_issued(bytes))
+}
+
+/// Parses the input as a name in a certificate. Its canonical form must not change again.
+pub(crate) fn certificate_name(bytes: &[u8]) -> bool {
+    let Ok(Ok(name)) = str::from_utf8(bytes).map(SubjectName::parse) else { return false };
+    let text = name.to_string();
+    assert!(text.bytes().all(|byte| byte.is_ascii_graphic() && byte != b','), "{text}");
+    assert_eq!(SubjectName::parse(&text), Ok(name));
+    true
 }

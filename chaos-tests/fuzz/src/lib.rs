@@ -21,8 +21,11 @@ pub type Target = fn(&[u8]) -> bool;
 
 /// All fuzz targets, by name.
 pub const TARGETS: &[(&str, Target)] = &[
+    ("acme-request", requests::acme),
     ("aws-key-policy", |bytes| str::from_utf8(bytes).is_ok_and(aws_kms::is_translatable)),
     ("aws-signature", requests::aws_signature),
+    ("certificate-name", keys::certificate_name),
+    ("certificate-request", keys::certificate_request),
     ("ciphertext", messages::ciphertext),
     ("client-chain", credentials::client_chain),
     ("command", records::command),

@@ -65,6 +65,13 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     parse_single::<wire::SetPrimary>,
     parse_single::<wire::AllSettingsPatch<wire::SettingsPatch>>,
     parse_single::<wire::CreateAccessKey>,
+    parse_single::<wire::CreateAcmeBinding>,
+    parse_single::<wire::CreateCa>,
+    parse_single::<wire::PutProfile>,
+    parse_single::<wire::RevokeIssued>,
+    parse_single::<wire::RollOverCa>,
+    parse_single::<wire::SetCaCertificate>,
+    parse_single::<wire::SignCsr>,
     parse_single::<wire::CreateGrant>,
     parse_single::<wire::PutAlias>,
     parse_single::<wire::SetTags>,
@@ -132,4 +139,13 @@ pub(crate) fn aws_signature(bytes: &[u8]) -> bool {
     let request = headers
         .fold(http::Request::post("/"), |request, (name, value)| request.header(name, &value[1..]));
     request.body(()).is_ok_and(|it| aws_kms::has_valid_signature_form(&it.into_parts().0))
+}
+
+/// Parses the input as the signed body of an ACME request.
+pub(crate) fn acme(bytes: &[u8]) -> bool {
+    let Ok(jws) = gateway::Jws::parse(bytes) else { return false };
+    let Some((binding, resource)) = gateway::AcmeResource::parse(&jws.url) else { return false };
+    let written = format!("/acme/{binding}/{resource}");
+    assert_eq!(gateway::AcmeResource::parse(&written), Some((binding, resource)));
+    true
 }

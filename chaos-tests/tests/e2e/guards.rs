@@ -22,6 +22,7 @@ mod sequences {
         every_operation_has_a_generator,
         without_a_guard_every_generator_works_and_every_effect_is_seen,
         a_forbid_of_a_group_prevents_its_effect,
+        no_other_operation_uses_or_changes_a_cas_key,
         an_aws_deny_prevents_its_effect,
         a_certificate_revokes_only_its_own_keys,
         one_person_achieves_nothing_that_a_rule_covers,

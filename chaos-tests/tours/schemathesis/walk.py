@@ -9,6 +9,7 @@ import datetime
 import functools
 import os
 import pathlib
+import subprocess
 import sys
 import time
 from collections.abc import Callable
@@ -200,6 +201,8 @@ def tenants(walk: Walk) -> None:
     walk.ask("create_namespace", {"name": "tour", "quotas": {"keys": 100}})
     keys(walk, "tour-walk", "")
     keys(walk, "tour-namespace", "_in_namespace", ns="tour")
+    certificates(walk, "")
+    certificates(walk, "_in_namespace", ns="tour")
     scope(walk.ask, "_at_cluster")
     walk.ask("create_namespace", {"name": "brief"})
     walk.ask("update_namespace", {"labels": {"team": "tour"}, "quotas": {"keys": None}}, ns="brief")
@@ -210,6 +213,37 @@ def tenants(walk: Walk) -> None:
     until = datetime.datetime.now(datetime.UTC) + datetime.timedelta(hours=1)
     walk.ask("refuse_credential", {"sha256": "0" * 64, "until": until.strftime("%Y-%m-%dT%H:%M:%SZ")})
     walk.ask("delete_issuer", issuer="fetched")
+
+
+def certificates(walk: Walk, suffix: str, **place: str) -> None:
+    """A root with a profile, and an intermediate that OpenSSL signs."""
+
+    def ask(operation: str, /, body: Any = None, **path: Any) -> Any:
+        return walk.ask(operation + suffix, body, None, **place, **path)
+
+    def openssl(arguments: str, text: str = "") -> str:
+        return subprocess.run(["openssl", *arguments.split()], input=text, capture_output=True, text=True, check=True).stdout
+
+    ask("create_ca", {"name": "outside", "subject": "CN=Outside", "external": True})
+    ask("list_cas")
+    openssl("req -x509 -newkey ed25519 -nodes -keyout root.key -subj /CN=Root -out root.pem")
+    signing = "req -CA root.pem -CAkey root.key -addext keyUsage=keyCertSign,cRLSign -in /dev/stdin"
+    ask("set_ca_certificate", {"certificate": openssl(signing, ask("show_ca_csr", ca="outside")["csr"])}, ca="outside")
+    ask("create_ca", {"name": "tour", "subject": "CN=Tour"})
+    web = {"ca": "tour", "profile": "web"}
+    rules = {"dns_names": ["*.tour.test"], "usages": ["server"], "max_ttl": "1h"}
+    ask("put_profile", {"requesters": [walk.ask("show_self")["principal"]], **rules}, **web)
+    ask("show_profile", **web)
+    issued = ask("issue_certificate", {"csr": openssl("req -new -key root.key -subj /CN=a.tour.test")}, **web)
+    ask("revoke_issued", {"serial": issued["serial"]}, ca="tour")
+    ask("create_acme_binding", {"name": "a", "dns_names": ["a.tour.test"]}, **web)
+    ask("list_acme_bindings", **web)
+    ask("delete_acme_binding", acme_binding="a", **web)
+    for operation in ["roll_over_ca", "show_certificate_authority", "list_profiles", "show_ca_certificate", "show_crl"]:
+        ask(operation, ca="tour")
+    for operation in ["show_ca_version_certificate", "show_version_crl"]:
+        ask(operation, ca="tour", version=1)
+    ask("delete_profile", **web)
 
 
 def approvals(walk: Walk) -> None:

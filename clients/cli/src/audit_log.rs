@@ -98,6 +98,12 @@ pub struct Search {
     /// The `X-Request-Id` of a request
     #[arg(long)]
     request_id: Option<String>,
+    /// Find the certificates that were issued for this host name, address or URI
+    #[arg(long)]
+    name: Option<String>,
+    /// Find the issuance and the revocation of the certificate with this serial number
+    #[arg(long)]
+    serial: Option<String>,
     /// The earliest time to include: a date, RFC 3339, or a duration before now
     #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = values::period_start)]
     from: Option<Time>,
@@ -214,6 +220,8 @@ impl Search {
                 ("outcome", self.outcome.clone()),
                 ("operation", self.operation.clone()),
                 ("request_id", self.request_id.clone()),
+                ("name", self.name.clone()),
+                ("serial", self.serial.clone()),
                 ("from", self.from.map(|at| at.to_string())),
                 ("to", self.to.map(|at| at.to_string())),
                 ("page_size", Some(left.min(wire::PAGE_SIZE_MAX as usize).to_string())),

@@ -14,6 +14,7 @@ mod admin;
 mod audit_log;
 pub mod backup;
 mod bench;
+mod ca;
 mod choice;
 pub mod consent;
 mod console;
@@ -67,6 +68,9 @@ pub enum Command {
     Key(Box<key::Command>),
     /// List the keys of all namespaces that you may read, with what needs attention
     Inventory(inventory::Options),
+    /// Run certificate authorities, and issue and revoke TLS certificates
+    #[command(subcommand)]
+    Ca(Box<ca::Command>),
     /// Print a one-time link that signs a browser in to the web console
     Console,
     /// Encrypt a file or a pipe of any size
@@ -225,6 +229,7 @@ pub fn run(command: Command, global: GlobalOptions) -> CommandFuture {
             Command::Doctor => doctor::run(&global).await,
             Command::Key(command) => key::run(*command, &global).await,
             Command::Inventory(options) => options.run(&global).await,
+            Command::Ca(command) => ca::run(*command, &global).await,
             Command::Console => console::print_link(&global).await,
             Command::Encrypt(encrypt) => operations::file::encrypt(encrypt, &global).await,
             Command::Decrypt(decrypt) => operations::file::decrypt(decrypt, &global).await,

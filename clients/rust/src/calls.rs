@@ -10,6 +10,7 @@ mod approvals;
 mod attributes;
 mod audit_log;
 mod auth;
+mod authorities;
 mod backups;
 mod bindings;
 mod certificates;

@@ -30,6 +30,7 @@ fn is_namespaced(rest: &str) -> bool {
             | "client-certificates"
             | "access-keys"
             | "aliases"
+            | "cas"
             | "grants"
             | "approval-rules",
             ..,

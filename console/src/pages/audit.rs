@@ -20,7 +20,8 @@ use crate::layout::Page;
 use crate::url::Url;
 
 /// The parameters that are passed to the API unchanged, and those that the console interprets.
-const FILTERS: [&str; 5] = ["key", "principal", "action", "outcome", "request_id"];
+const FILTERS: [&str; 7] =
+    ["key", "principal", "action", "outcome", "request_id", "name", "serial"];
 const OPTIONS: [&str; 4] = ["namespace", "from", "to", "reads"];
 const OUTCOMES: [&str; 8] =
     ["released", "done", "denied", "failed", "rejected", "superseded", "replayed", "noted"];
@@ -93,6 +94,8 @@ pub(crate) async fn search(context: &Context) -> Result<Output> {
             (select(context, "Action", "action", any_or([]).chain(action_options(actions(context)))))
             (select(context, "Outcome", "outcome", any_or([]).chain(OUTCOMES.map(outcome_option))))
             (input(context, "Request id", "request_id", ""))
+            (input(context, "Name in a certificate", "name", ""))
+            (input(context, "Serial number", "serial", ""))
             (input(context, "From (UTC)", "from", "2h or 2030-01-31"))
             (input(context, "To (UTC)", "to", "2030-01-31 14:00"))
             label.check { input type="checkbox" name="reads" checked[includes_reads(context)]; "Include reads" }

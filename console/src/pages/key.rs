@@ -247,6 +247,7 @@ pub(super) fn main_rights(purpose: &Word<Purpose>) -> &'static [Right] {
         Purpose::Derive => &[Right::Derive, Right::ExportKey],
         Purpose::Opaque => &[Right::ExportKey],
         Purpose::PublicOnly => &[Right::Verify],
+        Purpose::CertificateAuthority => &[Right::RevokeIssued],
     }
 }
 

@@ -8,8 +8,29 @@ use model_types::{Algorithm, Family};
 
 use super::identifier::names;
 use super::{PublicKey, rsa};
+use crate::encoding::der;
 
 impl PublicKey {
+    /// Parses an RSA, ECDSA or Ed25519 key from the JWK whose members `member` returns.
+    pub fn from_jwk<'a>(member: &dyn Fn(&str) -> Option<&'a str>) -> Option<Self> {
+        let bytes = |name| URL_SAFE_NO_PAD.decode(member(name)?).ok();
+        let (family, raw) = match member("kty")? {
+            "RSA" => {
+                let parts = [der::unsigned(&bytes("n")?), der::unsigned(&bytes("e")?)];
+                (Family::Rsa, der::sequence(&[&parts.concat()]))
+            }
+            "EC" => (Family::Ecdsa, [vec![4], bytes("x")?, bytes("y")?].concat()),
+            "OKP" => (Family::EdDsa, bytes("x")?),
+            _ => return None,
+        };
+        let is_named = |algorithm: &&Algorithm| {
+            algorithm.family() == family
+                && (family == Family::Rsa
+                    || names(**algorithm).map(|names| names.jose) == member("crv"))
+        };
+        Algorithm::ALL.iter().filter(is_named).find_map(|algorithm| Self::import(*algorithm, &raw))
+    }
+
     /// Returns the key's JWK fields (RFC 7517, RFC 8037 and the AKP key type), without `kid` and
     /// `use`.
     pub fn jwk(&self) -> BTreeMap<String, String> {

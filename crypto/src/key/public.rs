@@ -53,6 +53,10 @@ impl PublicKey {
         Algorithm::ALL.iter().copied().find(fits)
     }
 
+    pub fn algorithm(&self) -> Algorithm {
+        self.algorithm
+    }
+
     pub fn raw(&self) -> &[u8] {
         &self.raw
     }

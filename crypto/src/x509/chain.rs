@@ -86,6 +86,11 @@ impl Chain {
         })
     }
 
+    /// Whether the first certificate names its own subject as its issuer, as a root does.
+    pub fn is_self_issued(&self) -> bool {
+        first(&self.der).is_some_and(|(leaf, _)| leaf.issuer().as_raw() == leaf.subject().as_raw())
+    }
+
     pub fn pem(&self) -> String {
         certificates(&self.der).into_iter().map(|der| pem::encode(CERTIFICATE, der)).collect()
     }

@@ -34,7 +34,7 @@ macro_rules! registry {
 
 registry! {
     public: [
-        ListLoginIssuers, Live, Ready, Settled, Health, Openapi, ShowJwks,
+        ListLoginIssuers, Live, Ready, Settled, Health, Openapi, ShowJwks, ShowCaCertificate, ShowCrl,
     ]
     local: [
         MakeBackup, ShowAudit, SearchAudit, ShowAuditEntry, ProveAuditEntry, TailAudit,
@@ -76,5 +76,9 @@ registry! {
         ListGrants, ShowGrant, FindGrants, RevokeGrant, RetireGrant, CreateUnnamedKey,
         PutPolicyDocument, ShowPolicyDocument, DeleteKeyMaterial, ReleaseKeyName, RestoreKeyName,
         DeleteTransitKey, CreateSessionAccessKey, ShowDigest,
+        CreateCa, ListCas, ShowCertificateAuthority, ShowCaCsr, SetCaCertificate, RollOverCa,
+        PutProfile, ListProfiles, ShowProfile, DeleteProfile, IssueCertificate, RevokeIssued,
+        CreateAcmeBinding, ListAcmeBindings, DeleteAcmeBinding, ReadAcme, ChangeAcmeAccount,
+        CreateAcmeOrder, FinalizeAcmeOrder, RevokeThroughAcme,
     ]
 }

@@ -40,6 +40,16 @@ stale_max = {{ toJson . }}
 [console]
 enabled = false
 {{- end }}
+{{- if or (.crl).enabled (.crl).url }}
+
+[crl]
+{{- if .crl.enabled }}
+listen = "[::]:8080"
+{{- end }}
+{{- with .crl.url }}
+url = {{ toJson . }}
+{{- end }}
+{{- end }}
 {{- if (.kmip).enabled }}
 
 [kmip]

@@ -69,6 +69,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- if (.Values.aws).enabled }}
 - {name: aws, port: 8446, callers: awsCallers}
 {{- end }}
+{{- if (.Values.crl).enabled }}
+- {name: crl, port: 8080, callers: crlCallers}
+{{- end }}
 {{- if (.Values.kmip).enabled }}
 - {name: kmip, port: 5696, callers: kmipCallers}
 {{- end }}

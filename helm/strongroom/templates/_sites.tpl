@@ -87,6 +87,7 @@ replicas is {{ $replicas }}, but must be 1 for an arbiter, because a cluster has
   "backup" .backup
   "bootstrap" (.bootstrap | default dict | values | compact)
   "cache" .cache
+  "crl" (.crl | default dict | values | compact)
   "hsm" (or (ne .hsm.kind "embedded") (ne .hsm.pinSecret.name "strongroom-pin") .hsm.environment)
   "kmip" (.kmip | default dict | values | compact)
   "outbound" (.outbound | default dict | values | compact)

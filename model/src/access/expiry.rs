@@ -29,6 +29,7 @@ impl ApplyContext<'_> {
             tables::TOKEN => parse::<Token>(&record, &value)?.expires_at,
             tables::ACCESS_KEY => parse::<AccessKey>(&record, &value)?.deleted_at(),
             tables::KEY_GRANT => parse::<Grant>(&record, &value)?.expires_at,
+            tables::ACME_ORDER => Some(parse::<crate::AcmeOrder>(&record, &value)?.expires_at),
             tables::SECRET => Some(parse::<MachineSecret>(&record, &value)?.expires_at),
             tables::DENIED_CREDENTIAL => Some(
                 parse::<DeniedCredential>(&record, &value)?

@@ -15,7 +15,7 @@ use crate::machine::{
 use crate::namespaces::QuotaResource;
 
 impl ApplyContext<'_> {
-    pub(super) fn create_machine(&mut self, new: &CreateMachine) -> Result<Receipt, ApplyError> {
+    pub(crate) fn create_machine(&mut self, new: &CreateMachine) -> Result<Receipt, ApplyError> {
         self.access()?;
         let CreateMachine { id, namespace, name, session_ttl, source, persons } = new.clone();
         let name_key = at::machine_name(&namespace, &name);
@@ -41,7 +41,7 @@ impl ApplyContext<'_> {
         Ok(Receipt::Machine(Box::new(machine)))
     }
 
-    pub(super) fn revoke_machine(&mut self, it: &RevokeMachine) -> Result<Receipt, ApplyError> {
+    pub(crate) fn revoke_machine(&mut self, it: &RevokeMachine) -> Result<Receipt, ApplyError> {
         let machine = view::machine_named(&self.draft, &it.namespace, &it.name)?
             .ok_or_else(|| Reject::not_found(Noun::MACHINE, &it.name))?;
         Reject::check_revision(it.expected, Some(machine.revision))?;
@@ -51,6 +51,7 @@ impl ApplyContext<'_> {
         for session in self.descendant_ids(&Principal::Machine(machine.id))? {
             self.revoke_token(session)?;
         }
+        self.remove_acme_binding(machine.id)?;
         self.remove_principal(Principal::Machine(machine.id))?;
         self.draft.remove(at::machine_name(&it.namespace, &it.name));
         self.draft.remove(at::machine(machine.id));

@@ -16,7 +16,7 @@ use crate::machine::{Principal, Record, Records, StateReadError, tables};
 use crate::view;
 
 /// The tables that the list covers, in the order of their numbers.
-const TABLES: [u8; 8] = [
+const TABLES: [u8; 9] = [
     tables::TOKEN,
     tables::ACCOUNT,
     tables::BINDING,
@@ -25,6 +25,7 @@ const TABLES: [u8; 8] = [
     tables::DENIED_CREDENTIAL,
     tables::CLIENT_CERTIFICATE,
     tables::KEY_GRANT,
+    tables::REVOCATION,
 ];
 
 /// The revocations of access that a cluster had made at one time.
@@ -38,6 +39,8 @@ pub struct AccessTombstones {
     pub revoked_principals: Vec<(Principal, Time)>,
     /// The digests of JWTs and certificates, each with the time until which it is denied.
     pub denied_credentials: Vec<([u8; 32], Time)>,
+    /// The revoked certificates of CAs.
+    pub revoked_certificates: Vec<crate::Revocation>,
 }
 
 /// Examines up to `limit` records whose storage keys follow `after`. Also returns the value of
@@ -80,6 +83,7 @@ impl AccessTombstones {
                 let digest = key[1..].try_into().map_err(|_| malformed())?;
                 self.denied_credentials.push((digest, until));
             }
+            tables::REVOCATION => self.revoked_certificates.push(parse(key, value)?),
             tables::TOKEN if !survives_restore(records, &parse(key, value)?, self.at)? => {}
             _ => drop(self.valid.insert(fingerprint(records, record)?)),
         }

@@ -4,7 +4,7 @@
 //! uses `Debug` output or error messages, and golden files pin the leaves.
 
 use merkle_log::{KeyUseOf, Leaf, LeafText, Outcome};
-use model_types::{Namespace, Retention, Roles, Version};
+use model_types::{Namespace, Retention, Roles, Version, ca_key_name};
 
 use super::change::AuditChange;
 use crate::access::{self};
@@ -64,6 +64,10 @@ impl ApplyContext<'_> {
             let (namespace, name, version) = change.affected_key();
             leaf.namespace = namespace.to_string();
             leaf.keys.push(self.audit_key_reference(namespace, name, version)?);
+        }
+        if let Some(crate::CaName { namespace, name }) = command.change.audited_ca() {
+            leaf.namespace = namespace.to_string();
+            leaf.keys.push(self.audit_key_reference(namespace, &ca_key_name(name), None)?);
         }
         if let Change::Approval(crate::ApprovalChange::RequestApproval(it)) = &command.change {
             for (target, _) in &it.request.targets {
@@ -182,6 +186,9 @@ fn change_details(change: &Change) -> Details {
         Change::Issuer(change) => change.details(),
         Change::Approval(change) => change.details(),
         Change::Backup(change) => change.details(),
+        Change::Ca(change) => change.details(),
+        Change::CaAccess(change) => change.details(),
+        Change::Acme(change) => change.details(),
         Change::Member(crate::MemberChange::SetRole(it)) => vec![("role", text(it.role))],
         Change::Member(crate::MemberChange::RecordPurge(purge)) => vec![
             ("node", text(purge.node)),

@@ -26,6 +26,7 @@ use crate::machine::{ApplyContext, ApplyError, Receipt, Reject};
 
 impl ApplyContext<'_> {
     pub(crate) fn change_keys(&mut self, change: &KeyChange) -> Result<Receipt, ApplyError> {
+        self.protect_ca_key(change)?;
         let unchanged = LifecyclePatch::default();
         match change {
             KeyChange::CreateKey(new) => self.create_key(new),

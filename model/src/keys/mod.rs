@@ -1,7 +1,7 @@
 //! Keys and their versions.
 
 mod aliases;
-mod apply;
+pub(crate) mod apply;
 mod attributes;
 mod bulk_rotation;
 mod change;

@@ -256,7 +256,12 @@ impl Key {
     pub fn is_in_aws(&self) -> bool {
         let is_other = matches!(
             self.purpose,
-            Purpose::Wrap | Purpose::Derive | Purpose::Raw | Purpose::Opaque | Purpose::PublicOnly
+            Purpose::Wrap
+                | Purpose::Derive
+                | Purpose::Raw
+                | Purpose::Opaque
+                | Purpose::PublicOnly
+                | Purpose::CertificateAuthority
         );
         !is_other
             && !self.traits.is_derived()

@@ -181,6 +181,9 @@ impl ApplyContext<'_> {
             Change::Issuer(change) => self.change_issuers(change),
             Change::Approval(change) => self.change_approvals(change),
             Change::Backup(change) => self.change_backups(change),
+            Change::Ca(change) => self.change_cas(change),
+            Change::CaAccess(change) => self.change_ca_access(change),
+            Change::Acme(change) => self.change_acme(change),
         }
     }
 

@@ -144,4 +144,7 @@ nouns! {
     Issuer(IssuerChange),
     Approval(ApprovalChange),
     Backup(BackupChange),
+    Ca(CaChange),
+    CaAccess(CaAccessChange),
+    Acme(AcmeChange),
 }

@@ -59,6 +59,9 @@ impl Change {
                 Some(format!("{} of {}", change.scope_and_id().1, change.scope_and_id().0))
             }
             Self::Approval(change) => change.details().into_iter().next().and_then(|(_, id)| id),
+            Self::Ca(_) | Self::CaAccess(_) | Self::Acme(_) => {
+                self.audit_details().into_iter().next().map(|(_, name)| name)
+            }
             Self::Issuer(change) => Some(change.name().to_string()),
             Self::Member(change) => match change {
                 MemberChange::SetStanding(it) => {

@@ -126,6 +126,13 @@ pub(crate) const PURGE: u8 = 116;
 pub(crate) const PURGE_REQUEST: u8 = 117;
 pub(crate) const LATE_COPY: u8 = 118;
 pub(crate) const REMOVAL_TIME: u8 = 119;
+pub(crate) const CA: u8 = 120;
+pub(crate) const ISSUING_KEY: u8 = 121;
+pub(crate) const REVOCATION: u8 = 122;
+pub(crate) const CERTIFICATE_PROFILE: u8 = 123;
+pub(crate) const ACME_BINDING: u8 = 124;
+pub(crate) const ACME_BINDING_NAME: u8 = 125;
+pub(crate) const ACME_ORDER: u8 = 126;
 
 /// Builds a storage key from a table number and parts. Variable-length parts must be delimited or
 /// come last.

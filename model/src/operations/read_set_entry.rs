@@ -120,6 +120,9 @@ fn revisioned_kind(record: &[u8]) -> Option<&'static str> {
             Some("credential")
         }
         tables::KEY_GRANT => Some("grant"),
+        tables::CA => Some("ca"),
+        tables::CERTIFICATE_PROFILE => Some("profile"),
+        tables::ACME_BINDING => Some("acme_binding"),
         tables::PROTOCOL_SETTINGS => Some("settings"),
         _ => None,
     }

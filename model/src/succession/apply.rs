@@ -85,6 +85,7 @@ impl ApplyContext<'_> {
         // The HSMs of the old cluster count as lost, even if its other credentials are kept.
         self.drop_access_keys()?;
         self.replace_credentials(records, &plan.credentials)?;
+        self.withdraw_revocation_lists()?;
         if let Some(tombstones) = &plan.tombstones {
             self.apply_tombstones(records, tombstones, plan)?;
         }
@@ -167,6 +168,7 @@ impl ApplyContext<'_> {
                 bootstrap
             }
         };
+        self.drop_acme_bindings()?;
         self.put_token(bootstrap);
         self.migrate_legacy_token(bootstrap)?;
         self.requeue_expiries(records)?;

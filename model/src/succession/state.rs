@@ -105,6 +105,8 @@ pub struct Tombstones {
     pub cluster: Option<ClusterId>,
     pub index: u64,
     pub list: Vec<Tombstone>,
+    /// The revoked certificates of CAs.
+    pub certificates: Vec<crate::Revocation>,
 }
 
 /// Marks a key or key version that must stay unusable after a restore.

@@ -50,6 +50,9 @@ impl ApplyContext<'_> {
             }
             self.now = restored_at;
         }
+        for revocation in &tombstones.certificates {
+            self.add_revocation(*revocation)?;
+        }
         if is_authoritative {
             let listed = tombstones
                 .list

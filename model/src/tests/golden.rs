@@ -174,6 +174,13 @@ record_types! {
     116 => crate::Purge,
     117 | 118 => Revision,
     119 => Time,
+    120 => crate::CertificateAuthority,
+    121 => crate::IssuingKey,
+    122 => crate::Revocation,
+    123 => crate::CertificateProfile,
+    124 => crate::AcmeBinding,
+    125 => model_types::MachineId,
+    126 => crate::AcmeOrder,
 }
 
 fn records(replica: super::replica::Replica) -> Vec<Sample> {
@@ -427,6 +434,12 @@ fn site_changes_match_golden_files() {
 fn purge_records_match_golden_files() {
     let files = ["commands-purges.txt", "leaves-purges.txt", "records-purges.txt"];
     compare_audited(super::purges::history(), files);
+}
+
+#[test]
+fn ca_records_match_golden_files() {
+    let files = ["commands-cas.txt", "leaves-cas.txt", "records-cas.txt"];
+    compare_audited(super::certificates::history(), files);
 }
 
 #[test]

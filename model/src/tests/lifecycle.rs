@@ -443,7 +443,8 @@ fn tombstones_reapply_restrictions_after_restore() {
     replica.expect_ok(amend("k", LifecyclePatch { decrypt_from: Edit::Set(V2), ..NONE }));
     replica.expect_ok(step("k", None, compromise()));
     let list = view::tombstones(&replica.records, None, 99).unwrap().0;
-    let tombstones = Some(Tombstones { cluster: None, index: replica.index, list });
+    let tombstones =
+        Some(Tombstones { cluster: None, certificates: Vec::new(), index: replica.index, list });
     restored.create_successor(&SuccessionPlan { tombstones, ..plan(&restored) }).unwrap();
     assert_eq!(restored.key("k").state, KeyState::Compromised);
     assert_eq!(restored.version("k", V1).state, KeyState::Disabled);

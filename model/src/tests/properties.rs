@@ -243,6 +243,8 @@ fn must_be_idempotent(change: &Change) -> bool {
 /// be added here.
 fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
     match change {
+        Change::Ca(crate::CaChange::CreateCa(new)) => vec![&mut new.key.wrapped],
+        Change::Ca(crate::CaChange::RollOverCa(rollover)) => vec![&mut rollover.wrapped],
         Change::Audit(crate::AuditChange::AddAuditKey(it)) => vec![&mut it.key.wrapped],
         Change::Cluster(change) => match change {
             ClusterChange::Initialise(first) => vec![&mut first.authority_key.wrapped],
@@ -346,6 +348,9 @@ fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
         | Change::Use(_)
         | Change::Sink(_)
         | Change::Backup(_)
+        | Change::Ca(_)
+        | Change::CaAccess(_)
+        | Change::Acme(_)
         | Change::Witness(_) => Vec::new(),
         Change::Kit(change) => match change {
             KitChange::PinKit(_) | KitChange::DropKit(_) => Vec::new(),

@@ -423,6 +423,7 @@ fn samples_cover_every_change() {
         super::backups::history().1,
         super::suspended::history().1,
         super::purges::history().1,
+        super::certificates::history().1,
     ];
     for (command, outcome) in commands.iter().flatten().zip(&outcomes) {
         assert!(outcome.is_ok(), "{outcome:?}: {command:?}");

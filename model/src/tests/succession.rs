@@ -31,7 +31,12 @@ fn tombstone(name: &str, version: Option<Version>, forbidden: TombstoneState) ->
 
 fn newer(list: &[Tombstone]) -> impl Fn(&Replica) -> SuccessionPlan + '_ {
     |replica| {
-        let tombstones = Tombstones { cluster: None, index: replica.index, list: list.to_vec() };
+        let tombstones = Tombstones {
+            cluster: None,
+            certificates: Vec::new(),
+            index: replica.index,
+            list: list.to_vec(),
+        };
         SuccessionPlan { tombstones: Some(tombstones), ..plan(replica) }
     }
 }
@@ -346,6 +351,7 @@ fn tombstones() -> impl Strategy<Value = Tombstones> {
     );
     (prop::collection::vec(entry, 0..4), 0..100_u64).prop_map(|(list, index)| Tombstones {
         cluster: None,
+        certificates: Vec::new(),
         index,
         list,
     })

@@ -87,8 +87,12 @@ fn a_restore_reproduces_the_state_and_phase_of_keys_and_versions() {
             for step in &steps {
                 live.expect_ok(TakeStep { target: target("k"), version, step: step.clone() });
             }
-            let tombstones =
-                Some(Tombstones { cluster: None, index: live.index, list: all(&live, 9) });
+            let tombstones = Some(Tombstones {
+                cluster: None,
+                certificates: Vec::new(),
+                index: live.index,
+                list: all(&live, 9),
+            });
             backup.create_successor(&SuccessionPlan { tombstones, ..plan(&backup) }).unwrap();
             let lifecycle = |replica: &Replica| {
                 let (key, stored) = (replica.key("k"), replica.version("k", V1));

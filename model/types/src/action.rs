@@ -75,7 +75,19 @@ impl Action {
 
     /// Whether the action is available without authentication.
     pub const fn is_public(self) -> bool {
-        matches!(self.kind(), RequestKind::Public) || matches!(self, Self::Login)
+        matches!(self.kind(), RequestKind::Public) || matches!(self, Self::Login) || self.is_acme()
+    }
+
+    /// Whether this is a request of an ACME client, which a signature in its body authenticates.
+    pub const fn is_acme(self) -> bool {
+        matches!(
+            self,
+            Self::ReadAcme
+                | Self::ChangeAcmeAccount
+                | Self::CreateAcmeOrder
+                | Self::FinalizeAcmeOrder
+                | Self::RevokeThroughAcme
+        )
     }
 }
 

@@ -19,6 +19,8 @@ words! {
         Opaque = "opaque",
         /// A public key without its private key. It verifies and encrypts.
         PublicOnly = "public_only",
+        /// The key of a CA. It signs only certificates and revocation lists.
+        CertificateAuthority = "certificate_authority",
     }
 }
 
@@ -38,6 +40,7 @@ impl Purpose {
             Self::Raw => 9,
             Self::Opaque => 10,
             Self::PublicOnly => 11,
+            Self::CertificateAuthority => 12,
         }
     }
 }

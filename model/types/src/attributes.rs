@@ -52,7 +52,7 @@ impl UsageMask {
         self.contains(match key_use {
             KeyUse::Encrypt | KeyUse::MakeDataKey | KeyUse::RawEncrypt => Self::ENCRYPT,
             KeyUse::Decrypt | KeyUse::RawDecrypt => Self::DECRYPT,
-            KeyUse::Sign => Self::SIGN,
+            KeyUse::Sign | KeyUse::IssueCertificate | KeyUse::SignRevocationList => Self::SIGN,
             KeyUse::Verify => Self::VERIFY,
             KeyUse::Mac | KeyUse::RawMac | KeyUse::TransitMac => Self::MAC,
             KeyUse::VerifyMac | KeyUse::RawVerifyMac | KeyUse::TransitVerifyMac => Self::VERIFY_MAC,

@@ -9,6 +9,7 @@ mod action;
 mod algorithm;
 mod attributes;
 pub mod aws_specs;
+mod certificate;
 pub mod host;
 mod ids;
 pub mod issuer;
@@ -41,6 +42,10 @@ pub use access::scope::Scope;
 pub use action::{Action, RequestKind, action_label, outcome_label};
 pub use algorithm::{Algorithm, Family, Material, Protection, Purpose};
 pub use attributes::{LinkKind, UsageMask};
+pub use certificate::{
+    CERTIFICATE_NAMES_BYTES_MAX, CERTIFICATE_NAMES_MAX, CertificateNameError, CertificateUsage,
+    NameRules, PROFILE_ENTRIES_MAX, RevocationReason, Serial, SubjectName, ca_key_name,
+};
 pub use ids::{
     ApprovalId, BindingId, ClusterId, Epoch, KekId, KeyId, KitId, Lineage, MachineId, NodeId,
     OperationId, Revision, TokenId, Version,

@@ -123,6 +123,8 @@ words! {
         RawDerive = "derive KMIP objects",
         TransitMac = "make HMACs as Vault does",
         TransitVerifyMac = "verify HMACs as Vault does",
+        IssueCertificate = "issue certificates",
+        SignRevocationList = "sign revocation lists",
     }
 }
 
@@ -143,6 +145,7 @@ impl KeyUse {
             | Self::RawMac
             | Self::RawWrap
             | Self::TransitMac
+            | Self::IssueCertificate
             | Self::RawDerive => Operation::Protect,
             Self::Decrypt
             | Self::Verify
@@ -153,6 +156,7 @@ impl KeyUse {
             | Self::RawDecrypt
             | Self::RawVerifyMac
             | Self::TransitVerifyMac
+            | Self::SignRevocationList
             | Self::RawUnwrap => Operation::Process,
         }
     }
@@ -178,7 +182,10 @@ impl KeyUse {
             Self::TransitMac | Self::TransitVerifyMac => {
                 encrypts || matches!(purpose, Purpose::SignVerify | Purpose::Mac)
             }
-            Self::Export => true,
+            Self::Export => !matches!(purpose, Purpose::CertificateAuthority),
+            Self::IssueCertificate | Self::SignRevocationList => {
+                matches!(purpose, Purpose::CertificateAuthority)
+            }
             Self::RawEncrypt
             | Self::RawDecrypt
             | Self::RawMac

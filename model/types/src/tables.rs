@@ -72,7 +72,10 @@ fn documented_tables_match_the_code() {
     let row = |key_use: &KeyUse| {
         let is_valid = |purpose: &&Purpose| {
             Algorithm::ALL.iter().any(|it| {
-                it.purposes().contains(purpose) && key_use.is_supported_by(*it, **purpose)
+                // A CA's key is created with its CA, so no algorithm lists that purpose.
+                let exists =
+                    it.purposes().contains(purpose) || **purpose == Purpose::CertificateAuthority;
+                exists && key_use.is_supported_by(*it, **purpose)
             })
         };
         vec![

@@ -16,6 +16,7 @@ mod approval_rule;
 pub mod audit;
 mod audit_entry;
 mod bytes;
+pub mod certificates;
 mod drill;
 mod enums;
 mod finding;

@@ -6,10 +6,10 @@ use crypto::sign::OperatorPublic;
 use crypto::signed::{SignedStatement, TOMBSTONES};
 use hex::FromHex;
 use model::{
-    AccessTombstones, Cluster, Compromise, LIFECYCLE_FORMAT, Phase, Principal, Tombstone,
-    TombstoneState, Tombstones, view,
+    AccessTombstones, Cluster, Compromise, LIFECYCLE_FORMAT, Phase, Principal, Revocation,
+    Tombstone, TombstoneState, Tombstones, view,
 };
-use model_types::{KeyId, Lineage, Time, Version};
+use model_types::{KeyId, Lineage, Serial, Time, Version};
 
 use super::backup::LoadedBackup;
 use super::shared::text;
@@ -62,12 +62,16 @@ pub(super) fn read_tombstones(file: &Path, cluster: &Cluster) -> Result<Tombston
         let destroyed_at = tombstone.destroyed_at.map(|at| Time(at.0));
         Some(Tombstone { key, version, forbidden, final_phase, still_processes, destroyed_at })
     });
+    let access = access.map(|access| parse_access(&access).ok_or_else(malformed)).transpose()?;
     let keys = Tombstones {
         cluster: model_types::ClusterId::parse(&list.cluster_id),
         index: list.index,
         list: entries.collect::<Option<_>>().ok_or_else(malformed)?,
+        certificates: access
+            .iter()
+            .flat_map(|access| access.revoked_certificates.clone())
+            .collect(),
     };
-    let access = access.map(|access| parse_access(&access).ok_or_else(malformed)).transpose()?;
     Ok(TombstoneList { keys, access })
 }
 
@@ -104,11 +108,21 @@ fn parse_access(list: &wire::AccessTombstones) -> Option<AccessTombstones> {
         .refused_credentials
         .iter()
         .map(|refused| Some((FromHex::from_hex(&refused.sha256).ok()?, Time(refused.until.0))));
+    let certificates = list.revoked_certificates.iter().map(|revoked| {
+        Some(Revocation {
+            key: KeyId::parse(&revoked.key_id)?,
+            serial: Serial::parse(&revoked.serial)?,
+            at: Time(revoked.revoked_at.0),
+            reason: revoked.reason,
+            sequence: 0,
+        })
+    });
     Some(AccessTombstones {
         at: Time(list.at.0),
         valid: list.valid.iter().map(FromHex::from_hex).collect::<Result<_, _>>().ok()?,
         revoked_principals: revoked.collect::<Option<_>>()?,
         denied_credentials: denied.collect::<Option<_>>()?,
+        revoked_certificates: certificates.collect::<Option<_>>()?,
     })
 }
 

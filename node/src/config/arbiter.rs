@@ -10,7 +10,7 @@ use super::reader::{ConfigReader, Section};
 
 pub(super) fn reject_unused_sections<'a>(reader: &mut ConfigReader<'a>, root: &mut Section<'a>) {
     let reasons: [(&[&str], &str); 3] = [
-        (&["api", "tls", "aws", "kmip", "vault", "console"], "it serves no clients"),
+        (&["api", "tls", "aws", "kmip", "vault", "console", "crl"], "it serves no clients"),
         (&["hsm", "backup"], "it holds no keys"),
         (&["bootstrap"], "the shared secret would let it obtain the KEK. Use [join]"),
     ];

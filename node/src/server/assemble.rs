@@ -123,6 +123,9 @@ pub(super) async fn assemble(
         pipeline.system.clone(),
         unwrapper.clone(),
         node.config.cache,
+    )
+    .with_list_base_url(
+        node.config.crl.base_url(&node.config.api.as_ref().unwrap_or(&node.config.peers).advertise),
     );
     let trusted_roster = Arc::clone(&roster);
     let members = audit_service::AuditPeers {

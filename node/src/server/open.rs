@@ -41,6 +41,7 @@ pub(super) struct OptionalPorts {
     pub(super) kmip: Option<ReservedPort>,
     pub(super) vault: Option<ReservedPort>,
     pub(super) plain_console: Option<ReservedPort>,
+    pub(super) crl: Option<ReservedPort>,
 }
 
 /// Opens the node's resources. Returns `None` if shutdown is requested first.
@@ -61,6 +62,7 @@ pub(super) async fn open(
         kmip: reserve("kmip", config.kmip.as_ref().map(|it| it.listener.listen))?,
         vault: reserve("vault", config.vault.as_ref().map(|it| it.listener.listen))?,
         plain_console: reserve("console", config.console.plain_listen)?,
+        crl: reserve("crl", config.crl.listen)?,
     };
     let admin_probes = metrics_listener::serve(config.admin_listen, budget.metrics)?;
     let dir = DataDir::lock(&config.data_dir)?;

@@ -19,7 +19,7 @@ use super::failure::ServerError;
 use super::listeners::{ListenerTask, ReservedPort};
 use super::node::NodeContext;
 use super::open::OptionalPorts;
-use super::{admin_requests, certificate, metrics_listener, protocols, seeds, stage};
+use super::{admin_requests, certificate, metrics_listener, plain_http, protocols, seeds, stage};
 use crate::admin::AdminRequest;
 use crate::commands::Sysexits;
 use crate::config::BackupConfig;
@@ -56,7 +56,7 @@ pub(super) fn serve(
     node: &NodeContext,
     member: &AssembledNode,
     api: Option<ReservedPort>,
-    OptionalPorts { aws, kmip, vault, plain_console }: OptionalPorts,
+    OptionalPorts { aws, kmip, vault, plain_console, crl }: OptionalPorts,
 ) -> Result<RunningTasks, ServerError> {
     let AssembledNode { local_membership: local, roster, keys, cluster, gateway, router, .. } =
         member;
@@ -126,11 +126,15 @@ pub(super) fn serve(
         let listener = port.listen()?;
         tasks.spawn(until_stopped(console.clone().serve_on_loopback(listener).boxed()));
     }
-    let router = if node.config.console.is_enabled {
-        router.clone().merge(console.router())
-    } else {
-        router.clone()
-    };
+    if let Some(port) = crl {
+        let router = api::revocation_list_router(gateway.clone());
+        let serving =
+            plain_http::serve(port.listen()?, node.budget.metrics, move || router.clone());
+        tasks.spawn(until_stopped(serving.boxed()));
+    }
+    let router = router.clone().merge(acme::router(gateway.clone()));
+    let router =
+        if node.config.console.is_enabled { router.merge(console.router()) } else { router };
     let server = Arc::new(HttpServer::new(router, protocol, &options));
     let server_task =
         gateway::listener::serve(api, tls, server, Arc::new(gateway.clone()), stopped, options);

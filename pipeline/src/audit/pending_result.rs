@@ -12,11 +12,13 @@ pub struct PendingResult<T> {
     pub(crate) items: Vec<Result<T, Error>>,
     /// Usage counts for each key version, in the order in which the batch first used them.
     pub(crate) versions: Vec<VersionUse>,
+    /// What the audit record says about the result, in plain text.
+    pub details: Vec<(String, String)>,
 }
 
 impl<T> PendingResult<T> {
     pub fn with_capacity(items: usize) -> Self {
-        Self { items: Vec::with_capacity(items), versions: Vec::new() }
+        Self { items: Vec::with_capacity(items), versions: Vec::new(), details: Vec::new() }
     }
 
     /// Adds the result of one batch item. `from` is the key version that decrypted or verified the

@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use model::{AuditedOperation, CommitVerdict, IntendedOutcome, ReadSet, ReadSetEntry, VersionUse};
-use model_types::{NodeId, RightGroup, Span, Time};
+use model_types::{Action, NodeId, Right, RightGroup, Span, Time};
 use serde::{Deserialize, Serialize};
 
 use super::batch::{AuditRecord, entry_bytes, read_set_bytes};
@@ -55,9 +55,10 @@ pub(crate) fn is_acceptable(
                 if (*key, *version) == (used.key, used.version))
         })
     };
-    let right = attribution.action.right();
+    let uses_keys = |right: Right| right.is_in(&[RightGroup::UseKeys, RightGroup::ExportKeys]);
+    let action = attribution.action;
     read_set_bytes(read_set) + entry_bytes(entry) <= RECORD_BYTES_MAX
-        && right.is_some_and(|right| right.is_in(&[RightGroup::UseKeys, RightGroup::ExportKeys]))
+        && (action == Action::IssueCertificate || action.right().is_some_and(uses_keys))
         && *intent == IntendedOutcome::Release
         && attribution.edge == from
         && attribution.basis.is_none()
@@ -71,7 +72,7 @@ pub(crate) fn is_acceptable(
 mod tests {
     use std::sync::Arc;
 
-    use model_types::{Action, KeyId, Revision, Version};
+    use model_types::{KeyId, Revision, Version};
 
     use super::*;
     use crate::audit::batch::tests::record;

@@ -74,6 +74,12 @@ impl Authenticator<'_> {
                 return self.certificate_caller(fingerprint);
             }
             Credential::AccessKey(handle) => return self.access_key_caller(*handle),
+            Credential::AcmeBinding { id, revision } => {
+                let binding = require_present(view::acme_binding(self.view, *id)?)?;
+                require(binding.revision == *revision)?;
+                let validity = (binding.created_at, None);
+                return self.holder_caller(Principal::Machine(*id), AuthMethod::Machine, validity);
+            }
             Credential::Jwt { digest, text } => self.verify_cached(*digest, || self.jwt(text))?,
             Credential::Certificates { chain } => {
                 let each = chain.iter().map(Sha256::digest);

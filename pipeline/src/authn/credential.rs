@@ -36,6 +36,12 @@ pub enum Credential {
     Signed(Arc<crate::SignedRequest>),
     /// An access key whose signature on the request the leader has verified.
     AccessKey(model::AccessKeyHandle),
+    /// An ACME binding whose account's signature on the request the leader has verified. It is
+    /// accepted only while the binding is unchanged.
+    AcmeBinding {
+        id: model_types::MachineId,
+        revision: Revision,
+    },
     /// The digest of a machine identity's secret. Accepted only for login.
     Secret {
         digest: [u8; 32],
@@ -88,6 +94,7 @@ impl fmt::Debug for Credential {
             Self::RegisteredCertificate { .. } => "RegisteredCertificate(..)",
             Self::Signed(_) => "Signed(..)",
             Self::AccessKey(_) => "AccessKey(..)",
+            Self::AcmeBinding { .. } => "AcmeBinding(..)",
             Self::Secret { .. } => "Secret(..)",
             Self::Reviewed { .. } => "Reviewed(..)",
         })

@@ -131,6 +131,11 @@ impl<'a> AuthorizationContext<'a> {
         Ok(ProtectedResource::load(self.cache, &self.view.untracked(), scope)?)
     }
 
+    /// The state, for records that change only together with one that is checked at commit.
+    pub fn untracked(&self) -> impl Records + use<'a> {
+        self.view.untracked()
+    }
+
     /// Looks up a key in the request's namespace.
     pub fn key(&self, name: &KeyName) -> Result<Option<Arc<Key>>, Error> {
         match &self.resource.scope {

@@ -58,6 +58,10 @@ permit_kinds! {
     ExportKeys, changes = false: ExportKeys;
     /// Allows generating random bytes and hashing, neither of which uses a key.
     DrawRandom, changes = false: UseKeys;
+    /// Allows signing with a CA's key. A profile grants that, and no role does.
+    IssueCertificates, changes = false: ;
+    /// Allows changing the caller's own ACME account and orders.
+    UseAcme, changes = true: ;
     ReadAccess, changes = false: ReadAccess;
     ChangeAccess, changes = true: ManageAccess | RevokeAccess | DelegateKeys;
     ReadCluster, changes = false: ReadCluster;
@@ -76,6 +80,7 @@ pub trait UnwrapsKeys: PermitKind {}
 
 impl UnwrapsKeys for UseKeys {}
 impl UnwrapsKeys for ExportKeys {}
+impl UnwrapsKeys for IssueCertificates {}
 
 /// The kinds of `Permit` (proof of authorization) that a request handler can obtain directly. This
 /// excludes those for cryptographic operations, which only `CryptoOperations::perform` issues, so
@@ -93,6 +98,7 @@ impl DirectPermitKind for ChangeCluster {}
 impl DirectPermitKind for MakeBackup {}
 impl DirectPermitKind for ReadAudit {}
 impl DirectPermitKind for ReadSinks {}
+impl DirectPermitKind for UseAcme {}
 
 /// Marks a kind of `Permit` as authorizing the state changes in the enum `Group`, such as
 /// `KeyChange`.
@@ -105,8 +111,10 @@ macro_rules! permits {
 }
 
 permits! {
-    ChangeKeys: KeyChange;
-    ChangeAccess: AccessChange | NamespaceChange | PolicyChange | IssuerChange | ApprovalChange;
+    ChangeKeys: KeyChange | CaChange;
+    UseAcme: AcmeChange;
+    ChangeAccess: AccessChange | NamespaceChange | PolicyChange | IssuerChange | ApprovalChange
+        | CaAccessChange;
     ChangeCluster: KekChange | MemberChange | JoinChange | KitChange | AuthorityChange
         | ExposureChange | ClusterChange | AuditChange | SinkChange | WitnessChange
         | BackupChange;

@@ -66,6 +66,8 @@ system_changes! {
     RecordBackup,
     // A member's report that it has purged destroyed keys from its files.
     RecordPurge,
+    // A CA's revocation list, and a revocation that the certificate's own key has signed.
+    PublishCrl, RevokeThroughAcme,
     // Maintenance of the audit log.
     AddAuditKey, SealHead, Cosign, KeepCosignature, MoveSinks, PruneAudit, Tally,
 }

@@ -275,7 +275,8 @@ fn record_outcome<T>(
 ) -> Result<(), Error> {
     let error = match pending {
         Err(error) => Some(&*error),
-        Ok(PendingResult { items, versions }) => {
+        Ok(PendingResult { items, versions, details }) => {
+            entry.attribution.details.append(details);
             entry.versions = std::mem::take(versions);
             let failed = items.iter().filter(|item| item.is_err()).count();
             if failed > 0 && items.len() > 1 {

@@ -74,6 +74,11 @@ impl RequestProgress {
         self.issuer_to_refresh.take()
     }
 
+    /// Notes that the request has no caller, so that only a change that it commits is audited.
+    pub fn set_anonymous(&mut self) {
+        self.is_counted = true;
+    }
+
     /// Saves an expensive intermediate result, such as a generated RSA key pair, for the next attempt.
     pub fn save_work(&mut self, work: impl Any + Send + Sync) {
         self.saved_work = Some(Arc::new(work));

@@ -95,6 +95,7 @@ pub(crate) fn describe(algorithm: A, purpose: Purpose) -> Map<String, Value> {
         | Purpose::Derive
         | Purpose::Raw
         | Purpose::Opaque
+        | Purpose::CertificateAuthority
         | Purpose::PublicOnly => (
             "EncryptionAlgorithms",
             ENCRYPTION

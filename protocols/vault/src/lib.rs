@@ -13,6 +13,7 @@ mod call;
 mod error;
 mod fields;
 mod kv;
+mod pki;
 mod reply;
 mod routes;
 mod server;

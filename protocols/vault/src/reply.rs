@@ -72,6 +72,20 @@ impl Datum {
     }
 }
 
+/// Encodes a private key in PEM, in a buffer that never has to grow.
+pub(crate) fn secret_pem(label: &str, der: &SecretBytes) -> Zeroizing<String> {
+    let mut pem = Zeroizing::new(String::with_capacity(2 * der.len() + 100));
+    pem.extend(["-----BEGIN ", label, "-----\n"]);
+    der.expose(|der| {
+        for line in der.chunks(48) {
+            STANDARD.encode_string(line, &mut pem);
+            pem.push('\n');
+        }
+    });
+    pem.extend(["-----END ", label, "-----\n"]);
+    pem
+}
+
 /// Returns the secret of a response to a request that named no recipient.
 pub(crate) fn plain(secret: Option<SecretOutput>) -> Result<SecretBytes, VaultError> {
     match secret {
@@ -91,6 +105,8 @@ pub(crate) struct Reply {
     data: Option<Object>,
     auth: Option<Object>,
     warnings: Vec<String>,
+    /// The media type and the content of a body that is not JSON.
+    file: Option<(&'static str, Bytes)>,
 }
 
 #[derive(Serialize)]
@@ -111,8 +127,20 @@ struct Envelope<'a> {
 impl Reply {
     /// Status 204, or an envelope without data if there is a warning.
     pub(crate) fn empty() -> Self {
-        let (top_level, data, auth, warnings) = Default::default();
-        Self { status: StatusCode::NO_CONTENT, has_envelope: true, top_level, data, auth, warnings }
+        let (top_level, data, auth, warnings, file) = Default::default();
+        Self {
+            status: StatusCode::NO_CONTENT,
+            has_envelope: true,
+            top_level,
+            data,
+            auth,
+            warnings,
+            file,
+        }
+    }
+
+    pub(crate) fn file(media_type: &'static str, content: impl Into<Bytes>) -> Self {
+        Self { status: StatusCode::OK, file: Some((media_type, content.into())), ..Self::empty() }
     }
 
     pub(crate) fn data(data: impl Into<Object>) -> Self {
@@ -141,7 +169,12 @@ impl Reply {
     }
 
     pub(crate) fn into_response(self, request_id: &str, mount_type: &str) -> Response {
-        let Self { status, has_envelope, top_level, data, auth, warnings } = self;
+        let Self { status, has_envelope, top_level, data, auth, warnings, file } = self;
+        if let Some((media_type, content)) = file {
+            let mut response = response(status, content.into());
+            response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
+            return response;
+        }
         if !has_envelope {
             return json_response(status, &top_level);
         }

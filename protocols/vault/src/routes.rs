@@ -90,6 +90,11 @@ pub(crate) enum Endpoint {
     Random,
     ReadSecret,
     ReadSecretMetadata,
+    SignCsr,
+    Issue,
+    Revoke,
+    ReadCa,
+    ReadCrl,
 }
 
 /// How a request names the token that it is about.
@@ -199,6 +204,20 @@ const KV: &[Route] = routes! {
     Read "metadata/{}" ReadSecretMetadata ShowTransitKey "";
 };
 
+const PKI: &[Route] = routes! {
+    Write "sign/{}"       SignCsr IssueCertificate  "alt_names common_name csr exclude_cn_from_sans format ip_sans ttl uri_sans";
+    Write "issue/{}"      Issue   IssueCertificate  "alt_names common_name exclude_cn_from_sans format ip_sans private_key_format ttl uri_sans";
+    Write "revoke"        Revoke  RevokeIssued      "certificate serial_number";
+    Read  "ca"            ReadCa  ShowCaCertificate "";
+    Read  "ca/pem"        ReadCa  ShowCaCertificate "";
+    Read  "ca_chain"      ReadCa  ShowCaCertificate "";
+    Read  "cert/ca"       ReadCa  ShowCaCertificate "";
+    Read  "cert/ca_chain" ReadCa  ShowCaCertificate "";
+    Read  "crl"           ReadCrl ShowCrl           "";
+    Read  "crl/pem"       ReadCrl ShowCrl           "";
+    Read  "cert/crl"      ReadCrl ShowCrl           "";
+};
+
 /// The `sys` paths that manage Vault itself.
 const MANAGEMENT: [&str; 9] =
     ["auth", "capabilities", "init", "mounts", "policies", "policy", "remount", "seal", "unseal"];
@@ -212,6 +231,8 @@ pub(crate) enum Engine {
     Login(AuthMethod),
     Transit,
     Kv,
+    /// A CA, whose name is the mount.
+    Pki,
 }
 
 /// A request's path, split at its mount.
@@ -328,11 +349,28 @@ impl Engine {
             Self::Login(AuthMethod::Kubernetes) => KUBERNETES,
             Self::Transit => TRANSIT,
             Self::Kv => KV,
+            Self::Pki => PKI,
         }
     }
 }
 
 impl<'a> Location<'a> {
+    /// The places where a CA would serve this path, if one of that name exists. A namespace in the
+    /// path comes first, as it does for other mounts.
+    pub(crate) fn of_cas(header: &str, path: &'a str) -> Vec<Self> {
+        let header = Some(header.trim_matches('/')).filter(|name| !matches!(*name, "" | "root"));
+        let prefixed = path.split_once('/').filter(|_| header.is_none());
+        let prefixed = prefixed
+            .map(|(namespace, path)| (Some(namespace).filter(|name| *name != "root"), path));
+        let locate = |(namespace, path): (Option<&str>, &'a str)| {
+            let (mount, rest) = path.split_once('/')?;
+            let namespace = namespace.map(Namespace::new).transpose().ok()?.unwrap_or_default();
+            Some(Self { namespace, engine: Engine::Pki, mount, rest })
+        };
+        let all = prefixed.into_iter().chain([(header, path)]).filter_map(locate);
+        all.filter(|location| location.routes().next().is_some()).collect()
+    }
+
     /// The routes of this path, one for each verb that it supports.
     pub(crate) fn routes(&self) -> impl Iterator<Item = MatchedRoute<'a>> + use<'a> {
         let path = self.rest.strip_suffix('/').unwrap_or(self.rest);
@@ -359,7 +397,7 @@ impl<'a> Location<'a> {
                 VaultError::unsupported_operation()
             }
             Engine::Kv => VaultError::absent(),
-            Engine::System | Engine::Auth | Engine::Login(_) | Engine::Transit => {
+            Engine::System | Engine::Auth | Engine::Login(_) | Engine::Transit | Engine::Pki => {
                 VaultError::unsupported_path()
             }
         })

@@ -17,7 +17,7 @@ use gateway::{
     RequestIds, RequestOptions, ScreenedRequest, Services,
 };
 use model_types::limits::{BODY_MAX, CIPHERTEXTS_BODY_MAX};
-use model_types::{Action, KeyName};
+use model_types::{Action, KeyName, Name, ca_key_name};
 use percent_encoding::percent_decode_str;
 use pipeline::RequestTarget;
 use tokio::time::Instant;
@@ -27,7 +27,7 @@ use crate::error::VaultError;
 use crate::fields::{Fields, form_to_json};
 use crate::reply::Reply;
 use crate::routes::{Endpoint, Engine, Location, MatchedRoute, Mounts, Verb};
-use crate::{auth, kv, sys, transit};
+use crate::{auth, kv, pki, sys, transit};
 
 /// The index of the request's audit record, as in the native API.
 const AUDIT: HeaderName = HeaderName::from_static("x-strongroom-audit");
@@ -104,7 +104,7 @@ async fn serve(State(server): State<Arc<Server>>, request: Request) -> Response 
     let client = head.extensions.remove::<ClientInfo>().unwrap_or_default();
     let ids = server.gateway.request_ids(None);
     let path = percent_decode_str(head.uri.path()).decode_utf8_lossy();
-    let location = server.locate(&head, &path);
+    let location = server.locate(&head, &path).await;
     let engine = location.as_ref().ok().map(|it| it.engine);
     let (CompletedRequest { result, receipt }, is_public) =
         server.run(&head, body, (&client, &ids), location).await;
@@ -130,13 +130,29 @@ async fn serve(State(server): State<Arc<Server>>, request: Request) -> Response 
 }
 
 impl Server {
-    fn locate<'a>(&self, head: &Parts, path: &'a str) -> Result<Location<'a>, VaultError> {
+    async fn locate<'a>(&self, head: &Parts, path: &'a str) -> Result<Location<'a>, VaultError> {
         let path = path
             .strip_prefix("/v1/")
             .ok_or(VaultError::Final(StatusCode::NOT_FOUND, String::new()))?;
         let namespace = head.headers.get("x-vault-namespace").map(HeaderValue::to_str).transpose();
         let namespace = namespace.map_err(|_| VaultError::permission_denied())?;
-        self.options.mounts.locate(namespace.unwrap_or_default(), path)
+        let namespace = namespace.unwrap_or_default();
+        match self.options.mounts.locate(namespace, path) {
+            Err(error) => Box::pin(self.locate_ca(namespace, path)).await.ok_or(error),
+            found => found,
+        }
+    }
+
+    async fn locate_ca<'a>(&self, namespace: &str, path: &'a str) -> Option<Location<'a>> {
+        let (dispatcher, candidates) =
+            (self.gateway.dispatcher(), Location::of_cas(namespace, path));
+        let exists =
+            |location: &Location<'_>| dispatcher.has_ca(&location.namespace, location.mount);
+        if !candidates.is_empty() && !candidates.iter().any(exists) {
+            // The CA may have just been created.
+            dispatcher.catch_up_now().await;
+        }
+        candidates.into_iter().find(exists)
     }
 
     /// Returns the result, and whether the endpoint needs no token.
@@ -278,6 +294,11 @@ fn run_handler<'a>(
         Endpoint::Random => Box::pin(transit::tools::random(call)),
         Endpoint::ReadSecret => Box::pin(kv::read(call)),
         Endpoint::ReadSecretMetadata => Box::pin(kv::metadata(call)),
+        Endpoint::SignCsr => Box::pin(pki::sign(call)),
+        Endpoint::Issue => Box::pin(pki::issue(call)),
+        Endpoint::Revoke => Box::pin(pki::revoke(call)),
+        Endpoint::ReadCa => Box::pin(pki::read_ca(call)),
+        Endpoint::ReadCrl => Box::pin(pki::read_crl(call)),
     }
 }
 
@@ -305,7 +326,11 @@ fn verb(head: &Parts) -> Option<Verb> {
 }
 
 fn audit_target(location: Location<'_>, matched: Option<&MatchedRoute<'_>>) -> AuditTarget {
-    let key = matched.and_then(|it| KeyName::new(it.key_name()?).ok());
+    let key = if location.engine == Engine::Pki {
+        Name::new(location.mount).ok().as_ref().map(ca_key_name)
+    } else {
+        matched.and_then(|it| KeyName::new(it.key_name()?).ok())
+    };
     AuditTarget {
         namespace: location.namespace,
         resource: key.map_or(RequestTarget::Namespace, RequestTarget::Key),

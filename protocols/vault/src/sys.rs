@@ -115,6 +115,7 @@ pub(crate) fn mount_type(engine: Engine) -> &'static str {
         Engine::Login(method) => method.name(),
         Engine::Transit => "transit",
         Engine::Kv => "kv",
+        Engine::Pki => "pki",
     }
 }
 
@@ -126,7 +127,9 @@ pub(crate) fn help(location: &Location<'_>, mounts: &Mounts) -> Reply {
     };
     let mount = match location.engine {
         Engine::Login(_) => format!("auth/{}", location.mount),
-        Engine::System | Engine::Auth | Engine::Transit | Engine::Kv => location.mount.to_owned(),
+        Engine::System | Engine::Auth | Engine::Transit | Engine::Kv | Engine::Pki => {
+            location.mount.to_owned()
+        }
     };
     let mut lines: Vec<_> = location.routes().map(|found| describe(&mount, found.route)).collect();
     if lines.is_empty() {

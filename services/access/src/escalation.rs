@@ -115,6 +115,12 @@ impl<'a> EscalationCheck<'a> {
         for scope in grants.into_iter().map(|it| (it.namespace, it.key)).collect::<BTreeSet<_>>() {
             self.check_role(TokenRole::User, &Scope::Key(scope.0, scope.1))?;
         }
+        for profile in view::profiles_naming(self.authz, &RoleHolder::Principal(principal.clone()))?
+        {
+            if let Some(key) = view::key_by_id(self.authz, profile.key)? {
+                self.check_role(TokenRole::User, &Scope::Key(key.namespace, key.name))?;
+            }
+        }
         for binding in view::bindings_of(self.authz, &RoleHolder::Principal(principal))? {
             self.check_role(binding.role, &binding.scope)?;
         }

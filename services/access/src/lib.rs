@@ -19,6 +19,7 @@ pub mod messages;
 mod metrics;
 mod namespaces;
 mod policies;
+mod profiles;
 mod render;
 mod service;
 mod validate;

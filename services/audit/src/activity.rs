@@ -24,13 +24,15 @@ const ROWS_MAX: usize = 10_000;
 /// Some give the caller a credential for another principal, whose activity the scan then includes.
 /// For those, the pair is the audit record's field that identifies that principal, and the prefix
 /// that turns the field's value into a principal name.
-const ACCESS_CHANGES: [(Action, Option<(&str, &str)>); 16] = [
+const ACCESS_CHANGES: [(Action, Option<(&str, &str)>); 18] = [
     (Action::CreateToken, Some(("token", "token:"))),
     (Action::CreateMachine, Some(("machine", "machine:"))),
     (Action::CreateMachineSecret, Some(("machine", "machine:"))),
     (Action::RegisterCertificate, Some(("subject", ""))),
     (Action::CreateAccessKey, Some(("subject", ""))),
     (Action::CreateGrant, None),
+    (Action::CreateAcmeBinding, Some(("acme_binding", "machine:"))),
+    (Action::PutProfile, None),
     (Action::RenewToken, None),
     (Action::CreateBinding, None),
     (Action::PutPolicy, None),

@@ -38,6 +38,9 @@ pub struct AuditQuery {
     pub outcome: Option<String>,
     pub operation: Option<String>,
     pub request_id: Option<String>,
+    /// A name that an issued certificate has, or that its wildcard covers.
+    pub certificate_name: Option<String>,
+    pub serial: Option<String>,
     /// Leaves out the records of reads and dry runs, whose outcome is `noted`.
     pub skips_reads: bool,
 }
@@ -66,6 +69,8 @@ impl AuditQuery {
             outcome: None,
             operation: None,
             request_id: None,
+            certificate_name: None,
+            serial: None,
             skips_reads: false,
         }
     }
@@ -158,6 +163,20 @@ impl AuditQuery {
                 .any(|(name, id)| name == "certificate" && is_wanted_certificate(id))
     }
 
+    fn matches_certificate(&self, leaf: &Leaf) -> bool {
+        let detail =
+            |wanted| leaf.details.iter().find(|(name, _)| name == wanted).map(|(_, text)| text);
+        let has_name = |wanted: &String| {
+            let parent = wanted.split_once('.').map(|(_, parent)| parent);
+            let is_wanted = |name: &str| {
+                name == wanted || name.strip_prefix("*.").is_some_and(|rest| Some(rest) == parent)
+            };
+            detail("names").is_some_and(|names| names.split(',').any(is_wanted))
+        };
+        self.certificate_name.as_ref().is_none_or(has_name)
+            && self.serial.as_ref().is_none_or(|serial| detail("serial") == Some(serial))
+    }
+
     fn matches(&self, leaf: &Leaf) -> bool {
         let is_wanted = |key: &merkle_log::KeyUse| {
             self.keys.contains(&key.name)
@@ -169,6 +188,7 @@ impl AuditQuery {
             && self.action.as_ref().is_none_or(|it| *it == leaf.action)
             && self.outcome.as_ref().is_none_or(|it| it == leaf.stamp.outcome.as_str())
             && self.request_id.as_ref().is_none_or(|it| *it == leaf.request_id)
+            && self.matches_certificate(leaf)
             && self.matches_caller(leaf)
             && self.operation.as_ref().is_none_or(|it| *it == hex::encode(leaf.stamp.operation))
             && (self.keys.is_empty()

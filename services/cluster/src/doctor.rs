@@ -4,6 +4,7 @@
 //! The node that received the request does this work, on top of the leader's status. The checks
 //! therefore also work during an upgrade, while the leader runs an older release.
 
+mod authorities;
 mod expiry;
 mod facts;
 mod findings;
@@ -74,6 +75,12 @@ impl Doctor {
             };
             let validity = authority.and_then(|ca| validity_period(&ca.certificate_pem));
             let intervals = nodes.values().filter_map(|node| node.backup_interval_ms);
+            let mut expiring_cas = Vec::new();
+            for ca in authorities::expiring_cas(authz, authz.now())? {
+                let is_visible =
+                    authz.is_allowed(Right::ListKeys, &Scope::Namespace(ca.namespace.clone()))?;
+                expiring_cas.push(is_visible.then_some(ca));
+            }
             Ok(Facts {
                 now: authz.now(),
                 format: status.format,
@@ -106,6 +113,7 @@ impl Doctor {
                     .collect(),
                 ca_expires_at: validity.map(|(_, end)| Time(end.saturating_mul(1000))),
                 expiring,
+                expiring_cas,
                 unnamed_expiring,
             })
         })?;

@@ -78,6 +78,8 @@ telemetry::metrics! {
     /// Long-lived credentials and client certificates that expire soon and have no replacement. Only
     /// on the leader.
     CREDENTIALS_EXPIRING: DynamicVec<Gauge> = "strongroom_credentials_expiring";
+    /// Enabled CAs whose certificate has expired, or expires within 90 days. Only on the leader.
+    CAS_EXPIRING: DynamicVec<Gauge> = "strongroom_cas_expiring";
     /// Requests that need more approvals. Only on the leader.
     APPROVALS_WAITING: DynamicVec<Gauge> = "strongroom_approvals_waiting";
     /// The age of the oldest request that needs more approvals, or 0. Only on the leader.

@@ -213,6 +213,8 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
         tier: Tier::Full,
         tests: &[
             "latency_reports_its_figures_beside_vault",
+            "issuing_reports_its_figures_beside_vault",
+            "e2e::certificates::python_runs_real_programs",
             "e2e::vault::clients::full::",
             "e2e::aws::full::",
         ],
@@ -432,6 +434,30 @@ pub(super) const REQUIREMENTS: &[Requirement] = &[
             Ok(variables([
                 ("NGINX_BIN", tools::unpack("nginx", "usr/sbin/nginx")?),
                 ("SSHD_BIN", tools::unpack("openssh-server", "usr/sbin/sshd")?),
+            ]))
+        },
+    },
+    Requirement {
+        tier: Tier::Slow,
+        tests: &["e2e::certificates::python_"],
+        provide: |_| {
+            tools::system_packages(&[("curl", "curl"), ("jq", "jq"), ("openssl", "openssl")])?;
+            let python = tools::venv_of(
+                "venv-certificates",
+                &["chaos-tests/certificates/requirements.txt"],
+            )?;
+            Ok(variables([("STRONGROOM_CERTIFICATES_PYTHON", python)]))
+        },
+    },
+    Requirement {
+        tier: Tier::Full,
+        tests: &["e2e::certificates::python_runs_real_programs"],
+        provide: |_| {
+            tools::system_packages(&[("default-jdk-headless", "javac"), ("golang-go", "go")])?;
+            // Installing Caddy would also start its service.
+            Ok(variables([
+                ("CADDY_BIN", tools::unpack("caddy", "usr/bin/caddy")?),
+                ("LEGO_BIN", tools::unpack("lego", "usr/bin/lego")?),
             ]))
         },
     },

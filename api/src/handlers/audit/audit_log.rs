@@ -7,7 +7,7 @@ use futures_util::{StreamExt, stream};
 use gateway::requests::PruneAudit;
 use gateway::{AuditQuery, AuditReader, Dispatcher, PruneRequest, SearchPage, Services};
 use merkle_log::{Outcome, Tile};
-use model_types::Action;
+use model_types::{Action, Serial, SubjectName};
 use pipeline::{Error, RequestTarget};
 use tokio::time::{Instant, sleep};
 
@@ -61,6 +61,8 @@ pub(crate) const SEARCH: &[Parameter] = &[
     },
     text_parameter("operation", "Only the attempts of the request with this operation id"),
     text_parameter("request_id", "Only records with this `X-Request-Id`"),
+    text_parameter("name", "Only the issuance of certificates for this host name, address or URI"),
+    text_parameter("serial", "Only records of the certificate with this serial number"),
     text_parameter("from", "Only records at or after this time"),
     text_parameter("to", "Only records at or before this time"),
     AFTER,
@@ -109,6 +111,11 @@ pub(crate) async fn search(dispatcher: Dispatcher<Services>, call: RestRequest) 
         outcome: text("outcome"),
         operation: text("operation"),
         request_id: text("request_id"),
+        // A text that has no canonical form is in no record, so it finds nothing.
+        certificate_name: text("name")
+            .map(|name| SubjectName::parse(&name).map_or(name, |name| name.to_string())),
+        serial: text("serial")
+            .map(|serial| Serial::parse(&serial).map_or(serial, |serial| serial.to_string())),
         skips_reads: call.parameter("reads") == Some("false"),
     };
     let SearchPage { entries, remaining: rest } =

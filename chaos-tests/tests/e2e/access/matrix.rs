@@ -105,8 +105,11 @@ impl<'a> Operation<'a> {
         let is_true = match line.needs {
             Requirement::Nothing => is_open,
             Requirement::Credential => !is_open && named.is_empty(),
-            // Any caller may find its own grants. The matrix asks for everyone's.
-            Requirement::Rights(_) if line.operation == "find_grants" => {
+            // Any caller may find its own grants. The matrix asks for everyone's. No role grants
+            // issuing.
+            Requirement::Rights(_)
+                if ["find_grants", "issue_certificate"].contains(&line.operation) =>
+            {
                 !is_open && named.is_empty()
             }
             Requirement::Rights(_) => !is_open && named == line.roles().into_iter().collect(),
@@ -219,6 +222,9 @@ impl Row<'_> {
         let (Requirement::Rights(rights), "forbidden") = (&self.line.needs, response.code()) else {
             return true;
         };
+        if self.line.operation == "issue_certificate" {
+            return response.detail().contains("requester");
+        }
         let terms: Vec<_> =
             response.detail().split(|it: char| !it.is_alphabetic() && it != '_').collect();
         let roles: Vec<_> = ROLES.into_iter().filter(|role| terms.contains(role)).collect();

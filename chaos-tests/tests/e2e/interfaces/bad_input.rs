@@ -140,6 +140,36 @@ fn requests() -> Vec<Row> {
             &["invalid_argument"],
             "namespace",
         ),
+        row(
+            "a CA named like a mount",
+            post("/v1/cas", &json!({"name": "sys", "subject": "CN=a"})),
+            &["invalid_argument"],
+            "name",
+        ),
+        row(
+            "a CA without a subject",
+            post("/v1/cas", &json!({"name": "a", "subject": " "})),
+            &["invalid_argument"],
+            "subject",
+        ),
+        row(
+            "a CA with a symmetric key",
+            post("/v1/cas", &json!({"name": "a", "subject": "CN=a", "algorithm": "aes-256-gcm"})),
+            &["invalid_argument"],
+            "algorithm",
+        ),
+        row(
+            "a CA under a missing one",
+            post("/v1/cas", &json!({"name": "a", "subject": "CN=a", "parent": "b"})),
+            &["not_found"],
+            "CA b",
+        ),
+        row(
+            "a missing profile",
+            post("/v1/cas/a/profiles/b/sign", &json!({"csr": ""})),
+            &["not_found"],
+            "profile b",
+        ),
         row("a drill with a short digest", drill("00"), &["invalid_argument"], "state_digest"),
         row("another lineage's drill", drill(&"0".repeat(64)), &["wrong_state"], "lineage"),
         row(

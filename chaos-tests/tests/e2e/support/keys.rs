@@ -88,7 +88,9 @@ pub(crate) async fn protect(client: &Client, key: &Value) -> Result<KeyOutput, C
             let body = json!({"ciphertext": response["ciphertext"], "mode": "gcm", "iv": response["iv"], "version": response["version"]});
             ("raw-decrypt", body, ("plaintext", json!(HELLO)))
         }
-        Purpose::Opaque | Purpose::PublicOnly => panic!("{name} has no such operation"),
+        Purpose::Opaque | Purpose::PublicOnly | Purpose::CertificateAuthority => {
+            panic!("{name} has no such operation")
+        }
         Purpose::SignVerify => {
             let response = send_operation("sign", &message).await?;
             (

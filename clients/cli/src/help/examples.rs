@@ -343,6 +343,25 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
         ],
     ),
     ("audit sinks update", &["strongroom audit sinks update siem --position 0"]),
+    (
+        "ca create",
+        &[
+            "strongroom ca create root --subject CN=Root,O=Example",
+            "strongroom ca create internal --subject CN=Internal,O=Example --parent root",
+        ],
+    ),
+    (
+        "ca profile put",
+        &[
+            "strongroom ca profile put internal web --requester group:corp/web --dns-name '*.shop.example' --max-ttl 30d",
+        ],
+    ),
+    ("ca sign", &["strongroom ca sign internal web www.csr > www.pem"]),
+    ("ca revoke", &["strongroom ca revoke internal --certificate www.pem --cause key_compromise"]),
+    (
+        "ca acme-binding create",
+        &["strongroom ca acme-binding create internal web shop --dns-name www.shop.example"],
+    ),
     ("random", &["strongroom random --hex 16"]),
     ("k8s-kms", &["strongroom k8s-kms --socket /run/kms.sock --key kubernetes --token-file token"]),
     ("bench", &["strongroom bench encrypt --seconds 30", "strongroom bench encrypt --rate 1000"]),

@@ -24,6 +24,7 @@ impl Client {
             all.valid.extend(page.valid);
             all.revoked_principals.extend(page.revoked_principals);
             all.refused_credentials.extend(page.refused_credentials);
+            all.revoked_certificates.extend(page.revoked_certificates);
             all
         });
         Ok(merged.expect("at least one page was fetched"))

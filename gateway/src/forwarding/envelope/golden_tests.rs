@@ -124,6 +124,8 @@ fn forwarded_messages_match_the_golden_file() {
     add_word::<model_types::issuer::JwtAlgorithm>(&mut suite, "jwt_algorithm");
     add_word::<values::TokenKind>(&mut suite, "token_kind");
     add_word::<model_types::TokenRole>(&mut suite, "token_role");
+    add_word::<model_types::Algorithm>(&mut suite, "algorithm");
+    add_word::<model_types::CertificateUsage>(&mut suite, "certificate_usage");
 
     suite.check(env!("CARGO_MANIFEST_DIR"), "messages.txt");
 }

@@ -78,6 +78,7 @@ impl ApplyContext<'_> {
         self.unindex_attributes(&key)?;
         self.drop_aliases(&key)?;
         self.drop_tags(id)?;
+        self.remove_ca_of(&key)?;
         self.drop_grants(&key.namespace, &key.name)?;
         // A destroyed key normally keeps its metadata. Delete those of imports and access keys
         // completely, because nothing refers to them and they would pile up without limit.

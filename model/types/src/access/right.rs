@@ -110,7 +110,8 @@ rights! {
         DeactivateKey = "deactivate_key" [Deactivate],
         DeactivateVersion = "deactivate_version" [Deactivate],
         CompromiseKey = "compromise_key" [Compromise],
-        CompromiseVersion = "compromise_version" [Compromise];
+        CompromiseVersion = "compromise_version" [Compromise],
+        RevokeIssued = "revoke_issued" [];
     RevokeKeys & RevokeAccess on Key:
         RevokeGrant = "revoke_grant" [];
     ReadKeys on Key:

@@ -266,4 +266,26 @@ actions! {
     PurgeCopies = "purge_copies", since 6, Change, needs [MakeSnapshot], as [], also [], secret false;
     CertifyDestruction = "certify_destruction", since 6, Local, needs [MakeReport], as [], also [], secret false;
     WhoCould = "who_could", since 6, Local, needs [WhoCan], as [], also [], secret false;
+    CreateCa = "create_ca", since 6, Change, needs [CreateKey], as [], also [Sign], secret false;
+    ListCas = "list_cas", since 6, Read, needs [ListKeys], as [], also [], secret false;
+    ShowCertificateAuthority = "show_certificate_authority", since 6, Read, needs [ShowKey], as [], also [], secret false;
+    ShowCaCsr = "show_ca_csr", since 6, Read, needs [ShowKey], as [], also [], secret false;
+    SetCaCertificate = "set_ca_certificate", since 6, Change, needs [StoreCertificate], as [], also [], secret false;
+    RollOverCa = "roll_over_ca", since 6, Change, needs [RotateKey], as [], also [Sign], secret false;
+    ShowCaCertificate = "show_ca_certificate", since 6, Public, needs [], as [], also [], secret false;
+    ShowCrl = "show_crl", since 6, Public, needs [], as [], also [], secret false;
+    PutProfile = "put_profile", since 6, Change, needs [PutPolicy], as [], also [], secret false;
+    ListProfiles = "list_profiles", since 6, Read, needs [ShowKey], as [], also [], secret false;
+    ShowProfile = "show_profile", since 6, Read, needs [ShowKey], as [], also [], secret false;
+    DeleteProfile = "delete_profile", since 6, Change, needs [DeleteBinding], as [], also [], secret false;
+    IssueCertificate = "issue_certificate", since 6, CryptoOperation, needs [], as [], also [Sign], secret false;
+    RevokeIssued = "revoke_issued", since 6, Change, needs [RevokeIssued], as [], also [], secret false;
+    CreateAcmeBinding = "create_acme_binding", since 6, Change, needs [PutPolicy], as [], also [], secret true;
+    ListAcmeBindings = "list_acme_bindings", since 6, Read, needs [ListMachines], as [], also [], secret false;
+    DeleteAcmeBinding = "delete_acme_binding", since 6, Change, needs [RevokeMachine], as [], also [], secret false;
+    ReadAcme = "read_acme", since 6, Read, needs [], as [], also [], secret false;
+    ChangeAcmeAccount = "change_acme_account", since 6, Change, needs [], as [], also [], secret false;
+    CreateAcmeOrder = "create_acme_order", since 6, Change, needs [], as [], also [], secret false;
+    FinalizeAcmeOrder = "finalize_acme_order", since 6, Change, needs [], as [IssueCertificate], also [Sign], secret false;
+    RevokeThroughAcme = "revoke_through_acme", since 6, Change, needs [], as [RevokeIssued], also [], secret false;
 }

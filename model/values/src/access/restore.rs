@@ -77,6 +77,9 @@ pub struct AccessTombstones {
     pub valid: Vec<String>,
     pub revoked_principals: Vec<RevokePrincipal>,
     pub refused_credentials: Vec<RefuseCredential>,
+    /// The revoked certificates of CAs. A restore repeats them even if it drops all credentials.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub revoked_certificates: Vec<crate::certificates::RevokedCertificate>,
     /// Pass this as `page_token` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_page_token: Option<String>,

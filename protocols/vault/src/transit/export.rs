@@ -16,7 +16,7 @@ use super::key_type::{public_key_text, type_name};
 use super::keys::show;
 use crate::call::{Call, HandlerResult, Mode};
 use crate::error::{KeyOperation, VaultError};
-use crate::reply::{Datum, Object, Reply, plain};
+use crate::reply::{Datum, Object, Reply, plain, secret_pem};
 
 #[derive(Clone, Copy, PartialEq)]
 enum Versions {
@@ -146,17 +146,7 @@ fn private_key_text(key: &Key, pkcs8: &SecretBytes) -> Option<Datum> {
     }
     let label =
         if key.algorithm.family() == Family::Rsa { "RSA PRIVATE KEY" } else { "EC PRIVATE KEY" };
-    let der = material.export_traditional()?;
-    let mut pem = Zeroizing::new(String::with_capacity(2 * der.len() + 100));
-    pem.extend(["-----BEGIN ", label, "-----\n"]);
-    der.expose(|der| {
-        for line in der.chunks(48) {
-            STANDARD.encode_string(line, &mut pem);
-            pem.push('\n');
-        }
-    });
-    pem.extend(["-----END ", label, "-----\n"]);
-    Some(Datum::Secret(pem))
+    Some(Datum::Secret(secret_pem(label, &material.export_traditional()?)))
 }
 
 /// Returns a native key backup, which only this cluster and those restored from it can open.

@@ -7,6 +7,7 @@ use model_types::limits::RESUMED_IDS_MAX;
 use pipeline::{
     AuthorizationContext, ChangeResponse, Error, Page, ReadCluster, ReadResponse, RequestContext,
 };
+use values::certificates::RevokedCertificate;
 
 use crate::escalation::EscalationCheck;
 use crate::service::{AccessService, ListPage, paginate};
@@ -73,11 +74,18 @@ impl AccessService {
                     sha256: hex::encode(digest),
                     until: render::time(*until),
                 });
+            let certificate = |revocation: &model::Revocation| RevokedCertificate {
+                key_id: revocation.key.to_string(),
+                serial: revocation.serial.to_string(),
+                revoked_at: render::time(revocation.at),
+                reason: revocation.reason,
+            };
             Ok(messages::AccessTombstones {
                 at: render::time(list.at),
                 valid: list.valid.iter().map(hex::encode).collect(),
                 revoked_principals: revoked.collect(),
                 refused_credentials: refused.collect(),
+                revoked_certificates: list.revoked_certificates.iter().map(certificate).collect(),
                 next_page_token: next.map(hex::encode),
             })
         };

@@ -30,14 +30,15 @@ const RULE_CHANGES: [&str; 3] = ["put_approval_rule", "delete_approval_rule", "s
 /// Operator actions that have no permission of their own.
 const SIGNED_ACTIONS: [&str; 3] = ["recover_access", "admit_granted", "succeeded"];
 /// The access changes that end a credential.
-pub(super) const REVOCATIONS: [&str; 5] = [
+pub(super) const REVOCATIONS: [&str; 6] = [
     "revoke_token",
     "revoke_machine",
     "revoke_machine_secret",
     "revoke_client_certificate",
     "revoke_access_key",
+    "delete_acme_binding",
 ];
-const OTHER_ACCESS_CHANGES: [&str; 15] = [
+const OTHER_ACCESS_CHANGES: [&str; 18] = [
     "create_binding",
     "delete_binding",
     "put_policy",
@@ -52,6 +53,9 @@ const OTHER_ACCESS_CHANGES: [&str; 15] = [
     "create_machine_secret",
     "register_certificate",
     "create_access_key",
+    "put_profile",
+    "delete_profile",
+    "create_acme_binding",
     "delete_namespace",
 ];
 const INCIDENTS: [&str; 9] = [

@@ -41,6 +41,8 @@ pub(super) struct Facts {
     /// An id is `None` if the caller may not read it.
     pub(super) failing_sinks: Vec<Option<String>>,
     pub(super) ca_expires_at: Option<Time>,
+    /// A CA is `None` if the caller may not list it.
+    pub(super) expiring_cas: Vec<Option<super::authorities::ExpiringCa>>,
     pub(super) expiring: Vec<ExpiringGroup>,
     /// The number of expiring credentials that are not in `expiring`.
     pub(super) unnamed_expiring: usize,

@@ -5,6 +5,7 @@ use model_types::{Minting, Span, Time};
 use telemetry::Label;
 use values::{Finding, Severity};
 
+use super::authorities::ExpiringCa;
 use super::expiry::ExpiringGroup;
 use super::facts::{Facts, MemberFacts};
 use super::fixes::{self, PROBE_HSM, STATUS};
@@ -39,6 +40,7 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     let mut all: Vec<_> = facts.members.iter().flat_map(member).collect();
     all.extend(checks.iter().filter_map(|check| check(facts)));
     all.extend(facts.failing_sinks.iter().map(|id| failing_sink(id.as_deref())));
+    all.extend(facts.expiring_cas.iter().map(|ca| expiring_ca(ca.as_ref(), facts.now)));
     all.extend(facts.expiring.iter().map(expiring));
     all.extend(unnamed_expiring(facts.unnamed_expiring));
     all.sort_by_key(|finding| finding.severity);
@@ -275,6 +277,26 @@ fn authority(facts: &Facts) -> Option<Finding> {
         time(end)
     );
     Some(warning("expiring_certificate", &message, "strongroom cluster rotate-ca"))
+}
+
+fn expiring_ca(ca: Option<&ExpiringCa>, now: Time) -> Finding {
+    let Some(ExpiringCa { namespace, name, is_external, not_after }) = ca else {
+        let message =
+            "A CA that you may not list expires soon, or has expired. Ask an auditor which.";
+        return warning("expiring_ca", message, "strongroom ca list");
+    };
+    let fix = format!("strongroom ca rollover {name} --namespace {namespace}");
+    let advice = if *is_external { " Then have the outside CA sign its new request." } else { "" };
+    let start = format!("The CA {name} in {namespace}");
+    if *not_after <= now {
+        serious("expiring_ca", &format!("{start} has expired. Give it a new key.{advice}"), &fix)
+    } else {
+        let message = format!(
+            "{start} and all its certificates expire by {}. Give it a new key.{advice}",
+            time(*not_after)
+        );
+        warning("expiring_ca", &message, &fix)
+    }
 }
 
 fn expiring(ExpiringGroup { count, first }: &ExpiringGroup) -> Finding {

@@ -10,7 +10,9 @@ use pipeline::Error;
 
 use super::Doctor;
 use crate::kek::kit_summaries;
-use crate::metrics::{APPROVALS_OLDEST, APPROVALS_WAITING, CREDENTIALS_EXPIRING, RECOVERY_KITS};
+use crate::metrics::{
+    APPROVALS_OLDEST, APPROVALS_WAITING, CAS_EXPIRING, CREDENTIALS_EXPIRING, RECOVERY_KITS,
+};
 
 const PUBLISH_INTERVAL: LongWait = LongWait::from_secs(5);
 
@@ -19,9 +21,13 @@ impl Doctor {
         let mut leader = self.handles.local.watch_leader();
         loop {
             if !self.handles.local.is_leader() {
-                for gauge in
-                    [&RECOVERY_KITS, &CREDENTIALS_EXPIRING, &APPROVALS_WAITING, &APPROVALS_OLDEST]
-                {
+                for gauge in [
+                    &RECOVERY_KITS,
+                    &CAS_EXPIRING,
+                    &CREDENTIALS_EXPIRING,
+                    &APPROVALS_WAITING,
+                    &APPROVALS_OLDEST,
+                ] {
                     gauge.remove(&[]);
                 }
             } else if let Err(error) = self.publish().await {
@@ -53,6 +59,9 @@ impl Doctor {
         let oldest = waiting.into_iter().min().unwrap_or(now);
         APPROVALS_OLDEST.of(&[]).set(now.0.saturating_sub(oldest.0) / 1000);
 
+        CAS_EXPIRING
+            .of(&[])
+            .set(local.read(|view| super::authorities::expiring_cas(view, now))?.len());
         let expiring = self.expiries.list().await?;
         CREDENTIALS_EXPIRING.of(&[]).set(expiring.iter().map(|group| group.count).sum::<usize>());
         Ok(())

@@ -70,6 +70,7 @@ fn healthy() -> Facts {
         failing_sinks: Vec::new(),
         ca_expires_at: Some(Time(1091 * DAY)),
         expiring: Vec::new(),
+        expiring_cas: Vec::new(),
         unnamed_expiring: 0,
     }
 }
@@ -140,6 +141,9 @@ const CASES: &[Case] = &[
     ("warning no_audit_sink", "sinks add", |facts| facts.has_sink = false),
     ("serious audit_sink_failing", "An audit sink", |facts| facts.failing_sinks.push(None)),
     ("warning expiring_certificate", "rotate-ca", |facts| facts.ca_expires_at = Some(Time(1090 * DAY))),
+    ("warning expiring_ca", "ca list", |facts| facts.expiring_cas.push(None)),
+    ("warning expiring_ca", "ca rollover shop", |facts| expire_ca(facts, 1)),
+    ("serious expiring_ca", "has expired", |facts| expire_ca(facts, 0)),
     ("warning expiring_certificate", "-- billing", |facts| expire(facts, LifetimeKind::ClientCertificate)),
     ("warning expiring_credential", "token renew 0606", |facts| expire(facts, LifetimeKind::Token)),
     ("warning expiring_credential", "secret create billing --ttl 90d", |facts| expire(facts, LifetimeKind::MachineSecret)),
@@ -190,4 +194,13 @@ fn a_credential_is_reported_late_in_its_life_unless_it_was_replaced() {
         let found: Vec<_> = groups.iter().map(|group| (group.count, &*group.first.name)).collect();
         assert_eq!(found, expected.as_slice(), "{credentials:?}");
     }
+}
+
+fn expire_ca(facts: &mut Facts, days: u64) {
+    facts.expiring_cas.push(Some(authorities::ExpiringCa {
+        namespace: Namespace::default(),
+        name: model_types::Name::new("shop").unwrap(),
+        is_external: false,
+        not_after: Time(facts.now.0 + days * DAY),
+    }));
 }

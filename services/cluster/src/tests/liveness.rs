@@ -175,7 +175,7 @@ async fn connected_majority_can_revoke_a_key() {
         cluster.create_key("k").await;
         let mut rng = SeededRng(seed * 1_000 + voters as u64);
         stats.run_cases(&cluster, cases / 6, &mut rng, bound).await;
-        cluster.move_into_memory().await;
+        Box::pin(cluster.move_into_memory()).await;
         cluster.wait_until("all are back", |cluster| cluster.is_steady(voters)).await;
         stats.run_cases(&cluster, cases / 6, &mut rng, bound).await;
         cluster.stop().await;

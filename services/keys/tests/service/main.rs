@@ -1,5 +1,6 @@
 //! The key service on an in-process node: each test sends typed requests and checks the responses.
 
+mod authorities;
 mod dates;
 mod error_details;
 mod import_export;

@@ -59,7 +59,9 @@ pub(crate) fn protect(caller: &Caller<'_>, key: &model::Key) -> Result<Operation
                 version: raw.version,
             })
         }
-        Purpose::Opaque | Purpose::PublicOnly => panic!("{name} has no such operation"),
+        Purpose::Opaque | Purpose::PublicOnly | Purpose::CertificateAuthority => {
+            panic!("{name} has no such operation")
+        }
     }
 }
 
@@ -114,7 +116,11 @@ pub(crate) fn process(
                 RawDecryptItem { ciphertext: bytes, cipher: cipher(), version, accept_compromised };
             caller.send(&requests::RawDecrypt { name, item }).inspect(is_plaintext)
         }
-        Purpose::KeyAgreement | Purpose::Derive | Purpose::Opaque | Purpose::PublicOnly => {
+        Purpose::KeyAgreement
+        | Purpose::Derive
+        | Purpose::Opaque
+        | Purpose::PublicOnly
+        | Purpose::CertificateAuthority => {
             return None;
         }
     })

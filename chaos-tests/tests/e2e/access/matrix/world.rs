@@ -108,6 +108,7 @@ impl Tenant {
     async fn create(root: &TestCaller, name: &'static str, mut resources: Resources) -> Self {
         root.namespace(name).await;
         keys(root, name, &mut resources).await;
+        authority(root, name, &mut resources).await;
         let prefix = scope_path(name);
         let token = root.send(&format!("POST {prefix}/tokens"), json!({"name": "t", "ttl": "1h"}));
         resources.insert("token", token.await.ok()["id"].take());
@@ -239,4 +240,20 @@ async fn keys(root: &TestCaller, namespace: &str, resources: &mut Resources) {
     }
     let public = root.call(&format!("GET {keys}/agreeing/public-key")).await;
     resources.insert("public_key", public.ok()["pem"].take());
+}
+
+/// Creates a CA with a profile that names no requester, and an ACME binding.
+async fn authority(root: &TestCaller, namespace: &str, resources: &mut Resources) {
+    let cas = format!("{}/cas", scope_path(namespace));
+    let ca = root.send(&format!("POST {cas}"), json!({"name": "a", "subject": "CN=A"})).await;
+    resources.insert("root", ca.ok()["certificate"].take());
+    let profile = json!({"dns_names": ["*.example"], "usages": ["server"], "max_ttl": "1h"});
+    root.send(&format!("PUT {cas}/a/profiles/web"), profile).await.ok();
+    let binding = json!({"name": "shop", "dns_names": ["shop.example"]});
+    root.send(&format!("POST {cas}/a/profiles/web/acme-bindings"), binding).await.ok();
+    resources.extend([
+        ("ca", "a".into()),
+        ("profile", "web".into()),
+        ("acme_binding", "shop".into()),
+    ]);
 }

@@ -205,6 +205,89 @@ class AsyncApi(AsyncRoutes):
         """Delete a role binding in a namespace."""
         return await self._change("DELETE", f"/v1/bindings/{segment(id_)}", None, options)
 
+    def list_cas(self, **options: Option) -> AsyncIterator[Any]:
+        """List the CAs."""
+        return self._list("/v1/cas", "cas", options)
+
+    async def create_ca(self, body: Body, **options: Option) -> Any:
+        """Create a certificate authority (CA) and its key."""
+        return await self._change("POST", "/v1/cas", body, options)
+
+    async def show_certificate_authority(self, ca: str, **options: Option) -> Any:
+        """Show a CA and its keys."""
+        return await self._read(f"/v1/cas/{segment(ca)}", options)
+
+    async def show_ca_certificate(self, ca: str, **options: Option) -> bytes:
+        """Get a CA's certificate in PEM."""
+        return await self._download(f"/v1/cas/{segment(ca)}/certificate", options)
+
+    async def set_ca_certificate(self, ca: str, body: Body, **options: Option) -> Any:
+        """Store the certificate that an outside CA has issued."""
+        return await self._change("PUT", f"/v1/cas/{segment(ca)}/certificate", body, options)
+
+    async def show_crl(self, ca: str, **options: Option) -> bytes:
+        """Get the revocation list of a CA's current key in DER."""
+        return await self._download(f"/v1/cas/{segment(ca)}/crl", options)
+
+    async def show_ca_csr(self, ca: str, **options: Option) -> Any:
+        """Get the certificate request for an outside CA to sign."""
+        return await self._use(f"/v1/cas/{segment(ca)}/csr", None, options)
+
+    def list_profiles(self, ca: str, **options: Option) -> AsyncIterator[Any]:
+        """List a CA's profiles."""
+        return self._list(f"/v1/cas/{segment(ca)}/profiles", "profiles", options)
+
+    async def delete_profile(self, ca: str, profile: str, **options: Option) -> Any:
+        """Delete a profile and its ACME bindings."""
+        return await self._change("DELETE", f"/v1/cas/{segment(ca)}/profiles/{segment(profile)}", None, options)
+
+    async def show_profile(self, ca: str, profile: str, **options: Option) -> Any:
+        """Show a profile."""
+        return await self._read(f"/v1/cas/{segment(ca)}/profiles/{segment(profile)}", options)
+
+    async def put_profile(self, ca: str, profile: str, body: Body, **options: Option) -> Any:
+        """Create or replace a profile."""
+        return await self._change("PUT", f"/v1/cas/{segment(ca)}/profiles/{segment(profile)}", body, options)
+
+    def list_acme_bindings(self, ca: str, profile: str, **options: Option) -> AsyncIterator[Any]:
+        """List a profile's ACME bindings."""
+        return self._list(f"/v1/cas/{segment(ca)}/profiles/{segment(profile)}/acme-bindings", "bindings", options)
+
+    async def create_acme_binding(self, ca: str, profile: str, body: Body, **options: Option) -> Any:
+        """Create an ACME binding."""
+        return await self._change(
+            "POST", f"/v1/cas/{segment(ca)}/profiles/{segment(profile)}/acme-bindings", body, options
+        )
+
+    async def delete_acme_binding(self, ca: str, profile: str, acme_binding: str, **options: Option) -> Any:
+        """Delete an ACME binding and end its account."""
+        return await self._change(
+            "DELETE",
+            f"/v1/cas/{segment(ca)}/profiles/{segment(profile)}/acme-bindings/{segment(acme_binding)}",
+            None,
+            options,
+        )
+
+    async def issue_certificate(self, ca: str, profile: str, body: Body, **options: Option) -> Any:
+        """Issue a certificate."""
+        return await self._use(f"/v1/cas/{segment(ca)}/profiles/{segment(profile)}/sign", body, options)
+
+    async def revoke_issued(self, ca: str, body: Body, **options: Option) -> Any:
+        """Revoke a certificate."""
+        return await self._change("POST", f"/v1/cas/{segment(ca)}/revoke", body, options)
+
+    async def roll_over_ca(self, ca: str, body: Body | None = None, **options: Option) -> Any:
+        """Give a CA a new key."""
+        return await self._change("POST", f"/v1/cas/{segment(ca)}/rollover", body, options)
+
+    async def show_ca_version_certificate(self, ca: str, version: int, **options: Option) -> bytes:
+        """Get the certificate of one of a CA's keys in PEM."""
+        return await self._download(f"/v1/cas/{segment(ca)}/versions/{int(version)}/certificate", options)
+
+    async def show_version_crl(self, ca: str, version: int, **options: Option) -> bytes:
+        """Get the revocation list of one of a CA's keys in DER."""
+        return await self._download(f"/v1/cas/{segment(ca)}/versions/{int(version)}/crl", options)
+
     def list_client_certificates(self, **options: Option) -> AsyncIterator[Any]:
         """List the client certificates."""
         return self._list("/v1/client-certificates", "client_certificates", options)

@@ -69,6 +69,10 @@ impl KeyService {
                     "a public key alone has no backup: read it instead".into(),
                 ));
             }
+            if key.purpose == Purpose::CertificateAuthority {
+                let message = "a CA's key has no backup of its own: back up the cluster";
+                return Err(Error::UnsupportedForKey(message.into()));
+            }
             if !key.state.kind().allows(Operation::Maintain) {
                 return Err(Error::wrong_key_state(key.state));
             }

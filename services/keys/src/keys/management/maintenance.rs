@@ -28,7 +28,12 @@ impl KeyService {
     /// keys.
     pub async fn run_maintenance(self) {
         let eviction = cache::run_eviction(&self.cache, &self.local, &self.unwrapper);
-        tokio::join!(eviction, self.run_rotations(), self.index.run_updates());
+        tokio::join!(
+            eviction,
+            self.run_rotations(),
+            self.run_revocation_lists(),
+            self.index.run_updates()
+        );
     }
 
     async fn run_rotations(&self) {
@@ -52,7 +57,7 @@ impl KeyService {
     }
 
     /// This node's time, capped at the latest timestamp that the state machine would accept.
-    fn committable_time(&self) -> Time {
+    pub(crate) fn committable_time(&self) -> Time {
         let log_time = self.local.read(|view| view::now(view)).unwrap_or_default();
         self.local.now().min(log_time.plus(model::CLOCK_JUMP_MAX))
     }

@@ -171,7 +171,7 @@ impl KeyService {
 
 /// Finds the key version that the chain's leaf is for, and puts that certificate first.
 /// The chain is reordered only if its first certificate matches no version of the key.
-fn certified_version(
+pub(crate) fn certified_version(
     authz: &AuthorizationContext<'_>,
     key: &model::Key,
     chain: Chain,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crypto::SecretBytes;
 use crypto::key::Key;
 use model::{WrappedMaterial, view};
-use model_types::{KeyId, Protection, Version};
+use model_types::{KeyId, Protection, Purpose, Version};
 use pipeline::{Error, Permit, UnwrapsKeys};
 use tokio::time::Instant;
 use wrapping::KeyBinding;
@@ -30,6 +30,18 @@ impl KeyService {
     ) -> KeyAccess<'_> {
         permit.spend();
         KeyAccess { keys: self, deadline, unwrapped_keys: BTreeMap::new() }
+    }
+
+    /// Unwraps a CA's key without a permit. Use it only for a result that a commit releases.
+    pub(crate) async fn ca_material(
+        &self,
+        usable: &UsableVersion,
+        deadline: Instant,
+    ) -> Result<Arc<Key>, Error> {
+        if usable.key.purpose != Purpose::CertificateAuthority {
+            return Err(Error::Internal("the key does not belong to a CA".into()));
+        }
+        KeyAccess { keys: self, deadline, unwrapped_keys: BTreeMap::new() }.material(usable).await
     }
 }
 

@@ -1,0 +1,218 @@
+"""Checks certificates and revocation lists with OpenSSL, pkilint and `cryptography`."""
+
+import base64
+import ipaddress
+import json
+import os
+import re
+
+import pytest
+import requests
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
+
+from support import (
+    PEM,
+    PROGRAM,
+    TRUSTED,
+    api,
+    create_ca,
+    fetch_list,
+    is_revoked,
+    issue,
+    load,
+    recipe,
+    request,
+    run,
+    send,
+    shell,
+    wait_until,
+)
+
+
+def verify(folder, root, issued):
+    """Has OpenSSL check a chain, with the revocation lists that its certificates point to."""
+    lists = b""
+    for certificate in x509.load_pem_x509_certificates((issued["certificate"] + issued["chain"]).encode())[:-1]:
+        points = certificate.extensions.get_extension_for_class(x509.CRLDistributionPoints).value
+        der = requests.get(points[0].full_name[0].value, verify=TRUSTED, timeout=60).content
+        lists += x509.load_der_x509_crl(der).public_bytes(PEM)
+    files = {"root": root, "leaf": issued["certificate"], "chain": issued["chain"], "lists": lists.decode()}
+    for name, text in files.items():
+        (folder / name).write_text(text)
+    options = "-x509_strict -purpose sslserver -crl_check_all -CRLfile lists -CAfile root -untrusted chain leaf"
+    return run("openssl", "verify", *options.split(), cwd=folder, check=False).stdout
+
+
+def lint(folder, pem, *command):
+    (folder / "linted.pem").write_text(pem)
+    done = run(*command, "-s", "ERROR", folder / "linted.pem", check=False)
+    errors = re.findall(r"\((?:ERROR|FATAL)\):? ?(.*)", done.stdout)
+    assert done.returncode == len(errors), done.stdout
+    return errors
+
+
+def test_the_manuals_commands(tmp_path):
+    printed = shell(recipe("Try it") + recipe("Revocation") + recipe("Under an outside root"), tmp_path)
+    assert "www.pem: OK" in printed
+    assert "certificate revoked" in printed
+    serial = f"{load((tmp_path / 'www.pem').read_text()).serial_number:x}"
+    assert f"{serial}  " in printed, "`ca expiring` lists it"
+    for option, actions in [
+        (["--serial", serial.upper()], ["revoke_issued", "issue_certificate"]),
+        (["--name", "WWW.shop.example.", "--key", "ca-internal"], ["issue_certificate"]),
+    ]:
+        found = json.loads(run(PROGRAM, "audit", "search", *option, "-o", "json").stdout)
+        assert [entry["action"] for entry in found["entries"]] == actions
+    assert serial not in run(PROGRAM, "ca", "expiring", "internal").stdout
+    for encoding in ["utf-8-sig", "utf-16"]:
+        saved = ((tmp_path / "www.key").read_text() + (tmp_path / "www.csr").read_text()).replace("\n", "\r\n")
+        (tmp_path / "saved").write_bytes(saved.encode(encoding))
+        assert "BEGIN CERTIFICATE" in run(PROGRAM, "ca", "sign", "internal", "web", tmp_path / "saved").stdout
+
+
+@pytest.mark.parametrize("algorithm", ["ecdsa-p256", "ecdsa-p384", "ecdsa-p521", "rsa-2048", "ed25519"])
+def test_every_kind_of_certificate_and_list_is_valid(tmp_path, algorithm):
+    root = create_ca(algorithm=algorithm, ttl="36500d")
+    ca = create_ca(algorithm=algorithm, parent=root["name"])
+    others = [
+        x509.IPAddress(ipaddress.ip_address("fd00::1")),
+        x509.UniformResourceIdentifier("https://prod.example/web"),
+    ]
+    pss = padding.PSS(padding.MGF1(hashes.SHA256()), 32)
+    issued = [
+        issue(ca, request(common_name="WWW.shop.example", key=rsa.generate_private_key(65537, 2048), rsa_padding=pss)),
+        issue(ca, request("a.b.shop.example", *others, key=ed25519.Ed25519PrivateKey.generate())),
+        issue(ca, request(common_name="10.0.0.1", key=ec.generate_private_key(ec.SECP384R1()))),
+    ]
+    lists = [fetch_list(ca["name"])]
+    for each, reason in zip(issued, ["key_compromise", "unspecified", "superseded"], strict=True):
+        assert verify(tmp_path, root["certificate"], each) == "leaf: OK\n"
+        api(f"POST /v1/cas/{ca['name']}/revoke", {"serial": each["serial"], "reason": reason})
+        assert "certificate revoked" in verify(tmp_path, root["certificate"], each)
+    for each in [root, ca, *issued]:
+        assert lint(tmp_path, each["certificate"], "lint_pkix_cert", "lint") == []
+    # RFC 5280 leaves wildcards to TLS, and pkilint knows only some URI schemes.
+    special = issue(ca, request("*.shop.example", x509.UniformResourceIdentifier("spiffe://prod.example/web")))
+    assert lint(tmp_path, special["certificate"], "lint_pkix_cert", "lint") == [
+        'Invalid domain name syntax: "*.shop.example"',
+        'Invalid URI syntax: "spiffe://prod.example/web"',
+    ]
+    for each in [*lists, fetch_list(ca["name"])]:
+        assert lint(tmp_path, each.public_bytes(PEM).decode(), "lint_crl", "lint", "-t", "CRL", "-p", "PKIX") == []
+    below = issue(ca)
+    api(f"POST /v1/cas/{root['name']}/revoke", {"certificate": ca["certificate"]})
+    assert "certificate revoked" in verify(tmp_path, root["certificate"], below)
+
+
+def test_the_old_key_signs_its_own_list_after_a_rollover(tmp_path):
+    root = create_ca()
+    ca = create_ca(parent=root["name"])
+    old = issue(ca)
+    rolled = api(f"POST /v1/cas/{ca['name']}/rollover")
+    new = issue(ca)
+    load(new["certificate"]).verify_directly_issued_by(load(rolled["certificate"]))
+    api(f"POST /v1/cas/{ca['name']}/revoke", {"certificate": old["certificate"]})
+    assert "certificate revoked" in verify(tmp_path, root["certificate"], old)
+    assert verify(tmp_path, root["certificate"], new) == "leaf: OK\n"
+    assert [len(fetch_list(ca["name"], version)) for version in [1, 2]] == [1, 0]
+
+
+def test_an_intermediate_under_an_outside_root(tmp_path):
+    ca = create_ca(external=True)
+    path = f"/v1/cas/{ca['name']}"
+    csr = request("www.shop.example").public_bytes(PEM).decode()
+    assert "no certificate yet" in send(f"POST {path}/profiles/web/sign", {"csr": csr}).text
+    shell("openssl req -x509 -newkey rsa:2048 -nodes -keyout root.key -subj /CN=Outside -out root.pem", tmp_path)
+    root = (tmp_path / "root.pem").read_text()
+
+    def certify(extensions):
+        (tmp_path / "ca.csr").write_text(api(f"POST {path}/csr")["csr"])
+        (tmp_path / "extensions").write_text(extensions)
+        shell("openssl x509 -req -in ca.csr -CA root.pem -CAkey root.key -days 2 -extfile extensions -out ca.pem", tmp_path)
+        return (tmp_path / "ca.pem").read_text()
+
+    as_ca = "basicConstraints=critical,CA:true,pathlen:0\nkeyUsage=keyCertSign,cRLSign"
+    for wrong in [root, certify("basicConstraints=CA:false"), certify(as_ca) + create_ca()["certificate"], "text"]:
+        assert send(f"PUT {path}/certificate", {"certificate": wrong}).status_code in [400, 422]
+    for version in [1, 2]:
+        stored = api(f"PUT {path}/certificate", {"certificate": root + certify(as_ca)})
+        issued = issue(ca)
+        assert (stored["version"], issued["not_after"]) == (version, stored["not_after"])
+        (tmp_path / "leaf.pem").write_text(issued["certificate"])
+        shell("openssl verify -CAfile root.pem -untrusted ca.pem leaf.pem", tmp_path)
+        assert fetch_list(ca["name"]).is_signature_valid(load(stored["certificate"]).public_key())
+        assert api(f"POST {path}/rollover")["version"] == version
+    assert "no further CA" in send("POST /v1/cas", {"name": "low", "subject": "CN=a", "parent": ca["name"]}).text
+    assert any(ca["name"] in it["message"] for it in api("GET /v1/cluster/findings")["findings"])
+
+
+def test_bad_requests_get_their_reason():
+    ca = create_ca()
+    der = bytearray(request("www.shop.example").public_bytes(serialization.Encoding.DER))
+    forged = x509.load_der_x509_csr(bytes(der).replace(b"www.", b"api."))
+    names = [f"{number:060}x.shop.example" for number in range(101)]
+    issue(ca, request(*names[:100]))
+    for csr, fields, status, reason in [
+        (forged, {}, 422, "signature"),
+        (request("www.shop.example", key=rsa.generate_private_key(65537, 1024)), {}, 422, "2048"),  # noqa: S505
+        (request(*names), {}, 422, "at most 100"),
+        (request(), {}, 422, "must have a common name"),
+        (request("www.shop.example", common_name="bank.example"), {}, 403, "bank.example"),
+        (request("www.shop.example"), {"ttl": "8d"}, 403, "7d"),
+    ]:
+        response = send(f"POST /v1/cas/{ca['name']}/profiles/web/sign", {"csr": csr.public_bytes(PEM).decode()} | fields)
+        assert (response.status_code, reason in response.json()["detail"]) == (status, True), response.text
+    foreign = issue(create_ca())
+    for field in ["certificate", "serial"]:
+        assert send(f"POST /v1/cas/{ca['name']}/revoke", {field: foreign[field]}).status_code in [404, 422]
+
+
+def test_an_existing_key_never_becomes_a_cas_key():
+    api("POST /v1/keys", {"name": "ca-taken", "algorithm": "ecdsa-p256"})
+    assert send("POST /v1/cas", {"name": "taken", "subject": "CN=a"}).status_code == 409
+    assert send("POST /v1/keys", {"name": "k", "algorithm": "ecdsa-p256", "purpose": "certificate_authority"}).status_code == 422
+
+
+def test_a_disabled_key_serves_no_outdated_list():
+    ca = create_ca()
+    issued = issue(ca)
+    fetch_list(ca["name"])
+    api(f"POST /v1/keys/{ca['key']}/disable")
+    api(f"POST /v1/cas/{ca['name']}/revoke", {"serial": issued["serial"]})
+    assert send(f"GET /v1/cas/{ca['name']}/crl").status_code == 503
+    api(f"POST /v1/keys/{ca['key']}/enable")
+    wait_until(lambda: is_revoked(ca["name"], load(issued["certificate"])))
+
+
+def test_vaults_routes():
+    ca = create_ca()
+
+    def vault(call, body=None, **options):
+        method, path = call.split()
+        response = send(f"{method} /v1/{ca['name']}/{path}", body, address=os.environ["VAULT_ADDR"], **options)
+        assert response.ok, response.text
+        return response
+
+    # cert-manager's Vault issuer sends these fields, and reads these three.
+    fields = {"common_name": "", "alt_names": "a.shop.example,b.shop.example", "ip_sans": "", "uri_sans": ""}
+    csr = request("a.shop.example", "b.shop.example").public_bytes(PEM).decode()
+    signed = vault("POST sign/web", fields | {"ttl": "2160h0m0s", "csr": csr, "exclude_cn_from_sans": "true"}).json()
+    data = signed["data"]
+    assert [data["issuing_ca"]] == data["ca_chain"] == [ca["certificate"].strip()]
+    certificate = load(data["certificate"])
+    assert (certificate.not_valid_after_utc - certificate.not_valid_before_utc).days == 7
+    assert ["TTL" in warning for warning in signed["warnings"]] == [True]
+
+    data = vault("POST issue/web", {"common_name": "c.shop.example", "ip_sans": "10.0.0.1", "format": "der"}).json()["data"]
+    key = serialization.load_der_private_key(base64.b64decode(data["private_key"]), None)
+    certificate = x509.load_der_x509_certificate(base64.b64decode(data["certificate"]))
+    assert certificate.public_key() == key.public_key()
+    vault("POST revoke", {"serial_number": data["serial_number"]})
+    assert is_revoked(ca["name"], certificate)
+    assert x509.load_der_x509_crl(vault("GET crl", token=None).content) == fetch_list(ca["name"])
+    assert x509.load_der_x509_certificate(vault("GET ca", token=None).content) == load(ca["certificate"])
+    assert vault("GET ca/pem", token=None).text == ca["certificate"]
+    denied = send(f"POST /v1/{ca['name']}/sign/web", {"csr": csr, "alt_names": "bank.example"}, address=os.environ["VAULT_ADDR"])
+    assert denied.status_code == 403

@@ -1,0 +1,130 @@
+//! Tests CAs under faults, and runs the tests in `chaos-tests/certificates`, which use real clients.
+
+use std::io::{Read, Write};
+
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, PeerNetwork, reserve_address};
+use chaos_tests::proxy::Link;
+use client::{Client, Request};
+use wire::{CertificateUsage, CreateCa, PutProfile, RevokeIssued, SignCsr, Span};
+
+use crate::e2e::operations::restore::side_effects::{new_recipient, restore};
+use crate::e2e::support::audit::run_cli;
+use crate::e2e::support::pytest::pytest_in;
+
+macro_rules! tests {
+    ($($name:ident: $target:literal, $nodes:literal;)+) => {$(
+        #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        async fn $name() {
+            let options = ClusterOptions { nodes: $nodes, ..ClusterOptions::default() };
+            pytest_in("STRONGROOM_CERTIFICATES_PYTHON", "certificates", $target, &options).await;
+        }
+    )+};
+}
+
+tests! {
+    python_finds_certificates_and_lists_valid: "test_authority.py", 1;
+    python_speaks_acme: "test_acme.py", 3;
+    python_runs_real_programs: "test_programs.py", 3;
+}
+
+/// Creates the CA `a`, and returns the serial number of a certificate from it.
+async fn issue(client: &Client) -> String {
+    client
+        .create_ca(&CreateCa { name: "a".into(), subject: "CN=A".into(), ..CreateCa::default() })
+        .await
+        .unwrap();
+    let caller: wire::Caller = client.call(Request::get("/v1/auth/self")).await.unwrap().value;
+    let profile = PutProfile {
+        requesters: vec![caller.principal],
+        dns_names: vec!["*.example".into()],
+        usages: vec![CertificateUsage::Server],
+        max_ttl: Span(3_600_000),
+        ..PutProfile::default()
+    };
+    client.put_profile("a", "web", &profile).await.unwrap();
+    let mut params = rcgen::CertificateParams::new(["www.example".into()]).unwrap();
+    params.distinguished_name = rcgen::DistinguishedName::new();
+    let csr =
+        params.serialize_request(&rcgen::KeyPair::generate().unwrap()).unwrap().pem().unwrap();
+    client.issue_certificate("a", "web", &SignCsr { csr, ttl: None }).await.unwrap().serial
+}
+
+async fn revoke(client: &Client, serial: &str) {
+    client
+        .revoke_issued(
+            "a",
+            &RevokeIssued { serial: Some(serial.into()), ..RevokeIssued::default() },
+        )
+        .await
+        .unwrap();
+}
+
+/// Returns the list in hexadecimal, or the response's status.
+async fn fetch_list(client: &Client) -> Result<String, u16> {
+    let response = client.send(Request::get("/v1/cas/a/crl")).await.unwrap();
+    if response.status == 200 {
+        Ok(hex::encode(&response.body))
+    } else {
+        Err(response.status.as_u16())
+    }
+}
+
+fn list_number(list: &str) -> u64 {
+    // The extension's id and the headers of a number with six bytes.
+    let (_, number) = list.split_once("0603551d1404080206").unwrap();
+    u64::from_str_radix(&number[..12], 16).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_partitioned_leader_serves_no_outdated_list() {
+    let cluster = DevCluster::start(&ClusterOptions {
+        network: PeerNetwork::Proxied,
+        ..ClusterOptions::default()
+    })
+    .await;
+    let serial = issue(&cluster.client()).await;
+    let old = cluster.leader().await;
+    assert!(!fetch_list(&cluster.direct(old)).await.unwrap().contains(&serial));
+    let proxy = cluster.proxy.as_ref().unwrap();
+    proxy.partition(&[old], Link::BLACK_HOLE);
+    let others = [(old + 1) % 3, (old + 2) % 3];
+    revoke(&cluster.direct(cluster.leader_among(&others).await), &serial).await;
+    assert_eq!(fetch_list(&cluster.direct(old)).await, Err(503));
+    for node in others {
+        assert!(fetch_list(&cluster.direct(node)).await.unwrap().contains(&serial));
+    }
+    proxy.heal();
+    cluster.await_serving(old).await;
+    assert!(fetch_list(&cluster.direct(old)).await.unwrap().contains(&serial));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_revocation_survives_a_restore_and_is_served_without_tls() {
+    let mut cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let address = reserve_address();
+    cluster.reconfigure(0, |config| format!("{config}\n[crl]\nlisten = \"{address}\"\n")).await;
+    let serial = issue(&cluster.client()).await;
+    fetch_list(&cluster.client()).await.unwrap();
+    run_cli(&cluster, &format!("backup --recipient {} --out backup", new_recipient(&cluster)), 0);
+    revoke(&cluster.client(), &serial).await;
+    let before = fetch_list(&cluster.client()).await.unwrap();
+    run_cli(
+        &cluster,
+        &format!("backup tombstones --operator-key {} --out list", cluster.operator_key.display()),
+        0,
+    );
+
+    restore(&mut cluster, "--tombstones list").await;
+    let after = fetch_list(&cluster.client()).await.unwrap();
+    assert!(after.contains(&serial) && list_number(&after) > list_number(&before));
+    let get = |path: &str| {
+        let (mut stream, mut response) =
+            (std::net::TcpStream::connect(address).unwrap(), Vec::new());
+        write!(stream, "GET {path} HTTP/1.1\r\nHost: crl\r\n\r\n").unwrap();
+        stream.read_to_end(&mut response).unwrap();
+        response
+    };
+    assert!(hex::encode(get("/v1/cas/a/versions/1/crl")).contains(&serial));
+    assert!(get("/v1/cas").starts_with(b"HTTP/1.1 404"));
+}

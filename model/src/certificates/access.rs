@@ -1,0 +1,120 @@
+//! Stores and deletes the profiles and ACME bindings of a CA.
+
+use model_types::{KeyId, MachineId, Name, TokenId};
+
+use super::change::{CaAccessChange, CreateAcmeBinding, PutProfile};
+use super::state::{AcmeAccount, AcmeBinding, CertificateProfile};
+use super::{record_keys as at, view};
+use crate::RevokeMachine;
+use crate::machine::records::table;
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject, tables};
+
+impl ApplyContext<'_> {
+    pub(crate) fn change_ca_access(
+        &mut self,
+        change: &CaAccessChange,
+    ) -> Result<Receipt, ApplyError> {
+        match change {
+            CaAccessChange::PutProfile(change) => {
+                let PutProfile { ca, name, requesters, names, usages, max_ttl, expected } =
+                    (**change).clone();
+                let key = self.load_ca(&ca)?.key;
+                let stored = view::profile(&self.draft, key, &name)?;
+                Reject::check_revision(expected, stored.map(|profile| profile.revision))?;
+                let record = at::profile(key, &name);
+                let revision = self.revision;
+                let profile =
+                    CertificateProfile { revision, key, name, requesters, names, usages, max_ttl };
+                self.draft.put(record, &profile);
+            }
+            CaAccessChange::DeleteProfile(change) => {
+                let key = self.load_ca(&change.ca)?.key;
+                let stored = self.load_profile(key, &change.name)?;
+                Reject::check_revision(change.expected, Some(stored.revision))?;
+                self.remove_profile(key, &change.name)?;
+            }
+            CaAccessChange::CreateAcmeBinding(new) => return self.create_acme_binding(new),
+            CaAccessChange::DeleteAcmeBinding(change) => {
+                self.end_acme_binding(self.load_acme_binding(change.id)?.id)?;
+            }
+        }
+        Ok(Receipt::Done)
+    }
+
+    fn create_acme_binding(&mut self, new: &CreateAcmeBinding) -> Result<Receipt, ApplyError> {
+        let CreateAcmeBinding { ca, profile, name, dns_names, machine } = new.clone();
+        let key = self.load_key(self.load_ca(&ca)?.key)?;
+        self.load_profile(key.id, &profile)?;
+        let name_record = at::binding_name(key.id, &profile, &name);
+        if self.draft.get(&name_record)?.is_some() {
+            return Err(Reject::AlreadyExists(format!("the ACME binding {name}")).into());
+        }
+        self.check_signer((key.id, key.primary))?;
+        self.create_machine(&machine)?;
+        let binding = AcmeBinding {
+            revision: self.revision,
+            id: machine.id,
+            namespace: ca.namespace,
+            ca: ca.name,
+            profile,
+            name,
+            dns_names,
+            secret_from: (key.id, key.primary),
+            account: AcmeAccount::Unused,
+            created_at: self.now,
+        };
+        self.draft.put(name_record, &binding.id);
+        self.draft.put(at::binding(binding.id), &binding);
+        Ok(Receipt::Secret(TokenId(binding.id.0)))
+    }
+
+    pub(super) fn remove_profile(&mut self, key: KeyId, name: &Name) -> Result<(), ApplyError> {
+        for binding in view::acme_bindings(&self.draft, key, name, None, usize::MAX)? {
+            self.end_acme_binding(binding.id)?;
+        }
+        self.draft.remove(at::profile(key, name));
+        Ok(())
+    }
+
+    /// Deletes all bindings after a restore, because the backup may have some that were deleted later.
+    pub(crate) fn drop_acme_bindings(&mut self) -> Result<(), ApplyError> {
+        loop {
+            let bindings: Vec<AcmeBinding> = table(&self.draft, tables::ACME_BINDING)?;
+            if bindings.is_empty() {
+                return Ok(());
+            }
+            bindings.iter().try_for_each(|binding| self.end_acme_binding(binding.id))?;
+        }
+    }
+
+    /// Revokes a binding's machine, which deletes the binding too.
+    fn end_acme_binding(&mut self, id: MachineId) -> Result<(), ApplyError> {
+        let Some(machine) = crate::view::machine(&self.draft, id)? else {
+            return self.remove_acme_binding(id);
+        };
+        let revocation =
+            RevokeMachine { namespace: machine.namespace, name: machine.name, expected: None };
+        self.revoke_machine(&revocation).map(drop)
+    }
+
+    /// Deletes the binding of a machine and its orders, if it has one.
+    pub(crate) fn remove_acme_binding(&mut self, id: MachineId) -> Result<(), ApplyError> {
+        let Some(binding) = view::acme_binding(&self.draft, id)? else { return Ok(()) };
+        for order in view::acme_orders(&self.draft, id)? {
+            self.draft.remove(at::order(id, &order.id.0));
+        }
+        self.draft.remove(at::binding_name(binding.secret_from.0, &binding.profile, &binding.name));
+        self.draft.remove(at::binding(id));
+        Ok(())
+    }
+
+    fn load_profile(&self, key: KeyId, name: &Name) -> Result<CertificateProfile, ApplyError> {
+        let found = view::profile(&self.draft, key, name)?;
+        Ok(found.ok_or_else(|| Reject::NotFound(format!("the profile {name}")))?)
+    }
+
+    pub(super) fn load_acme_binding(&self, id: MachineId) -> Result<AcmeBinding, ApplyError> {
+        let found = view::acme_binding(&self.draft, id)?;
+        Ok(found.ok_or_else(|| Reject::NotFound("the ACME binding".into()))?)
+    }
+}

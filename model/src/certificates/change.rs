@@ -1,0 +1,286 @@
+//! The commands that change CAs, and what their audit records say.
+
+use model_types::{
+    CertificateUsage, KeyId, MachineId, Name, NameRules, Namespace, Revision, RevocationReason,
+    Serial, Span, Time, TokenId, Version,
+};
+use serde::{Deserialize, Serialize};
+
+use super::state::{AcmeAccount, CaIssuer, SignedList};
+use crate::machine::changes;
+use crate::machine::details::{Details, non_empty_list, span, text};
+use crate::{Change, CreateKey, CreateMachine, RoleHolder, WrappedMaterial};
+
+changes! {
+    /// A change to a CA's keys or revocations.
+    CaChange(change) {
+        CreateCa -> (), since 6, reserve false, text false, sensitive [];
+        RollOverCa -> (), since 6, reserve false, text false, sensitive [];
+        SetCaCertificate -> (), since 6, reserve false, text false, sensitive [];
+        RevokeIssued -> (), since 6, reserve true, text false, sensitive [];
+        PublishCrl -> (), since 6, reserve true, text false, sensitive [];
+    }
+}
+
+changes! {
+    /// A change to who may get certificates from a CA.
+    CaAccessChange(change) {
+        PutProfile -> (), since 6, reserve false, text false, sensitive [];
+        DeleteProfile -> (), since 6, reserve true, text false, sensitive [];
+        CreateAcmeBinding -> TokenId, since 6, reserve false, text false, sensitive [];
+        DeleteAcmeBinding -> (), since 6, reserve true, text false, sensitive [];
+    }
+}
+
+changes! {
+    /// A change that an ACME client makes.
+    AcmeChange(change) {
+        SetAcmeAccount -> (), since 6, reserve false, text false, sensitive [];
+        CreateAcmeOrder -> (), since 6, reserve false, text false, sensitive [];
+        FinalizeAcmeOrder -> (), since 6, reserve false, text false, sensitive [];
+        RevokeThroughAcme -> (), since 6, reserve true, text false, sensitive [];
+    }
+}
+
+/// Names a CA.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct CaName {
+    pub namespace: Namespace,
+    pub name: Name,
+}
+
+/// What a new key of a CA starts with.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub enum CaCredential {
+    /// A request for an outside CA, in PEM.
+    Request(String),
+    /// `signer` is the parent's key version, which must still be able to issue.
+    Certified { chain: CaChain, signer: Option<(KeyId, Version)> },
+}
+
+/// The certificate of a CA's key.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct CaChain {
+    /// The certificate followed by its issuers.
+    pub der: Vec<u8>,
+    /// The earliest expiry in the chain.
+    pub not_after: Time,
+}
+
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct CreateCa {
+    pub ca: CaName,
+    pub subject: String,
+    pub issuer: CaIssuer,
+    pub key: CreateKey,
+    pub credential: CaCredential,
+}
+
+/// Adds a key version, which becomes primary as soon as it has a certificate.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct RollOverCa {
+    pub ca: CaName,
+    /// The newest version so far.
+    pub from: Version,
+    pub wrapped: WrappedMaterial,
+    pub credential: CaCredential,
+    pub expected: Option<Revision>,
+}
+
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct SetCaCertificate {
+    pub ca: CaName,
+    pub version: Version,
+    pub chain: CaChain,
+    pub expected: Option<Revision>,
+}
+
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct RevokeIssued {
+    pub ca: CaName,
+    pub serial: Serial,
+    pub reason: RevocationReason,
+}
+
+/// Replaces a key version's revocation list, unless it is no longer the one numbered `previous`.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct PublishCrl {
+    pub ca: CaName,
+    pub version: Version,
+    pub previous: Option<u64>,
+    pub list: SignedList,
+    /// The revocations of expired certificates that the new list leaves out.
+    pub removed: Vec<Serial>,
+}
+
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct PutProfile {
+    pub ca: CaName,
+    pub name: Name,
+    pub requesters: Vec<RoleHolder>,
+    pub names: NameRules,
+    pub usages: Vec<CertificateUsage>,
+    pub max_ttl: Span,
+    pub expected: Option<Revision>,
+}
+
+/// Deletes a profile and its ACME bindings.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct DeleteProfile {
+    pub ca: CaName,
+    pub name: Name,
+    pub expected: Option<Revision>,
+}
+
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct CreateAcmeBinding {
+    pub ca: CaName,
+    pub profile: Name,
+    pub name: Name,
+    pub dns_names: Vec<String>,
+    pub machine: CreateMachine,
+}
+
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct DeleteAcmeBinding {
+    pub id: MachineId,
+}
+
+/// Registers an account, changes its key or deactivates it. The binding is in the read set, so two
+/// registrations cannot both succeed.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct SetAcmeAccount {
+    pub binding: MachineId,
+    pub account: AcmeAccount,
+}
+
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct CreateAcmeOrder {
+    pub binding: MachineId,
+    pub id: TokenId,
+    pub dns_names: Vec<String>,
+    pub ttl: Option<Span>,
+}
+
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct FinalizeAcmeOrder {
+    pub ca: CaName,
+    pub binding: MachineId,
+    pub id: TokenId,
+    pub signer: (KeyId, Version),
+    pub certificate: Vec<u8>,
+}
+
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct RevokeThroughAcme(pub RevokeIssued);
+
+impl Change {
+    /// The CA whose key the audit record of this change names.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other changes name no CA")]
+    pub(crate) fn audited_ca(&self) -> Option<&CaName> {
+        match self {
+            Self::Ca(change) => Some(change.ca()),
+            Self::CaAccess(CaAccessChange::PutProfile(change)) => Some(&change.ca),
+            Self::CaAccess(CaAccessChange::DeleteProfile(change)) => Some(&change.ca),
+            Self::CaAccess(CaAccessChange::CreateAcmeBinding(change)) => Some(&change.ca),
+            Self::Acme(AcmeChange::FinalizeAcmeOrder(change)) => Some(&change.ca),
+            Self::Acme(AcmeChange::RevokeThroughAcme(change)) => Some(&change.0.ca),
+            _ => None,
+        }
+    }
+}
+
+impl CaChange {
+    fn ca(&self) -> &CaName {
+        match self {
+            Self::CreateCa(change) => &change.ca,
+            Self::RollOverCa(change) => &change.ca,
+            Self::SetCaCertificate(change) => &change.ca,
+            Self::RevokeIssued(change) => &change.ca,
+            Self::PublishCrl(change) => &change.ca,
+        }
+    }
+
+    pub(crate) fn details(&self) -> Details {
+        let own = match self {
+            Self::CreateCa(change) => vec![
+                ("subject", text(&change.subject)),
+                ("algorithm", text(change.key.algorithm)),
+                match &change.issuer {
+                    CaIssuer::SelfSigned => ("parent", None),
+                    CaIssuer::Parent(parent) => ("parent", text(parent)),
+                    CaIssuer::External => ("external", text(true)),
+                },
+            ],
+            Self::RollOverCa(change) => vec![("version", text(change.from.next()))],
+            Self::SetCaCertificate(change) => vec![("version", text(change.version))],
+            Self::RevokeIssued(change) => return change.details(),
+            Self::PublishCrl(change) => {
+                vec![("version", text(change.version)), ("number", text(change.list.number))]
+            }
+        };
+        [vec![("ca", text(&self.ca().name))], own].concat()
+    }
+}
+
+impl RevokeIssued {
+    fn details(&self) -> Details {
+        vec![
+            ("ca", text(&self.ca.name)),
+            ("serial", text(self.serial)),
+            ("revocation_reason", text(self.reason)),
+        ]
+    }
+}
+
+impl CaAccessChange {
+    pub(crate) fn details(&self) -> Details {
+        match self {
+            Self::PutProfile(change) => vec![
+                ("ca", text(&change.ca.name)),
+                ("profile", text(&change.name)),
+                ("requesters", non_empty_list(&change.requesters)),
+                ("dns_names", non_empty_list(&change.names.dns_names)),
+                ("ip_ranges", non_empty_list(&change.names.ip_ranges)),
+                ("uris", non_empty_list(&change.names.uris)),
+                ("wildcards", text(change.names.wildcards)),
+                ("usages", non_empty_list(&change.usages)),
+                ("max_ttl", span(Some(change.max_ttl))),
+            ],
+            Self::DeleteProfile(change) => {
+                vec![("ca", text(&change.ca.name)), ("profile", text(&change.name))]
+            }
+            Self::CreateAcmeBinding(change) => vec![
+                ("ca", text(&change.ca.name)),
+                ("profile", text(&change.profile)),
+                ("name", text(&change.name)),
+                ("dns_names", non_empty_list(&change.dns_names)),
+                ("acme_binding", text(change.machine.id)),
+            ],
+            Self::DeleteAcmeBinding(change) => vec![("acme_binding", text(change.id))],
+        }
+    }
+}
+
+impl AcmeChange {
+    pub(crate) fn details(&self) -> Details {
+        match self {
+            Self::SetAcmeAccount(change) => vec![("account", text(change.account.as_str()))],
+            Self::CreateAcmeOrder(change) => {
+                vec![("order", text(change.id)), ("dns_names", non_empty_list(&change.dns_names))]
+            }
+            Self::FinalizeAcmeOrder(change) => vec![("order", text(change.id))],
+            Self::RevokeThroughAcme(change) => change.0.details(),
+        }
+    }
+}
+
+impl AcmeAccount {
+    pub fn as_str(&self) -> &'static str {
+        match self {
+            Self::Unused => "unused",
+            Self::Valid(_) => "valid",
+            Self::Deactivated => "deactivated",
+        }
+    }
+}

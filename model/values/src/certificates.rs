@@ -1,0 +1,273 @@
+//! Certificate authorities (CAs), their profiles and their ACME bindings.
+
+mod expiring;
+
+use model_types::{Algorithm, CertificateUsage, RevocationReason};
+use serde::{Deserialize, Serialize};
+
+pub use self::expiring::{CurrentCertificates, LoggedCertificate};
+use crate::{Span, Time, Word};
+
+/// A CA to create, together with its key.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct CreateCa {
+    pub name: String,
+    /// The distinguished name, such as `CN=Example Root,O=Example`.
+    pub subject: String,
+    /// An RSA, ECDSA or Ed25519 algorithm. Defaults to `ecdsa-p256`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub algorithm: Option<Algorithm>,
+    /// How long the CA's certificate is valid. Defaults to 10 years for a root and 5 for an
+    /// intermediate, and ends no later than the parent's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<Span>,
+    /// The CA of this namespace that signs the new one. Without it, the new CA is a root.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<String>,
+    /// If true, a CA outside the cluster signs the new one, which has no certificate until then.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub external: bool,
+}
+
+/// A request to give a CA a new key.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RollOverCa {
+    /// How long the new certificate is valid. The default is the same as for a new CA.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<Span>,
+}
+
+/// The certificate that an outside CA has issued for one of a CA's keys.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct SetCaCertificate {
+    /// The certificate in PEM. Its issuers may follow it.
+    pub certificate: String,
+    /// Further issuers, in PEM.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub chain: String,
+}
+
+/// A certificate authority.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct CertificateAuthority {
+    pub name: String,
+    /// The name of the CA's key. Each rollover adds a version to it.
+    pub key: String,
+    #[cfg_attr(feature = "openapi", schema(value_type = Algorithm))]
+    pub algorithm: Word<Algorithm>,
+    /// The state of the key. The CA issues only while it is `enabled`.
+    pub state: String,
+    pub subject: String,
+    #[cfg_attr(feature = "openapi", schema(required = true))]
+    pub parent: Option<String>,
+    pub external: bool,
+    /// The key version that issues certificates.
+    pub version: u32,
+    /// That version's certificate in PEM. Null while the CA waits for an outside CA.
+    #[cfg_attr(feature = "openapi", schema(required = true))]
+    pub certificate: Option<String>,
+    /// The certificate followed by its issuers, in PEM.
+    #[cfg_attr(feature = "openapi", schema(required = true))]
+    pub chain: Option<String>,
+    #[cfg_attr(feature = "openapi", schema(required = true))]
+    pub not_after: Option<Time>,
+    /// Every key that the CA has had, oldest first. Empty in a list of CAs.
+    pub versions: Vec<CaVersion>,
+    pub created_at: Time,
+    pub revision: u64,
+}
+
+/// One key of a CA.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct CaVersion {
+    pub version: u32,
+    /// When its certificate expires. Null if it has none yet.
+    #[cfg_attr(feature = "openapi", schema(required = true))]
+    pub not_after: Option<Time>,
+    /// When its current revocation list was issued.
+    #[cfg_attr(feature = "openapi", schema(required = true))]
+    pub crl_issued_at: Option<Time>,
+}
+
+/// A page of CAs.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct CertificateAuthorities {
+    pub cas: Vec<CertificateAuthority>,
+    /// Pass this as `page_token` to get the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_page_token: Option<String>,
+}
+
+/// The certificate request of a CA's newest key.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct CaCsr {
+    /// The request in PEM.
+    pub csr: String,
+    pub version: u32,
+}
+
+/// Who may request which certificates. In a pattern, `*` matches one label or path segment, and `**`
+/// one or more.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct PutProfile {
+    /// Principals and groups, such as `token:<id>` or `group:corp/web`. No role can replace this list.
+    #[serde(default)]
+    pub requesters: Vec<String>,
+    /// Patterns of host names, such as `*.shop.example`.
+    #[serde(default)]
+    pub dns_names: Vec<String>,
+    /// Networks, such as `10.0.0.0/8`.
+    #[serde(default)]
+    pub ip_ranges: Vec<String>,
+    /// Patterns of URIs, such as `spiffe://prod/ns/shop/**`.
+    #[serde(default)]
+    pub uris: Vec<String>,
+    /// Whether a certificate may have a wildcard name.
+    #[serde(default)]
+    pub wildcards: bool,
+    /// Every certificate gets all of these.
+    pub usages: Vec<CertificateUsage>,
+    /// The longest lifetime of a certificate, and the default.
+    pub max_ttl: Span,
+}
+
+/// Who may request which certificates from a CA.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Profile {
+    pub name: String,
+    pub requesters: Vec<String>,
+    pub dns_names: Vec<String>,
+    pub ip_ranges: Vec<String>,
+    pub uris: Vec<String>,
+    pub wildcards: bool,
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<CertificateUsage>))]
+    pub usages: Vec<Word<CertificateUsage>>,
+    pub max_ttl: Span,
+    pub revision: u64,
+}
+
+/// A page of profiles.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Profiles {
+    pub profiles: Vec<Profile>,
+    /// Pass this as `page_token` to get the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_page_token: Option<String>,
+}
+
+/// A request for a certificate. Only the public key and the names are taken from `csr`.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct SignCsr {
+    /// A certificate request (PKCS#10) in PEM.
+    pub csr: String,
+    /// Defaults to the profile's `max_ttl`. The certificate ends no later than the CA's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<Span>,
+}
+
+/// A new certificate. The cluster does not store it.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct IssuedCertificate {
+    /// The certificate in PEM.
+    pub certificate: String,
+    /// Its issuers up to the root, in PEM.
+    pub chain: String,
+    /// The serial number in hexadecimal.
+    pub serial: String,
+    pub not_after: Time,
+}
+
+/// A request to revoke a certificate. Set either `certificate` or `serial`.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RevokeIssued {
+    /// The certificate in PEM.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificate: Option<String>,
+    /// The serial number in hexadecimal, with or without colons.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub serial: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<RevocationReason>,
+}
+
+/// A revoked certificate. Revoking it again changes nothing.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RevokedCertificate {
+    /// The id of the CA's key.
+    pub key_id: String,
+    pub serial: String,
+    pub revoked_at: Time,
+    pub reason: RevocationReason,
+}
+
+/// An ACME binding to create.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct CreateAcmeBinding {
+    pub name: String,
+    /// The host names, or patterns of them, that the account may have. The profile must allow them.
+    pub dns_names: Vec<String>,
+}
+
+/// An external account binding (RFC 8555, section 7.3.4), which admits one ACME account.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct AcmeBinding {
+    pub name: String,
+    /// The binding's id, which ACME clients call the key identifier.
+    pub kid: String,
+    pub dns_names: Vec<String>,
+    /// The machine as which the account appears in policies and in the audit log.
+    pub principal: String,
+    /// `unused`, `valid` or `deactivated`.
+    pub account: String,
+    pub created_at: Time,
+}
+
+/// A new ACME binding. This is the only response that contains its secret.
+#[derive(Debug, Deserialize, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct CreatedAcmeBinding {
+    /// The URL that the ACME client needs.
+    pub directory: String,
+    pub kid: String,
+    /// The secret, in base64url.
+    #[cfg_attr(feature = "openapi", schema(value_type = String))]
+    pub hmac_key: crate::SecretText,
+}
+
+/// A page of ACME bindings.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct AcmeBindings {
+    pub bindings: Vec<AcmeBinding>,
+    /// Pass this as `page_token` to get the next page. Absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_page_token: Option<String>,
+}
+
+/// Splits a chain that a CA has returned into its certificates, each in PEM.
+pub fn split_chain(chain: &str) -> impl Iterator<Item = &str> {
+    chain.split_inclusive("-----END CERTIFICATE-----\n")
+}

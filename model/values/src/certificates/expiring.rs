@@ -1,0 +1,64 @@
+//! Finds a CA's current certificates in the audit log, which is the only record of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use crate::{AuditEntry, Time};
+
+/// A certificate as its audit record describes it.
+#[derive(Clone, Debug, Eq, PartialEq, Serialize)]
+pub struct LoggedCertificate {
+    pub serial: String,
+    pub names: Vec<String>,
+    pub profile: String,
+    pub not_after: Time,
+    /// The index of the audit record.
+    pub leaf: u64,
+}
+
+/// For each set of names, the certificate that lasts longest and is not revoked.
+#[derive(Debug, Default)]
+pub struct CurrentCertificates {
+    revoked: BTreeSet<String>,
+    by_names: BTreeMap<Vec<String>, LoggedCertificate>,
+}
+
+impl CurrentCertificates {
+    /// Takes one of the audit records of a CA's key. They must come newest first.
+    pub fn add(&mut self, entry: &AuditEntry) {
+        let detail = |name: &str| entry.details.get(name).cloned();
+        let Some(serial) =
+            detail("serial").filter(|_| matches!(&*entry.outcome, "released" | "done"))
+        else {
+            return;
+        };
+        if entry.action == "revoke_issued" {
+            self.revoked.insert(serial);
+        } else if let Some((names, profile)) = detail("names").zip(detail("profile"))
+            && let Some(not_after) = detail("not_after").and_then(|text| text.parse().ok())
+            && !self.revoked.contains(&serial)
+        {
+            let mut names: Vec<_> = names.split(',').map(str::to_owned).collect();
+            names.sort_unstable();
+            if self.by_names.get(&names).is_none_or(|newer| newer.not_after < not_after) {
+                let certificate = LoggedCertificate {
+                    serial,
+                    names: names.clone(),
+                    profile,
+                    not_after,
+                    leaf: entry.leaf,
+                };
+                self.by_names.insert(names, certificate);
+            }
+        }
+    }
+
+    /// Returns the certificates that expire in this period, in the order of their expiry.
+    pub fn expiring(self, period: &std::ops::RangeInclusive<Time>) -> Vec<LoggedCertificate> {
+        let mut found: Vec<_> =
+            self.by_names.into_values().filter(|found| period.contains(&found.not_after)).collect();
+        found.sort_by_key(|found| found.not_after);
+        found
+    }
+}

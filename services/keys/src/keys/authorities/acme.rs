@@ -1,0 +1,185 @@
+//! The leader's side of ACME (RFC 8555): it verifies a request's signature and serves it.
+//!
+//! The receiving node passes the signed body on unchanged, so the leader takes the resource from the
+//! signed URL. A wrong signature or an unknown account gives [`Error::Unauthenticated`].
+
+mod accounts;
+pub(crate) mod jws;
+pub(crate) mod nonce;
+mod orders;
+mod revoke;
+
+use crypto::SecretBytes;
+use model::{AcmeAccount, AcmeBinding, AcmeOrder, view};
+use model_types::{Algorithm, MachineId, TokenId, ca_key_name};
+use pipeline::{Credential, Error, ErrorDetail, RequestAttributes, RequestContext};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use self::jws::{AcmeResource, Jws};
+use super::enabled_version;
+use crate::keys::{KeyService, check};
+
+/// The types of error that RFC 8555, section 6.7, defines for an invalid request.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum AcmeProblem {
+    AlreadyRevoked,
+    BadCsr,
+    BadNonce,
+    BadRevocationReason,
+    Malformed,
+    OrderNotReady,
+    RejectedIdentifier,
+    UnsupportedIdentifier,
+}
+
+/// The result of an ACME request. The protocol adds the URLs.
+#[derive(Debug, Deserialize, Serialize)]
+pub enum AcmeObject {
+    Account {
+        is_new: bool,
+        is_deactivated: bool,
+    },
+    Orders(Vec<TokenId>),
+    Order(AcmeOrder),
+    /// The certificate and its issuers, in PEM.
+    Certificate(String),
+    Revoked,
+}
+
+impl AcmeProblem {
+    /// In the order of the variants.
+    const NAMES: [(Self, &str); 8] = [
+        (Self::AlreadyRevoked, "alreadyRevoked"),
+        (Self::BadCsr, "badCSR"),
+        (Self::BadNonce, "badNonce"),
+        (Self::BadRevocationReason, "badRevocationReason"),
+        (Self::Malformed, "malformed"),
+        (Self::OrderNotReady, "orderNotReady"),
+        (Self::RejectedIdentifier, "rejectedIdentifier"),
+        (Self::UnsupportedIdentifier, "unsupportedIdentifier"),
+    ];
+
+    pub fn as_str(self) -> &'static str {
+        Self::NAMES[self as usize].1
+    }
+
+    fn error(self, message: impl Into<String>) -> Error {
+        Error::invalid_field(self.as_str(), message.into())
+    }
+
+    /// The type that the service has given to an error.
+    pub fn of(error: &Error) -> Option<Self> {
+        let Some(ErrorDetail::Field { name }) = error.detail() else { return None };
+        Self::NAMES.iter().find(|(_, known)| known == name).map(|(problem, _)| *problem)
+    }
+}
+
+impl KeyService {
+    /// Serves a signed request. Also returns the binding of the account that sent it.
+    pub async fn serve_acme(
+        &self,
+        request: &mut RequestContext,
+        body: &str,
+    ) -> Result<(MachineId, AcmeObject), Error> {
+        let jws = Jws::parse(body.as_bytes()).map_err(|_| Error::Unauthenticated)?;
+        let (directory, resource) = AcmeResource::parse(&jws.url).ok_or(Error::Unauthenticated)?;
+        // This node must be the leader, and know every account, before it rejects one.
+        self.local.barrier().await?;
+        if resource == AcmeResource::NewAccount {
+            return self.new_acme_account(request, directory, &jws).await;
+        }
+        if resource == AcmeResource::RevokeCertificate && jws.key.is_some() {
+            return Ok((directory, self.revoke_with_certified_key(request, &jws).await?));
+        }
+        let binding = self.find_signer(&jws)?.ok_or(Error::Unauthenticated)?;
+        self.act_as(request, &binding, &jws)?;
+        let object = match resource {
+            AcmeResource::Account => self.update_acme_account(request, &binding, &jws).await,
+            AcmeResource::KeyChange => self.change_acme_key(request, &binding, &jws).await,
+            AcmeResource::NewOrder => self.new_acme_order(request, &binding, &jws).await,
+            AcmeResource::Finalize(id) => {
+                self.finalize_acme_order(request, (&binding, id), &jws).await
+            }
+            AcmeResource::RevokeCertificate => {
+                self.revoke_as_account(request, &binding, &jws).await
+            }
+            AcmeResource::Orders => self.list_acme_orders(binding.id),
+            AcmeResource::Order(id) | AcmeResource::Authorization(id, _) => {
+                self.acme_order(binding.id, id).map(AcmeObject::Order)
+            }
+            AcmeResource::Certificate(id) => self.acme_certificate(&binding, id),
+            AcmeResource::Directory | AcmeResource::NewNonce | AcmeResource::NewAccount => {
+                Err(AcmeProblem::Malformed.error("this resource takes no signed request"))
+            }
+        };
+        Ok((binding.id, object?))
+    }
+
+    /// Derives the secret with which a binding admits an account. It is never stored.
+    pub async fn acme_binding_secret(
+        &self,
+        id: MachineId,
+        deadline: Instant,
+    ) -> Result<SecretBytes, Error> {
+        let usable = self.local.read(|view| match view::acme_binding(view, id)? {
+            Some(binding) => enabled_version(view, binding.secret_from),
+            None => Ok(None),
+        })?;
+        let material = self.ca_material(&usable.ok_or(Error::Unauthenticated)?, deadline).await?;
+        let context = format!("strongroom acme binding {id}");
+        let secret = material.mac_as(Algorithm::HmacSha256, context.as_bytes());
+        Ok(SecretBytes::from_zeroizing(secret.map_err(check::crypto_error)?.into()))
+    }
+
+    /// Returns the binding whose account has signed the request.
+    fn find_signer(&self, jws: &Jws) -> Result<Option<AcmeBinding>, Error> {
+        let Some((id, AcmeResource::Account)) = jws.kid.as_deref().and_then(AcmeResource::parse)
+        else {
+            return Ok(None);
+        };
+        let binding = self.local.read(|view| view::acme_binding(view, id))?;
+        Ok(binding.filter(|binding| {
+            let AcmeAccount::Valid(spki) = &binding.account else { return false };
+            crypto::x509::certifiable_key(spki).is_some_and(|key| jws.is_signed_by(&key))
+        }))
+    }
+
+    /// Makes the binding's machine the caller of a request whose signature has been verified.
+    fn act_as(
+        &self,
+        request: &mut RequestContext,
+        binding: &AcmeBinding,
+        jws: &Jws,
+    ) -> Result<(), Error> {
+        request.credential = Credential::AcmeBinding { id: binding.id, revision: binding.revision };
+        request.namespace = binding.namespace.clone();
+        request.attributes = RequestAttributes::from(&ca_key_name(&binding.ca));
+        // This fails if the machine has been revoked, or may not connect from this address.
+        self.requests.read_authenticated_locally(request, |_| Ok(()))?;
+        self.check_nonce(request, jws)
+    }
+
+    fn check_nonce(&self, request: &RequestContext, jws: &Jws) -> Result<(), Error> {
+        let leader = *self.local.watch_leader().borrow();
+        let (term, _) = leader.ok_or(Error::NotLeader { leader: None })?;
+        let nonce = jws.nonce.as_deref().unwrap_or_default();
+        if self.authorities.nonces.accept(nonce, (term, self.local.now()), request.operation) {
+            return Ok(());
+        }
+        Err(AcmeProblem::BadNonce
+            .error("the nonce was used, has expired or is from before a new leader"))
+    }
+}
+
+fn parse_payload<T: DeserializeOwned>(jws: &Jws) -> Result<T, Error> {
+    serde_json::from_slice(&jws.payload).map_err(|error| {
+        let message: String = error.to_string().chars().take(200).collect();
+        AcmeProblem::Malformed.error(format!("the payload is not valid: {message}"))
+    })
+}
+
+fn decode(text: &str) -> Option<Vec<u8>> {
+    base64::Engine::decode(&base64::engine::general_purpose::URL_SAFE_NO_PAD, text).ok()
+}

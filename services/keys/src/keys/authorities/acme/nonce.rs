@@ -1,0 +1,81 @@
+//! ACME's protection against replay (RFC 8555, section 6.5).
+//!
+//! Any node creates nonces, without state. A nonce names the Raft term and its time, so only one
+//! leader accepts it, and has to remember it only briefly.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use model_types::{OperationId, Span, Time};
+
+const LIFETIME: Span = Span(10 * 60_000);
+/// About 40 MB. If more are used within their lifetime, the oldest expire early.
+const REMEMBERED_MAX: usize = 500_000;
+
+/// The nonces that this node has accepted as the leader.
+#[derive(Debug, Default)]
+pub(crate) struct UsedNonces(Mutex<Used>);
+
+#[derive(Debug, Default)]
+struct Used {
+    by: BTreeMap<(Time, [u8; 16]), OperationId>,
+    /// Nonces up to this time may have been forgotten.
+    forgotten_until: Time,
+}
+
+/// Creates a nonce for the leader of `term`.
+pub fn new_nonce(term: u64, now: Time, random: [u8; 16]) -> String {
+    let content = [&term.to_be_bytes()[..], &now.0.to_be_bytes(), &random].concat();
+    // The checksum makes a damaged nonce invalid. A forged one is harmless, because it works once.
+    URL_SAFE_NO_PAD.encode([&content, &crypto::sha256(&content)[..4]].concat())
+}
+
+impl UsedNonces {
+    /// Whether the nonce is fresh. A node may send the same `operation` again.
+    pub(super) fn accept(
+        &self,
+        nonce: &str,
+        (term, now): (u64, Time),
+        operation: OperationId,
+    ) -> bool {
+        let parse = || {
+            let bytes = URL_SAFE_NO_PAD.decode(nonce).ok()?;
+            let (time, rest) = bytes.get(8..)?.split_first_chunk()?;
+            Some((Time(u64::from_be_bytes(*time)), *rest.first_chunk()?))
+        };
+        let Some((time, random)) = parse() else { return false };
+        if new_nonce(term, time, random) != nonce || time.0.abs_diff(now.0) > LIFETIME.0 {
+            return false;
+        }
+        let mut used = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        while let Some((&(oldest, _), _)) = used.by.first_key_value()
+            && (oldest.plus(LIFETIME) < now || used.by.len() >= REMEMBERED_MAX)
+        {
+            used.by.pop_first();
+            used.forgotten_until = oldest;
+        }
+        time > used.forgotten_until
+            && *used.by.entry((time, random)).or_insert(operation) == operation
+    }
+}
+
+#[test]
+fn a_nonce_works_once_for_one_leader_and_a_limited_time() {
+    let (used, now) = (UsedNonces::default(), Time(1_000_000));
+    let (first, second) = (OperationId([1; 16]), OperationId([2; 16]));
+    let nonce = new_nonce(7, now, [9; 16]);
+    assert!(!used.accept(&nonce, (8, now), first));
+    assert!(!used.accept(&nonce, (7, now.plus(LIFETIME).plus(Span(1))), first));
+    assert!(
+        !used.accept(&nonce.replace('C', "D"), (7, now), first)
+            && !used.accept("", (7, now), first)
+    );
+    assert!(used.accept(&nonce, (7, now), first) && used.accept(&nonce, (7, now), first));
+    assert!(!used.accept(&nonce, (7, now), second));
+    // The nonce stays invalid after it is forgotten, even if the clock goes back.
+    let later = now.plus(LIFETIME).plus(Span(1));
+    assert!(used.accept(&new_nonce(7, later, [9; 16]), (7, later), second));
+    assert!(!used.accept(&nonce, (7, now), second));
+}

@@ -1,0 +1,112 @@
+//! Revokes a certificate for an ACME client (RFC 8555, section 7.6).
+
+use std::collections::BTreeSet;
+
+use crypto::x509::{CertificateFacts, RequestedName};
+use model::{AcmeBinding, CaName, Records, RevokeIssued, RevokeThroughAcme, view};
+use model_types::{Action, RevocationReason, Serial, SubjectName};
+use pipeline::{AuthorizationContext, Error, RequestContext, UseAcme};
+use serde::Deserialize;
+
+use super::jws::Jws;
+use super::orders::binding_allows;
+use super::{AcmeObject, AcmeProblem, decode, parse_payload};
+use crate::keys::KeyService;
+use crate::keys::authorities::load_ca_key;
+use crate::keys::authorities::revoke::find_issued;
+
+#[derive(Deserialize)]
+struct Revocation {
+    certificate: String,
+    reason: Option<i64>,
+}
+
+/// A certificate that a CA of this cluster has issued.
+struct Issued {
+    ca: CaName,
+    serial: Serial,
+    facts: CertificateFacts,
+    is_revoked: bool,
+}
+
+impl KeyService {
+    /// An account may revoke the certificates of its CA whose names it could order.
+    pub(super) async fn revoke_as_account(
+        &self,
+        request: &mut RequestContext,
+        binding: &AcmeBinding,
+        jws: &Jws,
+    ) -> Result<AcmeObject, Error> {
+        let revocation: Revocation = parse_payload(jws)?;
+        let is_own = |name: &RequestedName| matches!(name, RequestedName::Dns(name) if binding_allows(binding, &SubjectName::Dns(name.clone())));
+        let read = |authz: &AuthorizationContext<'_>| {
+            let issued = revocation.find(authz)?.filter(|Issued { ca, facts, .. }| {
+                (&ca.namespace, &ca.name) == (&binding.namespace, &binding.ca)
+                    && !facts.names.is_empty()
+                    && facts.names.iter().all(is_own)
+            });
+            let message = "the account's binding does not cover this certificate";
+            revocation.change(issued.ok_or_else(|| Error::ForbiddenBySetting(message.into()))?)
+        };
+        let (permit, change) = self.requests.decide_change::<UseAcme, _>(request, read).await?;
+        self.requests.commit(request, permit, change).await.map(|_| AcmeObject::Revoked)
+    }
+
+    /// Anyone who has a certificate's private key may revoke it.
+    pub(super) async fn revoke_with_certified_key(
+        &self,
+        request: &mut RequestContext,
+        jws: &Jws,
+    ) -> Result<AcmeObject, Error> {
+        let key =
+            jws.key.as_ref().filter(|key| jws.is_signed_by(key)).ok_or(Error::Unauthenticated)?;
+        let revocation: Revocation = parse_payload(jws).map_err(|_| Error::Unauthenticated)?;
+        let issued = self.local.read(|view| revocation.find(view))?;
+        let issued =
+            issued.filter(|issued| issued.facts.key == key.spki()).ok_or(Error::Unauthenticated)?;
+        request.progress.set_anonymous();
+        self.check_nonce(request, jws)?;
+        let reason = (&BTreeSet::new(), Some("requested with the certificate's own key"));
+        let change = revocation.change(issued)?;
+        self.system
+            .commit_signed(change, Action::RevokeThroughAcme, reason, request.deadline)
+            .await?;
+        Ok(AcmeObject::Revoked)
+    }
+}
+
+impl Revocation {
+    fn find(&self, records: &dyn Records) -> Result<Option<Issued>, Error> {
+        let der = decode(&self.certificate).unwrap_or_default();
+        let serial =
+            CertificateFacts::parse(&der).and_then(|(facts, _)| Serial::from_bytes(&facts.serial));
+        let Some(serial) = serial else { return Ok(None) };
+        for issuing in view::issuing_keys(records, serial.key_prefix())? {
+            if issuing.version == serial.version()
+                && let Some(ca) = view::ca_of(records, &load_ca_key(records, issuing.key)?)?
+                && let Some((serial, facts)) = find_issued(records, &ca, &der)?
+            {
+                let is_revoked = view::revocation(records, ca.key, serial)?.is_some();
+                let ca = CaName { namespace: ca.namespace, name: ca.name };
+                return Ok(Some(Issued { ca, serial, facts, is_revoked }));
+            }
+        }
+        Ok(None)
+    }
+
+    fn change(
+        &self,
+        Issued { ca, serial, is_revoked, .. }: Issued,
+    ) -> Result<RevokeThroughAcme, Error> {
+        let code = self.reason.unwrap_or_default();
+        let reason = RevocationReason::ALL.iter().find(|reason| i64::from(reason.code()) == code);
+        let reason =
+            *reason.filter(|reason| **reason != RevocationReason::CaCompromise).ok_or_else(
+                || AcmeProblem::BadRevocationReason.error("`reason` must be 0, 1, 3, 4, 5 or 9"),
+            )?;
+        if is_revoked {
+            return Err(AcmeProblem::AlreadyRevoked.error("the certificate is revoked already"));
+        }
+        Ok(RevokeThroughAcme(RevokeIssued { ca, serial, reason }))
+    }
+}

@@ -1,0 +1,181 @@
+//! Issues a certificate under a profile. It is released only after its audit record is committed.
+
+use crypto::key::{Key, PublicKey};
+use crypto::x509::{self, CertificateRequest, Chain, Holder, RequestedName};
+use model::{CertificateProfile, view};
+use model_types::{Name, Right, Span};
+use pipeline::{
+    AuthorizationContext, Error, IssueCertificates, OperationInput, PendingResult, Permit,
+    RequestContext,
+};
+use serde::{Deserialize, Serialize};
+use values::certificates::IssuedCertificate;
+
+use super::profile::{Names, check_ttl, is_requester};
+use super::signer::{Signed, Signer};
+use crate::keys::KeyService;
+
+/// What a caller asks a profile for.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct CertificateOrder {
+    pub key: SubjectKey,
+    pub ttl: Option<Span>,
+    /// Shortens a `ttl` above the profile's limit, as Vault does, instead of denying the request.
+    pub shortens_ttl: bool,
+    /// Used only if the request has none.
+    pub common_name: Option<String>,
+    /// Host names, addresses and URIs besides those of the request.
+    pub names: Vec<String>,
+}
+
+/// The key to certify.
+#[derive(Debug, Deserialize, Serialize)]
+pub enum SubjectKey {
+    /// A certificate request in PEM.
+    Request(String),
+    /// The `SubjectPublicKeyInfo` of a key that the receiving node has generated.
+    Generated(Vec<u8>),
+}
+
+/// An order that its profile allows.
+#[derive(Debug)]
+pub(super) struct CheckedOrder {
+    pub(super) key: PublicKey,
+    pub(super) names: Names,
+    pub(super) ttl: Span,
+}
+
+impl CertificateOrder {
+    /// An order for the names in `csr`.
+    pub fn from_request(csr: String, ttl: Option<Span>) -> Self {
+        Self {
+            key: SubjectKey::Request(csr),
+            ttl,
+            shortens_ttl: false,
+            common_name: None,
+            names: Vec::new(),
+        }
+    }
+
+    fn check(&self, profile: &CertificateProfile) -> Result<CheckedOrder, Error> {
+        let CertificateRequest { key, mut names } = match &self.key {
+            SubjectKey::Request(pem) => CertificateRequest::parse_pem(pem),
+            SubjectKey::Generated(spki) => x509::certifiable_key(spki)
+                .map(|key| CertificateRequest { key, names: Vec::new() })
+                .ok_or(x509::RequestError::Key),
+        }
+        .map_err(|error| Error::invalid_field("csr", format!("`csr` cannot be used: {error}")))?;
+        if !names.iter().any(|name| matches!(name, RequestedName::Common(_))) {
+            names.splice(..0, self.common_name.clone().map(RequestedName::Common));
+        }
+        for text in &self.names {
+            let name = match text.parse() {
+                Ok(address) => RequestedName::Ip(address),
+                Err(_) if text.contains("://") => RequestedName::Uri(text.clone()),
+                Err(_) => RequestedName::Dns(text.clone()),
+            };
+            if names.len() > 2 * model_types::CERTIFICATE_NAMES_MAX || !names.contains(&name) {
+                names.push(name);
+            }
+        }
+        let ttl =
+            self.ttl.map(|ttl| if self.shortens_ttl { ttl.min(profile.max_ttl) } else { ttl });
+        Ok(CheckedOrder {
+            key,
+            names: Names::check(profile, &names)?,
+            ttl: check_ttl(profile, ttl)?,
+        })
+    }
+}
+
+impl KeyService {
+    pub async fn issue_certificate(
+        &self,
+        request: &mut RequestContext,
+        (ca, profile): (&Name, &Name),
+        order: &CertificateOrder,
+    ) -> Result<IssuedCertificate, Error> {
+        request.progress.audit_details = profile_details(ca, profile);
+        let read = |authz: &AuthorizationContext<'_>| {
+            let (signer, profile) = authorize(authz, (ca, profile))?;
+            if authz.request().dry_run {
+                order.check(&profile)?;
+            }
+            Ok((signer, profile))
+        };
+        let deadline = request.deadline;
+        // The request's signature is verified here, so that it does not block the state machine.
+        let compute = |permit: Permit<IssueCertificates>, (signer, profile): (Signer, _)| async move {
+            let order = order.check(&profile)?;
+            let material = self.key_access(permit, deadline).material(&signer.usable).await?;
+            let signed = self.sign_order((&signer, &material), &profile, &order)?;
+            let issued = IssuedCertificate {
+                certificate: x509::certificate_pem(&signed.der),
+                chain: chain_pem(&signer.chain)?,
+                serial: signed.serial.to_string(),
+                not_after: values::Time(signed.serial.expires_at().0),
+            };
+            let mut pending = PendingResult::with_capacity(1);
+            pending.push(Ok(issued), None, Some(signer.usable.id()), signed.der.len());
+            pending.details = certificate_details(&signed, &order.names);
+            Ok(pending)
+        };
+        self.operations.perform(request, OperationInput::default(), read, compute).await?.remove(0)
+    }
+
+    pub(super) fn sign_order(
+        &self,
+        signer: (&Signer, &Key),
+        profile: &CertificateProfile,
+        CheckedOrder { key, names, ttl }: &CheckedOrder,
+    ) -> Result<Signed, Error> {
+        let holder = Holder::EndEntity {
+            common_name: names.common_name.as_ref(),
+            names: &names.all,
+            usages: &profile.usages,
+        };
+        self.sign_as(signer, key, holder, *ttl)
+    }
+}
+
+fn authorize(
+    authz: &AuthorizationContext<'_>,
+    (ca, profile): (&Name, &Name),
+) -> Result<(Signer, CertificateProfile), Error> {
+    let found = view::ca(authz, &authz.request().namespace, ca)?;
+    let rules = found.as_ref().map(|found| view::profile(authz, found.key, profile)).transpose()?;
+    let Some((found, rules)) = found.zip(rules.flatten()) else {
+        // Only a caller who may list the profiles learns that this one does not exist.
+        authz.require(Right::ShowKey, &authz.resource().scope, authz.policy_context())?;
+        return Err(Error::NotFound(format!("the profile {profile} of the CA {ca}").into()));
+    };
+    if !is_requester(&rules, authz.caller()) {
+        let message = format!("you are not among the requesters of the profile {profile}");
+        let may_know = authz.is_allowed(Right::ShowKey, &authz.resource().scope)?;
+        return Err(if may_know { Error::ForbiddenBySetting(message) } else { Error::Forbidden });
+    }
+    authz.require_unforbidden(Right::SignCertificate)?;
+    Ok((Signer::load(authz, found)?, rules))
+}
+
+pub(super) fn chain_pem(der: &[u8]) -> Result<String, Error> {
+    Ok(Chain::parse_der(der).map_err(|error| Error::Internal(error.to_string()))?.pem())
+}
+
+pub(super) fn profile_details(ca: &Name, profile: &Name) -> Vec<(String, String)> {
+    vec![("ca".into(), ca.to_string()), ("profile".into(), profile.to_string())]
+}
+
+/// What the audit log says about a certificate. It is the only record of it.
+pub(super) fn certificate_details(signed: &Signed, names: &Names) -> Vec<(String, String)> {
+    [vec![("names".into(), names.text())], signed_details(signed)].concat()
+}
+
+pub(super) fn signed_details(Signed { der, serial }: &Signed) -> Vec<(String, String)> {
+    vec![
+        ("serial".into(), serial.to_string()),
+        ("not_after".into(), values::Time(serial.expires_at().0).to_string()),
+        ("sha256".into(), hex::encode(crypto::sha256(der))),
+    ]
+}

@@ -1,0 +1,204 @@
+//! Certificate revocation lists (CRLs). The leader signs them in the background, and every node
+//! encodes them from its own state.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crypto::x509::RevocationList;
+use model::{CaName, IssuingKey, PublishCrl, Records, Revocation, SignedList, view};
+use model_types::{Algorithm, KeyId, Name, Namespace, Span, Time, Version};
+use pipeline::Error;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep};
+
+use super::signer::first_certificate;
+use super::{enabled_version, load_ca, load_ca_key};
+use crate::keys::{KeyService, check};
+
+const VALIDITY: Span = Span::from_hours(24);
+/// A list is renewed halfway, so that verifiers survive an outage of the other half.
+const RENEWAL_AGE: Span = Span::from_hours(12);
+/// Also limits how many lists a key signs while certificates are revoked one after the other.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const FETCH_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How long a fetch waits for a list that is new enough.
+const FETCH_WAIT: Duration = Duration::from_secs(3);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The most expired revocations that one new list deletes.
+const REMOVALS_MAX: usize = 1_000;
+
+/// The newest list of each key version that has been fetched from this node, with its number.
+pub(super) type ListCache = Mutex<BTreeMap<(KeyId, Version), (u64, Arc<[u8]>)>>;
+
+/// All that a list is encoded from, besides its own number and dates.
+struct ListSource {
+    issuing: IssuingKey,
+    algorithm: Algorithm,
+    chain: Vec<u8>,
+    revocations: Vec<Revocation>,
+}
+
+impl ListSource {
+    fn load(records: &dyn Records, id @ (key, version): (KeyId, Version)) -> Result<Self, Error> {
+        Ok(Self {
+            issuing: load_issuing_key(records, id)?,
+            algorithm: load_ca_key(records, key)?.algorithm,
+            chain: view::chain(records, key, version)?.ok_or_else(list_not_found)?,
+            revocations: view::revocations(records, id, None, usize::MAX)?,
+        })
+    }
+
+    /// Encodes the part of `list` that is signed.
+    fn encode(&self, list: &SignedList) -> Result<Vec<u8>, Error> {
+        let listed =
+            self.revocations.iter().filter(|revocation| revocation.sequence <= list.through);
+        let entries: Vec<_> = listed
+            .map(|revocation| (revocation.serial, revocation.at.0 / 1_000, revocation.reason))
+            .collect();
+        let list = RevocationList {
+            issuer: &first_certificate(&self.chain)?,
+            algorithm: self.algorithm,
+            number: list.number,
+            validity: list.this_update.0 / 1_000..list.next_update.0 / 1_000,
+            entries: &entries,
+        };
+        list.encode().map_err(check::crypto_error)
+    }
+}
+
+impl KeyService {
+    /// Returns a list in DER that has every revocation in this node's state. The caller must have
+    /// caught up with the leader.
+    pub async fn revocation_list(
+        &self,
+        (namespace, name): (&Namespace, &Name),
+        version: Option<Version>,
+    ) -> Result<Arc<[u8]>, Error> {
+        let (id, needed) = self.local.read(|view| {
+            let key = load_ca_key(view, load_ca(view, namespace, name)?.key)?;
+            let id = (key.id, version.unwrap_or(key.primary));
+            Ok::<_, Error>((id, load_issuing_key(view, id)?.revocations))
+        })?;
+        let deadline = Instant::now() + FETCH_WAIT;
+        loop {
+            let issuing = self.local.read(|view| load_issuing_key(view, id))?;
+            let is_valid =
+                |list: &&SignedList| list.next_update > self.local.now() || !issuing.needs_lists();
+            if let Some(list) =
+                issuing.list.as_ref().filter(is_valid).filter(|list| list.through >= needed)
+            {
+                return self.assembled_list(id, list.number).await;
+            }
+            if Instant::now() >= deadline {
+                // The leader cannot sign, because its HSM has failed or the key is disabled.
+                return Err(Error::HsmUnavailable);
+            }
+            sleep(FETCH_POLL_INTERVAL).await;
+        }
+    }
+
+    /// Returns the list with this number, or a newer one.
+    async fn assembled_list(&self, id: (KeyId, Version), number: u64) -> Result<Arc<[u8]>, Error> {
+        // Holding the lock makes concurrent fetches share the work.
+        let mut cache = self.authorities.lists.lock().await;
+        if let Some((_, der)) = cache.get(&id).filter(|(cached, _)| *cached >= number) {
+            return Ok(Arc::clone(der));
+        }
+        let source = self.local.read(|view| ListSource::load(view, id))?;
+        let list = source.issuing.list.as_ref().ok_or(Error::HsmUnavailable)?;
+        let encoded = source.encode(list)?;
+        if crypto::sha256(&encoded) != list.digest {
+            // The CA has just got another certificate, and the leader will sign a new list.
+            return Err(Error::HsmUnavailable);
+        }
+        let der = RevocationList::assemble(source.algorithm, &encoded, &list.signature);
+        let der: Arc<[u8]> = der.map_err(check::crypto_error)?.into();
+        cache.insert(id, (list.number, Arc::clone(&der)));
+        Ok(der)
+    }
+
+    pub(crate) async fn run_revocation_lists(&self) {
+        loop {
+            pipeline::next_poll(POLL_INTERVAL).await;
+            if !self.local.is_leader() || !self.unwrapper.can_unwrap() {
+                continue;
+            }
+            let now = self.committable_time();
+            let keys = self.local.read(|view| view::issuing_keys(view, &[])).unwrap_or_default();
+            let mut has_failed = false;
+            for issuing in keys.iter().filter(|issuing| is_due(issuing, now)) {
+                if let Err(error) = self.publish_list((issuing.key, issuing.version)).await {
+                    tracing::warn!(key = %issuing.key, %error, "cannot sign a revocation list; retrying");
+                    has_failed = true;
+                }
+            }
+            if has_failed {
+                sleep(RETRY_DELAY).await;
+            }
+        }
+    }
+
+    async fn publish_list(&self, id @ (_, version): (KeyId, Version)) -> Result<(), Error> {
+        let deadline = Instant::now() + COMMIT_TIMEOUT;
+        let Some(usable) = self.local.read(|view| enabled_version(view, id))? else {
+            return Ok(());
+        };
+        let material = self.ca_material(&usable, deadline).await?;
+        let (mut source, ca, log_time) = self.local.read(|view| {
+            Ok::<_, Error>((
+                ListSource::load(view, id)?,
+                view::ca_of(view, &usable.key)?,
+                view::now(view)?,
+            ))
+        })?;
+        let Some(ca) = ca else { return Ok(()) };
+        let previous = source.issuing.list.take();
+        let mut removed = Vec::new();
+        source.revocations.retain(|revocation| {
+            let is_done = previous.as_ref().is_some_and(|list| list.is_last_for(revocation));
+            let is_removed = is_done && removed.len() < REMOVALS_MAX;
+            removed.extend(is_removed.then_some(revocation.serial));
+            !is_removed
+        });
+        let previous = previous.map(|list| list.number);
+        let now = self.committable_time().max(log_time);
+        let mut list = SignedList {
+            // A restore loses the newest numbers, so the time keeps them increasing.
+            number: now.0.max(previous.map_or(0, |number| number + 1)),
+            this_update: Time(now.0 / 1_000 * 1_000),
+            next_update: now.plus(VALIDITY),
+            through: source.issuing.revocations,
+            digest: [0; 32],
+            signature: Vec::new(),
+        };
+        let encoded = source.encode(&list)?;
+        list.digest = crypto::sha256(&encoded);
+        list.signature = RevocationList::sign(&material, &encoded).map_err(check::crypto_error)?;
+        let ca = CaName { namespace: ca.namespace, name: ca.name };
+        self.system.commit(PublishCrl { ca, version, previous, list, removed }, deadline).await
+    }
+}
+
+fn is_due(issuing: &IssuingKey, now: Time) -> bool {
+    match &issuing.list {
+        None => issuing.not_after.is_some(),
+        Some(list) => {
+            list.through < issuing.revocations
+                || (issuing.needs_lists() && list.this_update.plus(RENEWAL_AGE) <= now)
+        }
+    }
+}
+
+fn load_issuing_key(
+    records: &dyn Records,
+    (key, version): (KeyId, Version),
+) -> Result<IssuingKey, Error> {
+    let found = view::issuing_key(records, key, version)?;
+    found.filter(|issuing| issuing.not_after.is_some()).ok_or_else(list_not_found)
+}
+
+fn list_not_found() -> Error {
+    Error::NotFound("the revocation list of this key version".into())
+}

@@ -1,0 +1,402 @@
+//! Creates and describes CAs, and gives them new keys and certificates.
+
+use crypto::key::Key;
+use crypto::x509::{self, CertificateFacts, Chain, Holder, Subject};
+use model::{
+    CaChain, CaCredential, CaIssuer, CaName, CertificateAuthority, CreateCa, CreateKey, Records,
+    RollOverCa, SetCaCertificate, WrappedMaterial, view,
+};
+use model_types::limits::SUBJECT_MAX;
+use model_types::{
+    Algorithm, Effect, KeyId, Name, Namespace, Purpose, Right, Scope, Span, Time, Version,
+    ca_key_name,
+};
+use pipeline::{
+    AuthorizationContext, ChangeKeys, ChangeResponse, Error, Page, ReadKeys, ReadResponse,
+    RequestContext, active_epoch,
+};
+use values::certificates as messages;
+use wrapping::KeyBinding;
+
+use super::issue::{chain_pem, signed_details};
+use super::signer::Signer;
+use super::{load_ca, load_ca_key};
+use crate::keys::management::change::handle_rejection;
+use crate::keys::operations::certificates::certified_version;
+use crate::keys::{KeyService, NewKey, check, load_key};
+
+/// These are paths of Vault's API, in which a CA's name is a path too.
+const RESERVED_NAMES: [&str; 4] = ["sys", "auth", "transit", "secret"];
+const ROOT_TTL: Span = Span::from_hours(24 * 3_650);
+const INTERMEDIATE_TTL: Span = Span::from_hours(24 * 1_825);
+const TTL_MAX: Span = Span::from_hours(24 * 365 * 100);
+
+/// Who certifies a CA's new key, and for how long.
+enum Certifier {
+    Root(Time, Span),
+    Parent(Box<Signer>, Span),
+    External,
+}
+
+impl KeyService {
+    pub async fn create_ca(
+        &self,
+        request: &mut RequestContext,
+        new: &messages::CreateCa,
+    ) -> Result<ChangeResponse<messages::CertificateAuthority>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            let (name, issuer, algorithm) = check_new_ca(new)?;
+            let certifier = find_certifier(authz, &issuer, new.ttl)?;
+            Ok((
+                name,
+                issuer,
+                algorithm,
+                parse_subject(&new.subject)?,
+                certifier,
+                active_epoch(authz)?,
+            ))
+        };
+        let (permit, (name, issuer, algorithm, subject, certifier, epoch)) =
+            self.requests.decide_change::<ChangeKeys, _>(request, read).await?;
+        let id = self.local.environment().random_key_id()?;
+        let new_key = NewKey {
+            description: format!("The key of the CA {name}"),
+            ..NewKey::plain(ca_key_name(&name), algorithm, Purpose::CertificateAuthority)
+        };
+        let key = self.build_key(&request.namespace, id, &new_key, &epoch, false).await?;
+        let binding = self.first_binding(id, &new_key);
+        let (wrapped, credential) =
+            self.generate_ca_key(request, (&epoch, &binding), &subject, &certifier).await?;
+        let ca = CaName { namespace: request.namespace.clone(), name };
+        let key = CreateKey { wrapped, ..key };
+        let change =
+            CreateCa { ca: ca.clone(), subject: new.subject.clone(), issuer, key, credential };
+        let proposed = self.requests.propose(request, permit, change).await?;
+        self.changed_ca(&ca, proposed.map_err(|reject| handle_rejection(request, reject))?)
+    }
+
+    pub async fn roll_over_ca(
+        &self,
+        request: &mut RequestContext,
+        name: &Name,
+        options: messages::RollOverCa,
+    ) -> Result<ChangeResponse<messages::CertificateAuthority>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            let ca = load_ca(authz, &authz.request().namespace, name)?;
+            let certifier = find_certifier(authz, &ca.issuer, options.ttl)?;
+            Ok((ca, load_key(authz, &ca_key_name(name))?, certifier, active_epoch(authz)?))
+        };
+        let (permit, (stored, key, certifier, epoch)) =
+            self.requests.decide_change::<ChangeKeys, _>(request, read).await?;
+        let binding = KeyBinding::for_version(self.local.lineage(), &key, key.latest().next());
+        let subject = parse_subject(&stored.subject)?;
+        let (wrapped, credential) =
+            self.generate_ca_key(request, (&epoch, &binding), &subject, &certifier).await?;
+        let ca = CaName { namespace: stored.namespace, name: stored.name };
+        let expected = request.expected_revision();
+        let change =
+            RollOverCa { ca: ca.clone(), from: key.latest(), wrapped, credential, expected };
+        let proposed = self.requests.propose(request, permit, change).await?;
+        self.changed_ca(&ca, proposed.map_err(|reject| handle_rejection(request, reject))?)
+    }
+
+    /// Stores the certificate that an outside CA has issued for one of the CA's keys.
+    pub async fn set_ca_certificate(
+        &self,
+        request: &mut RequestContext,
+        name: &Name,
+        messages::SetCaCertificate { certificate, chain }: &messages::SetCaCertificate,
+    ) -> Result<ChangeResponse<messages::CertificateAuthority>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            if load_ca(authz, &authz.request().namespace, name)?.issuer != CaIssuer::External {
+                let message = "only a CA that was created with `external` takes a certificate";
+                return Err(Error::WrongState(message.into()));
+            }
+            let chain = Chain::parse_pem(&format!("{certificate}\n{chain}"))
+                .map_err(|error| invalid_certificate(&error.to_string()))?;
+            certified_version(authz, &load_key(authz, &ca_key_name(name))?, chain).map_err(
+                |error| {
+                    let is_foreign = matches!(error, Error::Invalid(_));
+                    if is_foreign {
+                        invalid_certificate("it is not for a key of this CA")
+                    } else {
+                        error
+                    }
+                },
+            )
+        };
+        let (permit, (version, chain)) =
+            self.requests.decide_change::<ChangeKeys, _>(request, read).await?;
+        let not_after = check_outside_chain(&chain.der, self.local.now())?;
+        let ca = CaName { namespace: request.namespace.clone(), name: name.clone() };
+        request.progress.audit_details =
+            vec![("not_after".into(), values::Time(not_after.0).to_string())];
+        let chain = CaChain { der: chain.der, not_after };
+        let change = SetCaCertificate {
+            ca: ca.clone(),
+            version,
+            chain,
+            expected: request.expected_revision(),
+        };
+        let proposed = self.requests.propose(request, permit, change).await?;
+        self.changed_ca(&ca, proposed.map_err(|reject| handle_rejection(request, reject))?)
+    }
+
+    pub async fn show_ca(
+        &self,
+        request: &mut RequestContext,
+        name: &Name,
+    ) -> Result<ReadResponse<messages::CertificateAuthority>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            describe_with_versions(authz, load_ca(authz, &authz.request().namespace, name)?)
+        };
+        self.requests.read::<ReadKeys, _>(request, read).await
+    }
+
+    pub async fn list_cas(
+        &self,
+        request: &mut RequestContext,
+        page: &Page,
+    ) -> Result<ReadResponse<(Vec<messages::CertificateAuthority>, Option<String>)>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            let namespace = &authz.request().namespace;
+            let mut cas = view::cas(authz, namespace, page.after.as_deref(), page.size + 1)?;
+            let has_more = cas.len() > page.size;
+            cas.truncate(page.size);
+            let next = cas.last().filter(|_| has_more).map(|ca| ca.name.to_string());
+            Ok((cas.into_iter().map(|ca| describe(authz, ca)).collect::<Result<_, _>>()?, next))
+        };
+        self.requests.read::<ReadKeys, _>(request, read).await
+    }
+
+    /// Returns the certificate request of the CA's newest key.
+    pub async fn ca_csr(
+        &self,
+        request: &mut RequestContext,
+        name: &Name,
+    ) -> Result<ReadResponse<messages::CaCsr>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            let ca = load_ca(authz, &authz.request().namespace, name)?;
+            let newest =
+                view::issuing_keys(authz, &ca.key.0)?.pop().filter(|key| !key.csr.is_empty());
+            let message = "only a CA that was created with `external` has a certificate request";
+            let newest = newest.ok_or_else(|| Error::WrongState(message.into()))?;
+            Ok(messages::CaCsr { csr: newest.csr, version: newest.version.0 })
+        };
+        self.requests.read::<ReadKeys, _>(request, read).await
+    }
+
+    /// Returns a key version's certificate and its issuers in DER, from this node's state.
+    pub fn ca_chain(
+        &self,
+        namespace: &Namespace,
+        name: &Name,
+        version: Option<Version>,
+    ) -> Result<Vec<u8>, Error> {
+        self.local.read(|view| {
+            let key = load_ca_key(view, load_ca(view, namespace, name)?.key)?;
+            let chain = view::chain(view, key.id, version.unwrap_or(key.primary))?;
+            chain.ok_or_else(|| Error::NotFound("the CA's certificate".into()))
+        })
+    }
+
+    /// Generates a key version, and has it certified while its material is still unwrapped.
+    async fn generate_ca_key(
+        &self,
+        request: &mut RequestContext,
+        (epoch, binding): (&model::KekEpoch, &KeyBinding),
+        subject: &Subject,
+        certifier: &Certifier,
+    ) -> Result<(WrappedMaterial, CaCredential), Error> {
+        if request.dry_run {
+            let wrapped = WrappedMaterial { epoch: epoch.epoch, blob: Vec::new() };
+            return Ok((wrapped, CaCredential::Request(String::new())));
+        }
+        let material = self.unwrapper.generate(binding.algorithm).await?;
+        let credential = self
+            .certify(request, ((binding.key, binding.version), &material), subject, certifier)
+            .await?;
+        Ok((self.unwrapper.wrap(epoch, binding, material).await?, credential))
+    }
+
+    async fn certify(
+        &self,
+        request: &mut RequestContext,
+        own @ (_, material): ((KeyId, Version), &Key),
+        subject: &Subject,
+        certifier: &Certifier,
+    ) -> Result<CaCredential, Error> {
+        let holder = Holder::Authority(subject);
+        let (signed, parent) = match certifier {
+            Certifier::External => {
+                let csr = x509::authority_csr(material, subject).map_err(check::crypto_error)?;
+                return Ok(CaCredential::Request(csr));
+            }
+            Certifier::Root(now, ttl) => (self.sign_root(own, holder, (*now, *ttl))?, None),
+            Certifier::Parent(parent, ttl) => {
+                let parent_material = self.ca_material(&parent.usable, request.deadline).await?;
+                let public = material.public().map_err(check::crypto_error)?;
+                (self.sign_as((parent, &parent_material), &public, holder, *ttl)?, Some(parent))
+            }
+        };
+        request.progress.audit_details = signed_details(&signed);
+        let issuers = parent.map_or(&[][..], |parent| &parent.chain);
+        let chain =
+            CaChain { der: [&signed.der, issuers].concat(), not_after: signed.serial.expires_at() };
+        Ok(CaCredential::Certified { chain, signer: parent.map(|parent| parent.usable.id()) })
+    }
+
+    fn changed_ca(
+        &self,
+        CaName { namespace, name }: &CaName,
+        response: ChangeResponse<()>,
+    ) -> Result<ChangeResponse<messages::CertificateAuthority>, Error> {
+        response.try_map(|()| {
+            self.local.read(|view| describe_with_versions(view, load_ca(view, namespace, name)?))
+        })
+    }
+}
+
+fn check_new_ca(new: &messages::CreateCa) -> Result<(Name, CaIssuer, Algorithm), Error> {
+    let parse = |field, text: &str| {
+        Name::new(text).map_err(|reason| Error::invalid_field(field, format!("`{field}` {reason}")))
+    };
+    if RESERVED_NAMES.contains(&&*new.name) {
+        let message = format!("`name` must not be one of {}", RESERVED_NAMES.join(", "));
+        return Err(Error::invalid_field("name", message));
+    }
+    let algorithm = new.algorithm.unwrap_or(Algorithm::EcdsaP256);
+    if !x509::is_certifiable(algorithm) {
+        let message = "`algorithm` must be RSA, ECDSA on P-256, P-384 or P-521, or Ed25519";
+        return Err(Error::invalid_field("algorithm", message));
+    }
+    let issuer = match (&new.parent, new.external) {
+        (None, false) => CaIssuer::SelfSigned,
+        (None, true) => CaIssuer::External,
+        (Some(parent), false) => CaIssuer::Parent(parse("parent", parent)?),
+        (Some(_), true) => {
+            return Err(Error::invalid_field("parent", "give `parent` or `external`, not both"));
+        }
+    };
+    Ok((parse("name", &new.name)?, issuer, algorithm))
+}
+
+fn parse_subject(text: &str) -> Result<Subject, Error> {
+    check::length("subject", text.len(), SUBJECT_MAX)?;
+    if text.trim().is_empty() {
+        return Err(Error::invalid_field(
+            "subject",
+            "`subject` must be a name such as `CN=Example CA`",
+        ));
+    }
+    Subject::parse(text, &[]).map_err(|error| Error::invalid_field("subject", error.to_string()))
+}
+
+fn find_certifier(
+    authz: &AuthorizationContext<'_>,
+    issuer: &CaIssuer,
+    ttl: Option<values::Span>,
+) -> Result<Certifier, Error> {
+    let ttl = ttl.map(|ttl| Span(ttl.0));
+    if ttl.is_some_and(|ttl| !(Span(1_000)..=TTL_MAX).contains(&ttl)) {
+        return Err(Error::invalid_field("ttl", "`ttl` must be from 1s to 100 years"));
+    }
+    match issuer {
+        CaIssuer::SelfSigned => Ok(Certifier::Root(authz.now(), ttl.unwrap_or(ROOT_TTL))),
+        CaIssuer::External if ttl.is_some() => {
+            Err(Error::invalid_field("ttl", "leave out `ttl`: the outside CA decides the lifetime"))
+        }
+        CaIssuer::External => Ok(Certifier::External),
+        CaIssuer::Parent(parent) => {
+            let namespace = &authz.request().namespace;
+            let scope = Scope::Key(namespace.clone(), ca_key_name(parent));
+            authz.require(Right::StoreCertificate, &scope, authz.policy_context())?;
+            authz.check_effect(
+                (Right::StoreCertificate, Effect::Sign),
+                &scope,
+                authz.policy_context(),
+            )?;
+            let signer = Signer::load(authz, load_ca(authz, namespace, parent)?)?;
+            signer.check_path_length()?;
+            Ok(Certifier::Parent(Box::new(signer), ttl.unwrap_or(INTERMEDIATE_TTL)))
+        }
+    }
+}
+
+/// Checks that each certificate is a CA's, is valid now and was issued by the next one. Returns the
+/// earliest expiry.
+fn check_outside_chain(chain: &[u8], now: Time) -> Result<Time, Error> {
+    let (mut rest, mut issued, mut not_after) = (chain, None, u64::MAX);
+    for position in 1.. {
+        let invalid =
+            |reason| invalid_certificate(&format!("certificate {position} of the chain {reason}"));
+        let (facts, more) = CertificateFacts::parse(rest).ok_or_else(|| invalid("is malformed"))?;
+        if !facts.is_ca && issued.is_none() {
+            return Err(invalid("must be a CA's, with the usages keyCertSign and cRLSign"));
+        }
+        // The outside CA's clock may be a little ahead.
+        if facts.validity.start > now.0 / 1_000 + 300 || facts.validity.end <= now.0 / 1_000 {
+            return Err(invalid("has expired or is not valid yet"));
+        }
+        if issued.is_some_and(|issued| !facts.may_have_issued(issued)) {
+            return Err(invalid("has not issued the one before it"));
+        }
+        not_after = not_after.min(facts.validity.end);
+        (issued, rest) = (Some(rest), more);
+        if rest.is_empty() {
+            break;
+        }
+    }
+    Ok(Time(not_after.saturating_mul(1_000)))
+}
+
+fn invalid_certificate(reason: &str) -> Error {
+    Error::invalid_field("certificate", format!("`certificate` cannot be used: {reason}"))
+}
+
+fn describe(
+    records: &dyn Records,
+    ca: CertificateAuthority,
+) -> Result<messages::CertificateAuthority, Error> {
+    let key = load_ca_key(records, ca.key)?;
+    let chain =
+        view::chain(records, key.id, key.primary)?.map(|der| chain_pem(&der)).transpose()?;
+    let not_after =
+        view::issuing_key(records, key.id, key.primary)?.and_then(|found| found.not_after);
+    Ok(messages::CertificateAuthority {
+        name: ca.name.to_string(),
+        key: key.name.to_string(),
+        algorithm: key.algorithm.into(),
+        state: key.state.kind().to_string(),
+        subject: ca.subject,
+        parent: if let CaIssuer::Parent(parent) = &ca.issuer {
+            Some(parent.to_string())
+        } else {
+            None
+        },
+        external: ca.issuer == CaIssuer::External,
+        version: key.primary.0,
+        certificate: chain
+            .as_deref()
+            .and_then(|chain| messages::split_chain(chain).next())
+            .map(Into::into),
+        chain,
+        not_after: not_after.map(|at| values::Time(at.0)),
+        versions: Vec::new(),
+        created_at: values::Time(ca.created_at.0),
+        revision: ca.revision.0,
+    })
+}
+
+fn describe_with_versions(
+    records: &dyn Records,
+    ca: CertificateAuthority,
+) -> Result<messages::CertificateAuthority, Error> {
+    let versions =
+        view::issuing_keys(records, &ca.key.0)?.into_iter().map(|key| messages::CaVersion {
+            version: key.version.0,
+            not_after: key.not_after.map(|at| values::Time(at.0)),
+            crl_issued_at: key.list.map(|list| values::Time(list.this_update.0)),
+        });
+    Ok(messages::CertificateAuthority { versions: versions.collect(), ..describe(records, ca)? })
+}

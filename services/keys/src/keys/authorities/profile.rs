@@ -1,0 +1,99 @@
+//! Decides what a certificate gets from a request, under a profile.
+
+use crypto::x509::RequestedName;
+use model::{CertificateProfile, RoleHolder};
+use model_types::{CERTIFICATE_NAMES_BYTES_MAX, CERTIFICATE_NAMES_MAX, Span, SubjectName};
+use pipeline::{Caller, Error};
+
+/// The names of a certificate, in canonical form.
+#[derive(Debug, PartialEq)]
+pub(super) struct Names {
+    pub(super) common_name: Option<SubjectName>,
+    /// Includes the common name, and has no duplicates.
+    pub(super) all: Vec<SubjectName>,
+}
+
+impl Names {
+    /// Fails unless the profile allows every name, those of the subject included.
+    pub(super) fn check(
+        profile: &CertificateProfile,
+        requested: &[RequestedName],
+    ) -> Result<Self, Error> {
+        // One more, because the common name is usually repeated.
+        if requested.len() > CERTIFICATE_NAMES_MAX + 1 {
+            return Err(too_many_names());
+        }
+        let mut names = Self { common_name: None, all: Vec::new() };
+        for name in requested {
+            let parsed = match name {
+                RequestedName::Common(text) => SubjectName::host(text),
+                RequestedName::Dns(text) => SubjectName::dns(text),
+                RequestedName::Uri(text) => SubjectName::uri(text),
+                RequestedName::Ip(address) => Ok(SubjectName::ip(*address)),
+                RequestedName::Other => {
+                    return Err(denial(profile, "names other than host names, addresses and URIs"));
+                }
+            };
+            let parsed = parsed.map_err(|error| denial(profile, &format!("a name: {error}")))?;
+            if !profile.names.allows(&parsed) {
+                return Err(denial(profile, &format!("the name {parsed}")));
+            }
+            if matches!(name, RequestedName::Common(_)) {
+                names.common_name.get_or_insert_with(|| parsed.clone());
+            }
+            if !names.all.contains(&parsed) {
+                names.all.push(parsed);
+            }
+        }
+        if names.all.len() > CERTIFICATE_NAMES_MAX
+            || names.text().len() > CERTIFICATE_NAMES_BYTES_MAX
+        {
+            return Err(too_many_names());
+        }
+        if names.all.is_empty() {
+            let message = "the request must have a common name or an alternative name";
+            return Err(Error::invalid_field("csr", message));
+        }
+        Ok(names)
+    }
+
+    /// The names as the audit log has them. No name contains a comma.
+    pub(super) fn text(&self) -> String {
+        self.all.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
+    }
+}
+
+/// Returns the certificate's lifetime.
+pub(super) fn check_ttl(profile: &CertificateProfile, ttl: Option<Span>) -> Result<Span, Error> {
+    match ttl.unwrap_or(profile.max_ttl) {
+        Span(..1_000) => Err(Error::invalid_field("ttl", "`ttl` must be at least 1s")),
+        ttl if ttl > profile.max_ttl => {
+            Err(denial(profile, &format!("a `ttl` above {}", values::Span(profile.max_ttl.0))))
+        }
+        ttl => Ok(ttl),
+    }
+}
+
+/// A child token never has more than its parent, so the profile must list both.
+pub(super) fn is_requester(profile: &CertificateProfile, caller: &Caller) -> bool {
+    let is_listed = |caller: &Caller| {
+        profile.requesters.iter().any(|requester| match requester {
+            RoleHolder::Principal(principal) => *principal == caller.principal,
+            RoleHolder::Group(issuer, name) => {
+                caller.subject.groups().contains(&format!("{issuer}/{name}"))
+            }
+        })
+    };
+    caller.with_ancestors().all(is_listed)
+}
+
+fn denial(profile: &CertificateProfile, what: &str) -> Error {
+    Error::ForbiddenBySetting(format!("the profile {} does not allow {what}", profile.name))
+}
+
+fn too_many_names() -> Error {
+    let message = format!(
+        "a certificate may have at most {CERTIFICATE_NAMES_MAX} names, of {CERTIFICATE_NAMES_BYTES_MAX} bytes in total"
+    );
+    Error::invalid_field("csr", message)
+}
