@@ -68,6 +68,17 @@ impl VaultCluster {
         LoadTarget::new(vec![self.addresses[0]], processes, &self.root_token, &self.ca)
     }
 
+    /// Mounts `pki` with a P-256 root and the role `web`. All else has Vault's defaults.
+    pub async fn enable_pki(&self) {
+        for command in [
+            "secrets enable pki",
+            "write pki/root/generate/internal common_name=Root key_type=ec ttl=768h",
+            "write pki/roles/web allowed_domains=shop.example allow_subdomains=true key_type=ec",
+        ] {
+            self.run(0, &command.split(' ').collect::<Vec<_>>()).await;
+        }
+    }
+
     /// Whether the first node is still the active one, so that it has not forwarded its requests.
     pub async fn is_first_node_active(&self) -> bool {
         self.query(&["status"]).await["is_self"] == true

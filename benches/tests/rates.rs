@@ -27,6 +27,15 @@ fn pkcs11_reports_its_figures() {
 }
 
 #[test]
+fn issuing_reports_its_figures_beside_vault() {
+    let figures = [
+        "3 nodes: rate relative to Vault",
+        "bytes of a snapshot before and after the certificates",
+    ];
+    assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_issuing")), &figures);
+}
+
+#[test]
 fn protocol_cost_reports_its_figures() {
     assert_reports(
         &mut Command::new(env!("CARGO_BIN_EXE_protocol-cost")),
