@@ -73,6 +73,19 @@ impl Roster {
         }
     }
 
+    /// If this node has address overrides, returns the verified addresses that are not committed yet.
+    pub(crate) fn announcements_to_relay(&self) -> Vec<AddressAnnouncement> {
+        if self.address_overrides.is_empty() {
+            return Vec::new();
+        }
+        self.snapshot(|snapshot| {
+            let peers = snapshot.peers.iter();
+            peers
+                .filter_map(|(node, peer)| self.locations.uncommitted(*node, &peer.peer_address))
+                .collect()
+        })
+    }
+
     pub(crate) fn delegates(&self) -> &DelegateKeys {
         &self.delegates
     }

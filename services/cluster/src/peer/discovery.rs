@@ -78,6 +78,13 @@ impl AddressDiscovery {
             Err(error) => return Err(error),
         };
         self.record_result(node, located);
+        // If all members have moved, only this node may know where they are. Another member that
+        // became the leader could otherwise never reach the rest.
+        for moved in self.roster.announcements_to_relay().into_iter().filter(|it| it.node != node) {
+            let relay = PeerRpc::Relay(moved);
+            let _: Result<AddressCheck, _> =
+                self.peer_client.rpc_with_timeout(node, &relay, ANNOUNCE_TIMEOUT).await;
+        }
         Ok(())
     }
 

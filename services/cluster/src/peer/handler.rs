@@ -143,6 +143,10 @@ impl PeerHandler {
             PeerRpc::Locate(announcement) => {
                 encode_response(self.discovery.handle_announcement(from, announcement).await)
             }
+            PeerRpc::Relay(announcement) => {
+                let moved = announcement.node;
+                encode_response(self.discovery.handle_announcement(moved, announcement).await)
+            }
             PeerRpc::TakeOver(_) | PeerRpc::RecordBackup(_) | PeerRpc::Facts
                 if self.involves_arbiter(from) =>
             {

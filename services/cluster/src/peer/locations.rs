@@ -71,6 +71,16 @@ impl DiscoveredAddresses {
         Some(verified.announcement.peer_address.clone())
     }
 
+    /// Returns the member's announcement, if it names a newer address than the replicated state.
+    pub(crate) fn uncommitted(
+        &self,
+        node: NodeId,
+        recorded_address: &str,
+    ) -> Option<AddressAnnouncement> {
+        self.address(node, recorded_address).filter(|address| address != recorded_address)?;
+        lock(&self.others).get(&node).map(|verified| verified.announcement.clone())
+    }
+
     /// Returns whether this process and address have already been verified.
     pub(crate) fn knows(&self, node: NodeId, announcement: &AddressAnnouncement) -> bool {
         lock(&self.others).get(&node).is_some_and(|verified| verified.announcement == *announcement)

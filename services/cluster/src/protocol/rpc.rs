@@ -32,6 +32,9 @@ pub(crate) enum PeerRpc {
         through: Revision,
         has_old_data: bool,
     },
+    /// Passes on a third member's announcement, which the receiver verifies itself. Release 0.3
+    /// rejects this request.
+    Relay(AddressAnnouncement),
 }
 
 /// What `doctor` needs to know about a member besides its status.
