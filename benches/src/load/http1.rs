@@ -62,11 +62,15 @@ fn encode_request(request: &Request) -> Vec<u8> {
     bytes
 }
 
-/// Returns the byte range of the response body, or `None` until all headers have arrived.
+/// Returns the byte range of the response body, or `None` until its end is known. A chunked body,
+/// which Vault sends above 2 KiB, keeps its framing.
 fn body_range(response: &[u8]) -> Option<Range<usize>> {
     const LENGTH: &[u8] = b"\r\ncontent-length: ";
     let start = find(response, b"\r\n\r\n")? + 4;
     let head = &response[..start];
+    if find(head, b"\r\ntransfer-encoding: chunked").is_some() {
+        return response.ends_with(b"\r\n0\r\n\r\n").then_some(start..response.len());
+    }
     let digits = head.get(find(head, LENGTH)? + LENGTH.len()..)?;
     let length = digits.iter().take_while(|digit| digit.is_ascii_digit());
     let length = length.fold(0, |length, digit| length * 10 + usize::from(digit - b'0'));
@@ -88,5 +92,8 @@ mod tests {
             body_range(b"HTTP/1.1 200 OK\r\ncontent-length: 12\r\nx: y\r\n\r\n{"),
             Some(45..57)
         );
+        let chunked = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n";
+        assert_eq!(body_range(chunked), Some(47..59));
+        assert_eq!(body_range(&chunked[..54]), None);
     }
 }
