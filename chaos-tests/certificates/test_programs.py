@@ -17,7 +17,8 @@ HERE = Path(__file__).parent
 KILL = f"""
 kill_the_leader() {{
   strongroom dev restart n2 --data-dir {CLUSTER}
-  until strongroom cluster transfer-leader n2; do sleep 0.2; done
+  for attempt in $(seq 100); do strongroom cluster transfer-leader --to n2 && break; sleep 0.2; done
+  test "$attempt" -lt 100
   strongroom dev kill n2 --data-dir {CLUSTER}
 }}
 """
@@ -28,8 +29,6 @@ def folder(tmp_path_factory):
     folder = tmp_path_factory.mktemp("manual")
     shell(recipe("Try it"), folder)
     return folder
-
-
 
 
 @pytest.mark.parametrize(

@@ -25,7 +25,7 @@ REASONS = [
     ("invalid_argument", "invisible character|visible text"),
     ("invalid_argument", r"`certificate_names\[|(issuer takes|record takes|KEK share has) \d+ bytes, but must"),
     ("invalid_argument", r"`(options\.|filter\.|witnesses\[|audit\.\w+_interval|position`|before`|from`)|at most \d+ sinks"),
-    ("invalid_argument", "in the future|to a later time|added later|`draft_algorithms`"),
+    ("invalid_argument", "in the future|to a later time|added later|`draft_algorithms`|`kmip.ecb`"),
     ("invalid_argument", r"the primary version|`digest` has \d+ bytes"),
     # What one field allows of another is said in words: generators of clients do not read such conditions.
     ("invalid_argument", r"`purpose` must be|after `activate_at`|less than `period`|needs a `period`"),
@@ -42,7 +42,7 @@ REASONS = [
     ("invalid_policy", ""),
     ("invalid_argument", r"`(source\[|context\.source`|keys\[|roots_pem`|ca_pem`)"),
     ("invalid_argument", "`url` must be 1 to|`groups` must be group:"),
-    ("invalid_argument", "`certificate_pem`: "),
+    ("invalid_argument", "`(certificate_pem|jwks_url)`: "),
     # Which fields go with which kind of sink.
     ("invalid_argument", r"`transport\.(framing` is not for|header` (needs a value|must not be))"),
     # Which fields go with which method of a login, or with which kind of issuer.

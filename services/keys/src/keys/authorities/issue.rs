@@ -145,13 +145,18 @@ fn authorize(
 ) -> Result<(Signer, CertificateProfile), Error> {
     let found = view::ca(authz, &authz.request().namespace, ca)?;
     let rules = found.as_ref().map(|found| view::profile(authz, found.key, profile)).transpose()?;
+    let has_ca = found.is_some();
     let Some((found, rules)) = found.zip(rules.flatten()) else {
         // Only a caller who may list the profiles learns that this one does not exist.
         authz.require(Right::ShowKey, &authz.resource().scope, authz.policy_context())?;
-        return Err(Error::NotFound(format!("the profile {profile} of the CA {ca}").into()));
+        let profile = if has_ca { format!("the profile {profile} of ") } else { String::new() };
+        return Err(Error::NotFound(format!("{profile}the CA {ca}").into()));
     };
     if !is_requester(&rules, authz.caller()) {
-        let message = format!("you are not among the requesters of the profile {profile}");
+        let message = format!(
+            "you ({}) are not among the requesters of the profile {profile}",
+            authz.caller().principal
+        );
         let may_know = authz.is_allowed(Right::ShowKey, &authz.resource().scope)?;
         return Err(if may_know { Error::ForbiddenBySetting(message) } else { Error::Forbidden });
     }

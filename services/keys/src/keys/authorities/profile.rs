@@ -34,11 +34,15 @@ impl Names {
                     return Err(denial(profile, "names other than host names, addresses and URIs"));
                 }
             };
-            let parsed = parsed.map_err(|error| denial(profile, &format!("a name: {error}")))?;
+            let is_common = matches!(name, RequestedName::Common(_));
+            let what = if is_common { "the common name, which can be left out" } else { "a name" };
+            let parsed = parsed.map_err(|error| denial(profile, &format!("{what}: {error}")))?;
             if !profile.names.allows(&parsed) {
-                return Err(denial(profile, &format!("the name {parsed}")));
+                let is_wildcard = parsed.to_string().starts_with("*.") && !profile.names.wildcards;
+                let hint = if is_wildcard { ", because its field `wildcards` is off" } else { "" };
+                return Err(denial(profile, &format!("the name {parsed}{hint}")));
             }
-            if matches!(name, RequestedName::Common(_)) {
+            if is_common {
                 names.common_name.get_or_insert_with(|| parsed.clone());
             }
             if !names.all.contains(&parsed) {
