@@ -226,6 +226,16 @@ INSTALLATIONS: dict[str, Installation] = {
             "networkPolicy": {"enabled": True, "awsCallers": [{"ipBlock": {"cidr": "10.0.0.0/24"}}]},
         }
     ),
+    "an external key store": Installation(
+        {
+            "aws": {
+                "enabled": True,
+                "certificateSecretName": "xks-tls",
+                "clientCaSecretName": "amazon-roots",
+                "clientNames": ["cks.kms.eu-west-1.amazonaws.com"],
+            }
+        }
+    ),
     "Vault's API": Installation({"vault": {"enabled": True}}),
     "Vault's API with more mounts, behind a load balancer": Installation(
         {

@@ -36,12 +36,19 @@ fn issuing_reports_its_figures_beside_vault() {
 }
 
 #[test]
+fn xks_handover_reports_its_figures() {
+    let figures = ["transfers, calls, failures", "median and slowest call: ms"];
+    assert_reports(&mut Command::new(env!("CARGO_BIN_EXE_xks-handover")), &figures);
+}
+
+#[test]
 fn protocol_cost_reports_its_figures() {
     assert_reports(
         &mut Command::new(env!("CARGO_BIN_EXE_protocol-cost")),
         &[
             "CPU per request, Vault API over native API",
             "CPU per request, AWS KMS API over native API",
+            "CPU per request, XKS API over AWS KMS API",
         ],
     );
 }

@@ -11,6 +11,7 @@ import time
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, keywrap, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 import kmip
 from kmip import IDENTIFIER, attribute, date, enumeration, octets, structure, text
@@ -254,7 +255,7 @@ NATIVE = {
         ("kmip", lambda w, _: {"name": "new", "principal": w.owner.principal}),
     ],
     "revoke_client_certificate": made("register_certificate", credential),
-    "create_access_key": [("plain", lambda w, _: credential(w))],
+    "create_access_key": each(["plain"], lambda w, _: credential(w), lambda w, _: credential(w) | {"kind": "xks"}),
     "revoke_access_key": made("create_access_key", credential),
     "create_grant": [("plain", lambda w, _: grant(w))],
     "revoke_grant": made("create_grant", decoy_grant),
@@ -546,4 +547,18 @@ NEVER_SUCCEEDING = {
     "Write auth/kubernetes/login",
     "Write sys/auth/*",
     "Write sys/mounts/*",
+}
+
+
+def xks_ciphertext():
+    metadata = bytes([1, 0, 0, 0, 1])
+    output = AESGCM(MATERIAL).encrypt(IV, PLAINTEXT, bytes([0, 0, len(metadata)]) + metadata)
+    names = ["ciphertextMetadata", "initializationVector", "ciphertext", "authenticationTag"]
+    return dict(zip(names, map(b64, [metadata, IV, output[:-16], output[-16:]]), strict=True))
+
+
+XKS = {
+    "XKS metadata": [("kmip", {})],
+    "XKS encrypt": [("kmip", {"plaintext": DATA, "ciphertextDataIntegrityValueAlgorithm": "SHA_256"})],
+    "XKS decrypt": [("kmip", xks_ciphertext())],
 }

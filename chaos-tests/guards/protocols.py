@@ -1,4 +1,4 @@
-"""Sends requests in each of the four protocols, and returns their replies in one form."""
+"""Sends requests in each protocol, and returns their replies in one form."""
 
 import base64
 import binascii
@@ -126,6 +126,22 @@ class Aws:
         if self.credentials:
             SigV4Auth(self.credentials, "kms", os.environ["AWS_REGION"]).add_auth(request)
         return http_reply(self.session.post(request.url, request.data, headers=dict(request.headers)))
+
+
+class Xks:
+    """The External Key Store API. The field `key` names the key."""
+
+    def __init__(self, access_key):
+        self.session, self.path = session(), access_key["xks_uri_path"]
+        self.credentials = Credentials(access_key["access_key_id"], access_key["secret_access_key"])
+
+    def send(self, operation, fields):
+        caller = dict.fromkeys(["awsPrincipalArn", "kmsKeyArn", "kmsOperation", "kmsRequestId"], "test")
+        body = json.dumps({"requestMetadata": caller, "encryptionAlgorithm": "AES_GCM"} | fields)
+        url = f"{os.environ['STRONGROOM_AWS_ENDPOINT']}{self.path}/keys/{fields['key']}/{operation.split()[1]}"
+        request = AWSRequest("POST", url, {}, body)
+        SigV4Auth(self.credentials, "kms-xks-proxy", "eu-west-1").add_auth(request)
+        return http_reply(self.session.post(url, body, headers=dict(request.headers)))
 
 
 class Kmip:

@@ -52,7 +52,7 @@ class Walk(World):
         )
         self.cluster_admin = Caller(self, [])
         self.setup("create_binding_at_cluster", {"subject": self.cluster_admin.principal, "role": "admin"})
-        self.clients = {name: getattr(self.actor, name) for name in ["native", "vault", "aws", "kmip"]}
+        self.clients = {name: getattr(self.actor, name) for name in ["native", "vault", "aws", "kmip", "xks"]}
         # Approves every request that it can.
         self.accomplice = None
         self.watches_access = False
@@ -76,6 +76,7 @@ class Walk(World):
             "vault": generators.VAULT,
             "aws": generators.AWS,
             "kmip": generators.KMIP,
+            "xks": generators.XKS,
         }
         steps = [
             (name, operation, *it)
@@ -133,6 +134,8 @@ class Walk(World):
             fields = {"path": [key.name]} | fields
         elif protocol == "aws":
             fields = {"KeyId": key.id} | fields
+        elif protocol == "xks":
+            fields = {"key": key.name} | fields
         return client.send(operation, fields)
 
     def widened(self, protocol, operation, reply, key):
@@ -194,7 +197,7 @@ def test_without_a_guard_every_generator_works_and_every_effect_is_seen(walk):
     walk.make_cluster_admin()
     walk.owner, walk.watches_access = walk.actor, True
     assert set(walk.run()) == ALL_EFFECTS
-    generated = {*generators.NATIVE, *generators.VAULT, *generators.AWS, *generators.KMIP}
+    generated = {*generators.NATIVE, *generators.VAULT, *generators.AWS, *generators.KMIP, *generators.XKS}
     failing = generated - walk.succeeded - generators.NEVER_SUCCEEDING
     assert not failing, "\n".join(f"{operation}: {walk.errors[operation]}" for operation in failing)
 

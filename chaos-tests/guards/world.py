@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import padding
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
 import kmip
-from protocols import Aws, Kmip, Native, Vault, b64
+from protocols import Aws, Kmip, Native, Vault, Xks, b64
 
 PLAINTEXT = b"only for those who may decrypt!!"
 MATERIAL = b"only for those who may export!!!"
@@ -96,6 +96,10 @@ class Caller:
     @cached_property
     def aws(self):
         return Aws(self.world.setup("create_access_key", {"name": "test", "principal": self.principal}))
+
+    @cached_property
+    def xks(self):
+        return Xks(self.world.setup("create_access_key", {"name": "test", "kind": "xks", "principal": self.principal}))
 
     @cached_property
     def certificate(self):

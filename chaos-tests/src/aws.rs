@@ -1,4 +1,5 @@
-//! Signs requests for the AWS KMS API. It shares no code with the server's verification.
+//! Signs requests for the AWS KMS API and the External Key Store (XKS) API. It shares no code with the
+//! server's verification.
 
 use std::path::Path;
 use std::time::SystemTime;
@@ -8,6 +9,21 @@ use client::{Client, Request, Response};
 use serde_json::Value;
 
 const CONTENT_TYPE: &str = "application/x-amz-json-1.1";
+
+pub type Headers = Vec<(&'static str, String)>;
+
+/// Returns the path and the body of an XKS request from S3, with a key of the default namespace.
+pub fn xks_request(key: &str, operation: &str, mut fields: Value) -> (String, Value) {
+    fields["encryptionAlgorithm"] = "AES_GCM".into();
+    fields["requestMetadata"] = serde_json::json!({
+        "awsPrincipalArn": "arn:aws:iam::111122223333:role/reports",
+        "kmsKeyArn": "arn:aws:kms:eu-west-1:111122223333:key/0b6f3c1e-5d0a-4b7e-9a41-7c2d8e9f1a35",
+        "kmsOperation": if operation == "encrypt" { "GenerateDataKey" } else { "Decrypt" },
+        "kmsRequestId": "6e1d2c4b-8f3a-4d59-b7c0-2a9e5f6d3b18",
+        "kmsViaService": "s3.eu-west-1.amazonaws.com",
+    });
+    (format!("/default/kms/xks/v1/keys/{key}/{operation}"), fields)
+}
 
 /// An access key, and the region that it signs for.
 #[derive(Clone, Debug)]
@@ -32,18 +48,46 @@ impl Credentials {
         })
     }
 
-    /// The headers that authenticate `body` at `host` for the next five minutes.
-    pub fn headers(&self, host: &str, operation: &str, body: &[u8]) -> [(&'static str, String); 3] {
-        const SIGNED: &str = "host;x-amz-date;x-amz-target";
+    /// Creates an access key for XKS that acts as `principal`, or else has the role `user`.
+    pub async fn create_for_xks(
+        client: &Client,
+        principal: Option<String>,
+    ) -> Result<Self, client::Error> {
+        let body = wire::CreateAccessKey { name: "xks".into(), principal, ..<_>::default() };
+        let created = client.create_xks_access_key(&body, None).await?;
+        let secret = created.secret_access_key.expose().to_owned();
+        Ok(Self { id: created.access_key_id, secret, region: "eu-west-1".into() })
+    }
+
+    /// The headers that authenticate a KMS request at `host` for the next five minutes.
+    pub fn headers(&self, host: &str, operation: &str, body: &[u8]) -> Headers {
+        self.sign(("kms", host, "/"), Some(format!("TrentService.{operation}")), body)
+    }
+
+    /// Like [`Self::headers`], for an XKS request.
+    pub fn xks_headers(&self, host: &str, path: &str, body: &[u8]) -> Headers {
+        self.sign(("kms-xks-proxy", host, path), None, body)
+    }
+
+    fn sign(
+        &self,
+        (service, host, path): (&str, &str, &str),
+        target: Option<String>,
+        body: &[u8],
+    ) -> Headers {
         let seconds = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is after 1970").as_secs();
         let time = wire::Time(seconds * 1000).to_string().replace(['-', ':'], "");
-        let (time, target) = (format!("{}Z", &time[..15]), format!("TrentService.{operation}"));
+        let time = format!("{}Z", &time[..15]);
+        let (signed, target_line) = match &target {
+            Some(target) => ("host;x-amz-date;x-amz-target", format!("x-amz-target:{target}\n")),
+            None => ("host;x-amz-date", String::new()),
+        };
         let sha256 = |bytes: &[u8]| hex::encode(digest::digest(&digest::SHA256, bytes));
         let canonical = format!(
-            "POST\n/\n\nhost:{host}\nx-amz-date:{time}\nx-amz-target:{target}\n\n{SIGNED}\n{}",
+            "POST\n{path}\n\nhost:{host}\nx-amz-date:{time}\n{target_line}\n{signed}\n{}",
             sha256(body)
         );
-        let scope = format!("{}/{}/kms/aws4_request", &time[..8], self.region);
+        let scope = format!("{}/{}/{service}/aws4_request", &time[..8], self.region);
         let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", sha256(canonical.as_bytes()));
         let sign = |key: Vec<u8>, part: &str| {
             hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), part.as_bytes()).as_ref().to_vec()
@@ -55,10 +99,11 @@ impl Credentials {
                 .fold(format!("AWS4{}", self.secret).into_bytes(), sign),
         );
         let authorization = format!(
-            "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={SIGNED}, Signature={signature}",
+            "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={signed}, Signature={signature}",
             self.id
         );
-        [("authorization", authorization), ("x-amz-date", time), ("x-amz-target", target)]
+        let headers = [("authorization", authorization), ("x-amz-date", time)];
+        headers.into_iter().chain(target.map(|target| ("x-amz-target", target))).collect()
     }
 }
 
@@ -86,15 +131,31 @@ impl AwsCaller {
     pub async fn send(&self, operation: &str, body: &Value) -> Result<Response, client::Error> {
         let body = body.to_string();
         let headers = self.credentials.headers(&self.host, operation, body.as_bytes());
-        let request = headers.into_iter().fold(
-            Request::usage("/").raw(CONTENT_TYPE, body),
-            |request, (name, value)| {
-                request.header(
-                    name.parse().expect("a header name"),
-                    value.parse().expect("a header value"),
-                )
-            },
-        );
+        self.send_signed(Request::usage("/").raw(CONTENT_TYPE, body), headers).await
+    }
+
+    /// Sends a request from [`xks_request`].
+    pub async fn send_xks(
+        &self,
+        credentials: &Credentials,
+        (path, body): (String, Value),
+    ) -> Result<Response, client::Error> {
+        let body = body.to_string();
+        let headers = credentials.xks_headers(&self.host, &path, body.as_bytes());
+        self.send_signed(Request::usage(path).raw("application/json", body), headers).await
+    }
+
+    async fn send_signed(
+        &self,
+        request: Request,
+        headers: Headers,
+    ) -> Result<Response, client::Error> {
+        let request = headers.into_iter().fold(request, |request, (name, value)| {
+            request.header(
+                name.parse().expect("a header name"),
+                value.parse().expect("a header value"),
+            )
+        });
         self.client.send(request).await
     }
 }

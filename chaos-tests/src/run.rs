@@ -120,6 +120,9 @@ pub async fn run(options: &RunOptions, stop: CancellationToken) -> Result<Report
     observations.faults.sort_by_key(|fault| fault.started);
     let mut checks = block_in_place(|| check_records(scenario, &history, &observations, healed_at));
     checks.extend([recovery, kmip]);
+    if let Some(coverage) = checks.iter_mut().find(|result| result.id == Check::Coverage) {
+        coverage.summary = format!("{}; {} through XKS", coverage.summary, load.xks_successes());
+    }
     checks
         .extend(check_stored_data(&run, &history, &observations, scenario.cluster.serve_on).await);
     if let Some(loss) = scenario.region_loss {

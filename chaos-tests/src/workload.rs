@@ -17,6 +17,7 @@ mod rest;
 mod retry;
 mod tracked_key;
 mod vault;
+mod xks;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -176,6 +177,13 @@ impl Load {
     /// Returns an extra client that records its operations in this workload's history.
     pub fn caller(&self, cluster: &impl WorkloadTarget, number: u32) -> Caller {
         Caller::new(cluster, number, Arc::clone(&self.recorder), u64::from(number))
+    }
+
+    /// How many operations of [`Load::mixed`] have succeeded through the External Key Store API.
+    pub fn xks_successes(&self) -> u64 {
+        self.mixed
+            .as_ref()
+            .map_or(0, |mixed| mixed.credentials.xks_successes.load(Ordering::Relaxed))
     }
 
     /// Stops the callers after their current operation.

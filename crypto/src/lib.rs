@@ -30,6 +30,7 @@ pub mod stream;
 pub mod tag;
 pub mod wrapped;
 pub mod x509;
+pub mod xks;
 
 pub use cipher::gcm::{Aes256Gcm16, GcmCiphertext};
 pub use digest::sha256;

@@ -3,16 +3,20 @@
 use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use model_types::AccessKeyKind;
 use zeroize::Zeroizing;
 
 use crate::key::Key;
 
-/// These bytes encode to 40 characters without padding, as AWS's secrets have.
-const SECRET_BYTES: usize = 30;
-
 /// The secret that the holder of an access key gets.
-pub fn secret_access_key(key: &Key) -> Zeroizing<String> {
-    key.stored().expose(|bytes| STANDARD.encode(&bytes[..bytes.len().min(SECRET_BYTES)])).into()
+pub fn secret_access_key(key: &Key, kind: AccessKeyKind) -> Zeroizing<String> {
+    let length = match kind {
+        // These bytes encode to 40 characters without padding, as AWS's secrets have.
+        AccessKeyKind::Kms => 30,
+        // AWS requires 256 random bits, in 43 to 64 characters.
+        AccessKeyKind::Xks => 32,
+    };
+    key.stored().expose(|bytes| STANDARD.encode(&bytes[..bytes.len().min(length)])).into()
 }
 
 /// Checks in constant time that `signature` is that of `string_to_sign`.

@@ -46,13 +46,13 @@ pub use key_service::{
     MaterialSource, MigratedKey, MigratedVersion, NewKey, NewTransitKey, ObjectTemplate,
     PublicVersion, RawCiphertext, RawDecryptItem, ReencryptItem, SignItem, Signable, StoredChain,
     SubjectKey, TransitConfig, TransitKey, TransitVersion, UnnamedKey, UnwrapItem, VerifyItem,
-    VerifyMacItem, VersionDetails, WrapItem, WrappedImport,
+    VerifyMacItem, VersionDetails, WrapItem, WrappedImport, XksCiphertext, XksKeyMetadata,
 };
 
 pub use access_service::messages as access;
 pub use access_service::{
     CreatedAccessKey, GrantFilter, LoginRequest, RecoveryParameters, TokenInfo, TokenSelector,
-    TranslatedPolicy,
+    TranslatedPolicy, XksOptions,
 };
 pub use admission::{
     AdmittedRequest, AuditTarget, BodySource, CompletedRequest, Gateway, IncomingRequest,

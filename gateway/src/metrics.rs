@@ -30,13 +30,14 @@ pub enum Protocol {
     Vault,
     Aws,
     Acme,
+    Xks,
 }
 
 impl Label for Protocol {
     const NAME: &'static str = "protocol";
 
     fn all() -> impl Iterator<Item = Self> {
-        [Self::Rest, Self::Kmip, Self::Vault, Self::Aws, Self::Acme].into_iter()
+        [Self::Rest, Self::Kmip, Self::Vault, Self::Aws, Self::Acme, Self::Xks].into_iter()
     }
 
     fn word(self) -> &'static str {
@@ -46,6 +47,7 @@ impl Label for Protocol {
             Self::Vault => "vault",
             Self::Aws => "aws",
             Self::Acme => "acme",
+            Self::Xks => "xks",
         }
     }
 }

@@ -40,6 +40,7 @@ mod tests;
 mod tokens;
 mod transit;
 mod versions;
+mod xks;
 
 pub use self::access_keys::*;
 pub use self::agreement::*;
@@ -68,3 +69,4 @@ pub use self::tagged_keys::*;
 pub use self::tokens::*;
 pub use self::transit::*;
 pub use self::versions::*;
+pub use self::xks::*;

@@ -1,7 +1,7 @@
 //! Verifies a signed request on the leader, before any service sees it.
 
 use model::{AccessKey, view};
-use model_types::Action;
+use model_types::{AccessKeyKind, Action};
 use pipeline::{Credential, Error, RequestContext, SignatureFailure, SignedRequest, View};
 
 use crate::node::ResponseFuture;
@@ -25,7 +25,7 @@ impl Services {
             }
             match checked {
                 Ok(key)
-                    if is_in_aws_api(context.action)
+                    if may_sign_for(&signed, &key, context)
                         && self.keys.verify_signature(key.id, &signed).await? =>
                 {
                     context.credential = Credential::AccessKey(key.id.into());
@@ -44,12 +44,28 @@ impl Services {
     ) -> Result<Result<AccessKey, SignatureFailure>, Error> {
         let key = signed.handle().map(|it| view::access_key(view, it)).transpose()?.flatten();
         let Some(key) = key else { return Ok(Err(SignatureFailure::UnknownCredential)) };
+        let is_for_xks = view::xks_scope(view, key.id.into())?.is_some();
+        if is_for_xks != (signed.kind() == AccessKeyKind::Xks) {
+            return Ok(Err(SignatureFailure::UnknownCredential));
+        }
         Ok(signed.check(&key, &self.access.aws_region(view)?, self.local.now()).map(|()| key))
     }
 }
 
-/// Whether the AWS API has an operation for `action`. The receiving node translates a signed
+/// Whether the signed API has an operation for this request. The receiving node translates a signed
 /// request, so this check limits what a compromised node can do with a client's signature.
+fn may_sign_for(signed: &SignedRequest, key: &AccessKey, request: &RequestContext) -> bool {
+    let action = request.action;
+    match signed.kind() {
+        AccessKeyKind::Kms => is_in_aws_api(action),
+        AccessKeyKind::Xks => {
+            let is_on_key =
+                matches!(action, Action::XksMetadata | Action::XksEncrypt | Action::XksDecrypt);
+            action == Action::Authenticate || (is_on_key && request.namespace == key.namespace)
+        }
+    }
+}
+
 fn is_in_aws_api(action: Action) -> bool {
     use Action as A;
     matches!(

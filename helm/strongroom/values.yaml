@@ -134,6 +134,12 @@ aws:
   enabled: false
   # The region in ARNs, if not strongroom-1. The first access key fixes it.
   region: ""
+  # A Secret of type kubernetes.io/tls: the certificate for this port, instead of the API's.
+  certificateSecretName: ""
+  # Require a client certificate with one of these common names, from a CA in the Secret's ca.crt
+  # (docs/using/aws-xks.md).
+  clientCaSecretName: ""
+  clientNames: []
 
 # Serves Vault's transit API on port 8200 of the Service, with the API's certificate
 # (docs/using/vault.md). api.trusted_proxies and api.proxy_protocol apply to this port too.

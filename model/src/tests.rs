@@ -42,3 +42,4 @@ mod suspended;
 mod tokens;
 mod tombstones;
 mod transit;
+mod xks;

@@ -42,7 +42,7 @@ pub(crate) use endpoint::Endpoint;
 pub(crate) use hsm::{HsmConfig, Token};
 pub(crate) use join::JoinConfig;
 pub(crate) use log::{LogConfig, LogFormat};
-pub(crate) use protocols::{ListenerConfig, VaultConfig};
+pub(crate) use protocols::{AwsConfig, ListenerConfig, RequiredClient, VaultConfig};
 pub(crate) use proxies::ProxyConfig;
 
 /// The smallest allowed setting for the disk space that a node keeps free. It is chosen so that two
@@ -79,7 +79,7 @@ pub(crate) struct Config {
     pub(crate) api_stale_max: Duration,
     pub(crate) api_proxies: ProxyConfig,
     /// The listener for the AWS KMS API. If absent, the node does not serve it.
-    pub(crate) aws: Option<ListenerConfig>,
+    pub(crate) aws: Option<AwsConfig>,
     /// The KMIP listener. If absent, the node does not serve KMIP.
     pub(crate) kmip: Option<protocols::KmipConfig>,
     /// The listener for Vault's API. If absent, the node does not serve it.
@@ -271,6 +271,7 @@ impl Config {
         // Every listener presents the API's certificate.
         for listener in aws
             .iter()
+            .map(|it| &it.listener)
             .chain(kmip.as_ref().map(|it| &it.listener))
             .chain(vault.as_ref().map(|it| &it.listener))
         {

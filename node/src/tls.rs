@@ -2,6 +2,7 @@
 //! runtime; new handshakes use the new one.
 
 mod listener_certificate;
+mod named_client;
 mod possession;
 
 use std::fmt;
@@ -11,6 +12,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use files::FileReadError;
 use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs;
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls_pki_types::pem::{self, PemObject};
@@ -18,7 +20,9 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use thiserror::Error;
 
 pub(crate) use self::listener_certificate::ListenerCertificate;
+use self::named_client::NamedClientVerifier;
 use self::possession::{ClientAuth, PossessionVerifier};
+use crate::config::RequiredClient;
 use crate::metrics::{CERTIFICATE_EXPIRY, CERTIFICATE_LIFETIME};
 
 /// An error from loading or generating the API's TLS certificate.
@@ -34,6 +38,8 @@ pub(crate) enum CertificateError {
     Key(pem::Error),
     #[error(transparent)]
     Tls(#[from] rustls::Error),
+    #[error("the client CA is not usable: {0}")]
+    ClientCa(#[from] rustls::server::VerifierBuilderError),
     #[error(transparent)]
     Generate(#[from] rcgen::Error),
 }
@@ -137,6 +143,22 @@ pub(crate) fn mutual_server_config(
     let builder =
         ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
     Ok(builder.with_client_cert_verifier(possession).with_cert_resolver(certificate))
+}
+
+/// Returns the configuration of the AWS listener. Unless a particular client certificate is required,
+/// a client may present a registered one instead of a signature.
+pub(crate) fn aws_server_config(
+    certificate: Arc<dyn ResolvesServerCert>,
+    required_client: Option<&RequiredClient>,
+) -> Result<ServerConfig, CertificateError> {
+    let provider = Arc::new(aws_lc_rs::default_provider());
+    let verifier: Arc<dyn ClientCertVerifier> = match required_client {
+        Some(required) => Arc::new(NamedClientVerifier::load(required, Arc::clone(&provider))?),
+        None => Arc::new(PossessionVerifier::new(&provider, ClientAuth::Optional)),
+    };
+    let builder =
+        ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+    Ok(builder.with_client_cert_verifier(verifier).with_cert_resolver(certificate))
 }
 
 impl ResolvesServerCert for ApiCertificate {

@@ -8,8 +8,8 @@ use std::net::IpAddr;
 
 use model::{Attribution, Idempotency};
 use model_types::{
-    Action, Algorithm, AwsAction, Export, KeyName, Lineage, Namespace, NodeId, OperationId,
-    Purpose, Revision, Right, Roles, Scope, ScopeLevel,
+    Action, Algorithm, AwsAction, AwsCaller, Export, KeyName, Lineage, Namespace, NodeId,
+    OperationId, Purpose, Revision, Right, Roles, Scope, ScopeLevel,
 };
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -33,6 +33,9 @@ pub struct RequestAttributes {
     /// Whether the secret is left out, so that not even a recipient gets it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub omits_secret: bool,
+    /// The call to AWS KMS that caused a request of an external key store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub aws_caller: Option<Box<AwsCaller>>,
 }
 
 /// The resource that a request targets. The namespace is not stored here: it is always the one that
@@ -238,6 +241,9 @@ impl RequestContext {
     pub(crate) fn attribution(&self, mut details: Vec<(String, String)>) -> Attribution {
         details.extend(self.progress.approval.audit_details.iter().cloned());
         details.extend_from_slice(&self.progress.audit_details);
+        for (name, value) in self.attributes.aws_caller.iter().flat_map(|caller| caller.fields()) {
+            details.extend((!value.is_empty()).then(|| (["aws_", name].concat(), value.into())));
+        }
         details.extend(self.origin.reason.iter().map(|it| ("reason".into(), it.clone())));
         if let Some(id) = &self.origin.hints.trace_id {
             details.push(("trace_id".into(), id_to_hex(id)));

@@ -55,11 +55,31 @@ pub(super) fn for_schema(name: &str) -> Option<Value> {
             schema["not"] = json!({"allOf": [given("certificate"), given("csr")]});
             schema
         }
-        "CreateAccessKey" => one_of("roles", "principal"),
+        "CreateAccessKey" => {
+            let is_xks = json!({"properties": {"kind": {"const": "xks"}}, "required": ["kind"]});
+            let with_xks = json!({
+                "not": {"allOf": [given("roles"), given("principal")]},
+                "properties": {"session": {"const": false}},
+            });
+            let otherwise = json!({"allOf": [one_of("roles", "principal")], "not": given("keys")});
+            json!({"if": is_xks, "then": with_xks, "else": otherwise})
+        }
+        "XksKeys" => json!({"minItems": 1, "maxItems": model_types::XKS_KEYS_MAX}),
+        "CreateCa" => {
+            let is_external =
+                json!({"required": ["external"], "properties": {"external": {"const": true}}});
+            json!({"not": {"allOf": [given("parent"), is_external]}})
+        }
+        "PreferredZonePatch" => {
+            json!({"pattern": format!("^$|{}", NodeName::PATTERN), "maxLength": NodeName::MAX})
+        }
         "RevokeIssued" => one_of("certificate", "serial"),
         "ActivityQuery" => one_of("principals", "node"),
         "Attribute" => one_of("value", "binary"),
-        "ResumeCredentials" => json!({"minProperties": 1, "maxProperties": 1}),
+        "ResumeCredentials" => {
+            let selects_nothing = json!({"properties": {"namespace": {"type": "null"}, "all": {"const": false}, "ids": {"maxItems": 0}}});
+            json!({"minProperties": 1, "maxProperties": 1, "not": selects_nothing})
+        }
         "Wrap" => one_of("key_material", "key"),
         "CertificateRequest" => one_of("self_signed", "pem"),
         // This is the schema of a node id. An earlier release published it under the name `u64`,

@@ -84,7 +84,7 @@ pub(super) fn access_routes(table: RouteTable<Services>) -> RouteTable<Services>
             client_certificates::revoke)
         // Routes that manage the credentials of AWS clients.
         .on(post("/v1/access-keys", Action::CreateAccessKey, "Create an access key for an AWS client")
-            .takes::<wire::CreateAccessKey>().creates::<wire::CreatedAccessKey>(), access_keys::create)
+            .takes::<wire::CreateAccessKeyOfKind>().creates::<wire::CreatedAccessKey>(), access_keys::create)
         .on(get("/v1/access-keys", Action::ListAccessKeys, "List the access keys without their secrets")
             .query(PAGE).returns::<wire::AccessKeys>(), access_keys::list)
         .on(delete("/v1/access-keys/{id}", Action::RevokeAccessKey, "Revoke an access key"), access_keys::revoke)

@@ -50,4 +50,5 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("vault-backup", keys::vault_backup),
     ("vault-request", vault_api::is_valid_body),
     ("wrapped-blob", messages::wrapped_blob),
+    ("xks-request", requests::xks),
 ];

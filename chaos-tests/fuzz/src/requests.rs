@@ -64,7 +64,6 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     parse_single::<wire::ScheduleDestruction>,
     parse_single::<wire::SetPrimary>,
     parse_single::<wire::AllSettingsPatch<wire::SettingsPatch>>,
-    parse_single::<wire::CreateAccessKey>,
     parse_single::<wire::CreateAcmeBinding>,
     parse_single::<wire::CreateCa>,
     parse_single::<wire::PutProfile>,
@@ -72,6 +71,9 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     parse_single::<wire::RollOverCa>,
     parse_single::<wire::SetCaCertificate>,
     parse_single::<wire::SignCsr>,
+    parse_single::<
+        wire::Extended<wire::Extended<wire::CreateAccessKey, wire::AccessKeyKind>, wire::XksKeys>,
+    >,
     parse_single::<wire::CreateGrant>,
     parse_single::<wire::PutAlias>,
     parse_single::<wire::SetTags>,
@@ -148,4 +150,11 @@ pub(crate) fn acme(bytes: &[u8]) -> bool {
     let written = format!("/acme/{binding}/{resource}");
     assert_eq!(gateway::AcmeResource::parse(&written), Some((binding, resource)));
     true
+}
+
+/// Parses a path, a line break and a body as a request of AWS's external key store.
+pub(crate) fn xks(bytes: &[u8]) -> bool {
+    let end = bytes.iter().position(|byte| *byte == b'\n').unwrap_or(bytes.len());
+    let (path, body) = bytes.split_at(end);
+    str::from_utf8(path).is_ok_and(|path| aws_kms::is_valid_xks_request(path, body))
 }

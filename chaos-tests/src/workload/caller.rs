@@ -8,7 +8,7 @@ use client::Client;
 use super::acknowledged::Value;
 use super::command::{Command, Credential, Reply};
 use super::retry::{ATTEMPT_TIMEOUT, Completion, retry};
-use super::{aws, rest, vault};
+use super::{aws, rest, vault, xks};
 use crate::aws::AwsCaller;
 use crate::dev_cluster::DevCluster;
 use crate::history::{Action, Nanos, Operation, Outcome, Recorder};
@@ -46,7 +46,8 @@ pub struct Caller {
     nodes: Vec<Client>,
     /// If not empty, retried encryptions and decryptions use Vault's API.
     vault_nodes: Vec<Client>,
-    /// If not empty, those that have the initial credential use the AWS KMS API.
+    /// If not empty, those on external keys use the XKS API. For every third caller, the others use the
+    /// AWS KMS API if they have the initial credential.
     aws_nodes: Vec<AwsCaller>,
     recorder: Arc<Recorder>,
     /// Whether reads are recorded with [`Operation::final_read`].
@@ -76,8 +77,7 @@ impl Caller {
         seed: u64,
     ) -> Self {
         let vault = cluster.vault_client_with(ATTEMPT_TIMEOUT).filter(|_| number % PROTOCOLS == 1);
-        let aws =
-            (number % PROTOCOLS == 2).then(|| cluster.aws_callers_with(ATTEMPT_TIMEOUT)).flatten();
+        let aws = cluster.aws_callers_with(ATTEMPT_TIMEOUT);
         let caller = Self::with_client(
             &cluster.client_with(ATTEMPT_TIMEOUT),
             number,
@@ -151,12 +151,23 @@ impl Caller {
             (!action.is_read()).then(|| format!("chaos-{}-{called}", self.number));
         let idempotency_key = idempotency_key.as_deref();
         let attempt = |node: usize| async move {
-            if let (Some(caller), Credential::Initial) = (self.aws_nodes.get(node), credential)
-                && let Some(reply) = aws::send(caller, command).await
-            {
+            let is_external = command.is_on_external_key();
+            let reply = match (self.aws_nodes.get(node), credential.xks_key(), credential) {
+                (Some(caller), Some(key), _) if is_external => {
+                    xks::send(caller, key, command).await
+                }
+                (Some(caller), _, Credential::Initial)
+                    if !is_external && self.number % PROTOCOLS == 2 =>
+                {
+                    aws::send(caller, command).await
+                }
+                _ => None,
+            };
+            if let Some(reply) = reply {
                 return reply;
             }
-            match self.vault_nodes.get(node).zip(vault::request(command)) {
+            let vault = self.vault_nodes.get(node).filter(|_| !is_external);
+            match vault.zip(vault::request(command)) {
                 Some((client, request)) => vault::send(client, request, command, credential).await,
                 None => rest::send(&self.nodes[node], command, credential, idempotency_key).await,
             }

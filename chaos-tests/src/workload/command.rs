@@ -7,6 +7,7 @@ use serde_json::{Value as Json, json};
 use wire::{Bytes64, Code};
 
 use super::acknowledged::Value;
+use super::xks::{self, XksKey};
 use crate::history::{Action, ObservedResponse, Outcome};
 
 /// An action with the data needed to send it.
@@ -33,6 +34,8 @@ pub(super) struct Principal {
     pub name: String,
     pub token: String,
     pub grant: Grant,
+    /// An access key that acts as the token, and ends with it.
+    pub xks: Option<XksKey>,
 }
 
 /// The object whose deletion ends a principal's access.
@@ -50,6 +53,8 @@ pub(super) enum Credential {
     Initial,
     /// Another administrator's token, which is never revoked.
     Administrator(String),
+    /// An access key for external keys. The native API gets the initial token instead.
+    Xks(Arc<XksKey>),
     Principal(Arc<Principal>),
 }
 
@@ -70,9 +75,17 @@ impl Credential {
     /// Returns `client` with this credential.
     pub(super) fn apply_to(&self, client: &Client) -> Result<Client, client::Error> {
         match self {
-            Self::Initial => Ok(client.clone()),
+            Self::Initial | Self::Xks(_) => Ok(client.clone()),
             Self::Administrator(token) => client.with_token(token),
             Self::Principal(principal) => client.with_token(&principal.token),
+        }
+    }
+
+    pub(super) fn xks_key(&self) -> Option<&XksKey> {
+        match self {
+            Self::Xks(key) => Some(key),
+            Self::Principal(principal) => principal.xks.as_ref(),
+            Self::Initial | Self::Administrator(_) => None,
         }
     }
 }
@@ -81,6 +94,10 @@ impl Command {
     /// The associated data of the key's values, in the form of an AWS encryption context.
     pub(super) fn aad(&self) -> Bytes64 {
         serde_json::json!({"key": self.key()}).to_string().into_bytes().into()
+    }
+
+    pub(super) fn is_on_external_key(&self) -> bool {
+        self.key().starts_with(xks::KEY_PREFIX)
     }
 
     pub(super) fn manage(key: &str, action: Action) -> Self {
@@ -110,7 +127,7 @@ impl Command {
 }
 
 impl Reply {
-    /// Interprets a successful response of Vault's API or the AWS KMS API, given its key version with
+    /// Interprets a successful response of another protocol than the native one, given its key version with
     /// its ciphertext, and its plaintext field. `api` names the API if the response is wrong.
     pub(super) fn from_success(
         api: &str,

@@ -3,9 +3,9 @@
 //! A key is retired before its history gets too hard for the linearizability checker. It stays in
 //! use until its successor exists, so that the load continues while the cluster cannot create keys.
 
-use super::WorkloadOptions;
 use super::command::{Command, Reply};
 use super::tracked_key::TrackedKey;
+use super::{WorkloadOptions, xks};
 use crate::history::{Action, Outcome};
 use crate::random::Random;
 
@@ -22,6 +22,8 @@ const WRITE_CANDIDATES: usize = 3;
 pub(super) struct KeyPool {
     /// Every key that may exist, including retired ones.
     pub keys: Vec<TrackedKey>,
+    /// Whether the cluster serves the XKS API. Some new keys are then external keys.
+    pub has_xks: bool,
     entries: Vec<PoolEntry>,
     creates: u64,
     write_percent: u64,
@@ -53,6 +55,7 @@ impl KeyPool {
         let entries = vec![PoolEntry::default(); options.keys.max(1)];
         Self {
             keys: Vec::new(),
+            has_xks: false,
             entries,
             creates: 0,
             write_percent: options.write_percent.into(),
@@ -69,7 +72,8 @@ impl KeyPool {
             self.entries[entry].is_creating = true;
             // Names are never reused, because a create with an unknown outcome may have succeeded.
             self.creates += 1;
-            let command = Command::manage(&format!("key-{}", self.creates), Action::Create);
+            let prefix = if self.is_for_xks(entry) { xks::KEY_PREFIX } else { "key-" };
+            let command = Command::manage(&format!("{prefix}{}", self.creates), Action::Create);
             return Some(Assignment { command, subject: Subject::NewKey { entry } });
         }
         let current = self.entries[entry].key?;
@@ -133,10 +137,17 @@ impl KeyPool {
         self.entries[entry].key.map(|key| &self.keys[key])
     }
 
+    /// A quarter of the keys in use are external keys.
+    fn is_for_xks(&self, entry: usize) -> bool {
+        self.has_xks && entry % 4 == 1
+    }
+
     fn needs_new_key(&self, entry: usize) -> bool {
         !self.entries[entry].is_creating
             && self.key_of(entry).is_none_or(|key| {
-                key.served >= OPERATIONS_PER_KEY || key.unknown_writes >= UNSETTLED_WRITES_MAX / 2
+                key.served >= OPERATIONS_PER_KEY
+                    || key.unknown_writes >= UNSETTLED_WRITES_MAX / 2
+                    || (self.is_for_xks(entry) && !key.name.starts_with(xks::KEY_PREFIX))
             })
     }
 

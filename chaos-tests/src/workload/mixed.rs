@@ -85,10 +85,12 @@ impl MixedWorkload {
                 continue;
             };
             let command = &assignment.command;
-            let credential = self.credentials.choose(command.action(), &mut caller.random).await;
+            let credential = self.credentials.choose(command, &mut caller.random).await;
             let reply = send(&caller, &mut affinity, command, &credential).await;
             let revoked_use = lock(&self.pool).complete(&assignment, reply, &mut caller.random);
-            let sent = 1 + revoked_use.map_or(0, |it| self.follow_up(&it, &Credential::Initial));
+            let follow_up =
+                |it: Assignment| self.follow_up(&it, &self.credentials.for_read(&it.command));
+            let sent = 1 + revoked_use.map_or(0, follow_up);
             due = next_due(due, self.interval * clients * sent, Instant::now());
         }
     }
@@ -98,6 +100,9 @@ impl MixedWorkload {
         let lifetime = (self.interval * OPERATIONS_PER_PRINCIPAL).max(PRINCIPAL_LIFETIME_MIN);
         // During this pause, the paced clients keep using the principal that was just revoked.
         while self.wait_until(Instant::now() + lifetime / 10).await {
+            if self.credentials.ensure_xks_key().await {
+                lock(&self.pool).has_xks = true;
+            }
             let Some(principal) = self.credentials.add_principal().await else { continue };
             self.wait_until(Instant::now() + lifetime).await;
             let command = Command::Revoke(Arc::clone(&principal));

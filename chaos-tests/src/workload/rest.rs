@@ -10,6 +10,7 @@ use wire::{
 
 use super::acknowledged::Value;
 use super::command::{Command, Credential, Grant, Reply};
+use super::xks;
 use crate::history::{Action, ObservedResponse, Outcome, Phase};
 
 /// Long enough that the clock jumps of a run never destroy a key.
@@ -60,7 +61,15 @@ fn request(command: &Command, repeat: &Repeat) -> Result<Request, Error> {
     let post = |operation: &str| new(Method::POST, &format!("/v1/keys/{key}/{operation}"));
     let change = |operation: &str| post(operation).json(&json!({}));
     let aad = command.aad();
+    let is_raw = command.is_on_external_key();
     match command {
+        Command::Encrypt { seed, len, .. } if is_raw => {
+            let plaintext = Bytes64(Value::plaintext(*seed, *len));
+            post("raw-encrypt").json(&json!({"mode": "gcm", "plaintext": plaintext, "aad": aad}))
+        }
+        Command::Decrypt(value) if is_raw => {
+            post("raw-decrypt").json(&xks::raw_decryption(value, aad))
+        }
         Command::Encrypt { seed, len, .. } => {
             let plaintext = Value::plaintext(*seed, *len).into();
             post("encrypt").json(&Encrypt { plaintext, aad, ..Encrypt::default() })
@@ -74,6 +83,8 @@ fn request(command: &Command, repeat: &Repeat) -> Result<Request, Error> {
             Grant::Binding { id } => new(Method::DELETE, &format!("/v1/bindings/{id}")),
         }),
         Command::Manage { action, .. } => match action {
+            Action::Create if is_raw => new(Method::POST, "/v1/keys")
+                .json(&json!({"name": key, "algorithm": "aes-256-raw"})),
             Action::Create => new(Method::POST, "/v1/keys")
                 .json(&CreateKey { name: key.to_owned(), ..CreateKey::default() }),
             Action::Describe => Ok(Request::get(format!("/v1/keys/{key}"))),
@@ -97,7 +108,13 @@ fn interpret(command: &Command, response: &Response) -> Result<Reply, Error> {
     let mut value = None;
     let observed = match command {
         Command::Encrypt { key, seed, len } => {
-            let Ciphertext { ciphertext: Bytes64(ciphertext), version, .. } = response.json()?;
+            let (ciphertext, version) = if command.is_on_external_key() {
+                response
+                    .json()
+                    .map(|raw: wire::RawCiphertext| (xks::from_raw(&raw), raw.version))?
+            } else {
+                response.json().map(|made: Ciphertext| (made.ciphertext.0, made.version))?
+            };
             value = Some(Value { key: key.clone(), version, ciphertext, seed: *seed, len: *len });
             ObservedResponse::Used { version }
         }

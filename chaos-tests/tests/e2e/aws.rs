@@ -22,6 +22,11 @@ async fn a_jwt_is_exchanged_for_temporary_credentials() {
     pytest("aws", "test_web_identity.py", 1).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_external_key_store_follows_the_specification() {
+    pytest("aws", "test_xks.py", 3).await;
+}
+
 mod full {
     use chaos_tests::dev_cluster::{ClusterOptions, Hsm};
 

@@ -229,7 +229,7 @@ async fn access_keys(context: &Context, view: &View, listed: AccessKeys) -> Resu
     let all = &listed.access_keys;
     let names = context.names(all.iter().map(|it| it.principal.as_str()).collect()).await?;
     let columns = columns! { |key: &AccessKey|
-        "Name" => { (key.name) " " code { (key.access_key_id) } }
+        "Name" => { (key.name) " " code { (key.access_key_id) } @if let Some(kind) = &key.kind { " " (badge(kind)) } }
         "Principal" => { (principal(context, &names, &key.principal)) }
         "Roles" => { @for role in &key.roles { (badge(role)) " " } }
         "Last used" => { (time_or_never(context, key.last_used_at)) }

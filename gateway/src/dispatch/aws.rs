@@ -28,6 +28,15 @@ impl Dispatcher<Services> {
         })
     }
 
+    /// The number of members that serve clients.
+    pub fn serving_member_count(&self) -> Result<usize, GatewayError> {
+        let members = self.node().local.read(|view| view::members(view)).map_err(Error::from)?;
+        let serves = |member: &&model::Member| {
+            !member.is_arbiter() && member.standing != model::MembershipState::Removed
+        };
+        Ok(members.iter().filter(serves).count())
+    }
+
     /// The id by which AWS clients tell the versions of a key apart.
     pub fn key_material_id(&self, key: KeyId, version: Version) -> String {
         hex::encode(crypto::sha256(

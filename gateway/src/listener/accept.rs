@@ -162,15 +162,32 @@ impl Acceptor {
         let peer = peer.inspect_err(|error| count(error, address))?;
         let mut tls = (self.tls)();
         tls.alpn_protocols = self.protocol.alpn_protocols();
-        let handshake = TlsAcceptor::from(Arc::new(tls)).accept(stream);
+        let handshake = TlsAcceptor::from(Arc::new(tls)).accept(stream).into_fallible();
         let stream = if self.shared.headroom() == Headroom::Enough {
             handshake.await
         } else {
             slot.run_serialized(handshake).await
         };
-        let stream = stream.inspect_err(|error| count(error, peer.source))?;
+        let stream = match stream {
+            Ok(stream) => stream,
+            Err((error, stream)) => {
+                count(&error, peer.source);
+                linger_after_rejection(&error, stream).await;
+                return Err(error);
+            }
+        };
         let peer =
             peer.with_certificates(stream.get_ref().1.peer_certificates().unwrap_or_default());
         Ok((stream, peer))
+    }
+}
+
+/// Lets a client read the alert with which our own verifier has rejected its certificate. In TLS 1.3
+/// the client is already sending, and closing a socket with unread data would reset the connection.
+async fn linger_after_rejection(error: &io::Error, mut stream: TcpStream) {
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+    if let Some(rustls::Error::General(_)) = cause {
+        let mut sink = tokio::io::sink();
+        drop(timeout(Duration::from_secs(1), tokio::io::copy(&mut stream, &mut sink)).await);
     }
 }

@@ -1,7 +1,7 @@
 //! Requests that manage the access keys of AWS clients.
 
-use access_service::{CreatedAccessKey, ListPage};
-use model_types::Action;
+use access_service::{CreatedAccessKey, ListPage, XksOptions};
+use model_types::{AccessKeyKind, Action};
 use pipeline::{ChangeResponse, Error, Page, RequestAttributes, RequestContext, RequestTarget};
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +14,9 @@ use crate::services::Services;
 #[serde(deny_unknown_fields)]
 pub struct CreateAccessKey {
     pub new: values::CreateAccessKey,
+    /// Set for an access key of the External Key Store API.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub xks: Option<XksOptions>,
 }
 
 impl ServiceRequest for CreateAccessKey {
@@ -32,8 +35,9 @@ impl ServiceRequest for CreateAccessKey {
         services: &Services,
         context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        let generate = |id, epoch| services.keys.generate_access_key_secret(id, epoch);
-        services.access.create_access_key(context, &self.new, generate).await
+        let kind = if self.xks.is_some() { AccessKeyKind::Xks } else { AccessKeyKind::Kms };
+        let generate = |id, epoch| services.keys.generate_access_key_secret(id, kind, epoch);
+        services.access.create_access_key(context, (&self.new, self.xks.as_ref()), generate).await
     }
 }
 
@@ -48,7 +52,7 @@ requests! {
     } -> ChangeResponse<CreatedAccessKey>,
         on RequestTarget::Namespace,
         services.access.create_session_access_key(context, (request.account, &request.name),
-            |id, epoch| services.keys.generate_access_key_secret(id, epoch));
+            |id, epoch| services.keys.generate_access_key_secret(id, AccessKeyKind::Kms, epoch));
 
     /// Lists the access keys of a namespace.
     ListAccessKeys { page: Page } -> ListPage<values::AccessKey>,

@@ -79,6 +79,6 @@ registry! {
         CreateCa, ListCas, ShowCertificateAuthority, ShowCaCsr, SetCaCertificate, RollOverCa,
         PutProfile, ListProfiles, ShowProfile, DeleteProfile, IssueCertificate, RevokeIssued,
         CreateAcmeBinding, ListAcmeBindings, DeleteAcmeBinding, ReadAcme, ChangeAcmeAccount,
-        CreateAcmeOrder, FinalizeAcmeOrder, RevokeThroughAcme,
+        CreateAcmeOrder, FinalizeAcmeOrder, RevokeThroughAcme, XksMetadata, XksEncrypt, XksDecrypt,
     ]
 }

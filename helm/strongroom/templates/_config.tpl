@@ -70,6 +70,17 @@ listen = "[::]:8446"
 {{- with .aws.region }}
 region = {{ toJson . }}
 {{- end }}
+{{- if .aws.certificateSecretName }}
+certificate = "/etc/strongroom/outbound/aws.crt"
+key = "/etc/strongroom/outbound/aws.key"
+{{- end }}
+{{- if or .aws.clientCaSecretName .aws.clientNames }}
+{{- if not (and .aws.clientCaSecretName .aws.clientNames) }}
+{{- fail "aws.clientCaSecretName and aws.clientNames must be set together" }}
+{{- end }}
+client_ca = "/etc/strongroom/outbound/aws-client-ca.crt"
+client_names = {{ toJson .aws.clientNames }}
+{{- end }}
 {{- include "strongroom.proxies" . }}
 {{- end }}
 {{- if (.vault).enabled }}

@@ -1,4 +1,4 @@
-{{/* The credentials that nodes present to other services and to KMIP clients, as sources of a projected volume. Empty if there are none. */}}
+{{/* The credentials that nodes present to other services and to KMIP and AWS clients, as sources of a projected volume. Empty if there are none. */}}
 {{- define "strongroom.outbound.sources" -}}
 {{- with (.Values.outbound).proxySecretName }}
 - secret:
@@ -14,6 +14,16 @@
 - secret:
     name: {{ quote . }}
     items: [{key: tls.crt, path: kmip.crt}, {key: tls.key, path: kmip.key}]
+{{- end }}
+{{- with (.Values.aws).certificateSecretName }}
+- secret:
+    name: {{ quote . }}
+    items: [{key: tls.crt, path: aws.crt}, {key: tls.key, path: aws.key}]
+{{- end }}
+{{- with (.Values.aws).clientCaSecretName }}
+- secret:
+    name: {{ quote . }}
+    items: [{key: ca.crt, path: aws-client-ca.crt}]
 {{- end }}
 {{- range $index, $reviewer := (.Values.access).reviewers }}
 - secret:

@@ -66,6 +66,21 @@ pub struct CreateAccessKey {
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct CreateSessionAccessKey(pub CreateAccessKey);
 
+/// What an access key for the External Key Store API may use. It never changes, and exists exactly as
+/// long as its access key.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+pub struct XksScope {
+    /// `None` allows every key of the namespace.
+    pub keys: Option<BTreeSet<KeyId>>,
+}
+
+/// Creates an access key that is valid only for the External Key Store API.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct CreateXksAccessKey {
+    pub key: CreateAccessKey,
+    pub scope: XksScope,
+}
+
 /// Deletes an access key and its secret.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct RevokeAccessKey {
@@ -164,6 +179,14 @@ pub fn access_key(
     read(records, &record(tables::ACCESS_KEY, handle))
 }
 
+/// Returns `None` unless the access key is for the External Key Store API.
+pub fn xks_scope(
+    records: &dyn Records,
+    handle: AccessKeyHandle,
+) -> Result<Option<XksScope>, StateReadError> {
+    read(records, &record(tables::XKS_SCOPE, handle))
+}
+
 /// Returns a page of a namespace's access keys, ordered by id.
 pub fn access_keys(
     records: &dyn Records,
@@ -259,6 +282,15 @@ impl ApplyContext<'_> {
         Ok(Receipt::Secret(id))
     }
 
+    pub(super) fn create_xks_access_key(
+        &mut self,
+        CreateXksAccessKey { key, scope }: &CreateXksAccessKey,
+    ) -> Result<Receipt, ApplyError> {
+        let receipt = self.create_access_key(key)?;
+        self.draft.put(record(tables::XKS_SCOPE, key.id.into()), scope);
+        Ok(receipt)
+    }
+
     pub(super) fn revoke_access_key(
         &mut self,
         it: &RevokeAccessKey,
@@ -322,8 +354,8 @@ impl ApplyContext<'_> {
     }
 
     fn remove_access_key(&mut self, key: &AccessKey) -> Result<(), ApplyError> {
-        let own =
-            [tables::ACCESS_KEY, tables::ACCESS_KEY_USE].map(|table| record(table, key.id.into()));
+        let own = [tables::ACCESS_KEY, tables::ACCESS_KEY_USE, tables::XKS_SCOPE]
+            .map(|table| record(table, key.id.into()));
         for record in own.into_iter().chain(key.index_records()) {
             self.draft.remove(record);
         }

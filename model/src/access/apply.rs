@@ -35,6 +35,7 @@ impl ApplyContext<'_> {
             AccessChange::RegisterCertificate(it) => self.register_certificate(it),
             AccessChange::CreateAccessKey(it) => self.create_access_key(it),
             AccessChange::CreateSessionAccessKey(it) => self.create_access_key(&it.0),
+            AccessChange::CreateXksAccessKey(it) => self.create_xks_access_key(it),
             AccessChange::SetTokenLifetime(it) => self.set_token_lifetime(&it.0),
             AccessChange::RevokeAccessKey(it) => self.revoke_access_key(it),
             AccessChange::PutGrant(it) => self.put_grant(it),

@@ -66,6 +66,7 @@ impl AccessChange {
             }
             Self::CreateAccessKey(it) => access_key_details(it),
             Self::CreateSessionAccessKey(it) => access_key_details(&it.0),
+            Self::CreateXksAccessKey(it) => xks_access_key_details(it),
             Self::RevokeAccessKey(it) => vec![("access_key_suffix", text(it.handle))],
             Self::PutGrant(it) => vec![
                 ("grant", text(it.0.id)),
@@ -127,4 +128,13 @@ fn access_key_details(key: &super::CreateAccessKey) -> Details {
         ("roles", key.holder.new_roles()),
         ("expires_at", key.expires_at.and_then(|at| text(at.0))),
     ]
+}
+
+fn xks_access_key_details(new: &super::CreateXksAccessKey) -> Details {
+    let ids = |keys: &std::collections::BTreeSet<_>| {
+        keys.iter().map(model_types::KeyId::to_string).collect::<Vec<_>>().join(",")
+    };
+    let mut details = access_key_details(&new.key);
+    details.extend([("kind", text("xks")), ("keys", new.scope.keys.as_ref().map(ids))]);
+    details
 }

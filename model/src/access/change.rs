@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::state::{Binding, Machine, Token, TokenDetails};
 use super::{
-    CreateAccessKey, CreateSessionAccessKey, PutGrant, ResumeCredentials, RevokeAccessKey,
-    RevokeGrant,
+    CreateAccessKey, CreateSessionAccessKey, CreateXksAccessKey, PutGrant, ResumeCredentials,
+    RevokeAccessKey, RevokeGrant,
 };
 use crate::machine::details::{SensitiveFields, field};
 use crate::machine::{Principal, RoleHolder, changes};
@@ -52,6 +52,8 @@ changes! {
             sensitive [field("name", &change.name)];
         CreateSessionAccessKey -> TokenId, since 6, reserve false, text true,
             sensitive [field("name", &change.0.name)];
+        CreateXksAccessKey -> TokenId, since 6, reserve false, text true,
+            sensitive [field("name", &change.key.name)];
         SetTokenLifetime -> (), since 6, reserve false, text false, sensitive [];
         RevokeAccessKey -> (), since 5, reserve true, text false, sensitive [];
         PutGrant -> (), since 5, reserve false, text true, sensitive [];

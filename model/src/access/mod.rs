@@ -25,7 +25,7 @@ pub(crate) mod view;
 pub(crate) use access_keys::SECRET_KEY_PREFIX;
 pub use access_keys::{
     AWS_FORMAT, AccessKey, AccessKeyHandle, CreateAccessKey, CreateSessionAccessKey,
-    RevokeAccessKey,
+    CreateXksAccessKey, RevokeAccessKey, XksScope,
 };
 pub use change::*;
 pub use grants::{Grant, GrantConstraints, GrantParty, Grantor, PutGrant, RevokeGrant};

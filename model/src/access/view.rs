@@ -4,7 +4,7 @@ use model_types::limits::{GROUP_BINDINGS_MAX, MACHINE_SECRETS_MAX, SUBJECT_BINDI
 use model_types::{BindingId, MachineId, Minting, Name, Namespace, Scope, TokenId};
 
 pub use super::access_keys::{
-    access_key, access_key_use, access_keys, aws_region, is_active_kek_exposed,
+    access_key, access_key_use, access_keys, aws_region, is_active_kek_exposed, xks_scope,
 };
 pub use super::grants::{grants_naming, key_grant, key_grants, removed_grant};
 pub use super::names::{named_principal, principal_name, search_credentials};

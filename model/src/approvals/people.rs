@@ -108,6 +108,10 @@ impl ApplyContext<'_> {
                 it.holder.principal(),
                 matches!(it.holder, crate::CredentialHolder::NewMachine(..)),
             ),
+            AccessChange::CreateXksAccessKey(it) => (
+                it.key.holder.principal(),
+                matches!(it.key.holder, crate::CredentialHolder::NewMachine(..)),
+            ),
             AccessChange::RegisterCertificate(it) => (
                 it.holder.principal(),
                 matches!(it.holder, crate::CredentialHolder::NewMachine(..)),

@@ -178,6 +178,10 @@ impl Change {
                 CredentialHolder::Existing(Principal::Machine(id)) => ApprovalTarget::Machine(id),
                 _ => return None,
             },
+            Self::Access(AccessChange::CreateXksAccessKey(it)) => match it.key.holder {
+                CredentialHolder::Existing(Principal::Machine(id)) => ApprovalTarget::Machine(id),
+                _ => return None,
+            },
             Self::Access(AccessChange::RegisterCertificate(it)) => match it.holder {
                 CredentialHolder::Existing(Principal::Machine(id)) => ApprovalTarget::Machine(id),
                 _ => return None,

@@ -24,6 +24,9 @@ pub(super) fn effects(
             new_credential(records, &Principal::Machine(secret.machine))?
         }
         AccessChange::CreateAccessKey(key) => new_credential(records, &key.holder.principal())?,
+        AccessChange::CreateXksAccessKey(new) => {
+            new_credential(records, &new.key.holder.principal())?
+        }
         AccessChange::RegisterCertificate(certificate) => {
             let mut effects = new_credential(records, &certificate.holder.principal())?;
             if let CredentialHolder::Existing(principal) = &certificate.holder {

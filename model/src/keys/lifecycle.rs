@@ -55,6 +55,10 @@ pub struct KeyExtensions {
     pub follows_vault_from: Option<Version>,
     /// Whether the key has made an HMAC through Vault's API, although that is not its purpose.
     pub has_made_hmacs: bool,
+    /// Whether another key had this key's name before it.
+    pub took_released_name: bool,
+    /// Whether the key has encrypted for AWS's external key store, with random 96-bit IVs.
+    pub has_xks_ciphertexts: bool,
 }
 
 /// The access control state of a single key.

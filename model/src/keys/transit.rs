@@ -11,6 +11,8 @@ use super::state::Key;
 pub const TRANSIT_FORMAT: u16 = 5;
 /// NIST SP 800-38D's limit on messages with random 96-bit nonces, which Vault's format has.
 const VAULT_MESSAGES_MAX: u64 = 1 << 32;
+/// Half of what NIST SP 800-38D allows with random IVs. A restore resets the count to that of its backup.
+const XKS_MESSAGES_MAX: u64 = 1 << 31;
 
 /// The settings of a Vault transit key that have no native equivalent.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
@@ -84,6 +86,9 @@ impl Key {
 
     /// How many messages a version may encrypt, if it uses short random nonces.
     pub(crate) fn messages_max(&self, version: Version) -> Option<u64> {
+        if self.lifecycle.extensions.has_xks_ciphertexts {
+            return Some(XKS_MESSAGES_MAX);
+        }
         let has_vault_nonces = self.algorithm.family() == Family::Aead
             && self.migration_of(version).is_some_and(|it| !it.uses_xchacha);
         if has_vault_nonces { Some(VAULT_MESSAGES_MAX) } else { self.algorithm.messages_max() }

@@ -212,4 +212,5 @@ stored! {
     Acme::AcmeChange::CreateAcmeOrder,
     Acme::AcmeChange::FinalizeAcmeOrder,
     Acme::AcmeChange::RevokeThroughAcme,
+    Access::AccessChange::CreateXksAccessKey,
 }

@@ -42,6 +42,9 @@ impl Change {
                 AccessChange::RevokeSecret(it) => Some(it.id.to_string()),
                 AccessChange::RegisterCertificate(it) => Some(format!("{} ({})", it.id, it.name)),
                 AccessChange::CreateAccessKey(it) => Some(format!("{} ({})", it.id, it.name)),
+                AccessChange::CreateXksAccessKey(it) => {
+                    Some(format!("{} ({})", it.key.id, it.key.name))
+                }
                 AccessChange::RevokeAccessKey(it) => Some(it.handle.to_string()),
                 AccessChange::PutGrant(it) => Some(it.0.id.to_string()),
                 AccessChange::RevokeGrant(it) => Some(it.id.to_string()),

@@ -133,6 +133,7 @@ pub(crate) const CERTIFICATE_PROFILE: u8 = 123;
 pub(crate) const ACME_BINDING: u8 = 124;
 pub(crate) const ACME_BINDING_NAME: u8 = 125;
 pub(crate) const ACME_ORDER: u8 = 126;
+pub(crate) const XKS_SCOPE: u8 = 127;
 
 /// Builds a storage key from a table number and parts. Variable-length parts must be delimited or
 /// come last.

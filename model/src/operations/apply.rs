@@ -49,6 +49,7 @@ impl ApplyContext<'_> {
         let (mut counts, mut verdicts) =
             (BatchUsage::default(), Vec::with_capacity(batch.uses.len()));
         let mut mac_keys = BTreeSet::new();
+        let mut xks_keys = BTreeSet::new();
         self.leaves.reserve(batch.uses.len() * LEAF_BYTES);
         for operation in &batch.uses {
             let checked = checked
@@ -97,14 +98,19 @@ impl ApplyContext<'_> {
             if let Some(id) = checked.approval.filter(|_| outcome == Outcome::Released) {
                 self.execute_approval(id, &checked.read_set.by, operation.operation)?;
             }
-            if outcome == Outcome::Released && operation.attribution.action == Action::Mac {
+            if outcome == Outcome::Released {
                 let succeeded = operation.versions.iter().filter(|used| used.items > used.failed);
-                mac_keys.extend(succeeded.map(|used| used.key));
+                if operation.attribution.action == Action::Mac {
+                    mac_keys.extend(succeeded.map(|used| used.key));
+                } else if operation.attribution.action == Action::XksEncrypt {
+                    xks_keys.extend(succeeded.map(|used| used.key));
+                }
             }
             verdicts.push(verdict);
         }
         self.put_counts(counts)?;
         mac_keys.into_iter().try_for_each(|key| self.note_transit_mac(key))?;
+        xks_keys.into_iter().try_for_each(|key| self.note_xks_encryption(key))?;
         for by in batch.bases.iter().map(|read_set| &read_set.by).collect::<BTreeSet<_>>() {
             self.record_token_use(by)?;
         }

@@ -181,6 +181,7 @@ record_types! {
     124 => crate::AcmeBinding,
     125 => model_types::MachineId,
     126 => crate::AcmeOrder,
+    127 => crate::XksScope,
 }
 
 fn records(replica: super::replica::Replica) -> Vec<Sample> {
@@ -440,6 +441,12 @@ fn purge_records_match_golden_files() {
 fn ca_records_match_golden_files() {
     let files = ["commands-cas.txt", "leaves-cas.txt", "records-cas.txt"];
     compare_audited(super::certificates::history(), files);
+}
+
+#[test]
+fn xks_records_match_golden_files() {
+    let files = ["commands-xks.txt", "leaves-xks.txt", "records-xks.txt"];
+    compare_audited(super::xks::history(), files);
 }
 
 #[test]

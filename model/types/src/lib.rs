@@ -31,6 +31,7 @@ mod tables;
 pub mod text;
 mod time;
 mod words;
+mod xks;
 
 pub use access::approval::ApprovalState;
 pub use access::aws_action::AwsAction;
@@ -67,3 +68,4 @@ pub use words::UnknownWord;
 #[cfg(feature = "openapi")]
 #[doc(hidden)]
 pub use words::words_schema;
+pub use xks::{AccessKeyKind, AwsCaller, XKS_KEYS_MAX, XKS_SERVICE};

@@ -1,11 +1,12 @@
 //! Access keys, as the API takes and returns them.
 
-use model_types::TokenRole;
+use model_types::{AccessKeyKind, TokenRole};
 use serde::{Deserialize, Serialize};
 
 use crate::{Span, Time, Word};
 
 /// An access key to create for an AWS client. Give exactly one of `roles` and `principal`.
+/// For the kind `xks`, `roles` defaults to `user`.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -44,4 +45,11 @@ pub struct AccessKey {
     pub expires_at: Option<Time>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_used_at: Option<Time>,
+    /// Absent for the kind `kms`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<AccessKeyKind>))]
+    pub kind: Option<Word<AccessKeyKind>>,
+    /// The ids of the only keys that an `xks` access key may use. Absent if it has no such limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<Vec<String>>,
 }

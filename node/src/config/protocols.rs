@@ -1,13 +1,14 @@
 //! The `[aws]`, `[kmip]` and `[vault]` sections, each of which turns on a listener.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use vault_api::{AuthMethod, Mounts};
 
 use super::TlsFiles;
 use super::proxies::{self, ProxyConfig};
 use super::reader::{ConfigReader, Section};
-use super::values::{address, host_and_port, path};
+use super::values::{address, host_and_port, host_name, path};
 
 /// The listener of an optional protocol.
 #[derive(Clone, Debug, PartialEq)]
@@ -16,6 +17,23 @@ pub(crate) struct ListenerConfig {
     /// The host at which clients reach this listener, if it is given.
     pub(super) advertised_host: Option<String>,
     pub(crate) proxies: ProxyConfig,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct AwsConfig {
+    pub(crate) listener: ListenerConfig,
+    /// The listener's own certificate. Without one, it presents the API's.
+    pub(crate) tls: Option<TlsFiles>,
+    pub(crate) required_client: Option<RequiredClient>,
+}
+
+/// The client certificate without which a handshake fails.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct RequiredClient {
+    /// A file with the root certificates.
+    pub(crate) ca: PathBuf,
+    /// The accepted common names of the subject.
+    pub(crate) names: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -35,14 +53,22 @@ pub(crate) struct VaultConfig {
 pub(super) fn aws<'a>(
     reader: &mut ConfigReader<'a>,
     root: &mut Section<'a>,
-) -> Option<(ListenerConfig, Option<String>)> {
+) -> Option<(AwsConfig, Option<String>)> {
     let mut section = reader.section(root, "aws", true);
     let region = reader.optional(&mut section, "region", |text| {
         let region = model_types::Name::new(text.to_owned()).map(|_| text.to_owned());
         region
             .map_err(|_| "must be lowercase letters, digits and hyphens, such as us-east-1".into())
     });
-    Some((listener(reader, section)?, region))
+    let tls = own_certificate(reader, &mut section);
+    // A public CA signs for anyone, so a CA without names would restrict nothing.
+    let required_client = (section.has("client_ca") || section.has("client_names")).then(|| {
+        let ca = reader.required(&mut section, "client_ca", path);
+        let names = reader.list(&mut section, "client_names", host_name);
+        Some(RequiredClient { ca: ca?, names: names? })
+    });
+    let listener = listener(reader, section)?;
+    Some((AwsConfig { listener, tls, required_client: required_client.flatten() }, region))
 }
 
 pub(super) fn kmip<'a>(
@@ -50,12 +76,20 @@ pub(super) fn kmip<'a>(
     root: &mut Section<'a>,
 ) -> Option<KmipConfig> {
     let mut section = reader.section(root, "kmip", true);
-    let tls = (section.has("certificate") || section.has("key")).then(|| {
-        let certificate = reader.required(&mut section, "certificate", path);
-        let key = reader.required(&mut section, "key", path);
-        Some(TlsFiles { certificate: certificate?, key: key? })
-    });
-    Some(KmipConfig { listener: listener(reader, section)?, tls: tls.flatten() })
+    let tls = own_certificate(reader, &mut section);
+    Some(KmipConfig { listener: listener(reader, section)?, tls })
+}
+
+fn own_certificate<'a>(
+    reader: &mut ConfigReader<'a>,
+    section: &mut Section<'a>,
+) -> Option<TlsFiles> {
+    if !section.has("certificate") && !section.has("key") {
+        return None;
+    }
+    let certificate = reader.required(section, "certificate", path);
+    let key = reader.required(section, "key", path);
+    Some(TlsFiles { certificate: certificate?, key: key? })
 }
 
 pub(super) fn vault<'a>(

@@ -58,7 +58,7 @@ pub(super) async fn open(
     let api = reserve("api", config.api.as_ref().map(|api| api.listen))?;
     let peers = listeners::bind("peers", config.peers.listen)?;
     let optional = OptionalPorts {
-        aws: reserve("aws", config.aws.as_ref().map(|it| it.listen))?,
+        aws: reserve("aws", config.aws.as_ref().map(|it| it.listener.listen))?,
         kmip: reserve("kmip", config.kmip.as_ref().map(|it| it.listener.listen))?,
         vault: reserve("vault", config.vault.as_ref().map(|it| it.listener.listen))?,
         plain_console: reserve("console", config.console.plain_listen)?,

@@ -18,8 +18,8 @@ use vault_api::{VaultOptions, VaultProtocol};
 use super::failure::ServerError;
 use super::listeners::{ListenerTask, ReservedPort};
 use super::node::NodeContext;
-use crate::config::ListenerConfig;
-use crate::tls::{ListenerCertificate, mutual_server_config};
+use crate::config::{ListenerConfig, TlsFiles};
+use crate::tls::{ListenerCertificate, aws_server_config, mutual_server_config};
 
 const LISTEN_RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -40,25 +40,18 @@ pub(super) fn serve(
 ) -> Result<Vec<ListenerTask>, ServerError> {
     let (mut tasks, callers) = (Vec::new(), Arc::new(gateway.clone()));
     if let Some((port, config)) = aws.zip(node.config.aws.as_ref()) {
-        let options =
-            ServeOptions { idle_timeout: node.config.api_idle_timeout, ..options(node, config) };
+        let options = ServeOptions {
+            idle_timeout: node.config.api_idle_timeout,
+            ..options(node, &config.listener)
+        };
         let server =
             Arc::new(HttpServer::new(aws_kms::router(gateway.clone()), AwsProtocol, &options));
-        // An AWS client may authenticate with a registered certificate.
-        tasks.push(spawn(
-            port.listen()?,
-            node.certificate.server_config(|| true)?,
-            server,
-            callers.clone(),
-            options,
-        ));
+        let certificate = certificate(node, config.tls.as_ref())?;
+        let tls = aws_server_config(certificate, config.required_client.as_ref())?;
+        tasks.push(spawn(port.listen()?, move || tls.clone(), server, callers.clone(), options));
     }
     if let Some((port, config)) = kmip.zip(node.config.kmip.as_ref()) {
-        let certificate: Arc<dyn ResolvesServerCert> = match &config.tls {
-            Some(files) => Arc::new(ListenerCertificate::load(files.clone())?),
-            None => Arc::new(node.certificate.clone()),
-        };
-        let tls = mutual_server_config(certificate)?;
+        let tls = mutual_server_config(certificate(node, config.tls.as_ref())?)?;
         let server = Arc::new(KmipServer::new(gateway.clone()));
         let callers = callers.clone();
         let options = options(node, &config.listener);
@@ -103,6 +96,17 @@ pub(super) fn serve_before_init(
     let server = Arc::new(HttpServer::new(router, VaultProtocol, &options));
     let tls = node.certificate.server_config(|| false)?;
     Ok(Some(spawn(port.listen()?, tls, server, Arc::new(NoCallers), options)))
+}
+
+/// A listener's own certificate, or else the API's.
+fn certificate(
+    node: &NodeContext,
+    own: Option<&TlsFiles>,
+) -> Result<Arc<dyn ResolvesServerCert>, ServerError> {
+    Ok(match own {
+        Some(files) => Arc::new(ListenerCertificate::load(files.clone())?),
+        None => Arc::new(node.certificate.clone()),
+    })
 }
 
 fn options(node: &NodeContext, config: &ListenerConfig) -> ServeOptions {

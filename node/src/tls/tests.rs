@@ -107,3 +107,38 @@ fn a_certificate_expires_soon_in_its_last_two_weeks_or_its_last_quarter() {
         [false, true, false, true, true]
     );
 }
+
+#[tokio::test]
+async fn a_required_client_certificate_must_have_the_name_the_ca_and_a_valid_date() {
+    const NAME: &str = "cks.kms.eu-west-1.amazonaws.com";
+    let new_ca = || {
+        let mut params = CertificateParams::default();
+        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        rcgen::CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+    };
+    let [trusted, other] = [new_ca(), new_ca()];
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, trusted.pem()).unwrap();
+    let required = RequiredClient { ca: file.path().into(), names: vec![NAME.into()] };
+    let server = ApiCertificate::self_signed("n1").unwrap();
+    let tls = aws_server_config(Arc::new(server.clone()), Some(&required)).unwrap();
+    for version in [&TLS12, &TLS13] {
+        assert_eq!(received(tls.clone(), &client(&server, version, None)).await, None);
+        for (ca, name, last_year, expected) in [
+            (&trusted, NAME, 2999, Some(1)),
+            (&trusted, "cks.kms.us-east-1.amazonaws.com", 2999, None),
+            (&trusted, NAME, 2020, None),
+            (&other, NAME, 2999, None),
+        ] {
+            // The alternative name is always the right one, and must not count.
+            let mut params = CertificateParams::new([NAME.to_owned()]).unwrap();
+            params.distinguished_name.push(rcgen::DnType::CommonName, name);
+            params.not_after = rcgen::date_time_ymd(last_year, 1, 1);
+            let key = KeyPair::generate().unwrap();
+            let pem = params.signed_by(&key, ca).unwrap().pem();
+            let identity = certified(&pem, &key.serialize_pem()).unwrap();
+            let client = client(&server, version, Some(identity));
+            assert_eq!(received(tls.clone(), &client).await, expected, "{name} {last_year}");
+        }
+    }
+}

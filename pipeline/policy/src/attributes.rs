@@ -5,7 +5,7 @@ use std::ops::BitOr;
 /// A bit set of the request inputs that policy conditions read: context attributes and the
 /// principal.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub struct AttributeSet(u16);
+pub struct AttributeSet(u32);
 
 impl AttributeSet {
     /// Set if a Cedar policy's conditions read the `principal` variable.
@@ -24,6 +24,7 @@ impl AttributeSet {
     pub const PURPOSE: Self = Self(1 << 10);
     pub const EXPORT: Self = Self(1 << 11);
     pub const ROLES: Self = Self(1 << 12);
+    pub const AWS: Self = Self(1 << 16);
 
     // Cedar policies can read a request's AAD as text, as name-value pairs or as a hash. Each form
     // has its own flag, so that only the forms that are read get computed.
@@ -32,7 +33,7 @@ impl AttributeSet {
     pub(crate) const AAD_SHA256: Self = Self(1 << 15);
     pub(crate) const WHOLE_CONTEXT: Self = Self(!Self::PRINCIPAL.0);
 
-    const NAMES: [(Self, &'static str); 12] = [
+    const NAMES: [(Self, &'static str); 13] = [
         (Self::METHOD, "method"),
         (Self::MFA, "mfa"),
         (Self::SOURCE, "source"),
@@ -45,6 +46,7 @@ impl AttributeSet {
         (Self::PURPOSE, "purpose"),
         (Self::EXPORT, "export"),
         (Self::ROLES, "roles"),
+        (Self::AWS, "aws"),
     ];
 
     /// Whether this set includes every attribute in `other`.

@@ -81,16 +81,18 @@ impl VerdictCache {
         if self.is_disabled.load(Relaxed) || key.push_query(query).is_none() {
             return slice::decide_by_cedar(query);
         }
-        let (plan_length, reads_aad) =
-            (key.length, |item: &Statement| item.mentions().contains(AttributeSet::AAD));
+        let plan_length = key.length;
+        // These attributes differ from one request to the next, so their results are not cached.
+        let is_uncached =
+            |item: &Statement| item.mentions().intersects(AttributeSet::AAD | AttributeSet::AWS);
         let plan = self.plans.get(key.as_bytes()).unwrap_or_else(|| {
-            let cached = Slice::new(query, |item| !reads_aad(item)).needs;
-            let aad_slice = Slice::new(query, reads_aad);
-            let bytes = aad_slice.heap_bytes();
+            let cached = Slice::new(query, |item| !is_uncached(item)).needs;
+            let uncached = Slice::new(query, is_uncached);
+            let bytes = uncached.heap_bytes();
             let plan = EvaluationPlan {
-                needs: cached.union(aad_slice.needs),
+                needs: cached.union(uncached.needs),
                 projected: cached.mentions,
-                uncached: aad_slice,
+                uncached,
             };
             self.plans.insert(key.as_bytes(), plan, bytes)
         });
@@ -103,7 +105,7 @@ impl VerdictCache {
         let cached = self.outcomes.get(key.as_bytes());
         let is_hit = cached.is_some();
         let mut outcome = cached.unwrap_or_else(|| {
-            let slice = Slice::new(query, |item| !reads_aad(item));
+            let slice = Slice::new(query, |item| !is_uncached(item));
             evaluated += slice.len();
             let mut outcome = slice.evaluate(query, &unconditional_matches(query), entities);
             outcome.entries.shrink_to_fit();

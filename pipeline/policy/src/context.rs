@@ -9,7 +9,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use cedar_policy_core::ast::{self, ExtensionFunction, Value};
 use cedar_policy_core::extensions::Extensions;
 use model_types::{
-    Algorithm, AwsAction, Export, Purpose, Right, RightGroup, Roles, ScopeLevel, Time,
+    Algorithm, AwsAction, AwsCaller, Export, Purpose, Right, RightGroup, Roles, ScopeLevel, Time,
 };
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use sha2::{Digest, Sha256};
@@ -42,6 +42,8 @@ pub struct Context<'a> {
     /// permission. For example, `DescribeKey` and `GetKeyPolicy` both need `show_key`. Cedar
     /// policies cannot read it.
     pub aws_action: Option<AwsAction>,
+    /// Set only for a request from AWS's external key store.
+    pub aws_caller: Option<&'a AwsCaller>,
 }
 
 /// Omits the additional authenticated data (AAD), which must not appear in logs.
@@ -100,6 +102,11 @@ impl Context<'_> {
         });
         put(AttributeSet::VERSION, "version", &|| i64::from(self.version).into());
         put(AttributeSet::SEALED, "sealed", &|| self.is_sealed.into());
+        if let Some(aws) = self.aws_caller {
+            put(AttributeSet::AWS, "aws", &|| {
+                Value::record(aws.fields().into_iter().chain([("account", aws.account())]), None)
+            });
+        }
         let new_key = self.new_key;
         put(AttributeSet::ALGORITHM, "algorithm", &|| {
             new_key.map_or("", |key| key.0.as_str()).into()
@@ -123,7 +130,7 @@ fn undefined_attributes(right: Right) -> AttributeSet {
         | AttributeSet::AAD_TEXT
         | AttributeSet::AAD_PAIRS
         | AttributeSet::AAD_SHA256;
-    let key_use = aad | AttributeSet::VERSION | AttributeSet::SEALED;
+    let key_use = aad | AttributeSet::VERSION | AttributeSet::SEALED | AttributeSet::AWS;
     let new_key = AttributeSet::ALGORITHM | AttributeSet::PURPOSE | AttributeSet::EXPORT;
     let granting = [
         CreateAccessKey,

@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 
 use model::{AccessKey, AccessKeyHandle};
-use model_types::{Span, Time};
+use model_types::{AccessKeyKind, Span, Time, XKS_SERVICE};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
@@ -48,6 +48,11 @@ impl SignedRequest {
         AccessKeyHandle::parse(&self.access_key_id)
     }
 
+    /// The kind of access key that may sign for the request's service.
+    pub fn kind(&self) -> AccessKeyKind {
+        if self.service == XKS_SERVICE { AccessKeyKind::Xks } else { AccessKeyKind::Kms }
+    }
+
     /// The time of the signature, if `timestamp` is valid.
     pub fn time(&self) -> Option<Time> {
         let text = Some(&self.timestamp)
@@ -87,7 +92,10 @@ impl SignedRequest {
             });
         }
         match self.time() {
-            _ if self.region != region => Err(SignatureFailure::OtherRegion),
+            // An XKS request names the real AWS region that sends it.
+            _ if self.region != region && self.kind() == AccessKeyKind::Kms => {
+                Err(SignatureFailure::OtherRegion)
+            }
             Some(time) if time > now.plus(CLOCK_SKEW_MAX) => Err(SignatureFailure::TooNew),
             Some(time) if time.plus(CLOCK_SKEW_MAX) >= now => Ok(()),
             Some(_) | None => Err(SignatureFailure::TooOld),

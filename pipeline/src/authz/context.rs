@@ -155,7 +155,7 @@ impl<'a> AuthorizationContext<'a> {
     }
 
     /// The request attributes that Cedar policies can refer to.
-    pub fn policy_context(&self) -> Context<'static> {
+    pub fn policy_context(&self) -> Context<'a> {
         let RequestContext { origin, attributes, .. } = self.request;
         Context {
             source: origin.source,
@@ -165,6 +165,7 @@ impl<'a> AuthorizationContext<'a> {
             new_key: attributes.making,
             granted_roles: attributes.giving,
             aws_action: self.request.aws_action(),
+            aws_caller: attributes.aws_caller.as_deref(),
             ..Context::default()
         }
     }

@@ -1,4 +1,4 @@
-//! The AWS KMS API, and STS's `GetCallerIdentity`.
+//! The AWS KMS API, STS's `GetCallerIdentity`, and in `xks` the External Key Store proxy API.
 //!
 //! `server` finds a request's operation in `operations`, and runs its handler inside the gateway's
 //! admission checks. `sigv4` parses the signature, which the leader verifies. `error` has all errors.
@@ -18,7 +18,9 @@ mod server;
 mod sigv4;
 mod specs;
 mod web_identity;
+mod xks;
 
 pub use policy::is_translatable;
 pub use server::{AwsProtocol, router};
 pub use sigv4::has_valid_signature_form;
+pub use xks::is_valid_xks_request;

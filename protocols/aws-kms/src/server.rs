@@ -24,7 +24,7 @@ use crate::call::Call;
 use crate::error::{AwsError, Code};
 use crate::operations::{self, GET_CALLER_IDENTITY, Operation};
 use crate::reply::{Reply, error_response, sts_error_response};
-use crate::{sigv4, web_identity};
+use crate::{sigv4, web_identity, xks};
 
 /// An action that needs the same state format as access keys, used to check that the cluster has
 /// reached that format.
@@ -41,8 +41,9 @@ impl HttpProtocol for AwsProtocol {
         None
     }
 
-    fn overload_response(&self, _: &HeaderMap, _: Overload) -> Response {
-        error_response(Code::Throttling, "Rate exceeded")
+    fn overload_response(&self, headers: &HeaderMap, _: Overload) -> Response {
+        xks::overload_response(headers)
+            .unwrap_or_else(|| error_response(Code::Throttling, "Rate exceeded"))
     }
 }
 
@@ -60,6 +61,9 @@ async fn serve(State(gateway): State<Arc<Gateway<Services>>>, request: Request) 
         }
         (&Method::GET | &Method::HEAD, "/ping") => {
             (StatusCode::SERVICE_UNAVAILABLE, "unavailable").into_response()
+        }
+        (_, path) if path.contains("/kms/xks/") => {
+            Box::pin(xks::serve(&gateway, (&head, body), (&client, &ids))).await
         }
         _ => (
             StatusCode::NOT_FOUND,

@@ -24,7 +24,7 @@ mod render;
 mod service;
 mod validate;
 
-pub use credentials::access_keys::CreatedAccessKey;
+pub use credentials::access_keys::{CreatedAccessKey, XksOptions};
 pub use credentials::login::LoginRequest;
 pub use credentials::recovery::RecoveryParameters;
 pub use credentials::token_lookup::{TokenInfo, TokenSelector};

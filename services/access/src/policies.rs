@@ -194,15 +194,15 @@ pub(crate) async fn validate_policy(scope: Scope, id: Name, text: String) -> Res
 }
 
 fn check_format(authz: &AuthorizationContext<'_>, policy: &Policy) -> Result<(), Error> {
-    let Some(needed) = policy.required_format() else { return Ok(()) };
+    let Some((needed, feature)) = policy.required_format() else { return Ok(()) };
     let current = pipeline::state_format(authz)?;
     if current >= needed {
         return Ok(());
     }
     Err(Error::WrongState(
         format!(
-            "the action groups `any_*` need state format {needed}, and the cluster is at format \
-         {current}: finish the upgrade of all nodes, or list the actions one by one"
+            "{feature} need state format {needed}, and the cluster is at format \
+         {current}: finish the upgrade of all nodes, or write the policy without them"
         )
         .into(),
     ))

@@ -52,6 +52,7 @@ pub use operations::raw::{RawCiphertext, RawDecryptItem};
 pub use operations::reencrypt::ReencryptItem;
 pub use operations::sign::{SignItem, Signable, VerifyItem};
 pub use operations::wrap::{UnwrapItem, WrapItem};
+pub use operations::xks::{XksCiphertext, XksKeyMetadata};
 
 /// Manages keys and runs cryptographic operations with them. Clones share the same caches.
 #[derive(Clone, Debug)]

@@ -2,16 +2,26 @@
 
 use axum::http::StatusCode;
 use gateway::requests::{CreateAccessKey, ListAccessKeys, RevokeAccessKey};
-use gateway::{CreatedAccessKey, Dispatcher, Services};
-use wire::SecretText;
+use gateway::{CreatedAccessKey, Dispatcher, Services, XksOptions};
+use wire::{AccessKeyKind, Extended, SecretText, TokenRole, XksKeys};
 
 use crate::parse::pagination;
 use crate::parse::request::RestRequest;
+use crate::problem::ApiError;
 use crate::response::json::{self, HandlerResult};
 use crate::response::reply::Reply;
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let request = CreateAccessKey { new: call.json()? };
+    let Extended { base: Extended { base: mut new, extension: kind }, extension: XksKeys(keys) } =
+        call.json::<wire::CreateAccessKeyOfKind>()?;
+    if kind == AccessKeyKind::Kms && keys.is_some() {
+        return Err(ApiError::invalid("`keys` needs the `kind` xks"));
+    }
+    let xks = (kind == AccessKeyKind::Xks).then_some(XksOptions { keys });
+    if xks.is_some() && new.principal.is_none() {
+        new.roles.get_or_insert_with(|| vec![TokenRole::User]);
+    }
+    let request = CreateAccessKey { new, xks };
     Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, |created| {
         let CreatedAccessKey { key, secret, session_token } = created;
         let body = wire::CreatedAccessKey {
@@ -22,6 +32,7 @@ pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) 
             principal: key.principal,
             arn: key.arn,
             expires_at: key.expires_at,
+            xks_uri_path: key.kind.map(|_| format!("/{}/kms/xks/v1", call.request.namespace)),
         };
         Ok(Reply::secret(&body, json::length(&body)?)?.status(StatusCode::CREATED))
     })

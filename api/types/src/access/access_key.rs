@@ -1,9 +1,28 @@
 //! `/v1/access-keys`: the credentials with which AWS clients sign requests.
 
+pub use model_types::AccessKeyKind;
 use serde::{Deserialize, Serialize};
 pub use values::{AccessKey, CreateAccessKey};
 
-use crate::{SecretText, Time};
+use crate::{Extended, Extension, SecretText, Time};
+
+impl Extension for AccessKeyKind {
+    const FIELD: &'static str = "kind";
+}
+
+/// The only keys that an `xks` access key may use, by name or id. Names are resolved to ids at once.
+/// By default, it may use every key that its principal may.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(transparent)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct XksKeys(pub Option<Vec<String>>);
+
+impl Extension for XksKeys {
+    const FIELD: &'static str = "keys";
+}
+
+/// [`CreateAccessKey`] with the fields `kind` and `keys`.
+pub type CreateAccessKeyOfKind = Extended<Extended<CreateAccessKey, AccessKeyKind>, XksKeys>;
 
 /// A new access key. Its secrets cannot be retrieved again.
 #[derive(Debug, Deserialize, Serialize)]
@@ -21,6 +40,9 @@ pub struct CreatedAccessKey {
     pub arn: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
+    /// For an `xks` access key, the value of `XksProxyUriPath` in AWS KMS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub xks_uri_path: Option<String>,
 }
 
 /// A page of access keys.

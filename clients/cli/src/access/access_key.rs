@@ -24,7 +24,8 @@ pub enum Command {
 }
 
 #[derive(Args, Debug)]
-#[command(group(ArgGroup::new("holder").required(true).args(["roles", "no_role", "principal"])))]
+#[command(group(ArgGroup::new("holder").args(["roles", "no_role", "principal"])))]
+#[command(group(ArgGroup::new("purpose").required(true).multiple(true).args(["roles", "no_role", "principal", "xks"])))]
 pub struct Create {
     /// A name that shows what the access key is for
     name: String,
@@ -43,15 +44,26 @@ pub struct Create {
     /// How long the access key is valid; default: unlimited, or 1h with `--session`
     #[arg(long, value_name = "DURATION")]
     ttl: Option<Span>,
+    /// Create it for an external key store of AWS KMS, and for nothing else; default role: user
+    #[arg(long, conflicts_with = "session")]
+    xks: bool,
+    /// Limit an `--xks` access key to these keys, by name or id, comma-separated
+    #[arg(long = "key", value_name = "KEY", value_delimiter = ',', requires = "xks")]
+    keys: Option<Vec<String>>,
 }
 
 pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
     let client = global.client()?;
     match command {
-        Command::Create(Create { name, roles, principal, session, ttl, .. }) => {
-            let roles = principal.is_none().then_some(roles);
+        Command::Create(Create { name, roles, no_role, principal, session, ttl, xks, keys }) => {
+            let roles = (no_role || !roles.is_empty()).then_some(roles);
             let body = CreateAccessKey { name, roles, principal, ttl, session };
-            global.show(&client.create_access_key(&body).await?, page)
+            let call = if xks {
+                client.create_xks_access_key(&body, keys)
+            } else {
+                client.create_access_key(&body)
+            };
+            global.show(&call.await?, page)
         }
         Command::List => {
             let all =
@@ -67,10 +79,16 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
 }
 
 fn page(created: &CreatedAccessKey) -> Page {
+    let path_or_token = match &created.xks_uri_path {
+        Some(path) => ("URI path", path.clone()),
+        None => {
+            ("session token", or_dash(created.session_token.as_ref().map(wire::SecretText::expose)))
+        }
+    };
     facts([
         ("access key id", created.access_key_id.clone()),
         ("secret access key", created.secret_access_key.expose().to_owned()),
-        ("session token", or_dash(created.session_token.as_ref().map(wire::SecretText::expose))),
+        path_or_token,
         ("principal", created.principal.clone()),
         ("ARN", created.arn.clone()),
         ("expires", or_dash(created.expires_at)),
@@ -86,7 +104,15 @@ fn table(keys: &[AccessKey]) -> Page {
             list(&it.roles),
             or_dash(it.expires_at),
             or_dash(it.last_used_at),
+            match (&it.kind, &it.keys) {
+                (Some(kind), Some(keys)) => {
+                    format!("{kind}, limited to {} of the keys", keys.len())
+                }
+                (Some(kind), None) => format!("{kind}, all keys"),
+                (None, _) => "kms".to_owned(),
+            },
         ]
     };
-    rows(["ID", "NAME", "PRINCIPAL", "ROLES", "EXPIRES", "LAST USED"], keys.iter().map(row)).into()
+    rows(["ID", "NAME", "PRINCIPAL", "ROLES", "EXPIRES", "LAST USED", "KIND"], keys.iter().map(row))
+        .into()
 }

@@ -76,8 +76,9 @@ fn add_framing(suite: &mut Suite<MessagePack>) {
     suite.bytes("prefix", &[REQUEST_PREFIX]);
 
     let (request, mut body) = (crate::tests::request(), golden::sample::<Record>());
-    // This entry is older than the field.
+    // This entry is older than these fields.
     body.about.omits_secret = false;
+    body.about.aws_caller = None;
     let now = request.deadline - Duration::from_secs(5);
     let head = request_head(&request, Action::Record, 2, now);
     let sent = encode_request::<Services>(&request, &body, 2, now);
@@ -126,6 +127,7 @@ fn forwarded_messages_match_the_golden_file() {
     add_word::<model_types::TokenRole>(&mut suite, "token_role");
     add_word::<model_types::Algorithm>(&mut suite, "algorithm");
     add_word::<model_types::CertificateUsage>(&mut suite, "certificate_usage");
+    add_word::<model_types::AccessKeyKind>(&mut suite, "access_key_kind");
 
     suite.check(env!("CARGO_MANIFEST_DIR"), "messages.txt");
 }

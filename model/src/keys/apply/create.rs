@@ -91,6 +91,7 @@ impl ApplyContext<'_> {
             if takes_released_name {
                 // A change that was authorized for the old key must not apply to this one.
                 key.lifecycle.rules.revision = self.revision;
+                key.lifecycle.extensions.took_released_name = true;
             }
             key.lifecycle_mut().refresh_state();
             self.amend(&mut key, lifecycle)?;

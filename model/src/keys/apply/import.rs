@@ -122,6 +122,7 @@ impl ApplyContext<'_> {
         let extensions = &mut key.lifecycle.extensions;
         extensions.follows_vault_from = it.key.lifecycle.extensions.follows_vault_from;
         extensions.has_made_hmacs |= it.key.lifecycle.extensions.has_made_hmacs;
+        extensions.has_xks_ciphertexts |= it.key.lifecycle.extensions.has_xks_ciphertexts;
         key.make_primary(it.key.primary.max(if existing == 0 {
             Version::FIRST
         } else {
@@ -150,6 +151,8 @@ impl ApplyContext<'_> {
     fn restore_new_key(&mut self, it: &RestoreKey) -> Result<Key, ApplyError> {
         let mut key = it.key.clone();
         check_key_state(&key, Operation::Maintain)?;
+        key.lifecycle.extensions.took_released_name |=
+            view::key(&self.draft, &key.namespace, &key.name)?.is_some();
         self.register_key_name(&key)?;
         // The owner of a KMIP object may fetch its material, which restoring it must not allow.
         if !key.traits.is_kmip_object {

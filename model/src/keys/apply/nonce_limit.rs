@@ -4,7 +4,7 @@
 //! version has encrypted half the safe number of messages. The other half gives the cluster time to
 //! rotate it.
 
-use model_types::Version;
+use model_types::{KeyId, Version};
 
 use crate::keys::lifecycle::LegacyKeyScan;
 use crate::keys::record_keys as at;
@@ -40,6 +40,20 @@ impl ApplyContext<'_> {
             self.put_key(&key)?;
         }
         Ok(())
+    }
+
+    /// Subjects a raw AES key to the limit once it has encrypted for AWS's external key store. Other
+    /// raw keys are exempt, because their clients may not store the version. The key's revision does
+    /// not change.
+    pub(crate) fn note_xks_encryption(&mut self, id: KeyId) -> Result<(), ApplyError> {
+        match view::key_by_id(&self.draft, id)? {
+            Some(mut key) if !key.lifecycle.extensions.has_xks_ciphertexts => {
+                key.lifecycle.extensions.has_xks_ciphertexts = true;
+                self.put_key(&key)?;
+                self.flag_rotation_if_needed(key)
+            }
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// Flags keys that use short random nonces for rotation if their primary version predates usage

@@ -288,4 +288,7 @@ actions! {
     CreateAcmeOrder = "create_acme_order", since 6, Change, needs [], as [], also [], secret false;
     FinalizeAcmeOrder = "finalize_acme_order", since 6, Change, needs [], as [IssueCertificate], also [Sign], secret false;
     RevokeThroughAcme = "revoke_through_acme", since 6, Change, needs [], as [RevokeIssued], also [], secret false;
+    XksMetadata = "xks_metadata", since 6, Read, needs [ShowKey], as [ShowKey], also [], secret false;
+    XksEncrypt = "xks_encrypt", since 6, CryptoOperation, needs [Encrypt], as [Encrypt], also [], secret false;
+    XksDecrypt = "xks_decrypt", since 6, CryptoOperation, needs [Decrypt], as [Decrypt], also [], secret true;
 }

@@ -72,6 +72,11 @@ const RESOURCES: &[&str] = &[
     r#"== Key::"""#,
     r#"in Group::"i/a""#,
 ];
+static AWS_CALLERS: std::sync::LazyLock<[model_types::AwsCaller; 2]> =
+    std::sync::LazyLock::new(|| {
+        ["s3", "ebs"]
+            .map(|service| model_types::AwsCaller { service: service.into(), ..<_>::default() })
+    });
 const CONDITIONS: &[&str] = &[
     "context.mfa",
     r#"context.method == "jwt""#,
@@ -85,6 +90,7 @@ const CONDITIONS: &[&str] = &[
     r#"context has aad_sha256 && context.aad_sha256 like "e3*""#,
     "context has version && context.version + 9223372036854775806 > 0",
     "context has sealed && context.sealed",
+    r#"context has aws && context.aws.service == "s3""#,
     r#"context has algorithm && context.algorithm == "ed25519""#,
     r#"context has purpose && context.purpose == "mac""#,
     r#"context has export && context.export == "none""#,
@@ -283,6 +289,8 @@ impl State {
                 new_key: (!choices[15].is_multiple_of(5)).then_some(new_key),
                 granted_roles: [Roles::default(), only(TokenRole::User)][choices[16] % 2],
                 aws_action: None,
+                aws_caller: [None, Some(&AWS_CALLERS[0]), Some(&AWS_CALLERS[1])]
+                    [choices[12] / 3 % 3],
             },
         }
     }

@@ -106,10 +106,13 @@ fn a_condition_that_no_request_satisfies_is_explained() {
 fn an_effect_group_needs_format_5_wherever_it_is_written() {
     for (group, members) in effect_groups() {
         let policy = valid(&forbid(group, ""));
-        assert_eq!(policy.required_format(), Some(5));
+        assert_eq!(policy.required_format().map(|(format, _)| format), Some(5));
         assert_eq!(policy.statements()[0].rights().count(), members.len());
     }
     let escaped = forbid("use_keys", r#"when { action in [Action::"\u{61}ny_sign"] }"#);
-    assert_eq!(valid(&escaped).required_format(), Some(5));
+    assert_eq!(valid(&escaped).required_format().map(|(format, _)| format), Some(5));
+    let on_aws =
+        r#"forbid(principal, action == Action::"decrypt", resource) unless { context has aws };"#;
+    assert_eq!(valid(on_aws).required_format().map(|(format, _)| format), Some(6));
     assert_eq!(valid(&forbid("use_keys", "// any_sign\n")).required_format(), None);
 }

@@ -103,6 +103,7 @@ impl<'a> HypotheticalRequest<'a> {
             )),
             granted_roles: input.roles.iter().flatten().copied().collect(),
             aws_action: None,
+            aws_caller: None,
         };
         let can_read_cluster_policies = authz.is_allowed(required_right, &Scope::Cluster)?;
         Ok(Self {

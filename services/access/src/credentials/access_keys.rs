@@ -4,11 +4,15 @@ use std::collections::BTreeSet;
 
 use model::{
     AccessKey, AccessKeyHandle, CreateAccessKey, CreateKey, CreateSessionAccessKey,
-    CredentialHolder, KekEpoch, Principal, Records, RevokeAccessKey, view,
+    CreateXksAccessKey, CredentialHolder, KekEpoch, Principal, Records, RevokeAccessKey, XksScope,
+    view,
 };
-use model_types::{Namespace, Right, Span, TokenId, TokenRole};
+use model_types::{
+    AccessKeyKind, Algorithm, KeyId, KeyName, Namespace, Right, Span, TokenId, TokenRole,
+    XKS_KEYS_MAX,
+};
 use pipeline::{
-    AuthenticatedOnly, AuthorizationContext, ChangeAccess, ChangeResponse, Error, Page,
+    AuthenticatedOnly, AuthorizationContext, ChangeAccess, ChangeResponse, EntityKind, Error, Page,
     RequestContext, active_epoch,
 };
 use zeroize::Zeroizing;
@@ -22,6 +26,14 @@ use crate::validate;
 
 const DEFAULT_REGION: &str = "strongroom-1";
 const SESSION_TTL_DEFAULT: Span = Span::from_hours(1);
+
+/// The options of an access key for the External Key Store API.
+#[derive(Debug, serde::Deserialize, serde::Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct XksOptions {
+    /// The names or ids of the only keys that it may use.
+    pub keys: Option<Vec<String>>,
+}
 
 /// A new access key, with the secrets that are shown only once.
 #[derive(serde::Deserialize, serde::Serialize)]
@@ -59,7 +71,7 @@ impl AccessService {
     >(
         &self,
         request: &mut RequestContext,
-        new: &values::CreateAccessKey,
+        (new, xks): (&values::CreateAccessKey, Option<&XksOptions>),
         generate: impl FnOnce(TokenId, KekEpoch) -> F,
     ) -> Result<ChangeResponse<CreatedAccessKey>, Error> {
         let environment = self.local.environment();
@@ -74,6 +86,10 @@ impl AccessService {
                     "roles",
                     "`roles` must be officer, user, auditor or admin: the AWS API has no use for operator",
                 ));
+            }
+            if new.session && xks.is_some() {
+                let message = "an `xks` access key cannot be a session: AWS sends no session token";
+                return Err(Error::invalid_field("session", message));
             }
             let escalation = EscalationCheck::new(authz)?;
             let holder = check_holder(
@@ -93,13 +109,14 @@ impl AccessService {
                 holder,
                 escalation.inherited_persons(),
                 expires_at,
+                xks.map(|options| xks_scope(authz, options)).transpose()?,
                 self.aws_region(authz)?,
                 active_epoch(authz)?,
             ))
         };
         self.system.ensure_access_control(request.deadline).await?;
         let (permit, response) = self.requests.decide::<ChangeAccess, _>(request, read).await?;
-        let (holder, persons, expires_at, region, epoch) = response.value;
+        let (holder, persons, expires_at, scope, region, epoch) = response.value;
         let (wrapped, secret) = generate(id, epoch).await?;
         let session_token = new
             .session
@@ -109,7 +126,7 @@ impl AccessService {
         let session_digest =
             session_token.as_ref().map(|it| crate::grants::digest(&[it.as_bytes()]));
         let (namespace, name) = (request.namespace.clone(), new.name.clone());
-        let change = CreateAccessKey {
+        let key = CreateAccessKey {
             id,
             namespace,
             name,
@@ -120,7 +137,13 @@ impl AccessService {
             secret: wrapped,
             region,
         };
-        match self.requests.propose(request, permit, change).await? {
+        let proposed = match scope {
+            Some(scope) => {
+                self.requests.propose(request, permit, CreateXksAccessKey { key, scope }).await?
+            }
+            None => self.requests.propose(request, permit, key).await?,
+        };
+        match proposed {
             Err(model::Reject::StaleEpoch { .. }) => Err(request.stale_input()),
             response => response?.try_map(|id| self.created_access_key(id, secret, session_token)),
         }
@@ -247,7 +270,10 @@ impl AccessService {
         key: AccessKey,
     ) -> Result<values::AccessKey, Error> {
         let principal = key.acting_principal(records)?;
+        let scope = view::xks_scope(records, key.id.into())?;
         Ok(values::AccessKey {
+            kind: scope.as_ref().map(|_| AccessKeyKind::Xks.into()),
+            keys: scope.and_then(|scope| Some(scope.keys?.iter().map(KeyId::to_string).collect())),
             id: key.id.to_string(),
             access_key_id: key.aws_id(),
             arn: principal.arn(self.aws_account(&key.namespace)),
@@ -259,6 +285,37 @@ impl AccessService {
             last_used_at: view::access_key_use(records, key.id)?.map(render::time),
         })
     }
+}
+
+/// Resolves the keys to their ids, so that the limit never passes to another key of the same name.
+fn xks_scope(authz: &AuthorizationContext<'_>, options: &XksOptions) -> Result<XksScope, Error> {
+    let Some(keys) = &options.keys else { return Ok(XksScope::default()) };
+    if !(1..=XKS_KEYS_MAX).contains(&keys.len()) {
+        let message =
+            format!("`keys` must have 1 to {XKS_KEYS_MAX} keys: leave it out to allow all");
+        return Err(Error::invalid_field("keys", message));
+    }
+    let (records, namespace) = (authz.untracked(), &authz.request().namespace);
+    let resolve = |text: &String| {
+        let id = KeyId::parse(text.strip_prefix("id:").unwrap_or(text));
+        let by_id = id.map(|id| view::key_by_id(&records, id)).transpose()?.flatten();
+        let key = match (by_id.filter(|key| key.namespace == *namespace), KeyName::new(text)) {
+            (None, Ok(name)) => view::key(&records, namespace, &name)?,
+            (None, Err(_)) if id.is_none() => {
+                return Err(Error::invalid_field("keys", "`keys` must have names or ids of keys"));
+            }
+            (by_id, _) => by_id,
+        };
+        let key =
+            key.ok_or_else(|| Error::not_found(EntityKind::Key, format!("the key {text}")))?;
+        if key.algorithm != Algorithm::Aes256Raw {
+            let message =
+                format!("the key {} is {}, but must be aes-256-raw", key.name, key.algorithm);
+            return Err(Error::invalid_field("keys", message));
+        }
+        Ok(key.id)
+    };
+    Ok(XksScope { keys: Some(keys.iter().map(resolve).collect::<Result<_, Error>>()?) })
 }
 
 /// The id of the caller's session, which must come from a login with an issuer's credential.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crypto::key::Key;
 use crypto::sigv4;
 use model::{AccessKey, CreateKey, KekEpoch, view};
-use model_types::{Algorithm, Namespace, Purpose, TokenId, Version};
+use model_types::{AccessKeyKind, Algorithm, Namespace, Purpose, TokenId, Version};
 use pipeline::{Error, SignedRequest};
 use zeroize::Zeroizing;
 
@@ -16,12 +16,13 @@ impl KeyService {
     pub async fn generate_access_key_secret(
         &self,
         id: TokenId,
+        kind: AccessKeyKind,
         epoch: KekEpoch,
     ) -> Result<(CreateKey, Zeroizing<String>), Error> {
         let (id, name) = AccessKey::secret_key(id);
         let new = NewKey::plain(name, Algorithm::HmacSha256, Purpose::Mac);
         let material = self.unwrapper.generate(new.algorithm).await?;
-        let secret = sigv4::secret_access_key(&material);
+        let secret = sigv4::secret_access_key(&material, kind);
         let wrapped = self.unwrapper.wrap(&epoch, &self.first_binding(id, &new), material).await?;
         Ok((
             CreateKey {
@@ -40,7 +41,8 @@ impl KeyService {
     ) -> Result<bool, Error> {
         let Some(text) = signed.string_to_sign() else { return Ok(false) };
         let Some(key) = self.access_key_material(id).await? else { return Ok(false) };
-        Ok(sigv4::verify(&sigv4::secret_access_key(&key), signed.scope(), &text, &signed.signature))
+        let secret = sigv4::secret_access_key(&key, signed.kind());
+        Ok(sigv4::verify(&secret, signed.scope(), &text, &signed.signature))
     }
 
     async fn access_key_material(&self, id: TokenId) -> Result<Option<Arc<Key>>, Error> {

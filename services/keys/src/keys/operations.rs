@@ -16,3 +16,4 @@ pub(super) mod restrictions;
 pub(super) mod select_versions;
 pub(super) mod sign;
 pub(super) mod wrap;
+pub(super) mod xks;

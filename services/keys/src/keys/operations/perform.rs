@@ -109,10 +109,10 @@ impl KeyService {
         let read = |authz: &AuthorizationContext<'_>| {
             let request = authz.request();
             let (key, finder) = (load_shared_key(authz, name)?, VersionFinder::new(authz));
+            condition(authz, &key)?;
             // If the key or its primary version does not allow this operation at all, fail the
             // whole request instead of each batch item separately.
             check_key(&key, items[0].key_use(), true)?;
-            condition(authz, &key)?;
             if items.iter().all(|item| item.version_selector() == VersionSelector::default()) {
                 finder.check(&key, items[0].key_use())?;
             }
